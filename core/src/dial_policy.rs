@@ -33,9 +33,9 @@ pub mod reset_probe {
     pub const TIMES: u32 = 3;
     /// How long dials start with a reset probe after a peer was found unresponsive.
     pub const ACTIVE_FOR: Duration = Duration::from_secs(30);
-    /// One in this many peers that ignore a reset probe is dialed anyway, because a firewall may
-    /// drop everything but handshakes from unknown sources. The number doubles when such a dial
-    /// fails, and drops to 1 when one is answered.
+    /// Of the peers that ignore a reset probe, one in this many is dialed anyway, because a
+    /// firewall may drop everything but handshakes from unknown sources. The number doubles when
+    /// such a dial fails, and drops to 1 when one is answered.
     pub const TRIED_EVERY: u32 = 8;
     /// The maximum to which `TRIED_EVERY` doubles.
     pub const TRIED_EVERY_MAX: u32 = 64;

@@ -208,8 +208,8 @@ impl Engine {
         let mut profile = (**self.profile()).clone();
         edit(&mut profile);
         if self.shared.local.is_leaving() {
-            // Do not announce the edit, which would outrank the leave message. It takes effect if
-            // the node keeps running.
+            // Do not announce the edit, which would outrank the leave message. The edit still takes
+            // effect if the node keeps running.
             self.shared.local.set_profile(profile);
         } else if profile != **self.profile() {
             profile.life = profile.life.above(Incarnation(0));

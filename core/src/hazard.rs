@@ -26,7 +26,7 @@ pub enum Hazard {
         /// The configured number of members.
         least: u32,
     },
-    /// This member runs a release that cannot vote, so every node counts its own member list.
+    /// This member runs a release that cannot vote, so every node counts quorum from its own member list.
     VotingSuspended(NodeName),
     /// The node left its cluster, was removed or lost a name conflict, and is a cluster of one.
     Withdrawn,

@@ -23,7 +23,7 @@ pub(crate) enum History {
     Unvoted,
     /// It voted on the first voter set because its seeds led to no cluster, and it still has those seeds.
     Founded,
-    /// It entered a cluster that existed, or that was formed by an operator or with other seeds.
+    /// It joined an existing cluster, or its cluster was formed by an operator or with other seeds.
     Joined,
 }
 
@@ -103,7 +103,7 @@ impl LocalNode {
         self.history == History::None
     }
 
-    /// Whether the cluster's id differs from the one that new nodes derive from its name.
+    /// Whether the cluster's id differs from the one that new nodes derive from the cluster name.
     pub(crate) fn has_moved(&self) -> bool {
         self.cluster() != ClusterId::from_name(self.cluster_name())
     }
@@ -188,7 +188,7 @@ impl LocalNode {
     pub(crate) fn withdraw(&mut self, cluster: ClusterId) {
         (self.admitted, self.withdrawn) = (false, true);
         (self.discovery, self.leaving) = (false, false);
-        // Raise the admission, because the next seed may not have heard that the current one ended.
+        // Raise the admission, because the next seed may not have heard that this admission ended.
         let admission = Admission(self.life().admission.0.saturating_add(1));
         self.move_to(cluster, admission, Incarnation(0));
     }

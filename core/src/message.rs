@@ -99,7 +99,8 @@ pub struct Ping {
     pub suspect: Option<Life>,
     /// A bit mask of the sender's occupied probe slots, from which the receiver picks a free one
     /// for [`Ack::turn`]. A slot lasts 0.35 probe intervals, or 0.28 in a cluster of up to ten
-    /// members. The lowest bit is the nearest slot and is always set. 0 requests no slot.
+    /// members. The lowest bit is the current slot. It is set in every request for a slot, because
+    /// a mask of 0 requests none.
     #[doc(alias = "probe slots")]
     pub taken: u32,
     /// The sender's round-trip time to the receiver in milliseconds, or 0 if unknown. A node that

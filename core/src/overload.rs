@@ -33,8 +33,8 @@ const SAMPLE_AGE_MAX: Duration = Duration::from_secs(10);
 const LATENESS_WEIGHT: u32 = 8;
 /// A host is busy if timers are usually this late.
 const BUSY_LATENESS: Duration = Duration::from_millis(10);
-/// Number of turns on the CPU that a member may need to start or to propose a vote. A timer's
-/// lateness measures the wait for one turn.
+/// Number of CPU time slices that a member may need for a long task, such as starting up or
+/// proposing a vote. A timer's lateness measures the wait for one slice.
 const PATIENCE_TURNS: u32 = 1000;
 /// Timers are up to this late on an idle host, because of their resolution.
 const IDLE_LATENESS: Duration = Duration::from_millis(2);
@@ -70,7 +70,7 @@ pub(crate) struct Overload {
     timely: Option<Instant>,
     /// When the last ack arrived, or a ping was sent to get one.
     measured: Instant,
-    /// When the last single stall ended.
+    /// When the last isolated stall ended. Acks of pings sent before then are ignored.
     stalled: Instant,
     /// When the dial budget is full again.
     dials_refilled: Instant,

@@ -11,8 +11,8 @@
 //! | Dissemination | `gossip_interval`: half for a late refutation, half as a margin |
 //!
 //! A paused member is suspected after one failed probe and declared failed `suspicion_min` later
-//! unless it refutes. The tolerated pause is therefore `suspicion_min`, which leaves the duration
-//! of the probe for the refutation to propagate.
+//! unless it refutes. The tolerated pause is therefore `suspicion_min`: after such a pause, the
+//! refutation has as long to propagate as the failed probe took.
 //!
 //! T depends on the network and is never derived: lowering it makes slow nodes flap.
 
@@ -46,7 +46,7 @@ pub struct Tuning {
     /// `tolerate_pause` is set, reduces the pause tolerance.
     pub detect_within: Option<Duration>,
     /// Longest pause that a member survives without being declared failed. A higher value slows
-    /// detection. Raised to the duration of a confirmation probe if it is shorter.
+    /// detection. A value below the duration of a confirmation probe is raised to that duration.
     pub tolerate_pause: Option<Duration>,
 }
 

@@ -150,7 +150,7 @@ impl Context<'_> {
         self.roster.random_present(self.rng, fits)
     }
 
-    /// A random draw that is true on about `expected` of the live members, if all of them make it.
+    /// Returns true at random, so that about `expected` nodes get true if every live member calls it.
     pub(crate) fn is_sampled(&mut self, expected: usize) -> bool {
         self.rng.usize(..self.roster.present().max(1)) < expected
     }

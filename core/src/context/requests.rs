@@ -11,7 +11,7 @@ use crate::time::Instant;
 
 /// Number of consecutive unanswered pings that points to a local fault.
 const STREAK_MIN: u32 = 6;
-/// A streak stops growing this long after its last ping.
+/// The duration of a streak of unanswered pings stops growing this long after its last ping.
 const STREAK_GAP_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of pending requests. The oldest is dropped, and its reply ignored.
 const REQUESTS_MAX: usize = 8192;

@@ -131,8 +131,8 @@ impl Timer {
     }
 }
 
-/// All pending timers. Those in `Timer::SINGLE` have fixed slots, because every update resets some
-/// of them.
+/// All pending timers. Those in `Timer::SINGLE` have fixed slots, which are cheap to set, because
+/// every membership update resets some of them.
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
     slots: [Option<Instant>; Timer::SINGLE.len()],
@@ -183,9 +183,9 @@ impl Timers {
         }
     }
 
-    /// Call this before setting a detection timer, which suspends all slack. It postpones overdue
-    /// deferrable timers by the slack that they have used, so that their lateness is not taken for
-    /// a local pause.
+    /// Postpones overdue deferrable timers by the slack that they have used. Call this before
+    /// setting a detection timer: no timer has slack while one is pending, so their lateness would
+    /// be taken for a local pause.
     pub(crate) fn end_slack(&mut self, now: Instant) {
         if self.others.detecting > 0 {
             return;

@@ -1,8 +1,8 @@
 //! Local health: how far the node can trust its own observations.
 //!
-//! An unhealthy node suspects healthy members. Two measures prevent that. A score stretches its timeouts
-//! while its probes fail (Lifeguard §IV.A, LHA-Probe), and a gate blocks suspicions and declarations
-//! while it receives nothing from anyone.
+//! An unhealthy node tends to suspect healthy members. Two measures prevent that. A score stretches
+//! the node's timeouts while its probes fail (Lifeguard §IV.A, LHA-Probe), and a gate blocks
+//! suspicions and declarations while the node receives nothing from anyone.
 
 use std::time::Duration;
 
@@ -48,8 +48,8 @@ impl Awareness {
         self.score = self.score.saturating_add(by).min(self.score_max);
     }
 
-    /// Adds `silent`, the number of relays that sent no nack, to the score. Does nothing if a
-    /// request sent since `since` was answered, because the relays may then be dead.
+    /// Adds `silent`, the number of relays that sent no nack, to the score. Does nothing if a request
+    /// sent since `since` was answered, because the fault then probably lies with the relays.
     pub(super) fn worsen_unless_replied(&mut self, since: Instant, silent: usize) {
         if !self.has_reply_since(since) {
             self.worsen(u32::try_from(silent).unwrap_or(u32::MAX));
@@ -102,8 +102,8 @@ impl Awareness {
 
     /// Whether the node is connected well enough to declare a failure. It needs a recent packet,
     /// and a reply to a recent request sent after the suspicion began, because packets buffered
-    /// during a pause prove nothing. A suspect with a closed port (`refused`) is declared failed
-    /// too soon for that, so a request sent at the moment the suspicion began is enough.
+    /// during a pause prove nothing. A closed port (`refused`) leaves no time for a later request,
+    /// so one sent at the moment the suspicion began counts too.
     pub(super) fn may_declare(
         &self,
         suspected: Instant,

@@ -1,12 +1,12 @@
 //! Failure declarations by other nodes (SWIM's confirm messages).
 //!
-//! A declaration is forwarded at once but applied only after a grace period, in which the member
-//! can refute it. The delay therefore does not add up over the hops. Without it, two sides of a
+//! A declaration is forwarded at once but applied only after a grace period, in which the member can
+//! refute it. The delay therefore does not add up over the hops. Without the grace period, two sides of a
 //! partition that reconnect would each accept the other's declarations about their own members.
 //!
-//! The forwarder matters as much as the author. A side with inbound loss declares everyone else
-//! failed and would never hear a refutation, so a sender of several declarations has to answer a
-//! probe before they are forwarded.
+//! The node that passes a declaration on is checked as well as its author. A side with inbound loss
+//! declares everyone else failed and would never hear a refutation. So while several members are
+//! failing, a declaration is forwarded only once its sender has answered a probe.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,8 @@ const RETURNED_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 pub(super) struct Declarations {
     pending: BTreeMap<NodeId, Pending>,
-    /// When a member last refuted a declaration, or a long suspicion while there were other suspects.
+    /// The time of the last sign that sides are merging: a member refuted a declaration, or one of
+    /// several suspects refuted a long suspicion.
     refuted: Option<Instant>,
     /// When recently failed members came back.
     returned: BTreeMap<NodeId, Instant>,
@@ -235,7 +236,7 @@ impl Declarations {
         })
     }
 
-    /// Whether there was a sign of merging sides less than `CONTESTED_FOR` before `at`, or after `at`.
+    /// Whether the last sign of merging sides is later than `at - CONTESTED_FOR`.
     pub(super) fn is_contested(&self, at: Instant) -> bool {
         (self.refuted).is_some_and(|refuted| at.since(refuted) < CONTESTED_FOR)
     }

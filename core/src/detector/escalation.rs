@@ -61,7 +61,8 @@ pub(super) fn notify(cx: &mut Context<'_>, id: NodeId, suspicion: &mut Suspicion
         return;
     }
     // A datagram is enough for the suspect: every ping repeats the suspicion, and any packet from
-    // the suspect prompts a ping. With a closed port there is no time to repeat it.
+    // the suspect prompts a ping. A closed port leaves no time for repeats, so that report goes
+    // over a stream.
     let class = match to == id && !refused {
         true => Class::Datagram,
         false => Class::Reliable,
@@ -70,8 +71,8 @@ pub(super) fn notify(cx: &mut Context<'_>, id: NodeId, suspicion: &mut Suspicion
 }
 
 /// Runs one escalation step. It asks more observers, because primary observers that do not confirm
-/// may be dead too. It also tries a detour, because those that confirm may be the only members that
-/// cannot reach the suspect.
+/// may be dead too. It also probes through non-observers (a detour), because the observers may be
+/// the only members that cannot reach the suspect.
 pub(super) fn on_timer(
     cx: &mut Context<'_>,
     seen: &mut Observations,

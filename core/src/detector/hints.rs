@@ -1,7 +1,7 @@
 //! Crash hints: the kernel closed a member's idle TCP connection, and refused a new one.
 //!
-//! Another device on the path can imitate that, so a hint only starts a probe. Without an ack, the node reports
-//! the member as one with a closed port, and the usual quorum of such reports declares it failed.
+//! A device on the path can fake both signs, so a hint only starts a probe. Without an ack, the node
+//! reports the member as one with a closed port, and the usual quorum of such reports declares it failed.
 //!
 //! | Port check | Wait for the ack | Time to refute afterwards |
 //! |---|---|---|

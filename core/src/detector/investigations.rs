@@ -233,7 +233,7 @@ impl Investigations {
         let (life, refused) = (failed.life, seen.ports.is_refused(id, failed.started));
         let is_patient = patience::with_each(cx, seen, &self.suspects) > cx.config.suspicion_min;
         let reason = match failed.reason {
-            // On a busy host, one missed reply proves nothing.
+            // On a busy host, one missed reply proves nothing, so only suspect the member.
             Reason::Declaration { refused: false } if !refused && is_patient => Reason::Report,
             reason => reason,
         };

@@ -136,8 +136,8 @@ impl Detector {
     }
 
     /// Whether peers are near, no probe was lost recently and no member is suspected. A node that
-    /// waits for the CPU cannot judge that. It counts as calm unless loss is high, because more
-    /// packets would only add to the load.
+    /// waits for the CPU cannot measure this reliably. It counts as calm unless loss is high,
+    /// because the extra gossip of a node that is not calm would only add to the load.
     pub(crate) fn is_calm(&self, overload: &Overload) -> bool {
         (self.seen.paths.are_short_and_lossless() && self.suspect_count() == 0)
             || (overload.waits_for_cpu() && !self.is_lossy())
@@ -499,7 +499,7 @@ impl Detector {
                 }
             }
             let is_long = |held: &suspicion::Suspicion| held.is_long(cx.now);
-            // Under overload, refutations are late without a partition.
+            // A late refutation suggests that sides are merging, unless overload explains the delay.
             let may_be_merge = !restarted && self.suspects().len() > 1 && !cx.overload.is_slowed();
             if may_be_merge && self.suspects().get(id).is_some_and(is_long) {
                 self.declarations.on_reconnected(cx.now);

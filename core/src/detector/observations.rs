@@ -24,7 +24,7 @@ pub(super) struct Observations {
     pub(super) ports: PortChecks,
     /// Whether votes decide the node's quorum.
     pub(super) has_votes: bool,
-    /// When the node last lacked witnesses.
+    /// When a probe last ended while `lacks_witnesses` was true.
     lacked_witnesses: Option<Instant>,
     /// When the mass failure seen in gossip ends.
     mass_failure_until: Option<Instant>,
@@ -74,7 +74,8 @@ impl Observations {
         usual.max(timeout_min(cx))
     }
 
-    /// See [`Awareness::may_suspect`]. Under overload, a later ping must also have been answered.
+    /// See [`Awareness::may_suspect`]. Under overload, a request sent at or after `since` must also
+    /// have been answered.
     pub(super) fn may_suspect(&self, cx: &Context<'_>, since: Instant) -> bool {
         // Small clusters are exempt: they have little load to shed, and their quorum depends on
         // prompt suspicions.

@@ -1,12 +1,12 @@
 //! Patience: how long a member on a busy host may be silent before it is declared failed.
 //!
-//! The scheduler gives each runnable process the same share. An idle observer is then a little late,
-//! while a member with much work falls behind by seconds, so late timers predict long silences. A closed
-//! port needs no patience.
+//! The scheduler gives each runnable process the same share. On a busy host, an idle observer's timers
+//! are then a little late, while a member with much work falls behind by seconds. Late local timers
+//! therefore predict long silences of other members. A member whose port is closed gets no patience.
 //!
-//! A minority must still lose quorum in time. Several silent members are more likely to be cut off
-//! than to be all short of CPU time, so they get less patience. If even that is too long, the local
-//! side must prove its quorum by a vote.
+//! A minority must still lose quorum in time. If several members are silent, a partition is
+//! likelier than a lack of CPU time, so they get less patience. If even the reduced patience is too
+//! long, the local side must prove its quorum by a vote.
 
 use std::time::Duration;
 
@@ -20,8 +20,9 @@ const SEVERAL: usize = 3;
 /// With several suspects, the patience is divided by this.
 const SEVERAL_DIVISOR: u32 = 4;
 
-/// The patience with a single member. It is zero in a small cluster, where no work takes long. It
-/// is also zero without voting, because only declarations then tell a side that it has lost quorum.
+/// How long a single suspect may be silent. It is zero in a small cluster, where no member has
+/// enough work to fall far behind. It is also zero without voting, because only declarations then
+/// tell a side that it has lost quorum.
 pub(super) fn with_one(cx: &Context<'_>, seen: &Observations) -> Duration {
     match seen.has_votes && cx.roster.present() > OBSERVERS_MAX + 1 {
         true => cx.overload.patience(cx.config),
@@ -29,7 +30,7 @@ pub(super) fn with_one(cx: &Context<'_>, seen: &Observations) -> Duration {
     }
 }
 
-/// The patience with each of the current suspects.
+/// How long each of the current suspects may be silent. It is less if there are several.
 pub(super) fn with_each(cx: &Context<'_>, seen: &Observations, suspects: &Suspects) -> Duration {
     let patience = with_one(cx, seen);
     match patience.is_zero() || !(seen.is_mass_failure(cx.now) || has_several(cx, suspects)) {
@@ -38,8 +39,8 @@ pub(super) fn with_each(cx: &Context<'_>, seen: &Observations, suspects: &Suspec
     }
 }
 
-/// Whether patience delays the declarations that would reveal a partition so much that a minority
-/// would lose quorum too late.
+/// Whether patience is so long that a minority would lose quorum too late, because the declarations
+/// that would reveal the partition are delayed.
 pub(super) fn may_hide_partition(
     cx: &Context<'_>,
     seen: &Observations,

@@ -495,7 +495,7 @@ impl Prober {
         let round_trip = Duration::from_millis(ping.round_trip.into());
         seen.paths
             .on_reported(from, round_trip.min(cx.config.probe_timeout_max));
-        // On a lossy network a retry says little about the sender.
+        // A retry suggests that the sender does not receive acks, unless the network is lossy.
         let trusted = is_first || seen.paths.is_lossy();
         self.targets.agree(cx, from, ping.taken, trusted)
     }
@@ -514,7 +514,7 @@ impl Prober {
 fn ping_random_members(cx: &mut Context<'_>, suspects: &Suspects) {
     let mut pinged = vec![cx.me];
     for n in 0..RANDOM_PINGS.div_ceil(cx.overload.factor() as usize) {
-        // The first one is not a suspect: on a small side there are few of those.
+        // The first pick must be healthy: on a small side, most random picks would be suspects.
         let fits = |id, member: &Member| !pinged.contains(&id) && (n > 0 || member.is_healthy());
         if let Some(id) = cx.roster.random_present(cx.rng, fits) {
             pinged.push(id);

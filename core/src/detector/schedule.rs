@@ -1,9 +1,9 @@
 //! The probe schedule: when the local node and each neighbor next check on each other.
 //!
 //! Neighbors observe each other, so one ping serves both. The ack names the time of the next ping.
-//! The same node sends that ping, because it usually opened the connection and acknowledges more
-//! cheaply. The other node takes over if the ping is late, or if it was pinged twice, which
-//! suggests that its acks are not arriving.
+//! The node that sent the last ping also sends the next, because it usually opened the connection
+//! and acknowledges more cheaply. The other node takes over if the ping is late, or if it receives
+//! a retry, which suggests that its acks are not arriving.
 //!
 //! Ten independent observers would sometimes probe a member together and then leave it unchecked for
 //! seconds. A ping therefore lists the sender's occupied slots, and the ack picks the first slot that is
@@ -98,7 +98,7 @@ impl Schedule {
                 initiator: Initiator::LocalPinned,
             },
         };
-        // A neighbor that is not in the schedule yet sends the next ping itself.
+        // Store nothing for a neighbor that is not in the schedule yet: it sends the next ping itself.
         if let Some(held) = self.0.get_mut(&other) {
             *held = entry;
         }
@@ -145,8 +145,8 @@ impl Schedule {
         }
     }
 
-    /// Takes the members to probe now. Without an ack, each is due again after one interval per
-    /// observed member.
+    /// Takes the members to probe now. Unless an ack names another time, each is due again after
+    /// `interval` times the number of observed members.
     pub(super) fn take_due(&mut self, interval: Duration, now: Instant) -> Vec<NodeId> {
         let again = now + interval * u32::try_from(self.0.len()).unwrap_or(DELAY_INTERVALS_MAX);
         let due = self

@@ -149,8 +149,9 @@ impl Suspects {
         let (now, present, since) = (cx.now, cx.roster.present(), suspicion.since());
         let reporters = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
         let refused = suspicion.is_refused(cx.config);
-        // With few confirmations the fault may be local. A refusal proves that the network works,
-        // and a small cluster cannot supply many.
+        // With few reporters or few recent acks, the fault may be local, so wait longer. The acks
+        // do not matter if the port is closed, which proves that the network works. A small cluster
+        // skips this wait, because it cannot supply many reporters.
         let lacks_witnesses = !refused && seen.lacks_witnesses(cx);
         let unconfirmed = reporters < failure_quorum(cx) || lacks_witnesses;
         let wait = unconfirmed_wait(cx.config);
@@ -180,7 +181,8 @@ impl Suspects {
         // Require a recent probe: the suspect, or the local node's connectivity, may have recovered
         // since the last one.
         let recent = cx.config.suspicion_min * EVIDENCE_AGE_MAX;
-        // A slowed probe takes so long that it may have begun before the last refutation.
+        // Under overload, a probe takes so long that it may have begun before the last refutation.
+        // A poorly confirmed suspicion then needs a probe that has only just failed.
         let may_predate = cx.overload.is_slowed() && seen.history.was_refuted_within(wait, now);
         let age_max = match unconfirmed {
             true if may_predate && !refused => Duration::ZERO,

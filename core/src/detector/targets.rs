@@ -9,8 +9,8 @@ use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// The silence after which a node pings random members, in multiples of the usual silence. One
-/// multiple more counts as isolation.
+/// The silence after which a node pings random members, in multiples of the longer of `silence_min`
+/// and `probe_interval`. At three multiples, the node considers itself isolated.
 const RANDOM_PING_SILENCES: u32 = 2;
 
 #[derive(Debug, Default)]

@@ -21,7 +21,8 @@ const FLUSH_RUMORS_MAX: usize = 256;
 /// The fanout of routine updates, and the minimum fanout of declarations in a mass failure. With
 /// one successor on each of two rings, every member gets two copies over independent paths.
 pub(super) const FANOUT_MIN: usize = 2;
-/// Retransmissions that a rumor with a reduced fanout skips, since fewer duplicates will arrive.
+/// Number of retransmissions skipped for a rumor with a reduced fanout. Each duplicate received
+/// saves a retransmission, and such a rumor gets fewer duplicates.
 pub(super) const RETRANSMITS_SKIPPED: usize = 2;
 /// The urgency of the local node's own profile; `JOIN` is that of other profiles. Lower is more urgent.
 const OWN: u8 = 0;

@@ -62,7 +62,8 @@ impl Batch {
         self.count == 0
     }
 
-    /// Refutations precede failures, because a declaration weighs less if its author just returned.
+    /// The batch as messages. Refutations precede failures, so that the receiver knows whether a
+    /// declaration's author has just returned, and then treats the declaration as a suspicion.
     pub(crate) fn into_messages(self) -> Vec<Message> {
         let mut messages = self.full_form;
         messages.extend(match self.refutations.living.len() {

@@ -2,9 +2,9 @@
 //!
 //! A joiner may be one of a whole fleet that starts at once. While its member list grows, its ring
 //! neighbors change with every entry, and each new neighbor would cost a handshake on hosts that
-//! are already busy. The joiner therefore gossips joins with fixed peers: the two ring successors
-//! that it had first, and the members that send it updates. In a settled cluster these stay its
-//! neighbors. The seed, not the joiner, announces the join.
+//! are already busy. The joiner therefore gossips joins with fixed peers: its two initial ring
+//! successors, and the members that send it updates. In a settled cluster these stay its neighbors.
+//! The seed, not the joiner, announces the join.
 //!
 //! The time that the join request took measures how busy the hosts are, and scales the delays here.
 
@@ -15,8 +15,8 @@ use crate::time::Instant;
 
 /// Minimum time without a new member after which the list counts as complete.
 const STABLE: Duration = Duration::from_secs(1);
-/// Until a peer shows the same list, the wait for stability is this many times the join latency,
-/// because the list also stops growing when updates are late.
+/// Until a peer shows the same member list, the list must stay unchanged for this many times the
+/// join latency to count as complete, because it also stops growing when updates are late.
 const UNCONFIRMED_FACTOR: u32 = 8;
 /// Maximum length of the bootstrap period.
 const DURATION_MAX: Duration = Duration::from_secs(10);

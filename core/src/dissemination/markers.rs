@@ -133,8 +133,8 @@ impl Dissemination {
     }
 }
 
-/// Up to `count` recipients of a retransmission. Ring predecessors come first: a copy is missing,
-/// so a predecessor that sent none may lack the marker.
+/// Up to `count` recipients of a retransmission. Ring predecessors come first: a retransmission
+/// means that an expected copy did not arrive, so a predecessor may lack the marker.
 fn round_peers(cx: &mut Context<'_>, from: Option<NodeId>, count: usize) -> Vec<NodeId> {
     if count == 0 {
         return Vec::new();
@@ -149,7 +149,7 @@ fn round_peers(cx: &mut Context<'_>, from: Option<NodeId>, count: usize) -> Vec<
     peers
 }
 
-/// Removes the peers whose release does not support markers. If there are any, adds the first
+/// Removes the peers whose release does not support markers. If any were removed, adds the first
 /// `count` successors on rings built only from members that support markers. Those rings connect
 /// all such members.
 fn supporting(cx: &Context<'_>, mut peers: Vec<NodeId>, count: usize) -> Vec<NodeId> {

@@ -44,8 +44,8 @@ use temporary::TemporaryPeers;
 const GOSSIP_PEERS: usize = 2;
 /// Approximate number of hops that a rumor takes to reach everyone.
 const HOPS: u32 = 5;
-/// A predecessor's copy of a single leave counts as lost after the gossip interval divided by this.
-/// The wait is short, because no hop delays such a leave for batching.
+/// A predecessor that has not forwarded a single leave within the gossip interval divided by this
+/// is assumed to lack it. The wait is short, because no hop delays such a leave for batching.
 const REPAIR_DIVISOR: u32 = 5;
 /// On a busy host, the batching delay of a leave is this many times the wait for the CPU.
 const LEAVE_TURNS: u32 = 10;
@@ -57,7 +57,8 @@ pub(crate) struct Dissemination {
     bootstrap: Bootstrap,
     churn: Churn,
     markers: Markers,
-    /// A single leave that is the latest change. It is kept until the predecessors' copies are due.
+    /// The latest change, if it is a single leave. It is kept until the predecessors should have
+    /// forwarded it, and is then sent to those that have not.
     leave: Option<Rumor>,
 }
 
@@ -314,8 +315,8 @@ impl Dissemination {
         let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| cx.neighbors());
         cx.rng.shuffle(&mut peers);
         if self.backlog.queue().has_routine_due() {
-            // Predecessors go first: a copy is missing, so the one that should have sent it may
-            // lack the rumor.
+            // Predecessors go first: a routine rumor is due only if an expected copy did not
+            // arrive, so a predecessor may lack the rumor.
             let predecessors = cx.rings().predecessors();
             peers.sort_by_key(|peer| !predecessors.contains(peer));
         }
@@ -389,8 +390,8 @@ fn overload_delay(cx: &Context<'_>) -> Duration {
     cx.overload.extra(cx.config.gossip_interval)
 }
 
-/// The minimum batching delay for leaves on a host that is short of CPU time. Without it, each turn on
-/// the CPU would forward a single leave.
+/// The minimum batching delay for leaves on a host that is short of CPU time. Without it, the node
+/// would forward only one leave each time it is scheduled.
 fn cpu_delay(cx: &Context<'_>) -> Duration {
     (cx.overload.cpu_wait() * LEAVE_TURNS).min(cx.config.gossip_interval * 2)
 }

@@ -15,7 +15,7 @@ const GROWTH: f64 = 1.5;
 const FAILURES_GROWTH: f64 = 2.5;
 /// Idle time that halves the delay.
 const HALF_LIFE: Duration = Duration::from_millis(100);
-/// A flush within this many delays of the previous one counts as load.
+/// A flush counts as load if it follows the previous one within this many times the current delay.
 const BUSY_DELAYS: u32 = 2;
 /// Like `BUSY_DELAYS`, for flushes with declarations.
 const FAILURES_BUSY_DELAYS: u32 = 5;

@@ -165,8 +165,9 @@ impl Queue {
         taken.collect()
     }
 
-    /// Offers rumors to retransmit, with their restated flag, until `take` declines: most urgent,
-    /// least sent and oldest first. `uncovered` skips those that the fingerprint reflects.
+    /// Passes each rumor to retransmit, with its `restated` flag, to `take` until that returns
+    /// false. The order is most urgent, then least sent, then oldest. If `uncovered` is true,
+    /// rumors that the fingerprint reflects are skipped.
     pub(super) fn take_due(&mut self, uncovered: bool, mut take: impl FnMut(&Rumor, bool) -> bool) {
         let order = &self.order;
         let index = if uncovered {

@@ -1,9 +1,9 @@
 //! Ignores absurdly high incarnations and admissions, which a member could never exceed to refute them.
 //!
 //! Any fixed limit has the same flaw as the end of the integer range: a report at exactly the limit
-//! cannot be refuted. So the ceiling rises by one step, at most once per second, while reports
-//! exceed it. A refutation just above the ceiling is accepted at once or when it is repeated. Such
-//! reports would take 17 years to raise the ceiling to half of the integer range.
+//! cannot be refuted. So the ceiling rises by one step, at most once per second, while reports exceed it.
+//! A refutation just above the ceiling is accepted at once or when it is repeated. A steady stream of
+//! excessive reports would take 17 years to raise the ceiling to half of the integer range.
 
 use std::time::Duration;
 
@@ -83,7 +83,7 @@ impl Ceiling {
     }
 }
 
-/// Returns whether to keep what is left of the message.
+/// Removes the parts of a message that `admits` rejects. Returns whether to keep the rest.
 fn screen(message: &mut Message, admits: &mut impl FnMut(Life) -> bool) -> bool {
     let mut admits_rumor = |rumor: &Rumor| match rumor {
         Rumor::Absent { profile, .. } if !admits(profile.life) => false,

@@ -1,4 +1,5 @@
-//! Changes of the local node's membership: the lifecycle decides them, and they reset every component.
+//! Applies the joins and leaves that the lifecycle decides on. A change of cluster resets every
+//! component.
 
 use std::net::SocketAddr;
 
@@ -208,7 +209,8 @@ impl Engine {
         let member = roster
             .member(id)
             .map(|member| (member.standing.life, member.profile.address));
-        // A sender at another address may be a removed process whose name has a new holder.
+        // A sender at another address may be a removed process whose name has a new holder. That
+        // holder must not be marked as left.
         let moved = member.is_some_and(|(_, address)| address != from.address);
         if !(moved && roster.ended(id, Admission::default()).is_some()) {
             roster.mark_elsewhere(id);

@@ -99,7 +99,7 @@ impl Engine {
         let (standing, moved) = (member.standing, member.profile.address != from.address);
         if standing.state == State::Failed && !joins {
             self.on_packet_from_failed(now, id, packet);
-            // A sender that considers the local node removed would not listen.
+            // Do not notify a sender that considers the local node removed: it would ignore the message.
             let me = self.shared.local.id();
             if !rumors(packet).any(|rumor| matches!(rumor, Rumor::Removed { id, .. } if *id == me))
             {
@@ -115,9 +115,9 @@ impl Engine {
             && let Some(admission) = cx.roster.ended(id, Admission::default())
             && cx.may_notify(from)
         {
-            // The sender may be a removed process whose name has a new holder. It must hear of its
-            // removal before it hears of the new holder. A process with a later admission ignores
-            // the message.
+            // The sender may be a removed process whose name has a new holder. The sender must hear
+            // of its removal before it hears of the new holder. A process with a later admission
+            // ignores the message.
             for class in [Class::Datagram, Class::Reliable] {
                 cx.reply(
                     from,
@@ -155,8 +155,8 @@ impl Engine {
             }
             return false;
         }
-        // The sender's packets have this cluster's tag, and its tombstone may not have arrived yet.
-        // Its own tombstones would remove the members of this cluster.
+        // Ignore the side that this node has left, whose removals would evict members of this cluster.
+        // Its packets have the same cluster tag, and the sender's tombstone may not have arrived yet.
         if self.left_behind.contains(&id) {
             return false;
         }
@@ -284,7 +284,8 @@ impl Engine {
     fn sample_delay(&mut self, now: Instant, peer: NodeId, sent: Instant) {
         let late = self.lateness(now);
         let (config, overload) = (&self.shared.config, &mut self.shared.overload);
-        // Packets that arrived during a stall are handled before the timer that reveals it.
+        // Check for a stall here too: packets that arrived during one are handled before the late
+        // timer that reveals it.
         overload.ignore_acks(config, late, now);
         overload.on_ack(
             config,

@@ -53,8 +53,8 @@ impl Engine {
         });
     }
 
-    /// Starts a vote after which every token, for any name, exceeds `floor`. It has ended when
-    /// [`Elections::token_floor`] has reached `floor`. Leaders keep their leases and tokens.
+    /// Starts a vote after which every token, for any name, exceeds `floor`. The vote is complete
+    /// when [`Elections::token_floor`] has reached `floor`. Leaders keep their leases and tokens.
     ///
     /// # Errors
     /// If `floor` is too high, the quorum rule rules out elections, or the node has no quorum.

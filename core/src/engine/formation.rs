@@ -41,8 +41,9 @@ impl Engine {
         self.update_seed_wait(now);
     }
 
-    /// Reports that the operator has changed the seeds. From then on, as after a restart, a seed in
-    /// another cluster is no longer a sign that this node's cluster was formed twice.
+    /// Reports that the operator has changed the seeds. If the seeds with which a node formed its
+    /// cluster later lead to another one, the node concludes that the cluster was formed twice.
+    /// After this call, as after a restart, it no longer does.
     pub fn handle_seeds_replaced(&mut self, now: Instant) {
         self.vote(now, |voting, _| voting.forget_founding());
     }

@@ -145,7 +145,8 @@ impl Engine {
         true
     }
 
-    /// Returns whether the fingerprint changed, or `None` if there is nothing to gossip.
+    /// Notifies the components of a transition. Returns whether the fingerprint changed, or `None`
+    /// if there is nothing to gossip.
     fn on_transition(
         &mut self,
         now: Instant,
@@ -157,8 +158,8 @@ impl Engine {
         match transition {
             Transition::Stale | Transition::Unknown => {
                 if matches!(rumor, Rumor::Removed { .. }) {
-                    // Even a stale removal may end a voter's seat, although the member has rejoined
-                    // since.
+                    // A removal can end a voter's seat even if it is stale because the member has
+                    // since rejoined.
                     self.recount(now, id);
                 }
                 self.on_stale(rumor);

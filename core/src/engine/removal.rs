@@ -18,8 +18,8 @@ impl Engine {
         self.remove(now, name).map(drop)
     }
 
-    /// Removes a member, running or not. It cannot refute that. A stored member that has not been
-    /// seen since this node started can be removed too.
+    /// Removes a member, running or not. The member cannot refute its removal. A stored member that
+    /// has not been seen since this node started can be removed too.
     ///
     /// On a node with quorum, a voter is voted out first. The result is then [`Removal::Pending`], and
     /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`].

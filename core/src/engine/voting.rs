@@ -109,7 +109,7 @@ impl Engine {
         self.quorum.voting()?.unstored()
     }
 
-    /// Reports that a revision of the record is durable, which releases the votes in it.
+    /// Reports that a revision of the record is durable, so that the votes in it may be sent.
     pub fn votes_stored(&mut self, now: Instant, revision: u64) {
         self.vote(now, |voting, fleet| voting.on_stored(fleet, revision));
     }
@@ -178,7 +178,7 @@ impl Engine {
         quorum.update(&mut cx, evidence);
     }
 
-    /// Gives the election an input, and continues a leave or a removal that waited for it.
+    /// Passes an input to the voting state, and continues a leave or a removal that waited for a vote.
     pub(super) fn vote(&mut self, now: Instant, input: impl FnOnce(&mut VotingState, Fleet<'_>)) {
         let (quorum, mut cx, evidence) = self.quorum_at(now);
         if quorum.vote(&mut cx, evidence, input) && quorum.hand_over().is_zero() {
@@ -213,8 +213,8 @@ impl Engine {
     }
 
     pub(super) fn sweep_votes(&mut self, now: Instant) {
-        // In a cluster larger than the neighborhood, a small side is slow to reach the voters with
-        // its probes. Its own silent neighbors show sooner that it may be a minority.
+        // If not every member is a neighbor, a node on a small side takes long to probe the voters.
+        // The silence of its neighbors shows sooner that it may be in a minority.
         if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
             self.vote(now, VotingState::on_neighbours_silent);
         }

@@ -28,8 +28,8 @@ const LARGE_SYNC_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time without a new member after which the list counts as complete, even if churn keeps the
 /// fingerprints from matching.
 const STABLE: Duration = Duration::from_secs(1);
-/// The minimum time to catch up after a change of cluster. Preparing for the change may have used
-/// up the join's timeout.
+/// The minimum time allowed for catching up after a change of cluster. Preparing for the change may
+/// have used up the join's timeout.
 const TIME_MIN: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -95,8 +95,8 @@ impl CatchUp {
     }
 
     /// Counts a new member and schedules the next sync, since a large list takes many. If the
-    /// current sync was full, the next starts at once. Otherwise it starts when no record has
-    /// arrived for as long as the current sync has taken.
+    /// current sync has reached the record limit, the next starts at once. Otherwise it starts when
+    /// no record has arrived for as long as the current sync has taken.
     pub(super) fn on_member_added(&mut self, cx: &mut Context<'_>) {
         self.learned = cx.now;
         self.added += 1;

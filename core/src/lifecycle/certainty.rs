@@ -1,8 +1,9 @@
 //! Whether the local member list reflects the whole cluster, so that the node may answer from it.
 //!
 //! A node that lists only itself may be the whole cluster, or may not have found the rest. Every
-//! interface that answers for the cluster reads one value to tell these cases apart. That value
-//! depends on the voter set and not on the quorum rule, which may report quorum for any node.
+//! interface that answers questions about the whole cluster tells these cases apart by the node's
+//! `Uncertainty`. That value depends on the voter set and not on the quorum rule, because some
+//! rules report quorum even for a lone node.
 //!
 //! ```text
 //!   NotReached ─▶ certain ◀─▶ Isolated
@@ -20,7 +21,7 @@ pub(super) struct Certainty {
     is_isolated: bool,
     /// Whether the node was admitted by a member that had reached the cluster and so had the full list.
     has_list: bool,
-    /// Since when a node that has not reached its cluster has had a peer or a quorum.
+    /// Since when the node has had a peer or a quorum. It matters only until `has_reached` is set.
     contact_since: Option<Instant>,
     /// Whether that contact has lasted long enough for the other running members to appear.
     has_waited: bool,
@@ -62,7 +63,8 @@ impl Certainty {
         let is_alone = roster.present() == 1;
         let is_confirmed =
             support == Support::Confirmed || (support == Support::Partial && self.has_list);
-        // After a restart, one neighbor can confirm the quorum before the member list has arrived.
+        // Wait for the unseen members too: after a restart, one neighbor can confirm the quorum
+        // before the member list has arrived.
         let is_complete = is_confirmed && !roster.has_unseen();
         self.has_reached |= !is_catching_up && (is_complete || self.has_waited);
         let may_run = || {

@@ -54,8 +54,8 @@ impl Discovery {
         }
     }
 
-    /// Forgets the state of the current cluster. `is_discovered` is true if a seed is in the next
-    /// cluster.
+    /// Forgets the state of the current cluster. `is_discovered` is true if discovery found the
+    /// next cluster, which therefore contains one of the seeds.
     pub(super) fn reset(&mut self, now: Instant, is_discovered: bool) {
         self.proposals.clear();
         self.wait.reset(now);

@@ -10,8 +10,8 @@ use crate::time::Instant;
 
 /// Number of attempts when the target refuses the connection.
 const ATTEMPTS_MAX: u32 = 2;
-/// A timed-out attempt is retried while this much time is left. When hundreds of nodes join at
-/// once, the seed takes a few seconds to answer the last of them.
+/// A timed-out attempt is retried as long as at least this much time remains until the deadline.
+/// When hundreds of nodes join at once, the seed takes a few seconds to answer the last of them.
 const RETRY_TIME_MIN: Duration = Duration::from_secs(4);
 /// An attempt that takes at least this long to fail counts as timed out, not as refused.
 const TIMED_OUT_AFTER: Duration = Duration::from_secs(1);

@@ -4,8 +4,8 @@
 //! they have the same id. So a node that has seeds in its own cluster declines a grant from another
 //! cluster, unless:
 //!
-//! - it knows a member of the other cluster, which is then a part or the successor of its own; or
-//! - it formed its cluster because its seeds led to no other, and the same seeds now lead to one.
+//! - it knows a member of the other cluster, so that cluster split from its own or replaced it; or
+//! - it founded its cluster because its seeds led to none, and those seeds now lead to the other one.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -5,9 +5,9 @@
 //! not part of the cluster, or has been silent for [`Config::suspicion_max`]. The founding vote
 //! then asks each member.
 //!
-//! The node waits for a seed for as long as that seed refuses it. A seed with other credentials or
-//! an unexpected name cannot say whether it has a cluster, so such seeds count only if there are
-//! enough of them to be a cluster.
+//! The node also keeps waiting while a seed refuses to admit it. A seed with other credentials or
+//! an unexpected name cannot say whether it has a cluster, so the node waits for such seeds only if
+//! there are enough of them to be a cluster.
 //!
 //! [`Config::suspicion_max`]: crate::Config::suspicion_max
 
@@ -225,7 +225,7 @@ impl Seed {
         match self.state {
             State::Unasked => true,
             State::Met => false,
-            // Discovery asks again for as long as it lists the seed.
+            // Discovery asks again for as long as it lists the seed, and each failure renews `at`.
             State::Refused(at) | State::Untrusted(at) => cx.now.since(at) < LISTED_FOR,
             State::Silent(since) => cx.now.since(since) < cx.config.suspicion_max,
         }

@@ -496,8 +496,8 @@ impl Roster {
         standing: Standing,
         age: u32,
     ) -> Transition {
-        // Accept a failure record that equals the stored state, unless the member was reaped. The
-        // entry may only have been stored across a restart.
+        // Accept a failure record that equals the stored state, unless the member was reaped. An
+        // entry that was not reaped is in the address book only because the local node restarted.
         match self.book.get(id) {
             Some(floor)
                 if !standing.is_present()

@@ -21,7 +21,7 @@ use crate::name::NodeId;
 use crate::output::PartitionKind;
 use crate::time::Instant;
 
-/// If a failed member keeps sending for this long without refuting, it is assumed to receive nothing.
+/// A failed member that has not refuted this long after a packet from it is assumed to receive nothing.
 const REFUTE_WAIT: Duration = Duration::from_secs(2);
 /// The partition is one-way if one in this many lost members is heard. Not all of them are heard,
 /// because they stop sending once they declare this side failed.
@@ -98,7 +98,7 @@ pub(crate) struct Classifier {
     closed: BTreeMap<NodeId, Instant>,
     /// Whether anything changed since the last assessment.
     dirty: bool,
-    /// Since when more members are lost than was reported.
+    /// When the first member was lost that has not been reported yet.
     grown: Option<Instant>,
     open: Option<Active>,
     /// Set while the local node is cut off from everyone.
@@ -139,7 +139,7 @@ impl Classifier {
         returned.is_none_or(|at| now.since(at) < wait)
     }
 
-    /// Since when all affected members but one are back.
+    /// If all affected members but one are back, when the partition last changed.
     pub(crate) fn one_left_since(&self) -> Option<Instant> {
         let open = self.open.as_ref()?;
         (open.affected.len() == open.back.len() + 1).then_some(open.changed)
@@ -243,7 +243,8 @@ impl Classifier {
         let Some(first) = lost.clone().next() else {
             return false;
         };
-        // An earlier single failure may be a crash, so the partition starts with the first pair.
+        // An earlier single failure may be a crash, so the partition starts with the first two
+        // failures that are within `cut_window` of each other.
         let mut pairs = lost.clone().zip(lost.skip(1));
         let pair = pairs.find(|(one, next)| next.since(*one) <= config.cut_window);
         let open = self.open.as_ref().map(|open| open.since);
@@ -296,8 +297,8 @@ impl Classifier {
                 open.returned = Some(now);
                 open.back.insert(id);
                 if let Return::SameProcess(side) = how {
-                    // Only the ids of affected members count: a side that chose its id early may
-                    // have chosen a member of the local side.
+                    // Count a side id only if it is an affected member's id: a side that chose its
+                    // id early may have taken that of a member of the local side.
                     open.sides
                         .extend(side.filter(|side| open.affected.contains(side)));
                 }
@@ -366,8 +367,8 @@ impl Classifier {
         self.closed.remove(&id);
     }
 
-    /// Takes the heard members to gossip, until half of the lost are known to be heard. That is
-    /// twice what classification needs, because not every node gets every rumor.
+    /// Takes the members to report as heard. Returns none once half of the lost members are known to be
+    /// heard. That is twice what classification needs, because not every node gets every rumor.
     pub(crate) fn take_heard(&mut self, now: Instant) -> Vec<NodeId> {
         let patient = |(_, at): &(&NodeId, &Instant)| now.since(**at) >= REFUTE_WAIT;
         let known = self.heard_of_lost() * 2 >= self.lost.len();
@@ -405,8 +406,8 @@ impl Classifier {
         }
     }
 
-    /// Reclassifies. `others` counts the other cluster members, and `awaited` the members not known
-    /// to have failed, the local node included.
+    /// Reclassifies. `others` is the number of other cluster members. `awaited` is the number of
+    /// members not known to have failed, including the local node.
     pub(crate) fn assess(
         &mut self,
         config: &Config,

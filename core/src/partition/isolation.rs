@@ -8,9 +8,10 @@ use crate::name::NodeId;
 use crate::output::PartitionKind;
 use crate::time::Instant;
 
-/// With fewer other members, their silence is a failure and not isolation.
+/// Minimum number of other members for isolation. With fewer, their silence counts as their failure.
 pub(super) const OTHERS_MIN: usize = 2;
-/// Time without any packet after which a node is isolated, in multiples of the usual silence.
+/// Time without any packet after which a node is isolated, in multiples of the longer of
+/// `silence_min` and `probe_interval`.
 const ISOLATED_SILENCES: u32 = 3;
 /// The same limit for a node that receives packets but no replies. It is longer because a reply
 /// needs two packets to arrive.
@@ -74,8 +75,8 @@ impl ReachCheck {
     }
 }
 
-/// How the local node is cut off from all `others`, if it is. `was` is the previous kind: a node
-/// whose packets are lost soon receives none either, and stays one-way.
+/// How the local node is cut off from all `others`, if it is. `was` is the previous kind. A node whose
+/// outbound packets are lost soon stops receiving too, and its partition then still counts as one-way.
 pub(super) fn isolation(
     config: &Config,
     connectivity: Connectivity,

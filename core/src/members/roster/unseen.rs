@@ -40,8 +40,8 @@ impl Roster {
         self.unseen.contains(&id)
     }
 
-    /// Whether an unseen member was live when the local node stopped, so that no known partition
-    /// separates the two.
+    /// Whether a member is unseen and was live when the local node stopped, which means that no
+    /// known partition separates the two.
     pub(crate) fn is_awaited(&self, id: NodeId) -> bool {
         let entry = self.acquaintance(id);
         entry.is_some_and(|entry| entry.standing.state == State::Alive) && self.is_unseen(id)
