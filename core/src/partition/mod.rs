@@ -29,7 +29,7 @@ pub(crate) use isolation::{Connectivity, is_deaf};
 const ASSESS_DELAY: Duration = Duration::from_millis(500);
 /// Replaces `ASSESS_DELAY` during a partition.
 const REASSESS_DELAY: Duration = Duration::from_millis(200);
-/// Interval of the assessments that wait for peers to agree.
+/// Interval between assessments while the node waits for its peers to agree.
 const AGREEMENT_POLL: Duration = Duration::from_millis(100);
 /// Minimum time between two listings of the members that an isolated node cannot reach. Such a node
 /// runs an assessment on every packet, and sorting 100,000 names takes a tenth of a second.
@@ -43,8 +43,8 @@ pub(crate) struct Partitions {
     arrivals: Arrivals,
     /// The partition as published.
     description: Option<Partition>,
-    /// When, and from which roster, `description` was built. Set only if it lists all members
-    /// because the local node is isolated.
+    /// When `description` was built, and from which roster. Set only while the local node is isolated,
+    /// because the description then lists all other members.
     listed_all: Option<(Instant, RosterDigest)>,
     /// The members that are exempt from reaping.
     retained: BTreeSet<NodeId>,
@@ -74,7 +74,7 @@ pub(crate) struct Reachability<'a> {
     pub(crate) lost: &'a BTreeSet<NodeId>,
     /// When the active partition last changed.
     pub(crate) changed: Option<Instant>,
-    /// Since when all members affected by the active partition are back, except one.
+    /// If exactly one member of the active partition is still missing, since when that has been so.
     pub(crate) one_left_since: Option<Instant>,
 }
 
@@ -171,8 +171,8 @@ impl Partitions {
         profile: &Profile,
         before: Option<Instance>,
     ) -> bool {
-        // The process of a member known only from storage is unknown. If the member names a side,
-        // it has not restarted, because a new process names no side.
+        // For a member known only from storage, there is no earlier instance to compare with. If its
+        // profile has a side id, it has not restarted, because a new process starts without one.
         let same = before == Some(profile.instance)
             || (before == Some(Instance::UNKNOWN) && profile.side.is_some());
         let how = if same {
@@ -204,14 +204,15 @@ impl Partitions {
         self.classifier.is_checking_reach()
     }
 
-    /// Takes the declarations to gossip for failed members that are heard but do not refute.
+    /// Returns failure declarations to gossip, about failed members whose packets still arrive but that
+    /// do not refute. Each declaration has the `heard` flag set.
     pub(crate) fn take_heard(&mut self, cx: &Context<'_>) -> Vec<Failed> {
         heard_declarations(cx, self.classifier.take_heard(cx.now))
     }
 
-    /// A sample of the declarations about heard members, to repeat for the members of this side
-    /// that missed them. Empty on a busy host, because false failures under overload also look like
-    /// a one-way partition.
+    /// A sample of the declarations with the `heard` flag, to gossip again because some members of this
+    /// side may have missed them. Empty on a busy host, because false failures under overload also look
+    /// like a one-way partition.
     pub(crate) fn repeat_heard(&mut self, cx: &mut Context<'_>) -> Vec<Failed> {
         if cx.overload.is_busy() {
             return Vec::new();
@@ -357,9 +358,9 @@ impl Partitions {
         }
     }
 
-    /// Without autoheal, an isolated node declares all other members failed, just as they declare
-    /// it failed. Otherwise it would return by itself and merge sides that only an operator may
-    /// merge.
+    /// The failures that an isolated node has to declare. Without autoheal, it declares all other
+    /// members failed, just as they declare it failed. Otherwise it would return by itself and merge
+    /// sides that only an operator may merge.
     pub(crate) fn isolation_failures(&self, cx: &Context<'_>) -> Vec<Failed> {
         let is_isolated = self.kind() == Some(PartitionKind::Isolated);
         if cx.config.autoheal || !is_isolated || cx.roster.present() <= 1 {

@@ -1,5 +1,5 @@
-//! Quorum and the split-brain policies by the local member list, while [`crate::voting`] is
-//! suspended or not enabled.
+//! Decides quorum and applies the split-brain policy by counting the local member list. Used while
+//! [`crate::voting`] is suspended or not enabled.
 
 use super::census::Census;
 use super::downing::Downing;

@@ -1,4 +1,4 @@
-//! Quorum and the split-brain policies by the outcome of [`crate::voting`].
+//! Decides quorum and applies the split-brain policy from the outcome of [`crate::voting`].
 
 use super::census::Census;
 use super::downing::Downing;
@@ -80,9 +80,9 @@ impl ByVote<'_> {
             && reach.one_left_since.is_some_and(is_recent)
     }
 
-    /// The member count for a static quorum of `least`. If `least` is a majority, a stale member
-    /// list must not be enough to reach it. Without the voters' confirmation, suspects do not
-    /// count, and neither do members that were listed too recently to have been probed.
+    /// The member count for a static quorum of `least`. If `least` is a majority of the cluster, a
+    /// stale member list must not be enough for quorum. Until the voters confirm it, the count
+    /// therefore excludes suspects, and members that were listed too recently to have been probed.
     fn sides_for_static(&self, least: u32) -> Sides {
         let mut sides = self.census.sides();
         let is_majority = self.census.roster.cluster_size() < 2 * least as usize;

@@ -67,7 +67,7 @@ impl<'a> Rule<'a> {
         }
     }
 
-    /// The rule, if votes decide. Used for inputs that do not apply when members are counted.
+    /// The voting rule, or `None` if quorum is decided by counting members.
     pub(super) fn by_vote(self) -> Option<ByVote<'a>> {
         match self {
             Self::ByVote(rule) => Some(rule),
@@ -85,7 +85,8 @@ impl Census<'_> {
         }
     }
 
-    /// The number of other live members that have been healthy for less than `suspicion_max`.
+    /// The number of other live members that are suspected, or have been healthy for less than
+    /// `suspicion_max`.
     pub(super) fn unproven(&self) -> usize {
         let is_recent = |since| self.now.since(since) < self.config.suspicion_max;
         let others = self.roster.by_id().filter(|&(id, _)| id != self.me);

@@ -28,7 +28,7 @@ impl Downing {
         })
     }
 
-    /// `missing_voters` may include nodes that the roster does not list.
+    /// Takes the local node down. `missing_voters` may include nodes that the roster does not list.
     pub(super) fn go_down(
         &mut self,
         cx: &mut Context<'_>,

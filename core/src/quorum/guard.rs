@@ -1,10 +1,10 @@
 //! Withholds quorum while overload may be hiding a partition.
 //!
 //! A minority must lose quorum within `quorum_overlap_max`, and a slowed detector takes longer than
-//! that to find all unreachable members. A slowed node therefore acts on the first signs. A busy
-//! host postpones declarations, so there the sign is an overdue vote, which the whole side learns
-//! about. The voter set is unaffected, so quorum returns without a vote, and no split-brain policy
-//! applies.
+//! that to find all unreachable members. A slowed node therefore gives up quorum at the first signs of
+//! a partition. A busy host postpones failure declarations, so it relies on another sign: an overdue
+//! vote, which the whole side learns about. Withholding quorum does not change the voter set, so quorum
+//! returns without a vote, and no split-brain policy applies.
 
 use super::Evidence;
 use crate::config::QuorumRule;
@@ -14,8 +14,8 @@ use crate::time::Instant;
 
 /// Number of unresponsive members that may be the first sign of a partition.
 const UNRESPONSIVE_MIN: usize = 3;
-/// Failures are gossiped from the whole cluster, so they are a sign only if at least one in this
-/// many members is unresponsive.
+/// A node hears of every failure in the cluster, so failures suggest a partition only if at least `1 /
+/// FAILED_ONE_IN` of the members are unresponsive.
 const FAILED_ONE_IN: usize = 50;
 /// How many times a node may have to wait for the CPU before its whole side has noticed a partition.
 const TURNS_TO_NOTICE: u32 = 300;
@@ -25,8 +25,7 @@ pub(super) struct Guard {
     withholds: bool,
     /// When the node was last slowed.
     slowed: Option<Instant>,
-    /// When the node's waits for the CPU were last so long that it could not notice a partition in
-    /// time.
+    /// The last time that the node's CPU delay was too long for it to notice a partition in time.
     starved: Option<Instant>,
     /// Since when it has known that a vote is overdue.
     overdue: Option<Instant>,
@@ -41,7 +40,8 @@ impl Guard {
         self.withholds
     }
 
-    /// `is_overdue`: this side is late with the vote that would prove its quorum.
+    /// Decides whether to withhold quorum. `is_overdue` means that this side is late with the vote that
+    /// would prove its quorum.
     pub(super) fn update(&mut self, cx: &Context<'_>, evidence: Evidence<'_>, is_overdue: bool) {
         let (present, failed) = (cx.roster.present(), cx.roster.failed());
         let window = cx.config.quorum_overlap_max();
@@ -65,8 +65,8 @@ impl Guard {
             self.starved = Some(cx.now);
         }
         let was_starved = (self.starved).is_some_and(|at| cx.now.since(at) < window / 2);
-        // A returning minority passes its overdue vote on to the majority. The majority needs time
-        // to hold that vote, so it counts as a sign only after `suspicion_min`.
+        // When a partition heals, the majority inherits the minority's overdue vote and needs time to
+        // complete it. An overdue vote therefore counts as a sign only after `suspicion_min`.
         self.overdue = is_overdue.then(|| self.overdue.unwrap_or(cx.now));
         let stays_overdue =
             (self.overdue).is_some_and(|at| cx.now.since(at) >= cx.config.suspicion_min);

@@ -127,8 +127,8 @@ impl Quorum {
         self.held && self.down().is_none() && by_vote.is_none_or(|rule| rule.keeps())
     }
 
-    /// How much the cluster supports the local member list, whatever the quorum rule.
-    /// `is_learning`: the node has not reached its cluster yet.
+    /// How far the local member list is confirmed by a majority, whatever the configured quorum rule.
+    /// `is_learning` means that the node has not reached its cluster yet.
     pub(crate) fn support(&self, roster: &Roster, me: NodeId, is_learning: bool) -> Support {
         let by_vote = self
             .voting()
@@ -139,7 +139,8 @@ impl Quorum {
         })
     }
 
-    /// `awaited`: the seeds that a new node waits for, or `None` if the node is not waiting.
+    /// The quorum status to report. `awaited` holds the seeds that a new node waits for, or `None` if
+    /// the node is not waiting.
     pub(crate) fn status(
         &self,
         config: &Config,
@@ -163,7 +164,7 @@ impl Quorum {
         }
         status.is_spare |= rule == QuorumRule::None && config.split_brain == SplitBrain::Off;
         let by_vote = status.awaited.clone();
-        // A static quorum that has enough members also waits for the voters.
+        // Even with enough members, a static quorum may be waiting for the voters' confirmation.
         let awaits_voters = match rule {
             QuorumRule::Static(least) => {
                 roster.healthy_ids().count() >= least as usize
@@ -212,14 +213,16 @@ impl Quorum {
         self.initialize(cx, evidence);
     }
 
-    /// Keeps a node down that was down before its restart, while stored members are unseen.
+    /// For a node that was down before its restart: takes it down again if any stored member is still
+    /// unseen.
     pub(crate) fn resume_down(&mut self, cx: &mut Context<'_>) {
         if cx.config.split_brain != SplitBrain::Off && cx.roster.has_unseen() {
             self.downing.go_down(cx, cx.roster.present(), 0, true);
         }
     }
 
-    /// Keeps a node down that was down before its restart, if its side loses by the stored voter set.
+    /// For a node that was down before its restart: takes it down again if its side loses according to
+    /// the stored voter set.
     pub(crate) fn resume_down_by_vote(&mut self, cx: &mut Context<'_>, evidence: Evidence<'_>) {
         if let Some(rule) = Rule::choose(cx, evidence, self.voting.as_deref()).by_vote()
             && self.downing.down().is_none()

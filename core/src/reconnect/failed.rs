@@ -10,11 +10,11 @@ use crate::output::{Class, Target};
 
 /// Every nth attempt goes to the address book instead of a failed member.
 const ADDRESS_BOOK_EVERY: u32 = 4;
-/// Nodes whose process ended are candidates for contact in only one of this many intervals. Most
-/// have gone for good, and an unanswered dial costs as much as half a minute of probes.
+/// Nodes whose process has ended may be contacted only in every nth `heal_interval`. Most have gone for
+/// good, and an unanswered dial costs as much as half a minute of probes.
 const DEPARTED_EVERY: u64 = 64;
-/// Approximate attempts per lost member and `heal_interval`, by the whole cluster. More would
-/// hardly heal sooner, and each failed dial delays the next dial.
+/// Approximate number of times that the whole cluster tries each lost member per `heal_interval`. More
+/// would hardly heal sooner, and each failed dial delays the next dial.
 const ATTEMPTS_PER_MEMBER: usize = 30;
 /// Maximum number of address changes to follow.
 const MOVES_MAX: usize = 16;
@@ -67,7 +67,8 @@ impl FailedContacts {
     }
 }
 
-/// Whether the node's process is known to have ended. A new process makes contact itself.
+/// Whether the node's process is known to have ended. Such a node rarely needs to be contacted, because
+/// it makes contact itself when it restarts.
 fn has_ended(entry: &Acquaintance) -> bool {
     entry.standing.state == State::Left || (entry.forgotten && entry.crashed)
 }
@@ -83,8 +84,9 @@ fn contact_stored(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
     }
 }
 
-/// If a live member now has `address`, continues with that member's former address, and so on. After
-/// a restart with shuffled addresses, the lost members are at the end of such chains.
+/// Finds an address, starting from `address`, that no live member uses. If a live member has taken the
+/// address, that member's former address is tried next, and so on. After a restart that shuffled the
+/// addresses, such a chain ends at a lost member.
 fn non_member_address(cx: &Context<'_>, mut address: SocketAddr) -> Option<SocketAddr> {
     for _ in 0..MOVES_MAX {
         let Some(id) = cx.roster.present_at(address) else {

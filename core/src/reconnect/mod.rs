@@ -76,8 +76,9 @@ impl Reconnect {
         self.unseen.on_stall(stall, now);
     }
 
-    /// Whether to sync with a failed member that sent `packet` across a one-way partition. An ack
-    /// shows that it receives again, but the refutations that it missed are no longer gossiped.
+    /// Whether to sync with a failed member that sent `packet` across a one-way partition. An ack shows
+    /// that the member receives packets again. A sync is then needed because the refutations that it
+    /// missed are no longer gossiped.
     pub(crate) fn should_sync(&self, cx: &mut Context<'_>, packet: &Packet) -> bool {
         let is_ack = |message: &Message| matches!(message, Message::Ack(_));
         packet.messages.iter().any(is_ack) && cx.is_sampled(SYNC_SAMPLE)

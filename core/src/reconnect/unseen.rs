@@ -13,7 +13,7 @@ use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// Port checks per round, which is what their rate limit allows.
+/// Number of port checks per round: the most that the rate limit on port checks allows.
 const CHECKS_PER_ROUND: usize = 100;
 /// Maximum number of rounds. With more, the results of the first round would expire.
 const ROUNDS_MAX: usize = 25;
@@ -89,7 +89,8 @@ impl UnseenWait {
             return Some(UnseenStep::CheckPorts(round));
         }
         let mut ids: Vec<_> = cx.roster.unseen().collect();
-        // Earlier crashes go first, so that they do not make another failure look like a partition.
+        // Members that had crashed before the restart go first. Otherwise they would seem to fail
+        // together with another member, which looks like a partition.
         ids.sort_by_key(|&id| !had_crashed(cx, id));
         Some(UnseenStep::Fail {
             ids,

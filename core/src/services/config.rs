@@ -27,7 +27,8 @@ pub struct ServicesConfig {
     /// replica can bring deleted keys back if more writers than this came and went while it was
     /// away. From 1 to 65,536. Default 8,192.
     pub writers_max: usize,
-    /// How long the hidden keys of a node that is not running stay in storage. Default 1 hour.
+    /// How long the keys that a node owns are kept, hidden, while that node is not running. Default 1
+    /// hour.
     pub orphan_grace: Duration,
     /// How long a user event is kept for members that missed it. From 1 s to 1 hour. Default 60 s.
     pub event_window: Duration,

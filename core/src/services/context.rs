@@ -37,7 +37,7 @@ impl RunId {
     }
 }
 
-/// A version vector: the last write or event that a node has seen of each run.
+/// A version vector: for each run, the sequence number of the last write or event that a node has seen.
 pub(crate) type Seen = BTreeMap<RunId, u64>;
 
 pub(super) fn covers(seen: &Seen, run: RunId, sequence: u64) -> bool {

@@ -19,8 +19,8 @@ const FANOUT: usize = 3;
 /// The time to the next round doubles between these bounds.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_millis(800);
-/// After this many stopping peers have confirmed, the whole cluster is assumed to be stopping,
-/// unless a peer that was asked has not confirmed yet.
+/// The whole cluster is assumed to be stopping once this many stopping peers have confirmed the handoff
+/// and no peer that was asked has yet to confirm it.
 const STOPPING_MAX: usize = 8;
 
 #[derive(Debug)]

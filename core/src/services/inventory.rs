@@ -18,7 +18,8 @@ use crate::name::NodeId;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Inventory {
     pub(super) writes: Option<Seen>,
-    /// The writes on the sender's disk, if the sender has further writes only in memory.
+    /// The writes on the sender's disk. Set only if they differ from `writes`, which includes those
+    /// that are only in memory.
     pub(super) stored: Option<Seen>,
     pub(super) events: Option<Seen>,
     pub(super) key_count: Option<usize>,
@@ -27,7 +28,7 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    /// What a pull of release 0.1.1 says about its sender.
+    /// Derives the inventory of a peer of release 0.1.1 from its pull. `None` for any other message.
     pub(super) fn of_pull(body: &Body) -> Option<Self> {
         let (writes, events) = match body {
             Body::Sync(message) => (Some(message.seen()?.clone()), None),

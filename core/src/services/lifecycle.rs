@@ -34,7 +34,8 @@ pub struct Lifecycle {
     /// driver knows the reason, so [`Services::lifecycle`](super::Services::lifecycle) leaves it
     /// `None`.
     pub uncertainty: Option<Uncertainty>,
-    /// Whether the node has obtained the cluster's keys, so that a key which it lacks does not exist.
+    /// Whether the node has obtained the cluster's keys, so that a missing key can be taken not to
+    /// exist.
     pub is_synchronized: bool,
     /// Keys that the fetch in progress has received.
     pub keys_received: usize,
@@ -57,7 +58,8 @@ pub struct Outstanding {
     pub events: u64,
     /// Queries that this node is asking or answering.
     pub queries: usize,
-    /// Whether this node has events of any sender, or could report them as missed.
+    /// Whether this node knows of user events from any sender. Expired events count too, because the
+    /// node can still tell a peer that it missed them.
     pub holds_events: bool,
     /// Whether a member that keeps running has confirmed the current handoff.
     pub is_replicated: bool,

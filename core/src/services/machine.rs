@@ -45,12 +45,13 @@ pub struct Services {
     is_handing_over: bool,
     /// The node announces keys while this is above zero.
     holder_ticks: u32,
-    /// Since when the node has had keys to compare, and has not agreed with a peer.
+    /// The start of the current period in which the node's keys have matched no peer's. `None` if there
+    /// is nothing to compare.
     unconfirmed_since: Option<Instant>,
     /// When the next digest is due. `None` while this node holds nothing.
     tick_at: Option<Instant>,
     ticks: usize,
-    /// When to fetch what is missing before an out-of-order broadcast, and from which peer.
+    /// After an out-of-order broadcast: when to fetch its missing predecessors, and from which peer.
     repair: Option<(Instant, NodeId)>,
 }
 
@@ -93,8 +94,8 @@ impl Services {
         }
     }
 
-    /// Makes this node recover its own keys from its peers. Call it if the stored state was
-    /// damaged. Without this call, a node that has no stored state deletes those keys.
+    /// Makes this node recover its own keys from its peers. Call it if the stored state was damaged.
+    /// Otherwise a node that starts without stored state deletes its own keys from the cluster.
     pub fn recover_owned_keys(&mut self) {
         self.kv.recover_owned_keys();
     }
@@ -125,8 +126,8 @@ impl Services {
         }
     }
 
-    /// The node is in another cluster now. Its user events are dropped and its key-value state is
-    /// kept, to merge with that cluster's. Set the new members next.
+    /// Reports that the node has moved to another cluster. Its user events are dropped and its
+    /// key-value state is kept, to merge with that cluster's. Set the new members next.
     pub fn change_cluster(&mut self, now: Now) {
         self.enter_first_cluster(now);
         self.events = Events::new(now.instant);
@@ -268,7 +269,8 @@ impl Services {
     }
 
     /// Reports that the last record is on the disk. A driver with a disk also calls this once at the
-    /// start. The node then confirms a peer's handoff only with writes that it has stored.
+    /// start. From the first call on, the node confirms a peer's handoff only once the peer's writes
+    /// are on the disk.
     pub fn confirm_stored(&mut self) {
         self.kv.confirm_stored();
     }

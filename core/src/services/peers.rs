@@ -117,7 +117,7 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    /// `members` may include this node.
+    /// Builds the ring as seen from the local node `id`, which `members` may or may not include.
     pub(super) fn new(id: NodeId, members: impl IntoIterator<Item = Peer>) -> Self {
         let mut all: Vec<_> = members.into_iter().collect();
         all.sort_unstable_by_key(|peer| peer.id);

@@ -7,7 +7,8 @@
 //! [`HOLDERS_MAX`] of them. After [`SILENCE_WAIT`], a majority of the holders is enough.
 //!
 //! Members of release 0.1.1 announce nothing, so each counts as a holder until it has answered or
-//! `SILENCE_WAIT` has passed. After that time, the keys of one such member are enough.
+//! `SILENCE_WAIT` has passed. After that time, it is enough to have fetched the keys of one such
+//! member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -50,7 +51,7 @@ impl Default for State {
 
 #[derive(Debug, Default)]
 struct Search {
-    /// Holders that have answered, and whose writes this node has not all seen yet.
+    /// Holders that have answered, and that have writes which this node still lacks.
     awaited: BTreeMap<NodeId, Inventory>,
     /// Holders whose writes this node has, but which were not synchronized.
     merged: BTreeSet<NodeId>,
@@ -64,7 +65,7 @@ struct Search {
 }
 
 impl Readiness {
-    /// For a driver that does not say which members hold keys.
+    /// Treats the node as synchronized, for a driver that does not say which members hold keys.
     pub(super) fn assume(&mut self) {
         self.state = State::Synchronized;
     }
@@ -184,7 +185,8 @@ impl Search {
         if self.ask_at.is_some_and(|at| now < at) {
             return false;
         }
-        // A retry may also go to a merged holder, which may have become synchronized since.
+        // A retry may also go to a holder in `merged`, because it may have become synchronized since it
+        // answered.
         let is_retry = self.ask_at.replace(now + ASK_INTERVAL).is_some();
         if !kv.is_fetching() {
             let holders = holders(&cx.peers, with_old).filter(|peer| is_retry || is_open(peer));

@@ -104,7 +104,7 @@ impl Checks {
         if self.gone.remove(&joiner) {
             self.asked.insert(joiner);
         }
-        // The target also gains members without a join command of its own.
+        // The target may now gain a member without a join command of its own, which is no violation.
         self.gone.remove(&target);
     }
 

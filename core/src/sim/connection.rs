@@ -133,8 +133,8 @@ impl Connections {
             .map(|c| c.opened.max(now))
     }
 
-    /// Closes one end, and both if the peer is `told`. Returns the process at the other end, if the
-    /// connection was open.
+    /// Closes the end at `from`. If `told`, the peer learns of it, and its end closes too. Returns the
+    /// process at the other end, if the connection was open.
     pub(super) fn close(&mut self, from: usize, life: Life, to: usize, told: bool) -> Option<Life> {
         let (key, end) = key(from, to);
         let held = self.table.get_mut(&key);

@@ -60,7 +60,8 @@ impl Machine {
     }
 }
 
-/// Fair scheduling on [`Machine::cores`], and the work of an agent besides its packets.
+/// A host that schedules all processes fairly on [`Machine::cores`]. It also charges each agent for
+/// work other than packets and handshakes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SharedHost {

@@ -22,7 +22,8 @@ const CERTIFICATE_PACKETS: usize = 3;
 pub(super) struct Dial<P: Protocol> {
     pub(super) life: Life,
     pub(super) begun: Instant,
-    /// The timeout while only datagrams wait. With a stream, `timeout` applies.
+    /// The dial's timeout if only datagrams are waiting for it. If a stream is waiting, `timeout`
+    /// applies.
     pub(super) datagram_timeout: Duration,
     pub(super) timeout: Duration,
     /// Whether it still waits for its turn to start.

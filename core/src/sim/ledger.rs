@@ -32,9 +32,9 @@ pub struct Ledger {
     /// Nodes that the scenario impairs, for example by pauses or packet loss. Declaring them failed
     /// does not count as false.
     pub unwell: BTreeSet<usize>,
-    /// Whether a failure event also counts as false at a node that can send to the member but not
-    /// receive from it. A few nodes with inbound loss should recognize that the fault is local, but
-    /// a whole side cannot. Default `false`.
+    /// Whether a failure event counts as false even if the node that emits it can send to the member
+    /// but not receive from it. Set it when only a few nodes have inbound loss: they should recognize
+    /// that the fault is local, which a whole side of a partition cannot. Default `false`.
     #[doc(alias = "inbound loss")]
     pub deaf_too: bool,
     /// The member state changes at all nodes, up to [`Ledger::notes_max`].

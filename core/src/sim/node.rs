@@ -41,7 +41,7 @@ pub struct Node<P: Protocol> {
     pub tags: BTreeMap<String, String>,
     /// The offset of the host's wall clock, in milliseconds. Positive is ahead.
     pub wall_offset_ms: i64,
-    /// How far ahead the engine's time begins in a new process, as on a host whose clock is wrong.
+    /// How far the engine's clock is ahead when a process starts, as on a host whose clock is wrong.
     pub clock_ahead: Duration,
     /// The drift of the host's clock, in parts per million. Positive is faster.
     pub drift_ppm: i64,
@@ -104,10 +104,10 @@ pub struct Process<P: Protocol> {
     pub(super) writing: bool,
     /// When a peer last failed to answer this process.
     pub(super) unanswered: Option<Instant>,
-    /// Number of peers that ignored this process's reset probes since it last dialed such a peer
-    /// anyway.
+    /// Number of dials whose reset probes went unanswered. It returns to 0 when the process tries a
+    /// handshake despite the silence.
     pub(super) silent: u32,
-    /// The process dials a silent peer when `silent` reaches this number.
+    /// The process tries such a handshake when `silent` reaches this number.
     pub(super) tried_every: u32,
     clock: Clock,
     woken: (Instant, u32),

@@ -28,8 +28,8 @@ pub(super) struct PortCheck {
 }
 
 impl<P: Protocol> World<P> {
-    /// Sends a port check. A port check follows an unanswered ping, which is recorded because other
-    /// peers may be down too.
+    /// Sends a port check. It follows an unanswered ping, so other peers may be down too. The timeout
+    /// is recorded, which makes the next dials start with reset probes.
     pub(super) fn send_port_check(&mut self, from: usize, at: Contact) {
         self.note_unanswered(from);
         self.spend(from, self.machine.packet);

@@ -135,8 +135,8 @@ pub trait Protocol: Sized {
         0
     }
 
-    /// How long a datagram waits for a connection, which also limits a handshake that only
-    /// datagrams need. Defaults to zero.
+    /// How long a datagram waits for a connection. A handshake is also abandoned after this time if
+    /// only datagrams are waiting for it. Defaults to zero.
     #[doc(alias = "dial timeout")]
     fn cold_patience(_config: &Self::Config) -> Duration {
         Duration::ZERO

@@ -45,8 +45,8 @@ impl<P: Protocol> World<P> {
         self.nodes[from].process_mut().unanswered = Some(self.now);
     }
 
-    /// Sends the next reset probe, or ends the dial after the last one. A few silent peers are
-    /// still dialed, because a network may drop everything but handshakes on new flows.
+    /// Sends the next reset probe, or ends the dial after the last one. A few silent peers are still
+    /// dialed, because some networks drop a new flow unless it begins with a handshake.
     pub(super) fn step_reset_probes(&mut self, from: usize, to: SocketAddr, probes_sent: u32) {
         let dial = self
             .dials

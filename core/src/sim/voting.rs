@@ -126,7 +126,8 @@ impl<P: Protocol> World<P> {
             cluster: engine.membership().cluster.0,
             record: record.clone(),
         };
-        // The simulated membership is stored at once, and shares a file with the record.
+        // The record shares a file with the membership, which the simulator stores at once. The first
+        // record in a new cluster is therefore stored without delay.
         let stored = &mut self.nodes[node].votes;
         if stored
             .as_ref()

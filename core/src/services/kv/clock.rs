@@ -11,7 +11,8 @@
 //! later eras  1 | era - 1 (17 bits) | milliseconds (42 bits) | counter (4 bits)
 //! ```
 //!
-//! Release 0.1.1 has no eras, but compares timestamps as numbers, so it keeps the same writes.
+//! Release 0.1.1 has no eras, but compares timestamps as numbers, so it picks the same winner for each
+//! key.
 //!
 //! Source: Kulkarni et al., "Logical Physical Clocks".
 
@@ -27,8 +28,8 @@ const ERA: u64 = (ERA_MS_MAX + 1) << ERA_COUNTER_BITS;
 const WALL_MS_MAX: u64 = (ERA_ONE - 1) >> COUNTER_BITS;
 /// How far ahead of the wall clock the logical clock may run.
 const DRIFT_MS_MAX: u64 = 60_000;
-/// How far ahead a replaced timestamp must be to begin an era. An era is permanent, and outranks
-/// writes by nodes that have never seen the key, so ordinary skew is left to pass by itself.
+/// How far ahead a replaced timestamp must be to begin an era. An era is permanent, and outranks writes
+/// by nodes that have never seen the key, so ordinary clock skew must not begin one.
 const ERA_SKEW_MS_MIN: u64 = 600_000;
 
 /// A hybrid logical timestamp. It orders the writes to one key.

@@ -86,7 +86,8 @@ pub struct Entry {
     pub(super) stamp: Stamp,
     pub(super) writer: NodeName,
     pub(super) dot: Dot,
-    /// The last write of each other run that this one replaces, most recent first.
+    /// The earlier writes to this key that this write replaces: the last one from each other run, most
+    /// recent first.
     pub(super) ancestors: Vec<Dot>,
 }
 

@@ -18,7 +18,7 @@ use crate::time::Instant;
 
 const TIMEOUT_MIN: Duration = Duration::from_secs(2);
 const TIMEOUT_MAX: Duration = Duration::from_secs(120);
-/// How often a page after the first is requested again, each time with twice the timeout.
+/// Maximum number of retries for each page except the first. Each retry doubles the timeout.
 const RETRIES_MAX: u32 = 2;
 
 #[derive(Debug, Default)]
@@ -44,7 +44,7 @@ struct Fetch {
     retries: u32,
 }
 
-/// A peer's complete difference.
+/// The result of a complete fetch: everything that a peer has and this node lacks.
 #[derive(Debug)]
 pub(super) struct Difference {
     pub(super) entries: Vec<Arc<Entry>>,
@@ -118,7 +118,8 @@ impl Fetcher {
         None
     }
 
-    /// Discards the staged pages and starts again, because the peer has not seen all of their writes.
+    /// Discards the staged pages and starts again, because the peer cannot resume: it has not seen all
+    /// the writes in those pages.
     pub(super) fn on_refusal(&mut self, cx: &mut Context, store: &Store, of: (NodeId, u32)) {
         if let Some(refused) = self.fetch.take_if(|fetch| (fetch.peer, fetch.id) == of) {
             self.discard();

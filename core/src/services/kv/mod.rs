@@ -1,12 +1,12 @@
 //! Replicated key-value state: every node holds every key, and the last writer wins.
 //!
-//! Each write has a unique id, and a replica's version vector covers all writes that it has seen.
-//! That gives two things: a peer can send exactly the missing writes, and a deleted value is
-//! recognised as old, however long the replica that still holds it was away.
+//! Each write has a unique id, and a replica's version vector covers all writes that it has seen. That
+//! gives two things: a peer can send exactly the missing writes, and a deleted value does not come
+//! back, even from a replica that was away for a long time.
 //!
 //! A node is the authority for the keys that it owns. If replication changes one of them, the node
-//! writes its own value again. The exception is a later write that the node made itself and lost
-//! from its disk: the node accepts that write.
+//! writes its own value again. The exception is a newer value that the node wrote itself and then lost
+//! from its disk: the node accepts that value.
 //!
 //! Source: Almeida et al., "Delta State Replicated Data Types" (causal contexts).
 

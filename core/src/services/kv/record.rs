@@ -11,7 +11,7 @@ use super::store::Progress;
 use crate::services::context::RunId;
 use crate::services::wire::Malformed;
 
-/// By how many items a list of changes may exceed the state before a snapshot replaces the list.
+/// A list of changes is replaced by a snapshot once it has this many more items than the state itself.
 const CHANGES_SLACK: usize = 1024;
 
 /// An atomic update to the stored key-value state. Any prefix of the records is a valid state.

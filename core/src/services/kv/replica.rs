@@ -30,7 +30,8 @@ const ORPHANS_PER_TICK_MAX: usize = 1024;
 pub(crate) struct Replica {
     store: Store,
     clock: Clock,
-    /// This process's last write, and the last one that a peer is known to have.
+    /// This process's last write. `replicated` is the sequence number of its last write that a peer is
+    /// known to have.
     last_write: Option<Dot>,
     replicated: u64,
     /// The version vector of the last record that was taken, and of the last one on the disk.
@@ -41,10 +42,10 @@ pub(crate) struct Replica {
     fetcher: Fetcher,
     transfers: Transfers,
     merging: Option<Merging>,
-    /// Whether the node had stored keys. If so, an owned key that it lacks was lost, and is
-    /// recovered from peers.
+    /// Whether the node started with stored state, intact or damaged. If so, it assumes that it has
+    /// lost any of its own keys that only its peers hold, and takes them back.
     recovers_owned: bool,
-    /// Since when each owner of stored keys has not been running.
+    /// The nodes that own stored keys but are not running, each with the time since when it is absent.
     absent: BTreeMap<NodeName, Instant>,
 }
 
@@ -290,7 +291,8 @@ impl Replica {
         self.store.collect(&cx.config);
     }
 
-    /// Deletes hidden keys early, if that frees `bytes`. An owner that returns writes them again.
+    /// Frees `bytes` by deleting keys of absent owners before their grace period ends. If that would
+    /// not free enough, deletes nothing and returns false. An owner that returns writes its keys again.
     fn reclaim(&mut self, cx: &mut Context, bytes: usize) -> bool {
         let owners = self.store.owners();
         let gone: BTreeSet<_> = owners.filter(|it| !cx.peers.contains(it.id())).collect();

@@ -59,7 +59,7 @@ pub(super) struct Store {
     runs: BTreeMap<RunId, Progress>,
     /// The highest timestamp of a collected tombstone. New keys are stamped above it.
     floor: Stamp,
-    /// The newest run that this process has forgotten.
+    /// The newest run that this process has dropped from `runs` to stay within `writers_max`.
     forgotten: Option<RunId>,
     values_by_run: BTreeMap<RunId, usize>,
     values_by_owner: BTreeMap<NodeName, usize>,
@@ -185,7 +185,8 @@ impl Store {
         self.floor = self.floor.max(stamp);
     }
 
-    /// Drops the oldest tombstones, and the oldest runs without a value, beyond their limits.
+    /// Enforces `tombstones_max` and `writers_max` by dropping the oldest tombstones and the oldest
+    /// runs that have no value left.
     pub(super) fn collect(&mut self, config: &ServicesConfig) {
         while self.tombstones.len() > config.tombstones_max
             && let Some(((stamp, dot), key)) = self.tombstones.pop_first()

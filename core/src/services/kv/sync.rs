@@ -37,7 +37,8 @@ pub(super) enum Step {
     Page(Page),
     /// A pull that leaves out what an earlier fetch received. Since 0.1.2.
     Resume(Request, Cursor),
-    /// The peer has not seen all the writes of the cursor. Since 0.1.2.
+    /// Refuses a `Resume`, because the peer has not seen all the writes that the cursor covers. Since
+    /// 0.1.2.
     CannotResume,
 }
 

@@ -41,7 +41,8 @@ pub(super) struct Serving {
     /// The queries that have a reply, oldest first. Some may have expired.
     finished: VecDeque<Id>,
     reply_bytes: usize,
-    /// The highest forgotten query of each sender process, and when it was forgotten.
+    /// For each sender process, the highest id among its forgotten queries, and when one was last
+    /// forgotten.
     forgotten: BTreeMap<(NodeId, Instance), (QueryId, Instant)>,
 }
 
@@ -101,7 +102,8 @@ impl Serving {
         let Some(served) = served.filter(|served| served.reply.is_none()) else {
             return;
         };
-        // A handler that gives up at the deadline is unfinished, even if the sender's timer is late.
+        // After the deadline, only an answer is sent. The sender thus reports a handler that timed out
+        // as unfinished and not as failed, even if the sender's own timer fires late.
         if cx.now.instant >= served.deadline && !matches!(reply, QueryReply::Answer(_)) {
             return;
         }

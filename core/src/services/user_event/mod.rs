@@ -32,7 +32,7 @@ const KEPT_BYTES_MAX: usize = 16 << 20;
 const OVERHEAD_BYTES: usize = 256;
 /// Sender processes that a node tracks. Beyond that, the least recently active one is forgotten.
 const STREAMS_MAX: usize = 4096;
-/// How long after its last event a sender's stream is compared with peers, so that gaps are still
+/// A sender's stream is compared with peers for this long after its last event, so that gaps are still
 /// found. The stream is remembered for twice as long, so that no peer can present it as new.
 const ACTIVE_FOR: Duration = Duration::from_secs(24 * 3600);
 /// After a full batch, how long to wait for the next one before other pulls are sent. On a narrow
@@ -73,7 +73,7 @@ pub(super) struct AgedEvent {
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum RepairMessage {
-    /// The last event that the requester has of each stream.
+    /// For each stream, the last event that the requester has.
     Pull(Seen),
     /// The reply to a pull: the events that the requester lacks, up to one batch.
     Events {

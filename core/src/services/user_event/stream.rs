@@ -23,7 +23,7 @@ pub(super) struct Stream {
     joined: Instant,
     /// Every event up to this one was delivered or given up.
     delivered: u64,
-    /// The events directly before and including `delivered`.
+    /// The events kept for repair: a consecutive range that ends at `delivered`.
     log: VecDeque<Held>,
     /// When the event before the first one in `log` was sent.
     expired_sent: Instant,

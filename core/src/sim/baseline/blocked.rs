@@ -32,8 +32,8 @@ impl Baseline {
         })
     }
 
-    /// How many of a gossip round's `nodes` recipients are sent to now. While sending is blocked,
-    /// the first send delays all others.
+    /// Returns how many of a gossip round's `nodes` recipients to send to now. While sending is
+    /// blocked, the loop stops at its first send, and the other recipients have to wait.
     pub(super) fn block_gossip_loop(&mut self, nodes: usize) -> usize {
         match &mut self.blocked {
             None => nodes,

@@ -266,8 +266,8 @@ impl Members {
         Some(slot)
     }
 
-    /// Starts a pass: reaps the members that have been dead or left since before `gone_before`, and
-    /// shuffles the rest. Returns the reaped members. It takes linear time, once per pass.
+    /// Starts a pass: reaps the members that died or left before `gone_before`, and shuffles the rest.
+    /// Returns the reaped members. It takes linear time, once per pass.
     pub(super) fn begin_pass(
         &mut self,
         gone_before: Instant,

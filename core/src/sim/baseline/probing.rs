@@ -142,8 +142,8 @@ impl Baseline {
                 nacks,
                 contacted: false,
             } => {
-                // Each missing nack suggests a local fault. If none was expected, the failed probe
-                // itself counts as one missing nack.
+                // Each missing nack suggests a local fault. If no nacks were expected, the failed probe
+                // itself worsens local health by one.
                 self.awareness.worsen(if nacks_expected > 0 {
                     nacks_expected.saturating_sub(nacks)
                 } else {

@@ -11,8 +11,8 @@ use crate::voting::Removal;
 
 /// The pause after a removal, so that the rumor spreads before a fault can stop its only holder.
 const REMOVER_HEARD: Duration = Duration::from_millis(500);
-/// A seed must list this many other healthy members with fixed addresses. A joiner that knew only
-/// its seed could not find the cluster after losing that seed.
+/// To act as a seed, a node must list at least this many other healthy members with fixed addresses. A
+/// joiner that knew only its seed could not find the cluster after losing that seed.
 const OTHERS_MIN: usize = 2;
 
 impl Runner {
@@ -104,7 +104,8 @@ impl Runner {
             return;
         }
         self.removers.insert(by);
-        // The remover's clock may be slow, or it may be too busy to notice its deadline.
+        // The limit is doubled because the remover's clock may be slow, or it may be too busy to notice
+        // its deadline.
         let limit = self.world.config.suspicion_max * 2;
         self.world.run_until(limit, |world| {
             world.nodes[by].engine().removal(&name) != Removal::Pending

@@ -12,8 +12,8 @@ use super::schedule::{Clock, NODES_MAX, Place, Schedule, Step, may_move};
 /// Appends the steps for one kind of fault or command.
 type StepKind = fn(&mut Draft);
 
-/// The weight of each kind of step, and whether every seed keeps that weight. Steps that end a
-/// fault must not be omitted.
+/// Each kind of step, with its weight and whether that weight is the same for all seeds. Steps that end
+/// a fault have a fixed weight, so that no seed omits them.
 const KINDS: [(u32, bool, StepKind); 25] = [
     (4, false, Draft::crash),
     (5, true, Draft::start),
@@ -41,7 +41,7 @@ const KINDS: [(u32, bool, StepKind); 25] = [
     (1, false, Draft::shrink),
     (1, false, Draft::travel),
 ];
-/// Each seed multiplies each of the other weights by one of these factors.
+/// Each weight that is not fixed is multiplied by one of these factors, drawn from the seed.
 const PREFERENCES: [u32; 5] = [0, 1, 1, 1, 4];
 const STEPS: std::ops::Range<usize> = 8..60;
 const NODES: std::ops::Range<usize> = 5..17;

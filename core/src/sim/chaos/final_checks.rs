@@ -18,8 +18,8 @@ const STABLE_FOR: Duration = Duration::from_secs(60);
 /// Failure declarations are tolerated for this long after convergence, because an earlier suspicion
 /// may expire before its refutation arrives.
 const LATE_AFTER: Duration = Duration::from_secs(3);
-/// The time limit for rumor queues to empty. Reaping can cause new rumors at a node that once
-/// removed the member.
+/// The time limit for rumor queues to empty. They may not be empty at once: reaping a member can cause
+/// new rumors at a node that once removed that member.
 const REST_MAX: Duration = Duration::from_secs(20);
 /// The [`new_address`] number for a node whose address was taken while it was stopped.
 const LAST_RESORT: u8 = 255;

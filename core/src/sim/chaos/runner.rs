@@ -70,7 +70,8 @@ impl Runner {
         let mut world = World::empty(schedule.seed, config);
         world.machine = Machine::MEASURED;
         world.checks = true;
-        // In a quarter of the runs only hints reveal crashes, and in a quarter only port checks.
+        // A quarter of the runs block ICMP, which disables port checks. Another quarter block TCP,
+        // which disables crash hints.
         world.network.icmp_blocked = schedule.seed % 4 == 1;
         world.network.tcp_blocked = schedule.seed % 4 == 2;
         Self {
@@ -117,7 +118,7 @@ impl Runner {
         }
     }
 
-    /// Some steps coincide with false crash hints about a random node.
+    /// Sends false crash hints about a random node, on average once in `STEPS_PER_FALSE_HINT` calls.
     fn forge_hints(&mut self) {
         let node = self.world.hints.usize(..self.nodes * STEPS_PER_FALSE_HINT);
         if node < self.nodes && self.is_up(node) {

@@ -64,7 +64,7 @@ pub enum Step {
     Jump(usize, Duration),
     /// The node's clock runs faster by this many parts per million.
     Drift(usize, i64),
-    /// A node that is new, has left, was removed or is cut off asks to join.
+    /// A node asks to join. It may be new, have left, have been removed or already be a member.
     Join {
         /// The joining node.
         node: usize,

@@ -1,7 +1,8 @@
 //! All nodes share a CPU budget, and CPU or bandwidth runs short for a while.
 //!
 //! Idle load takes about a quarter of the budget, as it does with 1,000 processes on two cores. Any
-//! reaction that costs four times the idle load can therefore keep the fleet saturated for good.
+//! reaction to the shortage that costs four times the idle load can therefore keep the fleet saturated
+//! for good.
 
 use std::time::Duration;
 

@@ -248,9 +248,9 @@ impl<'a, P: Protocol> Stage<'a, P> {
         }
     }
 
-    /// Records and returns whether `group` converged, which requires that the scenario finished
-    /// `in_time`. A suspicion in transit is not a disagreement, so this turns off random loss and
-    /// waits for the lists to agree. Events during that wait are not counted.
+    /// Records and returns whether `group` converged. It has not if `in_time` is false. A suspicion
+    /// that is still in transit should not count as a disagreement, so this first turns off random loss
+    /// and waits for the lists to agree. Events during that wait are not counted.
     pub(super) fn conclude(&mut self, group: &[usize], in_time: bool) -> bool {
         if in_time && !self.world.agree(group) {
             self.close_ledger();

@@ -20,10 +20,11 @@ use crate::sim::{Disk, Term};
 use crate::voting::{ElectionName, LEASE_MAX};
 
 const STEPS: u32 = 24;
-/// The stated bound on the rate of a clock, in parts per million.
+/// The largest clock drift that elections are documented to tolerate, in parts per million.
 const DRIFT_MAX: i64 = 50_000;
 const LEASES_MS: [u64; 3] = [1_000, 2_000, 5_000];
-/// The longest interval between steps, in milliseconds: within a round trip, a vote, or a lease.
+/// Upper bounds for the interval between steps, in milliseconds. One is drawn for each step, so that
+/// the step may fall within a round trip, a vote or a lease.
 const SCALES_MS: [u64; 5] = [2, 20, 500, 3_000, 8_000];
 
 /// A rule that is left out on purpose, to show that the checkers notice.
@@ -64,11 +65,11 @@ struct Run {
     names: [ElectionName; 2],
     lease: Duration,
     weakness: Option<Weakness>,
-    /// Whether a data directory was lost. A run loses at most one, because a single voter is never
-    /// a quorum of three or more voters.
+    /// Whether a data directory was lost. A run loses at most one. That is safe with three or more
+    /// voters, because one voter alone is then never a quorum.
     has_erased: bool,
-    /// Whether the token floor was raised. Tokens are then ahead of the clocks, so a rebuilt
-    /// cluster, which takes its floor from the clock, cannot exceed them.
+    /// Whether the token floor was raised. If so, the run does not rebuild the cluster: a rebuilt
+    /// cluster takes its floor from the clock, which is now behind the tokens.
     has_raised: bool,
     is_mixed: bool,
     /// The nodes that never start again.
@@ -256,7 +257,8 @@ impl Run {
             .set_disk(node, disks[self.trial.rng.usize(..disks.len())]);
     }
 
-    /// Heals the network, and starts or resumes `all` nodes or some.
+    /// Heals the network, and starts or resumes nodes: every node if `all` is set, and a random subset
+    /// otherwise.
     fn recover(&mut self, all: bool) {
         self.trial.world.network.mend();
         for node in 0..self.trial.world.nodes.len() {
@@ -352,7 +354,7 @@ impl Run {
                 }
             }
         }
-        // These faults can exceed what quorum survives without an operator.
+        // This is not a violation: after some of these faults, only an operator can restore quorum.
         self.trial.log("the cluster did not regain quorum");
         Ok(false)
     }

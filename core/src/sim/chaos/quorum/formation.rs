@@ -1,7 +1,7 @@
 //! The formation trial: empty nodes start in groups, near to each other and far from the cluster.
 //!
-//! A first start or a cluster formed by hand is followed by scale-outs, replacements and restarts,
-//! under every quorum rule and bootstrap condition. At every sample:
+//! The cluster forms either by discovery or by manual joins. Scale-outs, replacements and restarts
+//! follow, under every quorum rule and bootstrap condition. At every sample:
 //!
 //! 1. All voter sets belong to one history.
 //! 2. A node that is [certain](crate::Engine::uncertainty) has had a path to its cluster. If that
@@ -39,7 +39,7 @@ type Episode = fn(&mut Run) -> Checked;
 pub enum Haste {
     /// It lets the node form a cluster without waiting for its seeds.
     Forms,
-    /// It answers whenever the node has quorum.
+    /// It trusts the member list whenever the node has quorum, even if the node is uncertain.
     Answers,
 }
 
@@ -110,7 +110,8 @@ impl Run {
 
     // ---- episodes ----
 
-    /// The cluster has a random id, so new nodes must move to it however many they are.
+    /// Forms the cluster by manual joins. It then has a random id, so later nodes must move to it even
+    /// if they outnumber it.
     fn form_by_hand(&mut self) -> Checked {
         self.trial.world.grow(self.size);
         if self.trial.rng.bool() {

@@ -3,14 +3,14 @@
 //! Each seed draws a configuration and runs five trials on it, one for each checker:
 //!
 //! - Safety ([`partitions`]): disconnected nodes never both have quorum for longer than
-//!   [`Config::quorum_overlap_max`], nor both stay up for `stable_after` beyond that. When the
-//!   network heals, every node regains quorum.
+//!   [`Config::quorum_overlap_max`], and never both stay up for longer than that plus `stable_after`.
+//!   When the network heals, every node regains quorum.
 //! - Availability ([`replacements`]): a connected cluster that replaces a minority at a time keeps
 //!   quorum.
 //! - Liveness ([`operations`]): no routine operation takes quorum from a node that keeps running,
 //!   and every node of a connected cluster gains it. This trial also checks the safety bound.
-//! - Formation ([`formation`]): new nodes form no second cluster, and none answers for a cluster
-//!   that it has not reached.
+//! - Formation ([`formation`]): new nodes form no second cluster, and none trusts its member list
+//!   before it has reached the cluster.
 //! - Elections ([`elections`]): fencing tokens rise, and no two nodes lead at once.
 
 mod elections;
@@ -82,8 +82,8 @@ impl Trial {
         trial
     }
 
-    /// A world without nodes, and the size of its cluster. Policies 0 to 4 count voters, and 5 is a
-    /// static quorum.
+    /// Returns a trial without nodes, and the cluster size drawn for it. `policy` selects the
+    /// split-brain policy and the quorum rule: 0 to 4 rely on the voters, and 5 is a static quorum.
     fn empty(seed: u64, rule: Rule, policy: u64) -> (Self, usize) {
         let mut rng = fastrand::Rng::with_seed(!seed);
         let nodes = if rng.u8(..16) == 0 {

@@ -221,7 +221,8 @@ impl Run {
         }
     }
 
-    /// Runs force-leave on a node that has not noticed a partition yet. Here only safety is checked.
+    /// A node that has not noticed a partition yet removes members of the other side. Here only safety
+    /// is checked.
     fn force_leave_during_cut(&mut self) -> Checked {
         let nodes = self.shuffled();
         if nodes.len() < 3 {
@@ -263,7 +264,8 @@ impl Run {
         nodes
     }
 
-    /// The longest interval between steps, in milliseconds: within a round trip, a vote, or beyond.
+    /// Draws an upper bound for the interval between steps, in milliseconds, so that a step may fall
+    /// within a round trip, within a vote or after it.
     fn draw_scale(&mut self) -> u64 {
         [1, 10, 200, 3_000][self.trial.rng.usize(..4)]
     }
@@ -346,7 +348,7 @@ impl Run {
             if recent.any(|(_, signal)| *signal == Signal::LeaveEnded) {
                 self.trial.log(format_args!("n{node} exits"));
                 self.trial.world.kill(node);
-                // A joiner that was never admitted is a cluster of its own.
+                // A joiner that was never admitted is a cluster of its own, so it is not restarted.
                 if self.trial.world.nodes[node].memory.membership.cluster == self.cluster {
                     self.stopped.push(node);
                 }
@@ -401,8 +403,8 @@ impl Run {
         self.pass(SETTLING_ROUND)
     }
 
-    /// Waits until all running nodes serve, with a number of voters that `fits`. Joins stand in for
-    /// discovery.
+    /// Waits until all running nodes serve, and `fits` accepts each node's number of voters. Joins
+    /// stand in for discovery.
     fn gather(&mut self, fits: impl Fn(usize) -> bool) -> Checked {
         let nodes = self.trial.world.running();
         for _ in 0..SETTLING_ROUNDS {

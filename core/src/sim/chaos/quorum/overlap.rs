@@ -12,8 +12,9 @@ use crate::time::Instant;
 pub(super) struct Overlap(BTreeMap<(usize, usize), Instant>);
 
 impl Overlap {
-    /// The longest current overlap among `claimants`. A new overlap counts from `disturbed`, so
-    /// that a claim that comes and goes during a stable partition is caught too.
+    /// The longest current overlap among `claimants`. A new overlap is dated back to `disturbed`, the
+    /// last change of the network. That also catches a claim that comes and goes during a stable
+    /// partition.
     pub(super) fn sample(
         &mut self,
         world: &World<Engine>,

@@ -1,4 +1,4 @@
-//! The safety trial: growing, moving and rejecting partitions, with stops, pauses and joins.
+//! The safety trial: partitions that grow, move or reject packets, mixed with stops, pauses and joins.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,8 +34,8 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
     run.trial.finish(result)
 }
 
-/// A cluster that shrank below its static quorum through graceful leaves has no quorum, but stays
-/// up so that it can admit members.
+/// Whether the cluster shrank below its static quorum through graceful leaves. Such a cluster has no
+/// quorum, but stays up so that it can admit members.
 fn is_scaled_down(engine: &Engine) -> bool {
     matches!(engine.config().quorum, QuorumRule::Static(least) if engine.size() < least as usize)
         && !engine.members().any(|(_, member)| member.is_failed())
@@ -48,8 +48,8 @@ struct Run {
     sides: Vec<usize>,
     /// When the network last changed, or a node last appeared on it.
     disturbed: Instant,
-    /// Whether a node has lost its record. The guarantee assumes that the voters of a quorum never
-    /// all lose theirs.
+    /// Whether a node has lost its vote record. Only one node per run may, because safety assumes that
+    /// some voter of every quorum keeps its record.
     erased: bool,
     /// Voters that may have been a quorum on their own, and so must keep their records.
     decisive: BTreeSet<NodeId>,

@@ -12,7 +12,7 @@ use crate::voting::Bootstrap;
 const REACTION_TIME: Duration = Duration::from_secs(15);
 
 impl Run {
-    /// Runs on a settled cluster.
+    /// Plays one random disaster. The cluster must have settled.
     pub(super) fn suffer_disaster(&mut self) -> Result<(), String> {
         // Let a raised floor take effect first. If it were raised only in the lost part of the
         // history, no clock could make later tokens exceed it.
@@ -43,7 +43,8 @@ impl Run {
             .running()
             .into_iter()
             .for_each(|node| world.crash(node));
-        // The clocks have drifted apart by up to a tenth of their readings.
+        // The clocks have drifted apart by up to a tenth of their readings, so also wait for the
+        // slowest to pass the fastest one's last reading.
         world.run_for(REACTION_TIME + Duration::from_micros(world.now.as_micros() / 9));
     }
 

@@ -24,7 +24,8 @@ struct Excuses {
 }
 
 impl Run {
-    /// Runs on a settled cluster.
+    /// Plays random routine operations, and checks the lease holders throughout. The cluster must have
+    /// settled.
     pub(super) fn stay_steady(&mut self) -> Result<(), String> {
         type Step = fn(&mut Run, usize);
         const KINDS: [(&str, Step); 7] = [
