@@ -31,7 +31,7 @@ impl Uncertainty {
     }
 }
 
-/// How much the voters support the local member list.
+/// How far the voters have confirmed that the local member list reflects the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Support {
     /// The node has no voter set.

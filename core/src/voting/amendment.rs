@@ -1,8 +1,8 @@
 //! A voter set sent as its difference from the receiver's set. A full set of 127 takes about 5 KB,
 //! and a vote sends the set to every voter twice.
 //!
-//! This is only an encoding. The receiver rebuilds the set and checks the digest in its version,
-//! before the voting rule sees the message.
+//! This is only an encoding. Before the voting rule sees the message, the receiver rebuilds the set
+//! and checks it against the digest in the amendment's version.
 
 use std::sync::Arc;
 

@@ -84,7 +84,7 @@ impl Change<'_> {
             }
     }
 
-    /// Whether the current set is sound, so that the change to `wanted` only admits new voters.
+    /// Whether the change to `wanted` only admits new voters, and nothing else calls for a vote.
     pub(super) fn is_growth(&self, wanted: &VoterSet) -> bool {
         let (fleet, policy) = (self.fleet, self.fleet.config.split_brain);
         let is_sound = |voter: &Voter| match fleet.state(voter.id()) {
@@ -122,7 +122,7 @@ impl Change<'_> {
         set.margin(set.seats(|voter| self.works(voter.id())), self.fleet.config)
     }
 
-    /// The nodes that vote, if enough of them may answer.
+    /// The nodes that vote. `None` if too few of them can answer to decide the vote.
     pub(super) fn electorate(&self) -> Option<Vec<NodeId>> {
         let fleet = self.fleet;
         let electorate: Vec<_> = match self.record.basis() {
@@ -151,9 +151,9 @@ impl Change<'_> {
             && (!round.is_open() || !self.needs_promises(round.answers()))
     }
 
-    /// Whether the round must wait for more promises. It must if voting a leaver out is optional, and
-    /// too few of the remaining voters have shown that they can write. A failing disk is noticed only
-    /// at a write.
+    /// Whether the round must wait for more promises. A failing disk is noticed only at a write, and
+    /// a promise proves a write. So if a leaver could keep its seat, it is voted out only once enough
+    /// of the remaining voters have promised.
     fn needs_promises(&self, answers: &Answers) -> bool {
         let (fleet, config) = (self.fleet, self.fleet.config);
         let Some(set) = self.record.set() else {

@@ -81,8 +81,8 @@ impl Inquiry {
         neighbours: &[NodeId],
         alone: bool,
     ) -> Vec<NodeId> {
-        // A neighbor announces it when it gains quorum, so later attempts only make up for lost
-        // packets. They query one neighbor each.
+        // A neighbor that gains quorum tells this node unasked, so later attempts only make up for
+        // lost packets. Each of them queries one neighbor.
         let neighbours = match self.attempts < EAGER_ATTEMPTS && fleet.slowdown == 1 {
             true => neighbours,
             false => neighbours

@@ -13,7 +13,7 @@ use crate::member::Instance;
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 
-/// For how long a meeting of two histories is reported.
+/// How long the hazard is reported after a node of another history was last seen.
 const REPORT_FOR: Duration = Duration::from_secs(3600);
 /// Maximum number of members with other rules that are remembered.
 const DIFFERING_MAX: usize = 16;
@@ -63,8 +63,8 @@ impl Disputes {
         }
     }
 
-    /// Forgets an old meeting of two histories, and the members with other rules whose processes
-    /// have ended.
+    /// Drops the report of another history once it is old. Also forgets each member with other rules
+    /// once its process has ended.
     pub(super) fn sweep(&mut self, fleet: Fleet<'_>) {
         self.history
             .take_if(|(_, at)| fleet.now.since(*at) >= REPORT_FOR);

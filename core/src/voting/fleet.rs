@@ -25,7 +25,7 @@ pub(crate) struct Fleet<'a> {
     /// A new node has not heard from all of its seeds.
     pub(crate) awaits_seeds: bool,
     pub(crate) has_discovery: bool,
-    /// Stored members have been neither seen nor declared failed since the restart.
+    /// Some members stored before the restart have not yet been seen or declared failed.
     pub(crate) restarting: bool,
     /// By how much overload stretches retry intervals.
     pub(crate) slowdown: u32,
@@ -99,7 +99,8 @@ impl Fleet<'_> {
         Some(self.roster.member(id)?.profile.name.clone())
     }
 
-    /// Whether a request may be answered. A leaving member stays to vote itself out.
+    /// Whether a member can be expected to answer a request. A member that has left still can for
+    /// `suspicion_max`, because it stays to vote itself out.
     pub(super) fn may_answer(&self, id: NodeId) -> bool {
         self.roster
             .member(id)

@@ -12,10 +12,12 @@
 //!    from just before it sent the request. It ignores consents that arrive after it has stopped
 //!    leading (`campaign`).
 //! 3. Each voter set has its own range of tokens, above those of the sets before it.
-//! 4. A voter that has accepted a successor set consents to no more claims, and its acceptance lists the
-//!    leases that it backs. The successor's voters inherit the leases that a quorum listed. Such a
-//!    voter's consent to a renewal counts only together with a quorum of the successor (`consents`).
-//! 5. A voter gives no token that a lost history may have given, judging by its clock (`floor`).
+//! 4. A voter that has accepted a successor set consents to no more claims, and its acceptance lists
+//!    the leases that it backs. The successor's voters inherit the leases that a quorum listed. After
+//!    its acceptance, a voter's consent to a renewal counts only if a quorum of the successor
+//!    consents too (`consents`).
+//! 5. After a restore from backup, tokens may have been given that no voter remembers. A voter bounds
+//!    them by its clock, and consents only to higher ones (`floor`).
 //!
 //! Any two quorums share a voter, so 1 and 3 make tokens rise, and 1, 2 and 4 exclude two holders.
 //! The failure detector only decides whom to ask. Sources: Gray and Cheriton, "Leases"; Burrows,

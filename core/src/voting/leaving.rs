@@ -1,9 +1,9 @@
 //! What a leaving node asks its ring neighbors before it goes.
 //!
-//! Most leaves need no vote, but the node cannot tell that from its own view: a vote that makes it
-//! a voter may be under way, and other voters may be leaving too. A neighbor that is leaving sends
-//! its leave message before its answer. The answer also tells whether the neighbor has accepted a
-//! successor set.
+//! Most leaves need no vote, but the node cannot tell that from its own view: a vote that makes it a
+//! voter may be under way, and other voters may be leaving too. So it queries its neighbors. One that
+//! is also leaving sends its leave message before it answers. The answer tells whether the neighbor
+//! has accepted a successor set.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -20,13 +20,14 @@ use crate::output::Class;
 pub struct VotePacket {
     pub(crate) cluster: ClusterTag,
     pub(crate) vote: Vote,
-    /// Follows the vote unless it is empty. Version 0.1.1 ignores it.
+    /// Encoded after the vote. Omitted if it is empty and no other field follows. Version 0.1.1
+    /// ignores it.
     pub(crate) disks: DiskReports,
-    /// Follows the reports in an acceptance and with a chosen set. Version 0.1.1 ignores it.
+    /// Encoded after `disks`, in an `Accepted` or a `Chosen`. Version 0.1.1 ignores it.
     pub(crate) handover: Option<Handover>,
-    /// Follows the reports in a query and in a status. Since 0.1.3.
+    /// Encoded after `disks`, in a `Query` or a `Status`. Since 0.1.3.
     pub(crate) rules: Option<Rules>,
-    /// Follows the reports in a prepare for a first set: the members that the proposer has heard
+    /// Encoded after `disks`, in a `Prepare` for a first set: the members that the proposer has heard
     /// of, in order. Absent if there are more of them than fit in a voter set. Since 0.1.3.
     pub(crate) known: Option<Vec<NodeId>>,
 }

@@ -13,7 +13,8 @@
 //! 3. A vote leaves the node only after it has reached the disk.
 //! 4. A node loses quorum on the failure detector's evidence (`tally`), but gains it only through
 //!    a fresh round trip (`confirm`).
-//! 5. A set that may have been replaced unnoticed gives quorum only for a bounded time (`renewal`).
+//! 5. If a set may have been replaced without a node's knowledge, it gives that node quorum only for
+//!    a bounded time (`renewal`).
 //! 6. A node's version never falls, and a history without quorum never displaces one with quorum.
 //! 7. Only an operator's assertion can exclude a voter from the count without a vote (`tally`).
 //! 8. New nodes do not form a first set if they can reach a node that has a set (`state::founding`).

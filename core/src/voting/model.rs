@@ -3,10 +3,10 @@
 //! The search runs the production `VoteRecord`, `Round`, `Answers` and `VoterSet`, and checks that
 //!
 //! 1. no voter set has two successors,
-//! 2. in no state can two disjoint sides each collect a quorum of answers that have one version
-//!    and no pending proposal, and
-//! 3. every quorum of a replaced set has a voter that has moved on or asks for a successor. This is
-//!    why a voter that keeps its record may restart without a vote.
+//! 2. two disjoint sides can never both be confirmed, each by a quorum of voters that share a version
+//!    and have no pending proposal, and
+//! 3. every quorum of a replaced set has a voter that has adopted a later set or asks for a
+//!    successor. This is why a voter that keeps its record may restart without a vote.
 //!
 //! The module `leases` explores leader elections across a change of voters.
 //!
@@ -17,8 +17,8 @@
 //! order. It may also never act again, which models a crash. A restarted proposer is modelled as another
 //! ballot. One node may lose its record at any time, unless it has been a quorum by itself.
 //!
-//! A successor may drop or keep any voter, which covers kept seats and `force-leave` by vote. It may
-//! also raise the generation, as it does to outrank a rival.
+//! A successor may drop or keep any voter. This covers leavers that keep their seats, and
+//! `force-leave` by vote. It may also raise the generation, as it does to outrank a rival.
 //!
 //! # Bounds
 //!
@@ -26,7 +26,7 @@
 //! are not all combined: scopes with more nodes have fewer ballots, changes or candidate sets. The
 //! tests below list them. The limits are three ballots for one change (two beyond three nodes) and
 //! two consecutive changes. With four and five nodes, competing ballots choose between two disjoint
-//! sets. `TESTS_LONG=1` adds the second list of each test.
+//! sets. `TESTS_LONG=1` adds each test's second list of scopes.
 //!
 //! # Not modelled
 //!
@@ -225,7 +225,8 @@ fn a_tie_that_both_halves_win_is_caught() {
     assert_eq!(found, Some(Violation::TwoSidesConfirmed));
 }
 
-/// The older of two voters replaces their set by itself, loses its record, and then confirms the old set.
+/// The older of two voters is a quorum alone. It chooses a successor without the other voter, loses
+/// its record, and then confirms the old set.
 #[test]
 fn safety_requires_that_no_whole_quorum_loses_its_records() {
     let scope = Scope {

@@ -26,7 +26,7 @@ const GROWTH_QUIET_PER_VOTER: Duration = Duration::from_millis(100);
 const GROWTH_DELAY_MAX: Duration = Duration::from_millis(10);
 /// On a busy host, that limit is this many times longer.
 const GROWTH_BUSY_FACTOR: u32 = 4;
-/// Maximum number of steps that a node waits for its turn. It waits its rank times the slowdown.
+/// A node waits rank × slowdown steps of `probe_timeout_max` for its turn, up to this many steps.
 const STAGGER_STEPS_MAX: u32 = 512;
 /// The allowance for a busy host grows with the rank, up to this rank.
 const BUSY_RANK_MAX: usize = 4;

@@ -156,8 +156,8 @@ impl VoteRecord {
         voter.is_none_or(|voter| voter.life.incarnation >= self.since)
     }
 
-    /// Whether this record's set may have been replaced with a vote of `me`. If so, the node asks
-    /// for a successor. Otherwise it may restart without a new vote.
+    /// Whether `me` may have voted for a successor that has already been chosen. If so, the node asks
+    /// for a vote to settle that. Otherwise it may restart without a new vote.
     pub(super) fn needs_successor(&self, me: NodeId) -> bool {
         self.accepted.is_some() || !self.is_intact(me)
     }
@@ -174,7 +174,7 @@ impl VoteRecord {
         self.version().epoch > 0 || self.ledger.has_tokens()
     }
 
-    /// Whether `set` seated `me` since this record was created.
+    /// Whether `me` is a voter of `set`, and was voted in after this record was created.
     pub(super) fn is_known_to(&self, set: &VoterSet, me: NodeId) -> bool {
         set.voter(me)
             .is_some_and(|voter| voter.life.incarnation >= self.since)

@@ -1,7 +1,8 @@
 //! The `force-leave` commands that wait for a vote.
 //!
-//! A node that has quorum may be on the losing side of a partition that it has not noticed. To remove a
-//! voter, it therefore first gets a set without that voter chosen, and only then announces the removal.
+//! A node that has quorum may be on the losing side of a partition that it has not noticed. To remove
+//! a voter, it therefore proposes a set without that voter, and announces the removal only once that
+//! set is chosen.
 
 use std::collections::BTreeMap;
 

@@ -1,10 +1,10 @@
 //! A deadline for replacing a voter set whose tally can no longer be trusted.
 //!
-//! A voter that accepted a successor, or that lost its record and may have forgotten a successor,
-//! still looks alive. If the successor was chosen across a partition, this side holds a quorum of a
-//! replaced set. The next vote settles the question, normally within milliseconds. A side that
-//! cannot complete a vote within `suspicion_max` gives up quorum. A node whose probes nearly all go
-//! unanswered also asks for such a vote.
+//! A voter may have accepted a successor set, or may have lost its record and forgotten that it did.
+//! The tally still counts such a voter. If the other side of a partition chose that successor, this
+//! side's quorum is that of a replaced set. The next vote settles the question, normally within
+//! milliseconds. A side that cannot complete a vote within `suspicion_max` gives up quorum. A node
+//! whose probes nearly all go unanswered also asks for such a vote.
 
 use super::fleet::Fleet;
 use crate::time::Instant;

@@ -23,7 +23,7 @@ impl Answers {
     }
 
     /// A voter that lost its record may have forgotten a vote. It counts only if every voter
-    /// answered, because the others that cast the same vote are then heard too.
+    /// answered, because the answers then include any other voter that cast the same vote.
     pub(super) fn are_quorum(&self, set: &VoterSet, base: Seats, tie: QuorumTie) -> bool {
         let intact = set.seats(|voter| self.0.get(&voter.id()) == Some(&true));
         set.is_quorum(intact, base, tie) || set.seated(base).all(|voter| self.contains(voter.id()))

@@ -47,8 +47,8 @@ pub(super) fn successor(
     if keeps_seats(change, &with_left, &without_left) {
         return with_left;
     }
-    // If this side has quorum now, but could not serve or vote in the set without the leavers, keep
-    // only the working voters.
+    // Dropping only the leavers could leave too few working voters to keep quorum or to vote. If so,
+    // and this side has quorum now, drop the voters that do not work as well.
     let only_working = among(&|id| change.works(id));
     let strands = set.serves(change.tally.side(fleet, set), config)
         && change.margin(&without_left).is_none()

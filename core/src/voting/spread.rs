@@ -7,8 +7,8 @@ use super::fleet::Fleet;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// Number of neighbors that are queried even though the proposer has sent them the new set. They
-/// are successors on different rings, so a voter that the proposer cannot reach still hears from
+/// Number of neighbors that are queried even though the proposer has sent them the new set. Each
+/// follows this node on a different ring, so a voter that the proposer cannot reach still hears from
 /// two other nodes.
 const CHECKED: usize = 2;
 

@@ -178,8 +178,8 @@ impl VotingState {
         matches!(self.record.basis(), Basis::Bootstrap)
     }
 
-    /// Whether `keep-oldest` keeps this side. While the voters follow another policy, as during a
-    /// change of configuration, the tally alone decides.
+    /// Whether `keep-oldest` keeps this side. If the voter set has another policy, as during a change
+    /// of configuration, the tally decides without confirmation by the voters.
     pub(crate) fn wins_by_age(&self) -> bool {
         let base = self.tally.base();
         match self.record.set() {
@@ -201,7 +201,7 @@ impl VotingState {
         self.record.set().is_some()
     }
 
-    /// The member version that a voter was seated at.
+    /// The member version that a voter had when it was voted in.
     pub(crate) fn seated_at(&self, id: NodeId) -> Option<Life> {
         let set = self.record.set()?;
         let seat = set
@@ -303,8 +303,9 @@ impl VotingState {
         if let Some(seed) = found.filter(|_| self.record.has_acted()) {
             self.disputes.on_other_history(fleet.now, seed);
         }
-        // The members of that cluster may be waiting for the same bootstrap condition, and unable
-        // to propose. Their quorum proves that a voter set exists only under the majority rule.
+        // A new node keeps bootstrapping unless that cluster has a voter set, because its members may
+        // be waiting for the same condition and be unable to propose. Only under the majority rule
+        // does their quorum prove that a set exists.
         let has_set = quorum && fleet.config.quorum == QuorumRule::Majority;
         let basis = match self.is_bootstrapping() && !has_set {
             true => Basis::Bootstrap,
@@ -365,8 +366,8 @@ impl VotingState {
         (self.outcome.confirmed, self.inquiry) = (false, None);
     }
 
-    /// Nearly all of the node's recent probes went unanswered. Under overload a vote would add to
-    /// the load, so quorum is withheld instead.
+    /// Nearly all of the node's recent probes went unanswered, so it asks for a vote to prove its
+    /// quorum. Under overload a vote would add to the load, so quorum is withheld instead.
     pub(crate) fn on_neighbours_silent(&mut self, fleet: Fleet<'_>) {
         if fleet.slowdown == 1 {
             self.demand_renewal(fleet);

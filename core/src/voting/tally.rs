@@ -1,9 +1,9 @@
 //! Which voters are on this node's side, according to the failure detector.
 //!
-//! A voter that is suspected or not yet known still counts for a grace period of `suspicion_min`.
-//! The tally does not wait for a failure declaration, which takes a small minority up to
-//! `suspicion_max` because it lacks confirmations. A leaving voter counts for `suspicion_max`, the
-//! longest that it stays to be voted out.
+//! A voter that is suspected or not yet known still counts for a grace period of `suspicion_min`. The
+//! tally does not wait for a failure declaration, which can take up to `suspicion_max` on a small
+//! side, where few nodes confirm a suspicion. A leaving voter counts for `suspicion_max`, the longest
+//! that it stays to be voted out.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ pub(super) struct Tally {
     /// The reachable voters that need no grace period.
     healthy: Seats,
     /// An operator ran `force-leave` on this node while it had no quorum, so removed voters are left
-    /// out. A removal that arrives by gossip asserts nothing, and its voter counts as missing.
+    /// out. A removal that arrives by gossip does not set this flag, so by itself it only makes its
+    /// voter count as missing.
     overridden: bool,
     /// When the node adopted the set.
     since: Instant,

@@ -93,8 +93,8 @@ impl Version {
         }
     }
 
-    /// The same version, with a new founding time unless a vote has already started its history.
-    /// Running alone earns no seniority.
+    /// The same version, with `now` as its founding time unless a vote has already started its
+    /// history. Time spent running alone therefore does not make a history older.
     pub(super) fn found(self, now: Instant, random: u64) -> Self {
         let now_ms = (now.as_micros() / 1000).min(CLOCK_SECONDS_MAX * 1000);
         let founded = self
@@ -205,7 +205,7 @@ impl VoterSet {
         all.filter_map(move |(seat, voter)| seats.contains(seat).then_some(voter))
     }
 
-    /// Whether `side` may act for `base`, the voters that no operator has removed.
+    /// Whether `side` is a quorum of `base`, which holds the voters that no operator has removed.
     pub(super) fn is_quorum(&self, side: Seats, base: Seats, tie: QuorumTie) -> bool {
         match self.keep_oldest {
             true => self.wins_by_age(side, base),

@@ -38,7 +38,7 @@ pub(crate) struct Node {
     announces_keys: bool,
     pub(crate) disk: Vec<Vec<u8>>,
     pub(crate) is_disk_hung: bool,
-    /// The state as a watcher that applies every change sees it.
+    /// A watcher's copy of the state, built by applying every reported change.
     watched: Map,
     pub(crate) conflicts: Vec<Conflict>,
     /// Kept across restarts.

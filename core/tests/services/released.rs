@@ -72,7 +72,7 @@ fn released_writes_keep_their_meaning_and_their_digest() {
     assert_eq!(owned.value(), b"0.7");
     assert_eq!(node.usage().tombstones, 1);
 
-    // With another hash, a mixed cluster would synchronize forever.
+    // If the digest differed between releases, a mixed cluster would synchronize forever.
     assert_sent(&receive(&mut node, "digest.empty"), "digest.reply");
     assert_sent(&receive(&mut node, "sync.pull"), "sync.page.last");
 }

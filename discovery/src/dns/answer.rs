@@ -67,7 +67,8 @@ impl Cache {
         }));
     }
 
-    /// Cancels the expiry signal because a new query is starting, even if that query then fails.
+    /// Cancels the expiry signal, because a new query is starting. It stays cancelled if that query
+    /// fails.
     pub(super) fn on_query(&self) {
         self.0.send_if_modified(|entry| {
             let pending = entry.as_mut().and_then(|entry| entry.refresh_at.take());

@@ -1,13 +1,13 @@
 //! Finds seeds in the A, AAAA or SRV records of one name.
 //!
 //! The operator maintains the records, for example as a headless Service or a zone file. A and AAAA
-//! records have no port or node name, so they yield `app@address`, and the port rule supplies the
-//! port. SRV records (RFC 2782) yield addresses with ports. Their priority and weight are ignored,
+//! records have no port or node name, so they yield `app@address`, and the port is derived from that
+//! name. SRV records (RFC 2782) yield addresses with ports. Their priority and weight are ignored,
 //! because any member can serve as a seed.
 //!
-//! An answer is cached for its TTL, and its expiry triggers a pass. A short TTL therefore does not
-//! wait for the next interval, and a long one saves queries. An empty answer is never cached, so a
-//! node that starts before its records exist finds them in its next pass.
+//! An answer is cached for its TTL, and its expiry triggers a pass. An answer with a short TTL is
+//! therefore refreshed before the next regular pass, and a long TTL saves queries. An empty answer is
+//! never cached, so a node that starts before its records exist finds them in its next pass.
 
 mod answer;
 mod error;

@@ -102,8 +102,8 @@ impl Registration {
         self.standing.borrow().clone()
     }
 
-    /// Waits until the state differs from the one that this method last returned, or from the
-    /// initial one, and returns it. Cancel safe.
+    /// Waits until the state has changed since this method last returned, and returns the new state.
+    /// The first call waits for a change from the initial state. Cancel safe.
     pub async fn changed(&mut self) -> Standing {
         // The task ends only with the runtime, so the state will not change again.
         if self.standing.changed().await.is_err() {

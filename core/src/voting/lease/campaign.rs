@@ -21,7 +21,8 @@ use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 /// is 5% slow and a voter's is 5% fast.
 const TRUSTED_TENTHS: u32 = 9;
 const RENEWALS_PER_TERM: u32 = 3;
-/// The minimum wait, in steps, before a retransmission, and for more consents after the first refusal.
+/// The minimum wait before a retransmission, as a multiple of `turn::step`. A claim also waits at
+/// least this long for more consents after its first refusal.
 const ANSWER_STEPS: u32 = 5;
 
 #[derive(Debug)]
@@ -31,13 +32,13 @@ pub(in crate::voting) struct Campaign {
     serial: u32,
     /// The highest token of the name that this node has seen.
     seen: u64,
-    /// The last holder, which yields to the other candidates.
+    /// The last holder. Its turn to claim comes after those of all other candidates.
     predecessor: Option<NodeId>,
     /// Claims that have failed in a row.
     failures: u32,
     /// Why the last claim failed.
     refusal: Option<Refusal>,
-    /// The last claim that failed, and until when a voter may list it.
+    /// The last claim that failed, and the time until which a voter may still back it.
     withdrawn: Option<(Lease, Instant)>,
     /// The voter set has changed, so the release of `withdrawn` must be sent again: the new voters
     /// may have inherited that claim.
@@ -170,7 +171,7 @@ impl Campaign {
             (Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. }, Ok(consent)) => {
                 poll.consents.insert(from, consent);
             }
-            // The claim is repeated under the next voter set, or under this one if it is not replaced.
+            // Not a final refusal: the claim is sent again, under whichever voter set is then current.
             (_, Err(Refusal::Replaced)) => {}
             (Phase::Claiming { poll, .. }, Err(Refusal::Floor(floor))) => {
                 poll.demands.insert(from, floor);
@@ -289,7 +290,8 @@ impl Campaign {
         match &self.phase {
             Phase::Ended => None,
             Phase::Leading { until, .. } | Phase::Renewing { until, .. } if *until <= now => {
-                // No release: a user on another host may rely on the lease by a slower clock.
+                // Send no release: a user on another host, whose clock is slower, may still rely on
+                // the lease.
                 Some(Phase::Ended)
             }
             &Phase::Leading { until, renew_at } => (renew_at <= now).then(|| {

@@ -1,4 +1,4 @@
-//! How a holder informs the voters that it cannot reach: other voters relay its messages.
+//! Relays a holder's renewals and releases through other voters, if the holder cannot reach a voter.
 //!
 //! Without this, a voter behind a broken link would report that there is no leader, and its
 //! candidates would claim the lease again and again.
@@ -12,7 +12,7 @@ use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 
-/// A voter has the term divided by this to answer a renewal.
+/// A voter has missed a renewal if it does not answer within the term divided by this.
 const ANSWER_FRACTION: u32 = 10;
 /// The number of voters that relay each renewal. They are drawn again each time.
 const RELAYS_MAX: usize = 4;

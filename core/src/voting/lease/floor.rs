@@ -6,9 +6,9 @@
 //! *floor* that it reads from its clock when it starts. A candidate that is refused for this reason
 //! starts a vote that raises the range.
 //!
-//! The candidate raises the range only as far as some quorum demands. One correct clock in that
-//! quorum is enough to exceed the lost history's tokens. A clock that is ahead matters only if no
-//! quorum exists without its voter.
+//! The candidate raises the range only far enough to exceed the floors of some quorum. One correct
+//! clock in that quorum is enough to exceed the lost history's tokens. A voter whose clock is ahead
+//! affects the range only if there is no quorum without that voter.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,8 @@ use crate::time::Instant;
 use crate::voting::record::VoteRecord;
 use crate::voting::voters::{CLOCK_SECONDS_MAX, TOKENS_PER_SET};
 
-/// The highest floor that an operator can set. It leaves a billion voter sets below 2⁵³.
+/// The highest floor that an operator can set. Between it and 2⁵³ there is room for the tokens of a
+/// billion voter sets.
 pub const TOKEN_FLOOR_MAX: u64 = 8_000_000_000_000_000;
 /// The highest floor that can be derived from a clock or accepted from another node.
 pub(in crate::voting) const DERIVED_FLOOR_MAX: u64 = 8_500_000_000_000_000;
@@ -70,7 +71,8 @@ impl Demands {
         self.0.contains_key(&voter)
     }
 
-    /// The lowest floor that wins a quorum. `is_quorum` gets the voters that the floor satisfies.
+    /// The lowest floor that satisfies a quorum. `is_quorum` is passed a predicate that holds for the
+    /// voters whose demands a given floor meets.
     pub(in crate::voting) fn lowest(
         &self,
         is_quorum: impl Fn(&dyn Fn(NodeId) -> bool) -> bool,
@@ -83,8 +85,8 @@ impl Demands {
         floors.get(too_low).copied()
     }
 
-    /// The highest floor of another voter that is not ahead of the local clock. Raising the range
-    /// that far saves later votes.
+    /// The highest floor that another voter demands, ignoring floors ahead of the local clock.
+    /// Raising the range that far saves later votes.
     pub(in crate::voting) fn corroborated(&self, me: NodeId, now: Instant) -> u64 {
         let others = self.0.iter().filter(|(voter, _)| **voter != me);
         let floors = others.map(|(_, &floor)| floor);

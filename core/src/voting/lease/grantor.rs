@@ -18,9 +18,9 @@ const RELEASES_MAX: usize = 4 * ELECTIONS_MAX;
 pub(in crate::voting) struct Grantor {
     /// Keyed by campaign id.
     backings: BTreeMap<u64, Backing>,
-    /// When the leases that the ledger may lack have all expired.
+    /// When an incomplete ledger becomes complete, because any lease missing from it has expired.
     complete_at: Option<Instant>,
-    /// The highest granted token of each name that its holder has given up.
+    /// For each name, the highest token that was granted and then released.
     released: BTreeMap<ElectionName, u64>,
     /// For each campaign, the highest token that it has given up. A late request or handover may
     /// still list that token.
@@ -277,7 +277,7 @@ impl Grantor {
         consents.collect()
     }
 
-    /// Whether the ledger has changed in a way that needed no write at once.
+    /// Whether the ledger has changes whose write was deferred. Clears the flag.
     pub(in crate::voting) fn take_dirty(&mut self) -> bool {
         std::mem::take(&mut self.is_dirty)
     }

@@ -47,7 +47,8 @@ impl Ledger {
         }
     }
 
-    /// The ledger of a record that version 0.1.1 wrote, which may have erased one.
+    /// The ledger to assume for a record written by version 0.1.1. That version stores no ledger, and
+    /// may have erased an earlier one.
     pub(in crate::voting) fn unknown() -> Self {
         Self {
             incomplete: true,
@@ -117,7 +118,7 @@ impl Ledger {
         }
         let known = on_name().find(|it| (it.campaign, it.token) == (lease.campaign, lease.token));
         let granted = known.is_some_and(|it| it.granted);
-        // An inherited claim is listed although this voter has not stored its token.
+        // An inherited claim is already listed, but counts as new until this voter stores its token.
         let is_new =
             known.is_none() || (!lease.granted && self.last_token(&lease.name) < lease.token);
         if is_new && !lease.granted {

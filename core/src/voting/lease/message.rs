@@ -47,7 +47,7 @@ pub(in crate::voting) enum LeaseMessage {
     },
     /// The sender has given up this claim or lease.
     Release(Lease),
-    /// Asks a voter for its `Table`, now and after each change in the next seconds.
+    /// Asks a voter to send its `Table` now, and again after each change for the next few seconds.
     Watch,
     Table(Handover),
     /// A consent to a renewal from a node that has accepted a successor set, or is not a voter yet.
@@ -72,7 +72,7 @@ pub(in crate::voting) enum LeaseMessage {
         /// The voters to pass it on to. Empty on the second hop.
         to: Vec<NodeId>,
     },
-    /// A merged history gave a higher token than this lease has.
+    /// Another history, since merged into this one, gave a token at least as high as this lease's.
     Outranked(Lease),
     /// For how many seconds the sender's voter set has been in use.
     Age(u64),
@@ -131,8 +131,8 @@ impl Lease {
         from_millis(self.term_ms)
     }
 
-    /// Whether `other` is this lease, or can no longer be held. A grant rules out every other claim
-    /// up to its token. A claim rules out the earlier claims of its own campaign.
+    /// Whether `other` is this lease, or is ruled out by it. A grant rules out every other claim up
+    /// to its token. A claim rules out the earlier claims of its own campaign.
     pub(in crate::voting) fn supersedes(&self, other: &Self) -> bool {
         other.name == self.name
             && other.token <= self.token

@@ -14,8 +14,8 @@ pub struct Elections {
     /// Sorted by name. An entry may be out of date by up to one lease duration, so act only on a
     /// lease of your own.
     pub leaders: Vec<Leader>,
-    /// Whether a name that is not listed has no leader. False on a node without quorum, and on a
-    /// member that is not a voter and is not observing a voter.
+    /// Whether `leaders` is complete, so that a name missing from it has no leader. False on a node
+    /// without quorum, and on a member that is not a voter and is not observing a voter.
     pub is_complete: bool,
     /// This node's campaigns, sorted by name. One that has lost its lease is no longer listed.
     pub campaigns: Vec<Candidacy>,
@@ -58,7 +58,8 @@ pub enum CandidacyState {
         token: u64,
         /// The engine time before which no other node leads. Each renewal extends it.
         until: Instant,
-        /// Random. With it, [`Engine::release`](crate::Engine::release) ends the grant after a restart.
+        /// A random id of the grant. Pass it to [`Engine::release`](crate::Engine::release) to end
+        /// the grant after a restart.
         key: u64,
     },
 }

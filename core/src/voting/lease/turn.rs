@@ -1,8 +1,8 @@
 //! The order in which candidates claim a free lease.
 //!
-//! The members are ordered on a ring by a hash that is seeded with the election's name. Turns
-//! follow the ring, starting after the last holder, so that holder comes last. Candidates do not
-//! know of each other, so every member has a place on the ring.
+//! The members are ordered on a ring by a hash that is seeded with the election's name. Turns follow
+//! the ring, starting after the last holder, which therefore comes last. Candidates do not know of
+//! each other, so every member has a place on the ring.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use super::ElectionName;
 use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
 
-/// The time that a claim takes to be seen, as a fraction of the gossip interval.
+/// A step is the time that other candidates need to learn of a claim: the gossip interval divided by
+/// this.
 const STEPS_PER_GOSSIP_INTERVAL: u32 = 20;
 
 pub(super) fn step(fleet: Fleet<'_>) -> Duration {

@@ -174,7 +174,7 @@ impl Cluster {
             .collect()
     }
 
-    /// The rounds that a proposer can have once it has received a quorum of `sent`.
+    /// The states of a proposer's round after it receives each subset of `sent` that is a quorum.
     pub(super) fn quorums(
         &self,
         history: &History,

@@ -13,11 +13,11 @@
 //! restart changes no stored state; one voter may lose its record. The parent module shows that a
 //! set has only one successor, so here the successor is fixed and is chosen in one ballot.
 //!
-//! A renewal may be answered provisionally, by a voter that has accepted the successor or by a
-//! future voter. It may also be answered by a voter that has adopted the successor and crashes
-//! before storing it. A renewal may be relayed. A grant may be released as a grant, or as a claim,
-//! which is how a restarted holder releases it. The first set may have been restored from a backup
-//! of a history that continued.
+//! A renewal may be answered provisionally, by a voter that has accepted the successor or by a future
+//! voter. It may also be answered by a voter that has adopted the successor and crashes before
+//! storing it. A renewal may be relayed. A grant may be released normally, or with the release of a
+//! claim, as a restarted holder does. The first set may have been restored from a backup, in which
+//! case later votes are lost.
 //!
 //! `TESTS_LONG=1` adds the second list of scopes of each test.
 
@@ -114,8 +114,8 @@ struct Campaign {
     follows: bool,
 }
 
-/// The id of a record that lists leases, and for each campaign the request that is backed: 1 for a
-/// claim and 2 for a renewal.
+/// The id of a vote record, and which request of each campaign it backs: 0 for none, 1 for the claim
+/// and 2 for the renewal.
 type Backing = (Id, [u8; 2]);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

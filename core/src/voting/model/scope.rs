@@ -47,7 +47,7 @@ pub(super) enum Defect {
     QuorumLosesRecord,
     /// A voter that lost its record asks for no successor.
     LostRecordIsQuiet,
-    /// The side of the oldest node leaves the two youngest out of its count without a vote.
+    /// The side that has the oldest node stops counting the two youngest nodes, without a vote.
     RemovalWithoutVote,
 }
 

@@ -12,9 +12,9 @@ use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
 use crate::voting::voters::Voter;
 
-/// A leaving voter that knows of more leaving voters than this stays for a possible vote. It hears
-/// of concurrent leaves mainly from its neighbors, so the limit must be less than half the number
-/// of neighbors.
+/// If more voters than this are leaving at once, each that notices stays for a possible vote. It
+/// hears of concurrent leaves mainly from its neighbors, so the limit must be less than half the
+/// number of neighbors.
 const CONCURRENT_LEAVES_MAX: usize = 3;
 
 impl VotingState {

@@ -30,8 +30,9 @@ impl VotingState {
         }
     }
 
-    /// How much the voters support the member list. `None` while voting is suspended. Only a node that
-    /// `is_learning` the list checks that it has heard of every voter.
+    /// How far the voters have confirmed the member list. `None` while voting is suspended. If
+    /// `is_learning`, the list is still filling, and full support also requires that every voter is
+    /// known.
     pub(crate) fn support(
         &self,
         roster: &Roster,
@@ -65,7 +66,8 @@ impl VotingState {
         }
     }
 
-    /// The seeds may differ from those with which the node formed its cluster.
+    /// Stops treating the node as a founder, because its seeds may have changed since it formed its
+    /// cluster.
     pub(crate) fn forget_founding(&mut self) {
         if self.record.origin() == Origin::Founded {
             self.record.set_origin(Origin::Joined);
@@ -83,7 +85,8 @@ impl VotingState {
             && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
     }
 
-    /// The members to name in a prepare, if it is for a first set that all of them vote on.
+    /// The members to list in a `Prepare`. `None` unless the vote is on a first set and all members
+    /// fit in a voter set.
     pub(super) fn known(&self, fleet: Fleet<'_>) -> Option<Vec<NodeId>> {
         let ids = fleet.roster.by_id().map(|(id, _)| id);
         (self.is_bootstrapping() && fleet.roster.len() <= VOTERS_MAX).then(|| ids.collect())

@@ -1,11 +1,11 @@
 //! Which voter set a node adopts when it hears of a greater version.
 //!
-//! Within one history a node always adopts the greater version. A *rival* is a greater version of another
-//! history that comes from a node without quorum, or from the last voter of that history. Typically that
-//! is a host of an earlier cluster that was switched on again. A node adopts a rival only if it lacks
-//! quorum and the rival lists it as a voter. A side with quorum instead votes for a successor that outranks
-//! the rival, and the stale node adopts that successor. A node's version therefore never falls, and no node
-//! returns to a set whose votes it has forgotten.
+//! Within one history a node always adopts the greater version. A *rival* is a greater version of
+//! another history whose sender either lacks quorum or is the last voter of that history. Typically
+//! the sender is a host of an earlier cluster that was switched on again. A node adopts a rival only
+//! if it lacks quorum and the rival lists it as a voter. A side with quorum instead votes for a
+//! successor that outranks the rival, and the stale node adopts that successor. A node's version
+//! therefore never falls, and no node returns to a set whose votes it has forgotten.
 
 use std::sync::Arc;
 
@@ -57,9 +57,9 @@ impl VotingState {
         }
     }
 
-    /// Whether `set` holds only the last voter of an earlier cluster, while this side has quorum in
-    /// a set of several voters. False if one of them runs 0.1.1: that version adopts such a set, so
-    /// the other voters must follow.
+    /// Whether `set` holds only the last voter of an earlier cluster, while this side has quorum in a
+    /// set of several voters. False if one of this side's voters runs 0.1.1: that release would adopt
+    /// `set`, so the other voters must adopt it too.
     fn outweighs(&self, fleet: Fleet<'_>, set: &VoterSet) -> bool {
         let can_outrank = |ours: &Arc<VoterSet>| {
             ours.voters.len() > 1 && !(ours.voters.iter()).any(|it| fleet.ignores_disks(it.id()))
@@ -79,8 +79,8 @@ impl VotingState {
         }
     }
 
-    /// The set to give to a node that asks for it. A set that would be a rival is withheld from a
-    /// node with quorum, because version 0.1.1 would adopt it.
+    /// The set to give to a node that asks for it. `None` if the asker has quorum and the set would
+    /// be a rival to it, because version 0.1.1 would adopt the set anyway.
     pub(super) fn offer(&self, to: Sender) -> Option<Arc<VoterSet>> {
         let is_rival = to.version.is_foreign_to(self.record.version()) && !self.outcome.confirmed;
         let set = self.record.set().filter(|_| !(is_rival && to.confirmed));

@@ -285,7 +285,8 @@ impl VotingState {
         }
     }
 
-    /// The leases that this node or the voter that it watches backs, and whether there may be more.
+    /// The known leases, and whether there may be more. A voter reads its own ledger, and any other
+    /// node reads the table of the voter that it watches.
     fn known_leases(&self, me: NodeId) -> Option<(&[Lease], bool)> {
         let ledger = self.record.ledger();
         match self.is_seated(me) {

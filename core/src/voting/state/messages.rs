@@ -59,7 +59,7 @@ impl VotingState {
             Body::Lease(message) => self.on_lease(fleet, from, sender, *message),
             Body::Query(nonce) => Some(Body::Status(Some(nonce))),
             Body::Fetch => self.offer(sender).map(Body::Chosen),
-            // A member is still waiting for its seeds.
+            // A member declined the first vote, for example because it is still waiting for its seeds.
             Body::Status(None) if agrees && self.is_bootstrapping() => {
                 self.proposer.restart_wait(fleet);
                 None

@@ -15,7 +15,7 @@ use crate::voting::renewal::Renewal;
 use crate::voting::round::Progress;
 use crate::voting::voters::{Voter, VoterSet};
 
-/// A node that has met a rival proposes no later than at this rank, because the nodes ranked before
+/// Caps the rank of a node that has met a rival, so that it proposes early. The nodes ranked before
 /// it may not know of the rival.
 const RIVAL_RANK_MAX: usize = 4;
 
@@ -75,7 +75,7 @@ impl VotingState {
         !self.removals.is_empty() || self.tally.is_overridden()
     }
 
-    /// Whether quorum or an operator waits for the next vote.
+    /// Whether the next vote must not be delayed, because quorum or an operator's command depends on it.
     pub(super) fn is_vote_urgent(&self) -> bool {
         self.renewal != Renewal::Unneeded
             || self.resigning

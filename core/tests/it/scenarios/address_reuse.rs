@@ -80,8 +80,8 @@ fn restart_moved(world: &mut World, gap: u64) {
     (0..8).for_each(|number| world.start(number));
 }
 
-/// Each half finds only its own members at the stored addresses of the other half. That must not
-/// keep the halves apart.
+/// After the restart, the addresses that a half has stored for the other half lead to its own
+/// members. The halves must still merge.
 #[test]
 fn halves_at_each_others_addresses_converge() {
     for seed in 1..5 {

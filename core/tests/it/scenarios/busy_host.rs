@@ -1,4 +1,5 @@
-//! What restarts cost a large fleet, and failure detection on one host with a fair scheduler.
+//! The cost of restarts in a large fleet, and failure detection when all nodes share one busy host
+//! with a fair scheduler.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -99,7 +100,7 @@ fn only_voters_write_for_a_vote() {
 
 #[test]
 fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
-    // A member may be silent for about 25 s on a host with 60 other processes, and for the maximum
+    // The detector tolerates about 25 s of silence on a host with 60 other processes, and its maximum
     // of 60 s with 200.
     for (seed, others, limit) in [(1, 60, 45), (2, 60, 45), (3, 200, 120), (4, 200, 120)] {
         let mut world = fleet(seed, 32, 2);

@@ -97,9 +97,9 @@ fn outbound_loss(node: usize) -> Step {
     }
 }
 
-/// One member readmits a removed node, and then loses its record of that. The node must still be
-/// able to answer when the other members tell it that it was removed. A notice that it is failed
-/// must not use up the limit of one reply per second.
+/// One member readmits a removed node, and then loses its record of that. The other members tell the
+/// node that it was removed, and it must be able to answer them. It sends only one such reply per
+/// second, so it must not spend that reply on a notice that it has failed.
 #[test]
 fn a_readmitted_node_rejoins_although_no_member_knows_of_its_readmission() {
     let mut world = World::cluster(441, 5);
@@ -195,8 +195,8 @@ fn a_join_that_failed_does_not_take_effect_later() {
     assert_no_violation(13_397, 11, steps);
 }
 
-/// A probe that starts near the end of a silence must not be extended by the whole silence. Its
-/// pending request would expire first, and no ack would count.
+/// A node receives nothing for a long time, and starts a probe near the end of it. The probe must not
+/// be extended by that whole time, or it would outlive its pending request and no ack would count.
 #[test]
 fn a_probe_is_extended_by_at_most_its_own_duration() {
     let mut world = World::cluster(4679, 13);

@@ -403,7 +403,7 @@ fn three_nodes_that_hear_only_each_other_fail_no_healthy_member() {
 }
 
 /// Three nodes that hear only each other form a side, and may declare others failed. No other node
-/// may accept that, and the three must stop declaring failures as soon as they hear again.
+/// may accept that, and the three must stop declaring failures as soon as they hear the others again.
 #[test]
 fn three_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
     let deaf = [3, 10, 17];

@@ -358,7 +358,7 @@ fn members_that_do_not_vote_campaign_and_observe() {
     assert_orderly(&world, 2);
 }
 
-/// The bytes that all nodes send for a grant, 30 s of renewals and a takeover, beyond an idle cluster.
+/// How many more bytes than an idle cluster the nodes send for a grant, 30 s of renewals and a takeover.
 fn cost_of_one_election(size: usize) -> u64 {
     let traffic = |elects: bool| {
         let mut world = settled(1, size, Config::lan());

@@ -118,7 +118,8 @@ fn a_pause_is_tolerated_after_a_false_hint() {
     assert_eq!(world.count("failed", since), 0, "{}", world.describe());
 }
 
-/// Such a member cannot be distinguished from a dead one behind a firewall that drops ICMP.
+/// The paused member is declared failed, because it looks like a dead one behind a firewall that
+/// drops ICMP.
 #[test]
 fn a_member_that_is_paused_during_a_false_hint_is_back_as_soon_as_it_resumes() {
     let mut world = settled(6, 16, Config::lan());

@@ -1,8 +1,9 @@
 //! Limits on the mean of a measurement over several seeds.
 //!
-//! A limit lies between the mean with a rule and the mean without it, and records both. It should
-//! be at least three standard errors from each, so that other random numbers do not change the
-//! outcome. `tests/without-rule` prints the results and their standard errors.
+//! Each limit guards a protocol rule. It lies between the mean measured with that rule on and the
+//! mean with it off, and records both. It should be at least three standard errors from each, so that
+//! other seeds do not change the outcome. `tests/without-rule` prints the results and their standard
+//! errors.
 
 /// The recorded mean with all rules.
 #[derive(Clone, Copy)]

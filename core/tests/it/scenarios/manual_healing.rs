@@ -56,7 +56,8 @@ fn sides_wait_for_a_join_and_one_join_merges_them() {
     }
 }
 
-/// A single node is a side like any other. Its join does not merge the remaining sides.
+/// A single node is a side like any other. Its join does not merge the other sides, which each need
+/// their own.
 #[test]
 fn single_nodes_wait_for_a_join_as_well() {
     for seed in 50..54 {

@@ -81,7 +81,8 @@ fn crashes_and_partitions_slow_nobody() {
     assert_eq!(world.run_until(s(40), is_slowed), None);
 }
 
-/// While the node is blocked, its neighbors take over every probe, so it receives no acks afterwards.
+/// While the node is blocked, its neighbors take over starting every probe. Afterwards it only
+/// answers pings, so its slowdown must end without any acks.
 #[test]
 fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
     let slowdown = |world: &World| world.nodes[0].engine().slowdown();

@@ -21,8 +21,8 @@ fn last_partition(world: &World, number: usize, since: Instant) -> Option<(Insta
 /// The longest time between the first and the last report on one side.
 const SPREAD_MAX: Duration = s(2);
 
-/// Asserts that all of `side` reported a partition of this `kind` from `lost` within
-/// [`SPREAD_MAX`], and still see it.
+/// Asserts that every node of `side` reported a partition of this `kind` with `lost` unreachable, and
+/// still sees it. The reports must be within [`SPREAD_MAX`] of each other.
 pub(crate) fn agrees(
     world: &World,
     side: &[usize],

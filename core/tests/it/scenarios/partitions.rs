@@ -176,8 +176,9 @@ fn a_partition_soon_after_another_one_has_its_own_sides() {
     }
 }
 
-/// The half with inbound loss declares all others failed and tells them so. The last to be told are
-/// not its neighbors, and do not suspect it yet. Each of these seeds reaches that case.
+/// The half with inbound loss declares all others failed and tells them so. The last nodes to be told
+/// are not neighbors of the declaring nodes, and do not suspect them yet. Each of these seeds reaches
+/// that case.
 #[test]
 fn the_declarations_of_a_half_with_inbound_loss_are_not_accepted_by_the_other() {
     for seed in [4, 18, 33] {
@@ -191,8 +192,8 @@ fn the_declarations_of_a_half_with_inbound_loss_are_not_accepted_by_the_other() 
     }
 }
 
-/// The half that could receive has refuted the declarations about it long before the heal. No rumor
-/// is left to carry those refutations to the other half.
+/// The half that could receive refuted the declarations about it long before the heal. By then those
+/// refutations are no longer gossiped, but they must still reach the other half.
 #[test]
 fn halves_merge_as_soon_as_a_one_way_partition_ends() {
     for seed in 1..=3 {

@@ -108,7 +108,7 @@ fn without_hints_a_process_that_is_back_at_its_port_at_once_stays_a_member() {
     }
 }
 
-/// This holds even for an on-path attacker.
+/// The refusals are forged by an on-path attacker, so the transport cannot reject them.
 #[test]
 fn forged_refusals_fail_no_running_member() {
     // The last two seeds are regression cases: three observers' probes end within a millisecond, or

@@ -249,8 +249,9 @@ fn of_sides_that_removed_each_other_one_joins_the_other_and_expels_nobody() {
     }
 }
 
-/// A late sync from node 4 reaches node 3 before the tombstones of node 3's new side do. Node 4 then
-/// follows, also through node 3, which it has not removed.
+/// Two sides remove each other, and node 3 then joins the other side. A late sync from node 4, on its
+/// former side, arrives before the new side's tombstones do. Node 4 then joins as well, through node
+/// 0 or through node 3, which it has not removed.
 #[test]
 fn a_node_that_changes_sides_carries_no_removal_from_its_former_side() {
     for (seed, through) in [(40, 0), (41, 3), (42, 0), (43, 3)] {

@@ -9,7 +9,7 @@ use convoke_core::Config;
 
 use super::World;
 
-/// More seeds than any scenario uses, so that two offsets share none.
+/// Exceeds the number of seeds that any scenario uses, so that two offsets share no seed.
 const SEEDS_PER_OFFSET: u64 = 1_000_000;
 
 static OFFSET: LazyLock<u64> = LazyLock::new(|| {

@@ -67,7 +67,8 @@ fn the_quorum_campaign_passes() {
     }
 }
 
-/// Eight of eleven members are removed at once, and the probe slots of the rest are seconds away.
+/// Eight of eleven members are removed at once, and the remaining three are not due to probe each
+/// other for seconds.
 #[test]
 fn a_node_whose_neighbors_are_removed_does_not_take_itself_for_isolated() {
     let report = operations(3465, Rule::Voting);

@@ -92,8 +92,9 @@ impl VotingState {
         self.leases.wish.is_own
     }
 
-    /// Gives a proposed set its range of tokens. In a forced recovery the lost voters may have gone
-    /// on without this node, so the range starts above what they can have reached.
+    /// Gives a proposed set its range of tokens. After a `force-leave` without quorum, the removed
+    /// voters may have kept granting leases, so the range starts above any token that they can have
+    /// given.
     pub(in crate::voting::state) fn with_range(
         &self,
         fleet: Fleet<'_>,
@@ -135,9 +136,9 @@ impl VotingState {
         (leases.campaigns.values_mut()).for_each(Campaign::on_cluster_changed);
     }
 
-    /// After a merge, an external store may reject a holder's token, because the other history gave
-    /// a higher token for the same name. Notifies such a holder, once the next token is certain to
-    /// be higher still.
+    /// After a merge, an external store may reject a holder's token, because the other history gave a
+    /// higher token for the same name. Notifies such a holder once the current range exceeds the
+    /// other history's token.
     pub(super) fn warn_outranked(&mut self, fleet: Fleet<'_>) {
         let (ledger, start) = (self.record.ledger(), self.record.version().tokens().start);
         if fleet.now < self.leases.wish.warn_at {

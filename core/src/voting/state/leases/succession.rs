@@ -24,7 +24,7 @@ const REQUESTS_PER_GOSSIP_INTERVAL: u32 = 4;
 pub(super) struct Succession {
     pub(super) successors: Vec<Arc<VoterSet>>,
     fetch_at: Instant,
-    /// Since when the proposer has waited for new voters, and those that have stored the leases.
+    /// When the proposer began to wait for new voters. `ready` lists those that have stored the leases.
     waiting_since: Option<Instant>,
     pub(super) ready: BTreeSet<NodeId>,
 }
@@ -99,8 +99,8 @@ impl VotingState {
         (succession.waiting_since, succession.ready) = Default::default();
     }
 
-    /// Whether `wanted` seats a node that the vote would wait for. A vote is given up if members have
-    /// joined or leases were claimed since it began.
+    /// Whether `wanted` has a new voter that must first store the leases. That can happen during a
+    /// vote, if a member joins or a lease is claimed. The vote is then given up.
     pub(in crate::voting::state) fn seats_unready(
         &self,
         fleet: Fleet<'_>,
@@ -109,8 +109,8 @@ impl VotingState {
         !self.unready(fleet, wanted).is_empty()
     }
 
-    /// The new voters of `wanted` that have yet to store the leases. A vote on which quorum may depend
-    /// waits for none, and no vote waits for more than `suspicion_max`.
+    /// The new voters of `wanted` that have yet to store the leases. Empty if the vote must not wait:
+    /// because it is urgent, quorum may depend on it, or it has already waited for `suspicion_max`.
     fn unready(&self, fleet: Fleet<'_>, wanted: &VoterSet) -> Vec<NodeId> {
         let (succession, leases) = (&self.leases.succession, self.record.ledger().leases());
         let needs_no_leaver = |set: &Arc<VoterSet>| {

@@ -1,4 +1,4 @@
-//! A healthy leader stays, is known to all, and passes the lease on in turn.
+//! A healthy leader keeps its lease and is known to all. When leaders resign, the candidates take turns.
 
 use convoke_core::sim::Disk;
 use convoke_core::voting::{

@@ -18,7 +18,7 @@ fn an_isolated_node_suspects_nobody() {
     }
 }
 
-/// Node 1 is suspected and reconnects after `overlap`. Node 0 is then isolated for 15 s.
+/// Isolates node 1 until it has been suspected for `overlap`, and then isolates node 0 instead for 15 s.
 fn isolated_with_a_suspect(seed: u64, overlap: Duration) -> World {
     let mut world = cluster(seed, 6);
     isolate(&mut world, 1..2);
@@ -60,9 +60,9 @@ fn a_node_whose_packets_were_lost_fails_nobody_afterwards() {
     }
 }
 
-/// After the loss ends, the node's neighbors often start all probes, and the node does not probe a
-/// suspect that is not its neighbor. The time limit allows for the 24 s timeout of a suspicion with
-/// few reporters.
+/// The node's own probes may never clear these suspicions: after the loss ends, its neighbors often
+/// start all probes, and it does not probe a suspect that is not its neighbor. The time limit allows
+/// for the 24 s timeout of a suspicion with few reporters.
 #[test]
 fn a_node_whose_packets_were_lost_keeps_no_suspicion() {
     for seed in 0..32 {
