@@ -98,8 +98,9 @@ fn outbound_loss(node: usize) -> Step {
 }
 
 /// One member readmits a removed node, and then loses its record of that. The other members tell the
-/// node that it was removed, and it must be able to answer them. It sends only one such reply per
-/// second, so it must not spend that reply on a notice that it has failed.
+/// node that it was removed, and it must be able to answer them. It sends each peer at most one
+/// notice per second, so it must not use up that limit by telling the peer that it considers the peer
+/// failed.
 #[test]
 fn a_readmitted_node_rejoins_although_no_member_knows_of_its_readmission() {
     let mut world = World::cluster(441, 5);
