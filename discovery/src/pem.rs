@@ -1,10 +1,10 @@
 //! The PEM reader (RFC 7468) for every certificate, key and revocation list that Convoke loads.
 //!
 //! Every block is either returned or reported as an error, because a skipped revocation list would
-//! keep a revoked node in the cluster. The reader therefore accepts a block that starts anywhere in
-//! a line, such as after a byte order mark, or after appending to a file without a final newline.
-//! Text between blocks is ignored, unless it is binary or the remains of a block. Errors never
-//! quote the input, which may hold a key.
+//! keep a revoked node in the cluster. The reader therefore accepts a block that starts in the middle
+//! of a line, as it does after a byte order mark or when appended to a file without a final newline.
+//! Text between blocks is ignored, unless it is binary or looks like part of a damaged block. Errors
+//! never quote the input, which may hold a key.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -47,7 +47,8 @@ pub enum Kind {
     Crl,
     /// An unencrypted private key.
     Key,
-    /// The curve parameters that `openssl ecparam` writes before a key. The key also names its curve.
+    /// The curve parameters that `openssl ecparam` writes before a key. They are not needed, because
+    /// the key names its curve too.
     Parameters,
     /// Anything else.
     Other,
@@ -129,7 +130,7 @@ impl Pem {
         self.0.iter().filter(move |block| block.kind() == kind)
     }
 
-    /// Like [`Pem::of`].
+    /// Like [`Pem::of`], but requires at least one block.
     ///
     /// # Errors
     /// If there is no block of this kind. The error names what the file has instead.
@@ -240,8 +241,9 @@ impl Block {
     }
 }
 
-/// Drops the zero bytes of UTF-16, which Windows PowerShell writes even when it appends to a UTF-8
-/// file. A zero that precedes another zero is kept, so that a run of zeros is reported as damage.
+/// Turns UTF-16 into ASCII by dropping zero bytes anywhere in the input, because Windows PowerShell
+/// appends UTF-16 even to a UTF-8 file. A zero that precedes another zero is kept, so that a run of
+/// zeros is reported as damage.
 fn narrow(input: &[u8]) -> Zeroizing<Vec<u8>> {
     let is_kept = |at: &usize| input[*at] != 0 || input.get(at + 1) == Some(&0);
     let mut text = Zeroizing::new(Vec::with_capacity(input.len()));
@@ -258,7 +260,7 @@ fn skip_text(rest: &[u8], line: usize) -> Result<usize, PemError> {
         rest[..*at].last().is_some_and(is_break) || !is_comment && rest[*at..].starts_with(BEGIN)
     };
     let text = &rest[..(0..rest.len()).find(is_end).unwrap_or(rest.len())];
-    // The `copy` command of Windows ends a joined file with Ctrl-Z.
+    // Ctrl-Z is allowed, because the `copy` command of Windows appends it when it concatenates files.
     let is_binary = |it: &u8| it.is_ascii_control() && !it.is_ascii_whitespace() && *it != 0x1a;
     if text.iter().any(is_binary) {
         Err(PemError::Binary(line))

@@ -1,4 +1,4 @@
-//! A node's HTTP API on its control socket, for clients that outlive the node's processes.
+//! A client of the HTTP API on a node's control socket. It keeps working across restarts of the node.
 
 use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -16,7 +16,7 @@ use crate::http::{Request, Response};
 /// An event stream has delivered its backlog when it is silent for this long.
 const QUIET: Duration = Duration::from_millis(300);
 
-/// A client of whichever process uses a node's data directory.
+/// A client of the control socket in a node's data directory. Each request opens a new connection.
 #[derive(Clone, Debug)]
 pub struct Api {
     socket: PathBuf,
@@ -99,7 +99,8 @@ impl Api {
         let (mut stream, mut bytes) = (self.subscribe(&request)?, Vec::new());
         loop {
             read_for(&mut stream, QUIET, &mut bytes)?;
-            // A stalled node is quiet too. A response to a second request proves that the node is running.
+            // The stream is also silent if the node has stalled. Wait for the answer to another request,
+            // which shows that the node is running, and then read once more.
             let _ = self.get("/v1/node");
             if read_for(&mut stream, Duration::from_millis(1), &mut bytes)? == 0 {
                 return Ok(String::from_utf8_lossy(&bytes).into_owned());

@@ -73,9 +73,9 @@ impl Testbed {
         }
     }
 
-    /// Waits until `quorum_overlap_max` has passed since any node was last slowed by overload. A
-    /// boot or a merge can overload a small machine. For that long after an overload, a node
-    /// withholds quorum when several members fail.
+    /// Waits until no node has been slowed by overload for `quorum_overlap_max`. Until then, a node
+    /// that was overloaded reports no quorum when several members fail. A boot or a merge can overload
+    /// a small machine.
     #[track_caller]
     pub fn wait_until_not_overloaded(&self) {
         let window = Config::lan().quorum_overlap_max();
@@ -174,7 +174,7 @@ impl Testbed {
         self.nodes[place].events_since(marks.0[place])
     }
 
-    /// Asserts that each node of one side reported a partition from all other hosts, and that its last such
+    /// Asserts that each node on `hosts` reported a partition from all other hosts, and that its last such
     /// report has this `kind`. Each node must also report exactly one heal, with this number of `sides`.
     #[track_caller]
     pub fn expect_healed(&self, hosts: &Hosts, marks: &Marks, kind: &str, sides: usize) {
@@ -262,7 +262,7 @@ impl Testbed {
         }
     }
 
-    /// Asserts that none of these nodes saw any node of the same group as failed, left, removed or reaped.
+    /// Asserts that no node on `hosts` saw a node on `hosts` as failed, left, removed or reaped.
     #[track_caller]
     pub fn expect_none_failed_among(&self, hosts: &Hosts, marks: &Marks) {
         const ENDS: [&str; 4] = [
@@ -299,8 +299,8 @@ pub fn start_last_first(mut launches: Vec<Launch>) -> Vec<Node> {
     nodes
 }
 
-/// Whether each partition in these events healed before the next began. An event that updates a
-/// partition after more members are lost keeps the partition's start time.
+/// Whether each partition in these events healed before the next began. Two consecutive detections
+/// with the same start time are one partition: the second reports that more members were lost.
 fn are_healed_in_turn(events: &[Event]) -> bool {
     let began = |event: &Event| event.since.as_deref().map(|since| moment(Some(since)));
     events.windows(2).all(|pair| {

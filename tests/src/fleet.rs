@@ -136,8 +136,8 @@ fn with_resolver(command: &Command, file: &Path) -> Command {
     after_mount(&mount, command)
 }
 
-/// Wraps a command so that it sees `file` as `/etc/hosts`, and the file of the same name with the
-/// extension `nss` as `/etc/nsswitch.conf`.
+/// Wraps a command so that it sees `file` as `/etc/hosts`, and `file.with_extension("nss")` as
+/// `/etc/nsswitch.conf`.
 fn with_hosts(command: &Command, file: &Path) -> Command {
     let mount = format!(
         "mount --bind '{}' /etc/hosts && mount --bind '{}' /etc/nsswitch.conf",
@@ -199,8 +199,8 @@ impl Launch {
         self
     }
 
-    /// Waits a second for each ack, so that a busy machine causes no suspicion. Long mode keeps the
-    /// defaults, because it takes measurements.
+    /// Sets the probe timeout to one second, so that a busy machine causes no suspicion. Long mode keeps
+    /// the defaults, because it takes measurements.
     #[must_use]
     pub fn unhurried(self) -> Self {
         if crate::long() {

@@ -79,8 +79,8 @@ impl Network {
         let mut lines = format!(
             "addr add {four}/16 dev eth0\naddr add {six}/64 dev eth0 nodad\nlink set eth0 up\n"
         );
-        // Add permanent ARP entries, which do not count toward the limit on learned entries. All namespaces
-        // share that limit, 1024 by default, and eight networks of twelve hosts exceed it.
+        // Add permanent ARP entries, because learned ones are limited to 1024 by default across all
+        // namespaces. Eight networks of twelve hosts would exceed that.
         for (peer, _) in self.numbered().filter(|(peer, _)| *peer != n) {
             let (ip, mac) = (Self::address(peer), Self::mac(peer));
             let _ = writeln!(
@@ -150,7 +150,7 @@ impl Network {
         self.start_cluster_as(|launch| launch)
     }
 
-    /// Drops all packets on these links, and restores the links of any earlier call.
+    /// Drops all packets on these links. This replaces any earlier cut.
     pub fn cut(&self, cut: &Cut) {
         let mut lines = String::from("flush set bridge convoke cut\n");
         let pairs: Vec<String> = cut

@@ -8,11 +8,11 @@ use crate::long::long;
 const POLL_MIN: Duration = Duration::from_millis(20);
 /// Longest polling interval. Answering status requests costs a node more CPU time than gossip.
 const POLL_MAX: Duration = Duration::from_millis(400);
-/// The timeout of every wait. It ends a test that is stuck, and says nothing about speed: the
-/// simulator's scenarios assert latency, in virtual time.
+/// The timeout of every wait. It only ends a test that is stuck. Latency is asserted by the
+/// simulator's scenarios instead, in virtual time.
 ///
-/// A test that must rule out a timer of the node sets that timer to more than this. The default
-/// `cluster.autoclean` of five minutes is one such timer.
+/// To show that a result does not come from one of the node's timers, a test sets that timer to more
+/// than this. The default `cluster.autoclean` of five minutes is already longer.
 pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Polls `probe` until it succeeds, and returns its value.

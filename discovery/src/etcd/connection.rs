@@ -16,8 +16,8 @@ use super::proto::{Call, StreamingCall};
 use super::server::Server;
 use super::tls::TlsFiles;
 
-/// Time limit for connecting, and for each call. Three unresponsive servers still fit within the
-/// time limit of a pass.
+/// Time limit for connecting, and for each call. It is short enough for three servers to time out
+/// within one discovery pass.
 pub(super) const CALL_TIMEOUT: Duration = Duration::from_millis(2500);
 /// Size limit of a response.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
@@ -124,9 +124,9 @@ impl Connection {
         request
     }
 
-    /// Waits for a response or for the connection to break, because a request that races with the
-    /// break may never complete. If an error status is not etcd's own, the reason why the
-    /// connection ended is reported instead.
+    /// Waits for a response. It also returns if the connection breaks, because a request sent at that
+    /// moment may never complete. If an error status does not come from etcd and the connection has
+    /// ended, the connection's fault is returned in place of the status.
     async fn outcome<T>(
         &self,
         answer: impl Future<Output = Result<Response<T>, Status>>,

@@ -22,7 +22,7 @@ use super::server::Server;
 use super::tcp;
 use super::tls::{self, TlsFiles};
 
-/// Keepalive interval while a stream is open. etcd rejects pings at more than twice this rate.
+/// Keepalive interval while a stream is open. etcd rejects pings that are less than 5 s apart.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long to wait for the cause of a failure, which may become known just after the failure.
 const REASON_WAIT: Duration = Duration::from_millis(200);
@@ -37,8 +37,8 @@ pub(super) struct Http2 {
     send: SendRequest<Body>,
     /// Why the connection ended; `None` while it is open.
     end: watch::Receiver<Option<ServerFault>>,
-    /// Closed when the byte stream is dropped. A server that has sent GOAWAY still answers earlier
-    /// requests until then.
+    /// Closed when the byte stream is dropped. That can be later than `end` is set, because a server
+    /// that has sent GOAWAY still answers earlier requests.
     open: watch::Receiver<()>,
 }
 
@@ -127,9 +127,9 @@ impl Reads {
     }
 }
 
-/// A byte stream that preserves the reason for a failure. A server that refuses a client sends an
-/// alert and closes, so failed writes are ignored until that alert has been read. Read errors are
-/// recorded because HTTP/2 does not report their cause.
+/// A byte stream that preserves the reason for a failure. A server that refuses a client sends a TLS
+/// alert and closes. Writes to the closed connection therefore report success, so that the alert can
+/// still be read. Read errors are recorded because the HTTP/2 client does not report their cause.
 struct ObservedIo {
     io: Box<dyn Io>,
     reads: Arc<Reads>,

@@ -1,8 +1,8 @@
 //! The registered nodes: listed once, then kept current by a watch.
 //!
-//! The cached list is used only while a watch is open, and for one read after a watch has ended
-//! with a change. If a watch breaks, the list is discarded, because etcd may come back with a
-//! different history.
+//! The cached list is used only while a watch is open, with one exception: a watch ends when it
+//! reports a change, and the next read still uses the cache. If a watch breaks, the list is discarded,
+//! because etcd may come back with a different history.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -44,7 +44,7 @@ struct Cache {
     nodes: Option<Nodes>,
     /// The last revision seen; 0 before the first list.
     revision: i64,
-    /// Counts lists. A watch may update only the list that it started from.
+    /// Incremented for each new list. A watch may update only the list that it started from.
     generation: u64,
     watched: bool,
     /// The watch ended to report a change, which has not been read yet.

@@ -1,7 +1,7 @@
 //! Keeps the local node's key in etcd while the node runs.
 //!
-//! The key is attached to a lease, which a task keeps alive. After a crash the lease expires with
-//! its key, and on a leave it is revoked. If etcd loses the lease, the task triggers a discovery
+//! The key is attached to a lease, which a task keeps alive. The lease expires after a crash and is
+//! revoked on a leave; either deletes the key. If etcd loses the lease, the task triggers a discovery
 //! pass, which requests a new lease. The client chooses the lease id, so it can revoke a lease even
 //! if the request for that lease was interrupted.
 

@@ -16,7 +16,8 @@ const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Time limit for the credential plugin of a kubeconfig.
 const PLUGIN_TIMEOUT: Duration = Duration::from_secs(9);
 
-/// Reads the credentials. With `direct`, a pod ignores the proxy variables.
+/// Reads the credentials. With `direct`, an in-cluster configuration ignores `HTTPS_PROXY` and
+/// `HTTP_PROXY`.
 pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config, K8sError> {
     let (mut config, direct) = match (&options.kubeconfig, in_pod(options)) {
         (Some(file), _) => (
@@ -74,8 +75,8 @@ fn current_cluster(file: &mut Kubeconfig) -> Option<&mut Cluster> {
     cluster.cluster.as_mut()
 }
 
-/// Uses the pod's service account. With a configured API server, the environment variables for its
-/// address are not needed.
+/// Uses the pod's service account. If `apiserver` is set, the `KUBERNETES_SERVICE_*` environment
+/// variables are not needed.
 fn in_pod(options: &K8sOptions) -> Result<Config, String> {
     let config = match options.apiserver {
         Some(_) => Config::incluster_dns(),

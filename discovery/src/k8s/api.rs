@@ -31,7 +31,8 @@ pub(super) struct SliceApi {
 }
 
 impl SliceApi {
-    /// Loads the credentials. With `direct`, a pod ignores the proxy variables.
+    /// Loads the credentials. With `direct`, an in-cluster configuration ignores `HTTPS_PROXY` and
+    /// `HTTP_PROXY`.
     pub(super) async fn new(options: &K8sOptions, direct: bool) -> Result<Self, K8sError> {
         let config = access::config(options, direct).await?;
         let namespace = options

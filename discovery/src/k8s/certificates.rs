@@ -46,7 +46,8 @@ pub(super) fn check_authority(file: &Path) -> Result<(), K8sError> {
         .map_err(|error| K8sError::Credentials(format!("{}: {error}", file.display())))
 }
 
-/// The base64 text for the `-data` field of `key`. Existing data takes precedence over the file.
+/// The normalized base64 value for the kubeconfig field `<key>-data`. It is built from `data` if that
+/// is set, and otherwise from `file`.
 fn normalized(
     key: &str,
     kind: Kind,

@@ -29,7 +29,7 @@ pub(super) struct Informer {
 #[derive(Default)]
 struct State {
     list: Option<(Arc<SliceApi>, Slices)>,
-    /// Counts lists. A watch may update only the list that it started from.
+    /// Incremented on each reset. A watch may update only the list that it started from.
     generation: u64,
     /// Whether an open watch keeps the list current.
     watched: bool,

@@ -4,8 +4,8 @@
 //! permissions `list` and `watch` on `endpointslices`. It sends no requests while the watch is
 //! open.
 //!
-//! Pods are proposed whether or not they are ready, because they may become ready only by forming a
-//! cluster. If there are too many to propose in one pass, ready pods take precedence.
+//! Pods are returned as seeds whether or not they are ready, because readiness may depend on forming
+//! a cluster first. If there are too many seeds for one pass, ready pods take precedence.
 
 mod access;
 mod api;

@@ -89,8 +89,8 @@ impl Slices {
     }
 }
 
-/// Only an endpoint's first address is meaningful. The endpoint is skipped if that is not an IP
-/// address.
+/// The pod behind an endpoint. Only the endpoint's first address is meaningful; the result is `None`
+/// if that is not an IP address.
 fn pod(endpoint: &Endpoint) -> Option<Pod> {
     Some(Pod {
         address: endpoint.addresses.first()?.parse().ok()?,

@@ -17,7 +17,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
 
 const MAGIC: &[u8; 3] = b"CVB";
-/// Changes with the format. Nodes of different versions may share a group.
+/// The format version. It tells messages apart when nodes of different releases use one group.
 const VERSION: u8 = 1;
 const HEAD_BYTES: usize = MAGIC.len() + 1;
 const PROOF_BYTES: usize = 32;

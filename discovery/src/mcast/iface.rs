@@ -13,8 +13,8 @@ use thiserror::Error;
 #[doc(alias = "interface")]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Iface {
-    /// The interface that has the gossip address; if no node replies there, the one that the
-    /// routing table selects. The default.
+    /// The interface that has the gossip address. If no node replies there, the query is repeated on
+    /// the interface that the routing table selects. The default.
     #[default]
     Any,
     /// The interface that has this address.

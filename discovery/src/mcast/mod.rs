@@ -14,10 +14,11 @@
 //! effect: a query never yields a seed and is answered only once, and a reply counts only during
 //! the pass that sent its nonce. An eavesdropper learns node names and addresses.
 //!
-//! The number of listeners is unknown, and a thousand replies at once would flood the sender. The
-//! first query therefore addresses one listener in 256, and each further query lowers `share` by one to
-//! address four times as many, until there are enough replies. The next pass starts with the last value
-//! of `share`, or one higher if there were plenty of replies. Reads and replies are also rate-limited.
+//! The number of listeners is unknown, and a thousand replies at once would flood the sender. Each
+//! listener therefore replies with probability 1 / 4^`share`. The first query has a `share` of 4 (one
+//! listener in 256), and each further query lowers it by one, until there are enough replies. The next
+//! pass starts with the last value of `share`, or one higher if there were plenty of replies. Reads and
+//! replies are also rate-limited.
 
 mod beacon;
 mod budget;
@@ -53,8 +54,8 @@ use route::Routes;
 /// A strategy that finds nodes by UDP multicast, and replies to their queries.
 ///
 /// A node sends a query to the group, and listeners reply by unicast with their name and gossip
-/// address. To avoid a flood of replies, the first query addresses one listener in 256, and the
-/// share grows until enough have replied.
+/// address. To avoid a flood of replies, only one listener in 256 answers the first query. Further
+/// queries raise that fraction until enough have replied.
 ///
 /// Messages are authenticated with a [`BeaconKey`] and bound to the cluster name. They are not
 /// encrypted, so anyone on the network can read node names and addresses. The strategy's errors are
@@ -66,7 +67,7 @@ pub struct Mcast {
     me: ArcSwap<Me>,
     sealer: Arc<Sealer>,
     rejections: Arc<Rejections>,
-    /// The share that the next pass starts with.
+    /// The first query of the next pass is answered by one listener in 4^`share`.
     share: AtomicU8,
     /// One listener per interface. Never held across a wait.
     responders: Mutex<Vec<Responder>>,

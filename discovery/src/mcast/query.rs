@@ -17,11 +17,12 @@ use super::rejections::Rejections;
 use super::socket;
 use crate::me::Me;
 
-/// While the number of listeners is unknown, the first query addresses one in 4^4.
+/// The initial and highest value of `share`: one listener in 4^4 = 256 replies.
 pub(super) const SHARE_FIRST: u8 = 4;
-/// A pass ends after this many replies, because any one member knows all the others.
+/// A pass sends no further query after this many replies, because any one member knows all the others.
 const ENOUGH: usize = 8;
-/// If a pass gets at least this many replies, the next pass starts with fewer listeners.
+/// If a pass gets at least this many replies, the next pass starts by querying a quarter as many
+/// listeners.
 const PLENTY: usize = 4 * ENOUGH;
 /// Maximum number of replies per pass. Further replies are ignored.
 const ANSWERS_MAX: usize = 256;
@@ -159,7 +160,7 @@ impl<'a> Pass<'a> {
     }
 }
 
-/// The queries of a pass: each share with its wait for replies.
+/// The queries of a pass, as pairs of `share` and the time to wait for replies.
 fn questions(begin: u8) -> VecDeque<(u8, Duration)> {
     let shares = (1..=begin.min(SHARE_FIRST)).rev();
     let few = shares.map(|share| (share, SHARE_WAIT));

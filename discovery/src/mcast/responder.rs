@@ -72,8 +72,8 @@ impl Responder {
         })
     }
 
-    /// Whether the responder still answers for this interface and address. Rejoins the group in
-    /// case the interface was replaced.
+    /// Whether the responder is still running, with these options and this gossip address. It also
+    /// rejoins the group, because the interface may have been replaced.
     pub(super) fn serves(&self, options: &McastOptions, me: &Me) -> bool {
         if self.options != *options || self.address != me.address {
             return false;

@@ -122,8 +122,8 @@ pub(super) fn sender(options: &McastOptions, link: Link) -> Result<UdpSocket, Mc
     Ok(UdpSocket::from_std(socket.into())?)
 }
 
-/// Reports a failure as [`McastError::Join`], because this is the first call that fails when the
-/// interface is missing.
+/// Runs `set`, which selects the outgoing interface. A failure is reported as [`McastError::Join`],
+/// because `set` is the first call to fail when the interface is missing.
 fn set_interface(
     options: &McastOptions,
     set: impl FnOnce() -> io::Result<()>,

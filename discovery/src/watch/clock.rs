@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 /// timestamp twice gives the same value.
 const STEP_MIN: Duration = Duration::from_secs(2);
 
-/// A clock that reads the wall time at its start plus the monotonic time since then.
+/// A clock whose time is the wall time when it was started, plus the monotonic time elapsed since.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock {
     wall: SystemTime,

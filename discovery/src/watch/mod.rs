@@ -1,8 +1,8 @@
 //! The loop that runs a strategy periodically, in one task per node.
 //!
-//! Every pass proposes all of its seeds. The engine ignores seeds that are already members.
-//! Proposing all seeds lets the node find a reaped member again. Failures are retried with backoff,
-//! and logged only when they begin and end, so a long outage does not flood the log.
+//! Every pass proposes (hands to the node) all of its seeds, not only new ones, so that the node can
+//! find a reaped member again. The engine ignores seeds that are already members. Failures are retried
+//! with backoff, and logged only when they begin and end, so a long outage does not flood the log.
 
 mod clock;
 mod poller;
@@ -95,8 +95,8 @@ pub struct Status {
     /// The state of the registration, or `None` while the loop is disabled and until the first
     /// attempt has ended. A strategy that does not register reports success.
     pub registration: Option<Registration>,
-    /// When the next pass is due, or `None` during a pass, while the loop is disabled, and while
-    /// the strategy is settled.
+    /// When the next pass is due. `None` during a pass, while the loop is disabled, and while it only
+    /// waits for a change (see `Strategy::is_settled`).
     pub next: Option<SystemTime>,
 }
 

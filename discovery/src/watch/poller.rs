@@ -16,8 +16,8 @@ use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
 /// Maximum number of seeds proposed concurrently. Each may wait for a DNS lookup.
 const PROPOSALS_AT_ONCE: usize = 32;
-/// Minimum time from one pass to a pass that a change triggers. A source that changes constantly is
-/// queried five times a second.
+/// A change triggers a pass no sooner than this after the previous pass, so a source that changes
+/// constantly is queried at most five times a second.
 const CHANGE_GAP: Duration = Duration::from_millis(200);
 
 /// A request from the [`Watch`](super::Watch) handle to its task.

@@ -12,8 +12,8 @@ use socket2::{Domain, Protocol, Socket, Type};
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 192, 77, 1);
 const HOME: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// The first of a test's two ports. They depend on the process id, so concurrent runs use different
-/// ones.
+/// The first of a test's two ports. It depends on the process id, so that concurrent runs use
+/// different ports.
 fn port(test: u16) -> u16 {
     let own = std::process::id() % 600;
     20_000 + 20 * u16::try_from(own).expect("below 600") + 2 * test

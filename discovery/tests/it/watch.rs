@@ -320,7 +320,7 @@ impl Register {
             .push(call);
     }
 
-    /// Takes the calls that were made since this was last called.
+    /// Returns the recorded calls and clears the record.
     fn calls(&self) -> Vec<&'static str> {
         std::mem::take(
             &mut *self

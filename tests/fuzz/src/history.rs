@@ -1,4 +1,4 @@
-//! Adds messages to a deterministic history of a cluster.
+//! Injects the fuzzer's messages into a history: the messages of a deterministic run of a cluster.
 //!
 //! Most messages have an effect only as the reply to an earlier message, whose ids and versions
 //! they must match. The first byte of an input therefore selects a position in the history, and the
@@ -18,8 +18,9 @@ pub(super) struct History {
 }
 
 impl History {
-    /// Takes all bytes after the first as one message, and the parts between separators as further
-    /// messages. Returns `None` if no message decodes, because the history would then be unchanged.
+    /// Parses a fuzzer input. Its first byte is the position. The rest is injected whole as one message,
+    /// and also split at separators into further messages. Returns `None` if no message decodes,
+    /// because the history would then be unchanged.
     pub(super) fn of(input: &[u8], decodes: impl Fn(&[u8]) -> bool) -> Option<Self> {
         let (position, bytes) = input.split_first()?;
         let parts = bytes.split(|byte| *byte == SEPARATOR).take(PARTS_MAX);

@@ -20,7 +20,7 @@ const PACKETS_MAX: usize = 16;
 const STEP: Duration = Duration::from_millis(400);
 const LOCAL: &str = "alpha1@192.0.2.1";
 const PEERS: [&str; 3] = ["beta2@node.example.org", "c@192.0.2.3", "d@192.0.2.4"];
-/// Only the last of these releases is sent markers.
+/// The release of each peer. The engine sends markers only to the peer that runs 0.1.3.
 const PEER_VERSIONS: [&str; 3] = ["0.1.1", "0.1.2", "0.1.3"];
 
 /// Decodes `input` as one packet, then delivers its parts to an engine.
@@ -33,8 +33,8 @@ pub fn run(input: &[u8]) {
     node.step();
 }
 
-/// Packets that the engine sends by itself, rumors about its members, and a marker. Unlike recorded
-/// packets, these seeds carry ids that the engine knows.
+/// The seed inputs: the packets that an idle engine sends, some rumors about its members, and a marker.
+/// Unlike recorded packets, these seeds carry ids that the engine knows.
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut node = Node::new();
     let mut seeds: Vec<_> = (0..12).flat_map(|_| node.step()).collect();

@@ -1,7 +1,7 @@
 //! Messages of the services, added to a [`History`] of writes, events, queries, losses and a drain.
 //!
-//! Whatever a member sends, every node must send only valid messages, store the values that it
-//! lists, and go on accepting writes.
+//! Whatever it receives, every node must send only valid messages, have the same values after a
+//! restart, and go on accepting writes.
 
 use std::sync::Arc;
 use std::time::Duration;

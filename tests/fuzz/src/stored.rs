@@ -13,7 +13,7 @@ use super::services::{self, START, check_writes, restore, values};
 
 const RECORDS_MAX: usize = 8;
 
-/// Reads `input` as a log, and as the records of a log with valid checksums.
+/// Reads `input` twice: as a whole log file, and as record bodies that are given valid checksums.
 pub fn kv_log(input: &[u8]) {
     let parts = input.split(|byte| *byte == SEPARATOR).take(RECORDS_MAX);
     let bodies: Vec<_> = std::iter::once(input).chain(parts).collect();

@@ -1,6 +1,6 @@
 //! Voting messages, added to a [`History`] in which three nodes bootstrap, and one is then removed.
 //!
-//! Whatever a member sends, every node must send only valid messages, and be able to restart from
+//! Whatever it receives, every node must send only valid messages, and be able to restart from
 //! the record that it stored.
 
 use std::sync::Arc;

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use convoke_tests::Node;
 
-/// The warm-up loads pools, tables and code. It lasts for the run's length divided by this, but at
-/// most [`WARM_UP_MAX`].
+/// The warm-up, in which a process fills its pools and tables and pages in its code, lasts for the
+/// run's length divided by this, but at most [`WARM_UP_MAX`].
 const WARM_UP_SHARE: u32 = 3;
 const WARM_UP_MAX: Duration = Duration::from_secs(5 * 60);
 /// The growth allowed after the warm-up, in a run of any length. The journal of 4,096 events grows

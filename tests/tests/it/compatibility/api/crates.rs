@@ -45,7 +45,7 @@ impl Crates {
         &self.documents[krate]["index"][id.to_string()]
     }
 
-    /// The items of a list of IDs in the same crate as `owner`. A private tuple field is null.
+    /// Looks up `ids` in the crate of `owner`. A private tuple field yields null.
     pub(super) fn items<'a>(
         &'a self,
         owner: Id,

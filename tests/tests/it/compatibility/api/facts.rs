@@ -1,7 +1,7 @@
-//! What a program can rely on about each public item.
+//! Describes each public item by facts: lines of text that state what a program can rely on.
 //!
-//! An addition that breaks programs also changes a fact. An "only" fact lists all variants of an exhaustive
-//! enum, all fields of a struct literal, or all items that an implementation of a trait must define.
+//! Some additions break programs, so they must change an existing fact. For this, an "only" fact lists all
+//! variants of an exhaustive enum, all fields of a struct literal, or all required items of a trait.
 
 use std::collections::BTreeMap;
 
@@ -67,8 +67,9 @@ pub(super) fn list(crates: &Crates, releases: &[Listing]) -> Listing {
     listing
 }
 
-/// One name for each item: the shortest of its oldest public paths. A move or a new re-export then
-/// changes nothing. A type that only appears in signatures is named `crate::_::Name`.
+/// Chooses one name for each item: the public path that was released first, or the shortest if there are
+/// several. A move or a new re-export then does not rename the item. A type without a public path is
+/// named `crate::_::Name`.
 fn choose_names(
     crates: &Crates,
     exports: &[(String, Result<Id, String>)],
