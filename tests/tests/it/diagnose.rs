@@ -336,7 +336,8 @@ fn the_causes_of_an_unanswered_handshake_are_told_apart() {
     let nodes = [network.launch(1).start(), network.launch(2).start()];
     let [looking, target] = &nodes;
     verdict(looking, &target.name, "ok").expect_well("ok");
-    // The target's address can now be bound here, as on a load balancer, but is still not local.
+    // Let host 1 bind any address, as a load balancer can. The diagnosis must still not take the
+    // target's address for a local one.
     network.host(1).enable("ip_nonlocal_bind");
 
     let firewall = |rule: &str| {

@@ -31,7 +31,8 @@ fn addresses(fleet: &Fleet, nodes: impl Iterator<Item = u8>) -> Vec<String> {
         .collect()
 }
 
-/// All nodes have the same name before the `@`.
+/// Node `n` with DNS discovery. All nodes are named `convoke@<address>`, because a record supplies
+/// only the address.
 fn launch(fleet: &Fleet, n: u8, server: SocketAddr) -> Launch {
     fleet
         .launch_named(&format!("convoke@{}", fleet.address(n)))

@@ -22,7 +22,8 @@ fn files(release: &str) -> String {
     format!("{root}/tests/it/compatibility/{release}/stored")
 }
 
-/// The node runs on a host of its own, because the files fix its address and its peer's address.
+/// Prepares a node on a copy of the release's files. It gets a host of its own, because the files
+/// hard-code its address and its peer's address.
 fn launch(fleet: &Fleet, release: &str) -> Launch {
     // Restrict the permissions of the copies, because Git does not keep file modes.
     let script = r#"cp -R "$0"/. . && chmod -R u+w,go= ."#;
@@ -36,7 +37,7 @@ fn launch(fleet: &Fleet, release: &str) -> Launch {
     launch.env("CONVOKE_NODE_DATA_DIR", data)
 }
 
-/// Without quorum the node is not ready, and lists its keys only with `--stale`.
+/// Waits until the node lists the `expected` keys. Uses `--stale`, because the node may lack quorum.
 fn wait_for_keys(node: &Node, prefix: &str, expected: &Value) {
     eventually("the keys are listed", || {
         let listed = node.convoke(&["kv", "list", prefix, "--json", "--stale"]);

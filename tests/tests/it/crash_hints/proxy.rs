@@ -1,4 +1,4 @@
-//! A proxy for a node's gossip port, whose TCP half can fail while UDP goes on.
+//! A proxy for a node's gossip port. It can stop forwarding TCP while it keeps forwarding UDP.
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, UdpSocket};

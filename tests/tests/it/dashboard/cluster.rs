@@ -1,4 +1,4 @@
-//! One page, never reloaded, follows real nodes.
+//! The dashboard shows changes in a cluster of real nodes without a reload of the page.
 
 use convoke_tests::{Cut, Disk, Network, Node};
 
@@ -114,7 +114,8 @@ fn partition_and_heal(page: &mut Browser, network: &Network) {
     page.lacks("#alerts .alert");
 }
 
-/// A frozen node keeps its connections open, and a killed one closes them.
+/// The page must notice the loss of its node both when the connection stays open (a freeze) and when
+/// it closes (a kill).
 fn lose_the_node(page: &mut Browser, node: &mut Node) {
     let banner = format!("Lost connection to {}", node.name);
     node.freeze();

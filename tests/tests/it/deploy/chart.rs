@@ -227,7 +227,8 @@ fn the_monitor_selects_the_headless_service_alone_and_reads_with_its_token() {
     );
 }
 
-/// Runs the test cases of the supplied alert rules, with a copy of every input series for a second release.
+/// Runs the cases of `alert_cases.yml` on the chart's alert rules. Every input series is duplicated for
+/// a second Helm release, which must trigger no alert.
 #[test]
 fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
     let objects = render("shop", &monitored());

@@ -88,7 +88,7 @@ impl Container {
         self.command(&self.args)
     }
 
-    /// Runs the entry point with other arguments, which are split at spaces, as `docker exec` would.
+    /// Runs the entry point with other arguments, as `docker exec` would. `args` is split at spaces.
     pub(super) fn exec(&self, args: &str) -> Run {
         run_within(
             &mut self.command(&Vec::from_iter(args.split(' ').map(Into::into))),

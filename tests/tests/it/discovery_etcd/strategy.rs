@@ -55,8 +55,8 @@ async fn register(strategy: &Found) {
     strategy.register().await.expect("registration succeeds");
 }
 
-/// Asserts that both discovery and registration fail with errors that contain these words and not the
-/// password.
+/// Asserts that both discovery and registration fail. Each error must contain these words, and must not
+/// reveal the password.
 async fn expect_complaint(options: EtcdOptions, words: &[&str]) {
     let password = options
         .credentials

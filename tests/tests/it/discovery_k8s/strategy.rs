@@ -183,7 +183,8 @@ fn an_outage_and_an_expired_version_cause_a_new_list(api: &mut Kubernetes) {
     api.restart();
     watch.enable();
 
-    // The restarted server cannot replay the two events, and answers 410.
+    // `paused` resumes from before the two slices were written. The restarted server cannot replay
+    // those events, and answers 410.
     let changed = tokio::time::timeout(TIMEOUT, paused.changed());
     Handle::current().block_on(changed).expect("the watch ends");
     assert_eq!(count(&paused), 2);

@@ -26,7 +26,7 @@ fn dnsmasq_and_unbound_forward_the_zone_and_follow_its_changes() {
         DNSMASQ_PORT,
         &["stop-dns-rebind".into(), recipe("dnsmasq")],
     );
-    // The root is forwarded to the agent, which refuses it, so no query leaves this host.
+    // Unbound forwards all other zones to the agent, which refuses them, so no query leaves this host.
     let config = format!(
         "server:\ninterface: {ip}@{UNBOUND_PORT}\nusername: \"\"\nchroot: \"\"\npidfile: \"\"\n\
          private-address: 127.0.0.0/8\ntrust-anchor: \"{TRUST_ANCHOR}\"\n\

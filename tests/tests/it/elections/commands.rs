@@ -232,7 +232,7 @@ fn sigterm_and_a_drain_send_the_command_one_sigterm() {
         steps[usize::from(drains_first)]();
         lead.wait_for("got TERM");
         steps[usize::from(!drains_first)]();
-        // Allow time for a second SIGTERM to arrive. There is no event to wait for if none is sent.
+        // Allow time for an unwanted second SIGTERM to arrive. Its absence cannot be waited for.
         std::thread::sleep(Duration::from_secs(1));
         lead.signal(Signal::USR1);
         assert_eq!(lead.exit_code(), Some(5));

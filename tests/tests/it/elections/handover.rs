@@ -72,8 +72,8 @@ fn a_resignation_that_is_still_pending_does_not_hold_up_the_reader_of_the_output
     let (_fleet, node) = start_single();
     let details = node.api().send("GET /v1/node", "").unwrap().body;
     let agent = &details.parse::<serde_json::Value>().unwrap()["pid"];
-    // The script ignores SIGTERM, which `lead` sends when it notices that the agent is gone. That can
-    // happen before the `echo`.
+    // The script ignores SIGTERM, because `lead` may notice that the agent is gone and send that signal
+    // before the `echo` has run.
     let script = format!("trap '' TERM; kill -KILL {agent}; echo done");
     let lead = node.command(&[
         "lead", "job", "--lease", "60s", "--wait", "0", "--", "sh", "-c", &script,
@@ -177,7 +177,7 @@ fn any_member_asks_the_leader_to_step_down() {
     assert_eq!(done.expect_code(0).stdout, expected);
     assert!(!is_running(command));
     let token = second.number("token", 0);
-    // The exit code is not 4, the code of `--wait`, which would mean that the command has not run.
+    // The exit code is 1, because 4 (`--wait` gave up) would mean that the command never ran.
     assert_eq!(first.exit_code(), Some(1));
     first.wait_for("the command was interrupted");
 

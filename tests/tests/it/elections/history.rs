@@ -233,7 +233,7 @@ impl History {
         self.settle();
     }
 
-    /// Waits until all nodes vote, any of them may be lost, and a command runs.
+    /// Waits until every node is a voter and safe to stop, and a leader's command is writing.
     fn settle(&self) {
         Node::wait_until_one(&Vec::from_iter(&self.nodes));
         Node::wait_until_voters(&self.nodes);

@@ -75,7 +75,8 @@ impl Process {
         });
     }
 
-    /// Waits for output lines of the form `LABEL NUMBER`, and returns the number at `index`.
+    /// Waits for the `index`th output line of the form `LABEL NUMBER`, counted from 0, and returns its
+    /// number.
     #[track_caller]
     pub(crate) fn number(&self, label: &str, index: usize) -> u64 {
         eventually(&format!("it prints {label} {index}"), || {
@@ -106,8 +107,8 @@ impl Drop for Process {
     }
 }
 
-/// Runs `handover`, and asserts that the 60 s lease was released. Waiting for the lease to expire
-/// would take at least 40 s.
+/// Runs `handover`, and asserts that it took less than 39 s. That shows that the 60 s lease was
+/// released, because waiting for it to expire would take at least 40 s.
 #[track_caller]
 fn without_expiry<T>(handover: impl FnOnce() -> T) -> T {
     let (began, result) = (Instant::now(), handover());

@@ -14,7 +14,7 @@ use super::{
 const STUBBORN: &str =
     r#"trap '' TERM; sleep 600 & echo "job $!"; echo "supervisor $PPID"; echo "pid $$"; wait"#;
 
-/// `timeout` puts itself and the job into another process group.
+/// A script whose job runs in another process group, which `timeout` creates.
 const IN_ANOTHER_GROUP: &str = r#"echo "supervisor $PPID"; echo "pid $$"
     timeout 120 sh -c 'echo "job $$"; exec sleep 120'; echo done"#;
 
@@ -29,7 +29,8 @@ fn succeeds_after(fault: impl FnOnce(&mut Node, &Process)) -> (Vec<Node>, Proces
     (nodes, first, second)
 }
 
-/// A waiting candidate whose command counts the processes of `first` that still run.
+/// Starts a candidate that waits behind `first`. Once elected, it prints `running N`, where N is the
+/// number of `first`'s processes that are still alive.
 fn successor(node: &Node, first: &Process) -> Process {
     let (command, job) = (first.number("pid", 0), first.number("job", 0));
     let count = format!("cat /proc/{command}/stat /proc/{job}/stat 2>/dev/null | grep -vc ') Z '");

@@ -53,7 +53,7 @@ fn nodes_that_may_only_join_wait_through_a_complete_partition() {
         launch.env("CONVOKE_CLUSTER_FOUNDER", founder)
     });
     wait_for_explanation(&new[0], &["cluster.founder"]);
-    // Three checks in a row take longer than a new node waits for seeds that do not answer.
+    // Check three times, to outlast the time for which a new node normally waits for silent seeds.
     (0..3).for_each(|_| expect_unreached(&new));
     expect_no_hazard(&expect_one_cluster(&network, nodes, new));
 }

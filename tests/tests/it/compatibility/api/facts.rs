@@ -198,7 +198,8 @@ fn members<'a>(syntax: &Syntax<'a>, item: &'a Value) -> Vec<(&'a str, String)> {
     let inherent = impls(syntax, item).filter(|block| block["trait"].is_null());
     let mut facts = Vec::new();
     for block in inherent.chain(item["inner"].get("trait")) {
-        // Only type arguments, as in `impl World<Engine>`, limit where a method applies.
+        // The `impl` header is part of a fact only if it has type arguments, as in `impl World<Engine>`,
+        // because those limit where a method applies.
         let arguments = block["for"]["resolved_path"]["args"]["angle_bracketed"]["args"].as_array();
         let context =
             match arguments.is_some_and(|all| all.iter().any(|it| variant(it).0 != "lifetime")) {

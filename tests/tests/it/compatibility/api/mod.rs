@@ -1,7 +1,8 @@
 //! Compares the public Rust API with that of each release, using rustdoc's JSON.
 //!
-//! `VERSION.txt` lists the facts that a release added: one line for each public path, with what a
-//! program can rely on there. Every fact must still hold. `tests/README.md` says how to record a release.
+//! A fact is something that a program can rely on about a public path, such as a signature. Each release
+//! has a file such as `0.1.0.txt`, which lists the facts that it added, one line per path. Every fact must
+//! still hold. `tests/README.md` says how to record a release.
 
 mod crates;
 mod facts;

@@ -152,7 +152,7 @@ impl Syntax<'_> {
     }
 }
 
-/// `'_` means the same as no lifetime.
+/// The lifetime's name, or `None` if it is elided or `'_`.
 fn named_lifetime(lifetime: &Value) -> Option<String> {
     lifetime
         .as_str()
@@ -167,7 +167,7 @@ fn angle_brackets(parts: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// The order of bounds does not matter.
+/// Joins bounds with `+`. They are sorted, so that reordering them does not change the listing.
 fn sum(bounds: impl Iterator<Item = String>) -> String {
     let mut bounds = Vec::from_iter(bounds);
     bounds.sort_unstable();

@@ -37,7 +37,8 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
     upgrade(&api, "default", &json!({}));
     assert_eq!(secret("default"), rotated);
 
-    // An upgrade keeps the default volume size of 0.1.2 (64Mi), because a claim template cannot change.
+    // A release that was installed with 64Mi, the default of 0.1.2, keeps that size in an upgrade,
+    // because a claim template cannot change.
     upgrade(&api, "earlier", &json!({"persistence": {"size": "64Mi"}}));
     upgrade(&api, "earlier", &json!({"replicaCount": 5}));
     for (release, size) in [("default", "1Gi"), ("earlier", "64Mi")] {

@@ -1,4 +1,4 @@
-//! A stand-in for the kubelet, which runs each pod's agent from the image on a host of a test network.
+//! A stand-in for the kubelet. It runs each pod's agent from the image, on a host of a test network.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -58,8 +58,8 @@ fn the_chart_installs_scales_up_and_rolls_without_losing_quorum_or_keys() {
     }
 }
 
-/// Runs the kubelet until the StatefulSet is up to date. Panics if a pod is stopped before all pods
-/// are ready and are voters.
+/// Runs the kubelet until the StatefulSet is up to date. Panics if the controller stops a pod while
+/// any pod is not ready or not yet a voter.
 fn settle(api: &Kubernetes, kubelet: &mut Kubelet<'_>, replicas: usize) {
     eventually("the StatefulSet is up to date", || {
         kubelet.sync(|kubelet| all_vote(kubelet, replicas).expect("a pod is being stopped"))?;

@@ -33,8 +33,7 @@ fn expect_seeds(watch: &Watch, count: usize, including: &Seed) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_watch_replaces_polling_and_follows_a_new_address_and_a_new_etcd() {
-    /// Less than the size of the keys in one list response, so traffic below this means that no list
-    /// was fetched.
+    /// A full list of the keys is larger than this, so less traffic means that no list was fetched.
     const LIST_BYTES: usize = 30_000;
     let fleet = Fleet::new();
     let mut etcd = with_1000_keys(&fleet);
