@@ -42,7 +42,7 @@ pub(super) enum EtcdError {
     )]
     Crowded {
         key_prefix: String,
-        /// The maximum number of keys that are read.
+        /// The limit on the number of registrations.
         most: usize,
     },
     /// The lease has expired or was revoked.

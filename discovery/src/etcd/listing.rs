@@ -18,7 +18,7 @@ use super::proto::{Event, KeyValue, RangeRequest, WatchCreateRequest, WatchReque
 use super::{entry, registration};
 use crate::{Seed, backoff};
 
-/// More registrations than this are an error.
+/// A list fails if it has read this many registrations and more pages remain.
 const NODES_MAX: usize = 4096;
 /// Keys per range request.
 const PAGE: i64 = 256;

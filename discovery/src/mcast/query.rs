@@ -82,7 +82,7 @@ impl<'a> Pass<'a> {
             if self.found.len() >= ENOUGH {
                 return Ok(self.end(share));
             }
-            // Stop when a repeated query to all listeners finds no new node.
+            // Once any node has replied, stop at the first query to all listeners that finds no new node.
             let all_again = share == 0 && before > 0;
             if all_again && self.found.len() == before {
                 break;
