@@ -10,7 +10,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let secret = Secret::generate(); // Real nodes share a file: Secret::load_or_create(path).
     let options = |name: &str| -> Result<Options, Box<dyn Error>> {
         let mut options = Options::new(name.parse()?, secret.clone());
-        options.listen = Some("127.0.0.1:0".parse()?); // Any free port: the default follows the name.
+        options.listen = Some("127.0.0.1:0".parse()?); // A free port, not the one the name implies.
         Ok(options)
     };
     let first = Node::start(options("app1@127.0.0.1")?).await?;

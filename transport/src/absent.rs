@@ -1,4 +1,4 @@
-//! The members that are not running but may come back, which a secret rotation would lock out.
+//! The members that are not running but may come back. A secret rotation would lock them out.
 //!
 //! Autoclean drops them from the member list, so each node keeps a record of its own. Records merge
 //! by union. An entry ends only when the member runs again or a tombstone covers its admission.
@@ -16,7 +16,8 @@ pub(crate) const RECORDED_MAX: usize = 4096;
 pub(crate) struct Absentee {
     pub(crate) name: NodeName,
     pub(crate) admission: Admission,
-    /// The latest time at which it is known to have been in a member list, in seconds since 1970.
+    /// The last time that the member is known to have been in any node's member list, in seconds
+    /// since 1970.
     pub(crate) listed: u64,
 }
 

@@ -35,7 +35,7 @@ pub(crate) enum Command {
     SetAutoclean(Option<Duration>, Reply<()>),
     /// Replace the bootstrap condition.
     SetBootstrap(Bootstrap, Reply<()>),
-    /// Wait this much longer for the first seeds before forming a cluster.
+    /// Set how much longer a new node waits for discovery's first seeds before it may form a cluster.
     SetDiscoveryWait(Duration),
     /// The operator has changed the seeds.
     SeedsReplaced(Reply<()>),
@@ -64,7 +64,7 @@ pub(crate) enum Command {
     /// Record the absent members that other nodes of this cluster reported, and reply with the full
     /// list.
     LearnAbsent(ClusterId, Absentees, Reply<Absentees>),
-    /// Start to gossip a marker, and report the time.
+    /// Start to gossip a marker, and reply with the time at which it was sent.
     SendMarker(Marker, Reply<Instant>),
     /// List the markers that have arrived for this measurement run, with their arrival times.
     ListMarkers(u64, Reply<Vec<(u16, Instant)>>),

@@ -166,8 +166,8 @@ impl Driver {
         self.shared.clock.timer(wake)
     }
 
-    /// Makes the engine confirm its quorum again after a stall. Readers keep seeing the expired
-    /// beat until the end of the turn.
+    /// Makes the engine confirm its quorum again after a stall. The shared heartbeat is not renewed
+    /// here, so other tasks see it as expired until the end of the turn.
     fn check_stall(&mut self, now: Instant) {
         if self.beat.has_expired(now) {
             self.beat = Beat::new(now, now, self.engine.config().suspicion_min);

@@ -283,8 +283,8 @@ pub enum LeaveError {
 /// failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ForceLeaveError {
-    /// The name is the local node's, or is reported as not in the cluster. Those methods list the
-    /// cases. No member was removed.
+    /// The name is the local node's, or is reported as unknown; each method documents when. No member
+    /// was removed.
     #[error(transparent)]
     Cluster(#[from] output::ForceLeaveError),
     /// The node has stopped.

@@ -22,7 +22,7 @@ use self::unsupported as system;
 
 static EVENTS: LazyLock<watch::Sender<()>> = LazyLock::new(watch::Sender::default);
 
-/// Use it in a loop: [`Self::arm`], look at the files, then [`Self::changed`].
+/// A watch on a set of files. Use it in a loop: [`Self::arm`], look at the files, then [`Self::changed`].
 #[derive(Debug)]
 pub struct FileWatch {
     events: watch::Receiver<()>,

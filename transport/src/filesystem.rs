@@ -40,8 +40,8 @@ pub(crate) fn explain_denial(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), message)
 }
 
-/// Skips a parent that this user may not read or whose file system has nothing to sync, such as the
-/// read-only root around a container's volume.
+/// Syncs a directory. Skips it if this user may not read it, or if its file system has nothing to
+/// sync, such as the read-only root around a container's volume.
 fn sync(parent: &Path) -> io::Result<()> {
     let synced = File::open(parent).and_then(|parent| parent.sync_all());
     synced.or_else(|error| match error.kind() {

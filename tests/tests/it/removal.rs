@@ -221,7 +221,7 @@ fn a_removal_on_an_isolated_node_says_so_and_reaches_returning_peers() {
         let heard = told.stdout.contains("learned of its removal");
         heard.then_some(()).ok_or_else(|| format!("{told:#?}"))
     });
-    // Without the remover, the other node must pass on the removal.
+    // Kill the remover, so that only the other node can pass on the removal.
     members[0].kill();
     members[2].restart();
     wait_until_apart(&members[2], &cluster);

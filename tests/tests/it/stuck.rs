@@ -86,7 +86,8 @@ fn a_second_signal_ends_a_node_whose_main_thread_is_blocked() {
 #[test]
 fn commands_fail_while_the_state_file_cannot_be_written() {
     let fleet = Fleet::new();
-    // The removal takes a vote, which three of the five nodes must write to disk.
+    // The removal needs a vote that three of the five nodes write to disk. With one node killed and
+    // one unable to write, exactly three remain.
     let mut others = fleet.start_cluster(4);
     let node = fleet.launch(5).args(&["--seed", &fleet.name(1)]).start();
     Node::wait_until_one(&others.iter().chain([&node]).collect::<Vec<_>>());

@@ -187,7 +187,7 @@ fn assert_profile_spread(restarted: &Node, nodes: &[Node]) {
     }
 }
 
-/// Uses the first and the last node, which run different versions for as long as the cluster is mixed.
+/// Sends RPCs from the first and the last node, which run different versions while the cluster is mixed.
 fn assert_rpcs_work(nodes: &[Node]) {
     for node in [&nodes[0], &nodes[nodes.len() - 1]] {
         node.convoke(&["cluster", "status", "--wait-converged"])

@@ -30,7 +30,7 @@ pub(crate) enum Source {
     Configured,
     Interface,
     HostName,
-    /// The machine's primary interface, because the node name leads to loopback.
+    /// The machine's primary interface, because the host in the node name resolves to loopback.
     Primary,
 }
 

@@ -69,7 +69,8 @@ impl Observer {
         }
     }
 
-    /// Reports a new gossip connection, which a proof needs.
+    /// Wakes the task that watches this member, which may be waiting for a gossip connection to
+    /// derive its proof from.
     pub(crate) fn on_link(&self, id: NodeId) {
         for watch in self.watches.iter().filter(|it| it.contact.id() == id) {
             watch.linked.send_replace(());

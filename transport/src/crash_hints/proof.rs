@@ -1,7 +1,7 @@
 //! Binds a TCP connection to a gossip connection between the same two processes.
 //!
-//! A proof also covers the observer's end of the TCP connection, so it is invalid if the connection
-//! passes through a proxy. Otherwise a proxy that stops would look like a crash of the member.
+//! A proof also covers the observer's TCP source address, so it is invalid if the connection passes
+//! through a proxy. Otherwise a proxy that stops would look like a crash of the member.
 
 use std::net::SocketAddr;
 

@@ -160,13 +160,15 @@ impl Authority {
         })
     }
 
-    /// The CA as [`CredentialStatus::authorities`](crate::security::CredentialStatus) lists it.
+    /// The CA's fingerprint, as listed in
+    /// [`CredentialStatus::authorities`](crate::security::CredentialStatus).
     pub fn fingerprint(&self) -> String {
         fingerprint(&self.certificate)
     }
 
-    /// Issues a certificate with a new key. The CA keeps a copy of the certificate only.
-    /// It is valid from 5 minutes ago until `lifetime` from now, or until the CA expires.
+    /// Issues a certificate with a new key. The CA keeps a copy of the certificate, but not of the
+    /// key. The certificate is valid from 5 minutes ago until `lifetime` from now, or until the CA
+    /// expires.
     ///
     /// # Errors
     /// If the CA has expired, the lifetime is out of range, or the copy cannot be written.
@@ -300,8 +302,7 @@ impl Authority {
         let params = CertificateRevocationListParams {
             this_update: now - BACKDATE,
             next_update: date(validity(&self.certificate).until).max(now),
-            // A CRL number must increase. The number of entries does, because entries are never
-            // dropped.
+            // A CRL number must increase. Entries are never dropped, so their count serves as one.
             crl_number: SerialNumber::from(revoked.len() as u64 + 1),
             issuing_distribution_point: None,
             revoked_certs: revoked.iter().map(entry).collect(),
@@ -342,7 +343,7 @@ fn parameters(key: &KeyPair) -> CertificateParams {
     params
 }
 
-/// `latest` is in seconds since 1970.
+/// Sets the validity period. It ends after `lifetime`, but no later than `latest` (seconds since 1970).
 fn set_validity(
     params: &mut CertificateParams,
     lifetime: Duration,

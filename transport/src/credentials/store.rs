@@ -86,14 +86,15 @@ impl CredentialStore {
         Ok(())
     }
 
-    /// The state of the files, if it differs from what was loaded or loading has failed.
+    /// The files' current stamps if a reload is needed: a file has changed, or the last reload failed.
     pub(crate) fn pending(&self) -> Option<Stamps> {
         let loaded = self.lock();
         let stamps = Stamps::of(&self.settings());
         (stamps != *loaded || self.status().reload_error.is_some()).then_some(stamps)
     }
 
-    /// Loads the files again, unless they have changed since `seen` and may be half written.
+    /// Loads the files again. Does nothing if they have changed since `seen`, because they may be
+    /// half written.
     pub(crate) fn reload(&self, seen: &Stamps) {
         let (mut loaded, settings) = (self.lock(), self.settings());
         if Stamps::of(&settings) != *seen {

@@ -1,4 +1,4 @@
-//! Whether a peer's TCP port can give crash hints. They are optional, so this fails no check.
+//! Whether a peer's TCP port can give crash hints. Hints are optional, so their absence is not a failure.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -32,7 +32,8 @@ pub(super) struct Path {
     host: Host,
 }
 
-/// Which reset probes the expected node answered. They are not sent from the local gossip port.
+/// Which reset probes the expected node answered. The probes use a temporary port, so a reply can
+/// show that only the local gossip port is blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ProbeReply {
     Nothing,

@@ -1,4 +1,4 @@
-//! Checks the RPC port. Membership works without it, but no key, event, query or call arrives.
+//! Checks the RPC port. Membership works without it, but keys, events, queries and calls need it.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
@@ -17,7 +17,7 @@ use crate::quic::errors;
 const CONSEQUENCE: &str = "keys, events, queries and calls need it";
 
 impl Diagnoser<'_> {
-    /// `None` if an earlier check has failed, or the port is unknown.
+    /// Runs the `rpc` check. Returns `None` if an earlier check has failed, or the port is unknown.
     pub(super) async fn check_rpc(&self, ip: IpAddr, findings: &Findings) -> Option<Outcome> {
         let name = findings.answered.as_ref()?;
         let listed = || Some(self.view?.member(name)?.rpc_address.port());
@@ -52,7 +52,7 @@ impl Diagnoser<'_> {
         )
     }
 
-    /// Completes a handshake. The error is a clause about the port.
+    /// Performs a handshake. The error completes a sentence that starts with "the RPC port".
     async fn call(&self, name: &NodeName, to: SocketAddr) -> Result<(), String> {
         let protocols = [RPC_ALPN.to_vec()];
         let handshake = offer(self.identity, self.rpc_endpoint, to, &protocols);

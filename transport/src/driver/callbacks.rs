@@ -61,8 +61,9 @@ impl CallbackRunner {
         }
     }
 
-    /// Queues a callback. If the engine waits for it, an [`Input::Prepared`] always follows. A
-    /// join also waits for the leaders to hand over.
+    /// Queues a callback. The engine waits for the `Prepare` of a join or leave, so that call always
+    /// leads to an [`Input::Prepared`]. For a join, that input also waits for this node's election
+    /// leaders to hand over.
     pub(crate) fn call(&mut self, call: Call) {
         let (running, ended) = oneshot::channel();
         if self.queue.try_send((call, running)).is_err() {

@@ -79,7 +79,7 @@ impl Driver {
     }
 }
 
-/// Returns the names whose removal the packet claimed.
+/// Deletes all removals from the packet, and returns the ids of the members that they name.
 fn strip(packet: &mut Packet, local: NodeId) -> BTreeSet<NodeId> {
     let mut names = BTreeSet::new();
     let keep = |rumor: &Rumor, names: &mut BTreeSet<NodeId>| {

@@ -33,7 +33,7 @@ pub(crate) struct Campaigns {
     /// Each task holds a permit.
     running: Arc<Semaphore>,
     turns: Mutex<BTreeMap<ElectionName, Weak<Turn>>>,
-    /// Why the campaigns must end.
+    /// Set during a recall, when a drain or a leave ends all campaigns. Holds the reason.
     recall: watch::Sender<Option<Loss>>,
     /// How long a recall waits for the guards to be dropped.
     recall_timeout: Duration,

@@ -31,7 +31,7 @@ fn new_nodes_with_another_secret_or_wrong_seed_names_form_no_second_cluster() {
     let _cluster = form(&network, |launch| launch);
     let start = |hosts: [u8; 2], prefix: &str, change: fn(Launch) -> Launch| {
         let old = (1..=3).map(|n| format!("{prefix}{}", Network::name(n)));
-        // Silent seeds must not make the refusing ones look silent too.
+        // Add seeds that never answer. The seeds that refuse the node must still count as refusing.
         let absent = (8..=12).map(Network::name);
         let seeds = Vec::from_iter(old.chain(hosts.map(Network::name)).chain(absent)).join(",");
         Node::start_all(hosts.into_iter().map(|n| {

@@ -37,7 +37,8 @@ impl Api {
             .collect()
     }
 
-    /// For an event stream, the returned body is the first event.
+    /// Sends a request, and checks the response against the document. For an event stream, the
+    /// returned body is the first event.
     #[track_caller]
     pub(super) fn send(&self, request: &Request) -> Response {
         let (mut response, body) = request.open(self.address);

@@ -53,7 +53,7 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
         .expect_code(1)
         .expect_complaint(&["refused", "http.listen"]);
 
-    // A loopback listener is a target only on its own host.
+    // `/v1/targets` lists a loopback listener only on that listener's own host.
     assert_eq!(targets(&network, 1, 8080), json!([url]));
     let own = private.http_address();
     wait_for(&json!([url, own]), || targets(&network, 2, own.port()));

@@ -104,7 +104,7 @@ fn work_until_gone(api: &Api, prefix: &str, running: &mpsc::Sender<()>) -> [Vec<
         for (request, ids) in requests.iter().zip(&mut acknowledged) {
             match api.send(request, &id) {
                 Ok(reply) if reply.status == 200 => ids.push(id.clone()),
-                // The API closes last.
+                // The API closes last, so it may still answer after the node has stopped.
                 Ok(reply) if reply.is_unavailable("stopped") => return acknowledged,
                 Ok(reply) => assert!(reply.is_unavailable("draining"), "{request}: {reply:?}"),
                 Err(_) => return acknowledged,

@@ -179,7 +179,8 @@ fn read(path: &str) -> String {
     fs::read_to_string(Path::new(PACKAGE).join(path)).expect(path)
 }
 
-/// The Prometheus Operator copies a Secret's bytes into the configuration without trimming them.
+/// The Prometheus Operator copies a Secret's bytes into the configuration without trimming them, so
+/// the token file must not end in a newline.
 #[test]
 fn the_token_file_of_the_helm_guide_works_byte_for_byte() {
     let (network, fleet) = (Network::new(1), convoke_tests::Fleet::new());

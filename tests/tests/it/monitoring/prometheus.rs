@@ -18,7 +18,8 @@ pub(super) struct Prometheus {
 }
 
 impl Prometheus {
-    /// `directory` must hold the token file. Only the addresses and intervals of `config` are changed.
+    /// Starts Prometheus in `directory`, which must hold the token file. Only the addresses and
+    /// intervals of `config` are changed.
     pub(super) fn start(host: &Host, directory: &Path, config: &str) -> Self {
         let config = config
             .replace("10.0.0.1", &Network::address(1).to_string())

@@ -202,7 +202,7 @@ fn three_edits_of_the_file_rotate_the_secret_while_nodes_lag_behind() {
             let before = credentials(node);
             replace(file, &content);
             wait_for_credentials(node, |found| found["secrets"] != before["secrets"]);
-            // A diagnosis opens a new connection and ends with a reset probe.
+            // A diagnosis tests the new secrets both in a handshake and in a reset probe.
             for [from, to] in [[0, 1], [1, 0]] {
                 eventually("the diagnosis passes", || {
                     let run = nodes[from].convoke(&["diagnose", &nodes[to].name]);

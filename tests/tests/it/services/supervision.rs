@@ -251,7 +251,8 @@ fn a_stop_reports_the_runs_and_queues_that_it_abandons() {
 fn handlers_run_after_the_binary_is_replaced() {
     let fleet = Fleet::new();
     let binary = fleet.folder().join("convoke");
-    // Copy in another process. Otherwise a child forked by a parallel test could keep the file open.
+    // Copy in another process. Otherwise a child forked by a parallel test could keep the file open
+    // for writing, and running it would fail with "text file busy".
     let copied = Command::new("cp")
         .arg(artifact("convoke"))
         .arg(&binary)

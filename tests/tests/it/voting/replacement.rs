@@ -4,7 +4,7 @@ use convoke_tests::{Cut, Launch, Network, Node};
 
 use super::support::{reaping, wait, wait_until_settled};
 
-/// With `on_down = "exit"`, a node that is ever downed fails the test.
+/// Adds a seed, and sets `on_down = "exit"` so that the test fails if the node is ever downed.
 fn seeded(launch: Launch, seed: &str) -> Launch {
     reaping(launch)
         .env("CONVOKE_CLUSTER_ON_DOWN", "exit")

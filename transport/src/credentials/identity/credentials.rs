@@ -36,9 +36,9 @@ pub(crate) struct Credentials {
 }
 
 impl Credentials {
-    /// `secrets` and `pki` are the credentials that the node accepts. They must include the kind
-    /// that it presents, which `mode` selects. A certificate that has not changed since `previous`
-    /// is reused.
+    /// Builds credentials that accept `secrets` and `pki`. `mode` selects which of the two the node
+    /// presents, so that one must be given. A certificate that has not changed since `previous` is
+    /// reused.
     pub(crate) fn new(
         name: &NodeName,
         mode: Mode,
@@ -93,7 +93,7 @@ impl Credentials {
         self.trust.verify(leaf, intermediates, UnixTime::now())
     }
 
-    /// Whether anything but a single secret is accepted.
+    /// Whether the node accepts more than one secret, or certificates from a CA.
     pub(crate) fn accepts_others(&self) -> bool {
         self.secrets.len() > 1 || self.pki.is_some()
     }

@@ -53,8 +53,8 @@ impl Crl {
     }
 
     /// Whether the list revokes a certificate. The list may be signed by any of `issuers` that has
-    /// the name of the certificate's issuer, because a CA that has a new key lists its earlier
-    /// certificates too.
+    /// the name of the certificate's issuer, because a CA that changes its key uses the new key to
+    /// revoke its earlier certificates too.
     pub(super) fn revokes(&self, certificate: &Certificate, issuers: &[Certificate]) -> bool {
         self.lists(&certificate.serial)
             && certificate.issuer == self.issuer
@@ -89,7 +89,7 @@ impl Crl {
         Some(self.concern(ConcernKind::IneffectiveCrl, &problem))
     }
 
-    /// `now` is in seconds since 1970.
+    /// A concern if the list's next update was due before `now`, which is in seconds since 1970.
     pub(super) fn outdated(&self, now: u64) -> Option<Concern> {
         let problem = "is past its next update: it still applies, but may lack recent revocations, so fetch the current one";
         (now > self.next_update).then(|| self.concern(ConcernKind::OutdatedCrl, problem))

@@ -9,7 +9,7 @@ use super::credentials::Credentials;
 
 type Make<T> = dyn Fn(&Credentials) -> T + Send + Sync;
 
-/// Clones share the value.
+/// A cached value that is recomputed when the credentials have changed. Clones share the cache.
 pub(crate) struct Following<T> {
     identity: Identity,
     make: Arc<Make<T>>,

@@ -34,8 +34,8 @@ pub(crate) struct KeyPair {
 pub(crate) struct ResetKeys(Following<Vec<KeyPair>>);
 
 impl ResetKeys {
-    /// Each port has its own reset keys. Otherwise one port would reveal the token for a connection
-    /// id that is in use on the other (RFC 9000 §21.11).
+    /// The keys of the RPC port or the gossip port. If the two shared their reset keys, one port
+    /// would reveal the token for a connection id that is in use on the other (RFC 9000 §21.11).
     pub(crate) fn new(identity: &Identity, is_rpc: bool) -> Self {
         let name = identity.name().clone();
         Self(Following::new(identity, move |credentials| {

@@ -50,9 +50,9 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
     Ok(bytes)
 }
 
-/// Whether the mode gives other users too much access. Only the owner may write the file, and on a
-/// shared volume also its group. Other users may read only a mounted secret, whose mode the
-/// container runtime chooses.
+/// Whether the mode gives other users too much access. The file may be group-writable only on a
+/// shared volume, and never world-writable. It may be world-readable only if it is a mounted secret,
+/// whose mode the container runtime chooses.
 pub(crate) fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
     let in_container_secrets = || {
         path.canonicalize()
@@ -88,8 +88,9 @@ pub(crate) fn is_replaceable(path: &Path) -> bool {
     })
 }
 
-/// Writes a file atomically and durably, following symbolic links. An existing file keeps its
-/// mode, and its owner if this process may set it; a new one gets `mode`.
+/// Writes a file atomically and durably, following symbolic links. A new file gets `mode`. An
+/// existing file keeps its owner if this process may set it. It also keeps its permissions, except
+/// that they are masked with `mode | 0o640`, or with `mode | 0o600` if its group changes.
 pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let directory = directory_of(&path);

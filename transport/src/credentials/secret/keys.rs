@@ -16,7 +16,7 @@ impl DerivedKeys {
         Self::from_bytes(secret.as_bytes())
     }
 
-    /// The keys are only as secret as `material`.
+    /// Derives the keys from any bytes. Anyone who knows `material` can derive them too.
     pub(crate) fn from_bytes(material: &[u8]) -> Self {
         Self(hkdf::Salt::new(hkdf::HKDF_SHA256, b"convoke/1").extract(material))
     }

@@ -11,7 +11,7 @@ use crate::identity::fingerprint;
 use crate::secret::{Keyring, SECRETS_MAX, Secret};
 use crate::security::CredentialStatus;
 
-/// Sent by RPC. Secrets other than the new one are named by fingerprint.
+/// A rotation step, sent by RPC. Only `Install` carries a secret; every string is a fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
     Install {

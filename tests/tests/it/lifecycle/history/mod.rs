@@ -123,7 +123,8 @@ fn run(seed: u64) {
     history.finish(&fs::read_to_string(runs).expect("queries ran"));
 }
 
-/// Repeats `act` on a thread until the returned sender is dropped, which a panic also does.
+/// Repeats `act` on a thread until the returned sender is dropped, so the thread also ends if the
+/// caller panics.
 fn repeat<'scope>(
     scope: &'scope thread::Scope<'scope, '_>,
     interval: Duration,
@@ -197,7 +198,7 @@ impl History<'_> {
             launch(&self.network, n, *hosts.end())
                 .env("CONVOKE_CLUSTER_QUORUM", self.quorum)
                 .env("CONVOKE_CLUSTER_EXPECT", NODES.to_string())
-                // On a busy machine, starting the nodes prolongs the cut.
+                // Allow for a long cut: on a busy machine, starting the nodes prolongs it.
                 .env("CONVOKE_DETECTOR_SUSPICION_MAX", "1m")
         };
         let added = Node::start_all(hosts.clone().map(launch));

@@ -41,8 +41,8 @@ fn bound_and_certified_names_form_one_cluster() {
 fn a_peer_applies_its_own_bindings_in_both_directions() {
     let (fleet, own) = (Fleet::new(), "spiffe://td/{host}");
     let member = bound(&fleet, 1, "a@one.test", "URI:spiffe://td/one.test", own).start();
-    // The second node's own bindings let it take any name, although it has the SPIFFE ID of a third
-    // node.
+    // The second node has the SPIFFE ID of a third node. Its own bindings let that ID claim any name,
+    // but the member's bindings do not.
     let lax = format!("{own},spiffe://td/three.test");
     let other = bound(&fleet, 2, "a@two.test", "URI:spiffe://td/three.test", &lax).start();
     for (from, to) in [(&other, 1), (&member, 2)] {
