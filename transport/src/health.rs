@@ -1,8 +1,8 @@
 //! Whether a node's driver task is making progress.
 //!
-//! A stuck driver cannot report that it is stuck. Each of its turns therefore records a beat with
-//! an expiry time, which readers compare with the clock. A beat always covers the driver's next
-//! planned wake-up, so it needs no timer of its own.
+//! A stuck driver cannot report that it is stuck. Each turn of its loop therefore records a heartbeat
+//! with an expiry time, which readers compare with the clock. A heartbeat never expires before the
+//! driver's next planned wake-up, so no extra timer is needed to renew it.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};

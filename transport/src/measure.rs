@@ -20,7 +20,7 @@ pub const MARKERS_MAX: u16 = 100;
 pub const SAMPLE_MAX: u16 = 2048;
 /// The maximum of [`MeasureOptions::timeout`].
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(600);
-/// Two clocks are assumed to differ in rate by at most one part in this many: 100 ppm.
+/// Two clocks are assumed to differ in rate by at most `1 / DRIFT_DIVISOR`, which is 100 ppm.
 const DRIFT_DIVISOR: u32 = 10_000;
 
 /// The extent of a measurement. Start from `MeasureOptions::default()`.
@@ -73,7 +73,7 @@ pub struct Measurement {
     pub eligible: usize,
     /// Those members, or a random sample of them, sorted by name.
     pub members: Vec<MemberTimes>,
-    /// The running members whose release has no markers, sorted by name.
+    /// The running members whose release does not support markers, sorted by name.
     pub too_old: Vec<NodeName>,
     /// The members that had failed before the start, sorted by name.
     pub failed: Vec<NodeName>,
@@ -136,7 +136,8 @@ impl MemberTimes {
         self.arrivals.iter().all(Option::is_some)
     }
 
-    /// Keeps the most precise estimate for each marker. `sent` has the markers' local times.
+    /// Keeps the most precise estimate for each marker. `sent` has the local time at which each marker
+    /// was sent.
     pub(crate) fn add(&mut self, reading: &Reading, sent: &[Instant]) {
         for &(index, age) in &reading.ages {
             let index = usize::from(index);

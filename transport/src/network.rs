@@ -10,8 +10,8 @@ use std::sync::Arc;
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::SockRef;
 
-/// Requested size of the send and receive buffers, which the system may reduce. It holds the burst
-/// of a few hundred simultaneous joins.
+/// Requested size of the send and receive buffers, which the system may reduce. This is enough for the
+/// burst of packets from a few hundred simultaneous joins.
 const SOCKET_BUFFER_BYTES: usize = 4 << 20;
 
 /// Creates the sockets that carry a node's QUIC traffic. Set it in

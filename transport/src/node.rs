@@ -106,8 +106,9 @@ impl Node {
         Self::start_subscribed(options).await.map(|(node, _)| node)
     }
 
-    /// Like [`Node::start`], and also returns a subscription that begins with the node's first
-    /// event. A restarted node may rejoin its cluster before [`Node::subscribe`] can be called.
+    /// Like [`Node::start`], and also returns a subscription that begins with the node's first event.
+    /// [`Node::subscribe`] can miss the first events, because a restarted node may rejoin its cluster
+    /// before that call.
     ///
     /// # Errors
     /// The same as for [`Node::start`].
@@ -148,8 +149,8 @@ impl Node {
     /// Unless the node is [`Health::Running`], this is its last view, with [`View::quorum`] false and
     /// an [uncertainty](View::uncertainty).
     pub fn view(&self) -> Arc<View> {
-        // Read the health first: a heartbeat shows only that the view published before it is
-        // current.
+        // Read the health before the view: a heartbeat is renewed after its view is published, so it
+        // says nothing about a view that was loaded earlier.
         let is_current = self.health() == Health::Running;
         let mut view = self.0.started.published.view.load_full();
         if !is_current {
@@ -160,7 +161,7 @@ impl Node {
     }
 
     /// Waits until the view satisfies a condition, and returns that view; `None` if the node stops
-    /// first. A view that is replaced at once may be skipped. Cancel safe.
+    /// first. The condition may never see a view that is quickly replaced by the next one. Cancel safe.
     ///
     /// ```no_run
     /// # async fn example(node: &convoke::Node) {
@@ -226,8 +227,8 @@ impl Node {
     }
 }
 
-/// A command that is sent while the driver ends can stay in the queue, with its reply channel
-/// neither used nor closed. So the wait also ends when all tasks have ended.
+/// Waits for a command's reply, or for the `end` of the node. A command that is sent while the driver
+/// is stopping can stay in the queue, so its reply channel may never be used or closed.
 async fn answer_or_end<T>(
     mut outcome: oneshot::Receiver<T>,
     end: impl Future<Output = ()>,

@@ -71,9 +71,9 @@ pub struct Options {
     /// Default: the gossip IP address, with port 5370 plus the number in the name. If that port is
     /// in use, the node binds a free one and adds a [warning](crate::Node::warnings).
     pub rpc_listen: Option<SocketAddr>,
-    /// The gossip address that other members use (containers, NAT). Port 0 stands for the bound
-    /// port. Default: the bound address, or for a wildcard the address of the interface or name.
-    /// The default is updated when the machine's address changes.
+    /// The gossip address that other members use (containers, NAT). Port 0 stands for the bound port.
+    /// Default: the bound address. If that is a wildcard, the default is the address of the selected
+    /// interface or of the host in the node name. The default is updated when the machine's address changes.
     pub advertise: Option<SocketAddr>,
     /// The RPC port that other members use, if a NAT changes it. Default: the bound port.
     pub rpc_advertise_port: Option<NonZeroU16>,
@@ -88,14 +88,14 @@ pub struct Options {
     pub engine: Config,
     /// Limits of the key-value state and of user events, and the drain timeout.
     pub services: ServicesConfig,
-    /// Labels that every member sees. Limited to 512 bytes, counting the key, the value and 2 bytes
-    /// for each. Default none.
+    /// Labels that every member sees. Limited to 512 bytes, counting each tag as its key, its value and
+    /// 2 bytes. Default none.
     pub tags: BTreeMap<String, String>,
     /// Whether the node starts with discovery enabled. A node without stored state then derives its
     /// cluster ID from the cluster name, so nodes that start together need not merge separate
     /// clusters. Attach a strategy with [`Node::discover`](crate::Node::discover). Default `false`.
     pub discovery: bool,
-    /// What a node that has never been in a cluster waits for before it has quorum.
+    /// The condition for the first quorum of a node that has never been in a cluster.
     ///
     /// Default [`Bootstrap::Alone`]: every new node has quorum as a cluster of one, even if it
     /// cannot reach the others. With [`Options::discovery`] it first asks its seeds.

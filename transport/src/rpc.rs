@@ -1,7 +1,7 @@
 //! Requests between nodes, on a separate port: one request and one response per stream.
 //!
-//! Requests are answered from published snapshots and the credential files, so they never delay the driver.
-//! Only absent members and markers are read from the driver.
+//! Only the requests for absent members and for markers involve the driver. All others are answered
+//! from published snapshots and the credential files, so they never delay it.
 
 mod absent;
 mod client;

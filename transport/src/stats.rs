@@ -24,9 +24,9 @@ pub struct NodeStats {
     pub crash_hint_connections: u64,
     /// Attempts to open a gossip connection.
     pub dials: u64,
-    /// Attempts to open a gossip connection that failed.
+    /// Failed attempts to open a gossip connection.
     pub dials_failed: u64,
-    /// Inbound handshakes on the gossip port that failed.
+    /// Failed inbound handshakes on the gossip port.
     pub handshakes_refused: u64,
     /// Gossip packets sent as QUIC datagrams.
     pub datagrams_sent: u64,
@@ -108,8 +108,9 @@ pub struct ServiceStats {
     pub messages_dropped: u64,
     /// Messages that could not be decoded.
     pub messages_malformed: u64,
-    /// Writes, events, queries and calls that the [drain](crate::Node::drain) abandoned. A drain
-    /// that abandoned only its handoff counts as 1.
+    /// Writes, events, queries and calls that the [drain](crate::Node::drain) abandoned, and events
+    /// abandoned by a halt or a change of cluster. A drain whose only unfinished work was the handoff
+    /// of its data counts as 1.
     pub abandoned: u64,
 }
 

@@ -145,15 +145,15 @@ impl View {
         self.quorum
     }
 
-    /// The voter set, and why the node has no quorum. A stalled or stopped node cannot update it, so
-    /// check [`Node::health`](crate::Node::health) first.
+    /// The voter set, and why the node has no quorum. A stalled or stopped node cannot update this
+    /// status, so check [`Node::health`](crate::Node::health) first.
     pub fn quorum_status(&self) -> &QuorumStatus {
         &self.quorum_status
     }
 
-    /// Why this view may not represent the cluster, or `None` if there is no such doubt. A node
-    /// that has not found the other members lists only itself, so check this before you conclude
-    /// that a member does not exist.
+    /// Why this view might not reflect the whole cluster, or `None` if nothing suggests that. A node
+    /// that has not found the other members lists only itself, so check this before you conclude that a
+    /// member does not exist.
     ///
     /// The result does not depend on the quorum rule. On the minority side of a partition it is
     /// `None`, provided that the side has several members.
@@ -204,7 +204,7 @@ impl View {
         self.member(name).filter(|member| member.state.is_running())
     }
 
-    /// Whether a running member may hold keys. Takes constant time.
+    /// Whether some running member might hold keys. Takes constant time.
     pub(crate) fn has_holder(&self) -> bool {
         self.members.has_holder()
     }

@@ -1,4 +1,4 @@
-//! The catalogue of a node's metrics. Every series is always present, so that rates start at zero.
+//! The catalogue of a node's metrics. Every counter is present from the start, so that rates start at zero.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ use crate::services::{Lifecycle, Phase};
 use crate::stats::{NodeStats, ServiceStats};
 use crate::view::{MemberState, View};
 
-/// `node` is `None` after its last handle was dropped.
+/// Writes every metric. `node` is `None` after the node's last handle was dropped.
 pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
     let version = [("version", env!("CARGO_PKG_VERSION"))];
     out.info("build_info", "The version of Convoke", &version)?;

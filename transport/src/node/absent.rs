@@ -1,7 +1,7 @@
 //! Copies the record of absent members from node to node, so that it does not depend on any one disk.
 //!
-//! A node fetches the record when it meets a cluster, when it gains quorum, and once an hour. It
-//! asks two members: a random one, and the longest-running one, which has seen the most.
+//! A node fetches the record when it joins or rejoins a cluster, when it gains quorum, and once an
+//! hour. It asks two members: a random one, and the longest-running one, which has seen the most.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,9 +35,8 @@ const SOURCES: usize = 2;
 const ASKED_MAX: usize = 4;
 
 impl Node {
-    /// The members that are not running and were not removed, sorted by name, as far as this node
-    /// knows them. Unlike a [`View`], this includes reaped ones. Empty once the node has stopped.
-    /// Cancel safe.
+    /// The members known to this node that are not running and were not removed, sorted by name. Unlike
+    /// a [`View`], this includes reaped members. Empty once the node has stopped. Cancel safe.
     pub async fn absent_members(&self) -> Vec<NodeName> {
         let absent = self.command(Command::ListAbsent).await.unwrap_or_default();
         let mut names: Vec<_> = absent.iter().map(|it| it.name.clone()).collect();

@@ -93,7 +93,8 @@ fn bind_gossip(options: &Options, ip: IpAddr) -> Result<Socket, StartError> {
         return bind(network, configured, "gossip", "node.listen");
     }
     let ports = options.port_map.gossip_ports(&options.name)?;
-    // A port that is registered with a service comes from a range, which can be widened.
+    // The setting that an error tells the operator to change. With a port mapping service, the port
+    // comes from a range, so the fix is to widen that range.
     let setting = match options.port_map.is_fixed() {
         true => "node.listen",
         false => "node.dist_listen_max",

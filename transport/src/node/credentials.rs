@@ -21,7 +21,7 @@ use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };
 
-/// After the node's certificate changes, its connections begin to drain one by one within this time.
+/// After the node's certificate changes, the starts of its connections' drains are spread over this time.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
 /// Time between two repetitions of a warning about the certificate files.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3600);
@@ -181,7 +181,8 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
         log_concerns(&shared, &mut warned);
         tokio::select! {
             () = shared.credential_store.changed.notified() => {}
-            // Expiry follows the wall clock, which can be set, so it has no fixed deadline.
+            // Poll for expired certificates. A timer would not do, because expiry follows the wall
+            // clock, which can jump.
             () = shared.next_check(), if current.pki.is_some() => {}
         }
         let previous = std::mem::replace(&mut current, shared.identity.credentials());

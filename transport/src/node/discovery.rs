@@ -1,7 +1,7 @@
 //! Attaches a discovery strategy to a node.
 //!
-//! The engine decides whether discovery is on: a leave turns it off, even across restarts. The watch
-//! loop follows that switch and the node's address.
+//! The engine decides whether discovery is on: a leave turns it off, even across restarts. The loop that runs
+//! the strategy is enabled and disabled to match, and is told when the node's address changes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,10 +24,11 @@ use crate::seeds::status::SeedTable;
 use crate::services::lock;
 use crate::view::View;
 
-/// How long a new node that starts with discovery waits for a strategy before it may form a cluster.
+/// How long a new node with discovery enabled waits for a strategy to be attached. After that, it may
+/// form a cluster.
 pub(super) const ATTACH_WAIT: Duration = Duration::from_secs(5);
-/// How long the node then waits for the strategy's first answer. A source may fail until a first
-/// node is ready, as the DNS name of a Kubernetes Service does.
+/// How long the node then waits for the strategy's first answer. The wait is limited because a source
+/// may fail until some node is ready, as the DNS name of a Kubernetes Service does.
 const ANSWER_WAIT: Duration = Duration::from_secs(30);
 /// How long the node then waits for seeds that do not resolve.
 const LOOKUP_WAIT: Duration = Duration::from_secs(10);
@@ -53,12 +54,12 @@ impl Node {
     /// # }
     /// ```
     ///
-    /// A new node forms no cluster until the strategy has answered, or has failed for 30 s, and the
-    /// seeds have reported that they know of no cluster.
+    /// Before a new node forms a cluster of its own, it waits up to 30 s for the strategy's first
+    /// answer. It then waits for the seeds to report that they know of no cluster.
     ///
-    /// After a leave or a removal, the strategy waits for [`Node::set_discovery`]. Also set
-    /// [`Options::discovery`](crate::Options::discovery) if many nodes start together: they then
-    /// begin with the same cluster id, and need not merge cluster by cluster.
+    /// After this node leaves or is removed, the strategy pauses until [`Node::set_discovery`] enables it
+    /// again. If many nodes start together, also set [`Options::discovery`](crate::Options::discovery): they
+    /// then begin with the same cluster id, instead of forming separate clusters that have to merge.
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -67,7 +68,7 @@ impl Node {
     }
 
     /// Like [`Node::discover`], with a shared strategy and chosen intervals. If `options.enabled` is
-    /// false, it leaves the node's [switch](Node::set_discovery) as it is.
+    /// false, this call does not change [whether discovery is enabled](Node::set_discovery).
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -205,7 +206,7 @@ impl Node {
         if listed.is_empty() || matches!(name.host(), Host::Ip(_)) {
             return Ok(vec![Peer::Name(name.clone())]);
         }
-        // A running member may advertise an address other than the listed one.
+        // Skip a running member by name, because it may advertise an address other than the listed one.
         if self.view().running_member(name).is_some() {
             return Ok(Vec::new());
         }
@@ -245,7 +246,7 @@ impl Discovery {
     /// Cancel safe.
     ///
     /// # Errors
-    /// If no listed address has a port.
+    /// If the source lists addresses for the seed, and the port lookup fails for all of them.
     pub async fn peers(&self, seed: &Seed) -> Result<Vec<Peer>, ResolveError> {
         match self.node.upgrade() {
             Some(node) => node.peers_of(&*self.strategy, seed).await,

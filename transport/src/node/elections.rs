@@ -24,9 +24,10 @@ impl Node {
     /// Waits until this node leads the election `name`. The [module](crate::elections) has an
     /// example and the guarantees.
     ///
-    /// `lease` is from 1 s to 60 s, and usually [`LEASE_DEFAULT`](crate::elections::LEASE_DEFAULT). With
-    /// a shorter lease, a crashed leader is replaced sooner, but a shorter pause also ends a leadership.
-    /// Campaigns for one name on one node take turns. [`Node::elections`] tells why a campaign waits.
+    /// `lease` is from 1 s to 60 s, and usually [`LEASE_DEFAULT`](crate::elections::LEASE_DEFAULT).
+    /// With a shorter lease, a crashed leader is replaced sooner, but a shorter pause also ends a
+    /// leadership. Several campaigns of one node for the same name run one after another.
+    /// [`Node::elections`] tells why a campaign waits.
     ///
     /// Cancel safe: dropping the future ends the campaign.
     ///
@@ -47,8 +48,8 @@ impl Node {
         outcome.await.unwrap_or(Err(ElectionError::Stopped))
     }
 
-    /// Releases a grant that this node held before its restart, or that it has lost, so that a
-    /// successor need not wait for it to expire. Call it only when the work has certainly stopped.
+    /// Releases a grant that this node has lost or held before a restart, so that a successor need not wait
+    /// for the grant to expire. Call it only when the work done under that grant has certainly stopped.
     ///
     /// `token` and `key` are those of the grant's [`Leadership`]. With other values, or while a
     /// guard still holds the grant, nothing happens. The node tells each voter as soon as that
@@ -67,9 +68,9 @@ impl Node {
         released.await.ok_or(ElectionError::Stopped)
     }
 
-    /// Makes every later token, in all elections of the cluster, larger than `floor`. Use it for a
-    /// store that has seen a higher token than the cluster knows of. Returns the floor that is now in
-    /// force, which never falls. Leaders keep their leases and their tokens.
+    /// Makes every later token, in all elections of the cluster, larger than `floor`. Use it when an
+    /// external store has seen a higher fencing token than the cluster knows of. Returns the floor that
+    /// is now in force, which never falls. Leaders keep their leases and their tokens.
     ///
     /// This takes one vote, which goes on if the future is dropped.
     ///
@@ -122,8 +123,9 @@ impl Node {
         self.0.started.shared.elections.borrow().clone()
     }
 
-    /// [`Node::elections`], now and after each change, until the node stops. A slow reader skips
-    /// to the latest state. It sends nothing, so a member that is not a voter may list no leader.
+    /// [`Node::elections`], now and after each change, until the node stops. A slow reader skips to the
+    /// latest state. The stream sends no requests, so on a member that is not a voter, leaders may be
+    /// missing from it.
     pub fn election_changes(&self) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
         self.follow_elections(None)
     }

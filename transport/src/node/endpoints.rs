@@ -43,8 +43,8 @@ impl Node {
         let batches = stream::unfold(
             state,
             |((published, tasks), mut tracker, seen)| async move {
-                // Avoids `Node::view`, which marks the view as uncertain during a stall. No
-                // notification is sent when that mark ends.
+                // Not `Node::view`: that marks the view as uncertain during a stall, and nothing would
+                // wake this stream when the stall ends.
                 let unseen = |_: &View| {
                     let view = published.view.load_full();
                     (!seen.as_ref().is_some_and(|seen| Arc::ptr_eq(seen, &view))).then_some(view)
@@ -117,8 +117,8 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
     }
 }
 
-/// Compares fields, because a refutation also gives a member a new profile. That must not make the
-/// balancer drop its connections to the member.
+/// Whether two profiles have the same process, address and tags. A refutation changes only other
+/// fields, and must not make the balancer drop its connections to the member.
 fn is_same_endpoint(old: &Arc<Profile>, new: &Arc<Profile>) -> bool {
     Arc::ptr_eq(old, new)
         || (old.instance, old.address, &old.tags) == (new.instance, new.address, &new.tags)

@@ -28,9 +28,9 @@ impl Node {
         shared.heartbeat.health(shared.now())
     }
 
-    /// Why the node cannot write to its data directory, with the fix: the last write to one of its
-    /// files failed, or a write has been in progress for 5 s. The node keeps trying, and this returns
-    /// `None` again once it succeeds. Never waits for the disk.
+    /// Why the node cannot write to its data directory, and how to fix that. There is a problem if the
+    /// last write to one of its files failed, or a write has been in progress for 5 s. The node keeps
+    /// trying, and this returns `None` again once it succeeds. Never waits for the disk.
     pub fn storage_problem(&self) -> Option<String> {
         self.0.started.shared.disk.problem()
     }
@@ -48,9 +48,9 @@ impl Node {
 
     /// Collects the failure detector's recent decisions about a member, or a former member.
     ///
-    /// Asks up to [`WITNESSES_MAX`](crate::why::WITNESSES_MAX) running nodes: this one, which comes
-    /// first in the result, the member itself, its observers, the nodes that suspected it, and then
-    /// others. Each request times out after `limit`. Cancel safe.
+    /// Asks up to [`WITNESSES_MAX`](crate::why::WITNESSES_MAX) running nodes, in this order of
+    /// preference: this node, the member itself, its observers, the nodes that suspected it, and any
+    /// others. This node comes first in the result. Each request times out after `limit`. Cancel safe.
     #[doc(alias = "decision log")]
     pub async fn why(&self, about: &NodeName, limit: Duration) -> Vec<Witness> {
         let (view, started) = (self.view(), &self.0.started);

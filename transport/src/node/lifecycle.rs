@@ -53,10 +53,10 @@ impl Node {
         self.0.started.services.confirm_replicated(limit).await
     }
 
-    /// The first step of [`Node::shutdown`]. The node refuses new writes, events, queries and calls
-    /// for good, hands its keys and events to another member, and lets queries and calls finish. It
-    /// stays a member, and still serves reads. It withdraws its [held tags](crate::HeldTags) first,
-    /// and keeps its other tags.
+    /// The first step of [`Node::shutdown`]. From now on the node refuses new writes, events, queries
+    /// and calls. It hands its keys and events to another member, and lets the queries and calls in
+    /// progress finish. It stays a member, and still serves reads. It withdraws its [held
+    /// tags](crate::HeldTags) first, and keeps its other tags.
     ///
     /// It also ends its campaigns, and waits for each [`Leadership`](crate::elections::Leadership) guard
     /// to be dropped. Until then, the node still accepts its own writes, events, queries and calls, so
@@ -95,8 +95,8 @@ impl Node {
             timeout(limit, leave),
             timeout(WITHDRAW_TIMEOUT, self.end_discovery())
         );
-        // Wait for the streams before closing, which would discard them. The last streams announce
-        // the new voter set.
+        // Closing a connection discards its unsent streams, so wait for them first. The last streams
+        // announce the new voter set.
         let sent = async {
             while self.0.started.shared.stream_buffer_bytes() > 0 {
                 tokio::time::sleep(SENDING_POLL).await;
@@ -119,12 +119,13 @@ impl Node {
                 async { tokio::join!(endpoints.gossip.wait_idle(), endpoints.rpc.wait_idle()) };
             let _ = timeout(CLOSING_TIMEOUT, idle).await;
         }
-        // With the connections closed, the vote record is final.
+        // Store the state last: with the connections closed, the vote record no longer changes.
         self.halt().await;
     }
 
     /// Stores the node's state and stops it, without a drain or a leave message. The other members
-    /// declare it failed, and it keeps counting as a voter. It logs the events that it abandons.
+    /// declare it failed, and it keeps counting as a voter. It logs a warning if other members may not
+    /// have received some user events.
     ///
     /// Waits up to 2 s for the disk, and returns when the ports are free.
     ///

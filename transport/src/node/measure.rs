@@ -171,7 +171,7 @@ impl Run {
         (times.problem.is_some() && gone.is_none()).then_some(times)
     }
 
-    /// The member's present record, or what has become of its process.
+    /// The member as the current view lists it. If its process is gone, the error says how it ended.
     fn current(&self, member: &MemberView) -> Result<MemberView, &'static str> {
         let view = self.node.view();
         let current = view.member(&member.name).ok_or("was removed")?;

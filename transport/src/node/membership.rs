@@ -72,8 +72,8 @@ impl Node {
     /// and with discovery disabled. The node does not rejoin after a restart; for that, use
     /// [`Node::shutdown`] instead.
     ///
-    /// The node keeps its copy of the cluster-wide keys, and first waits up to 3 s for a member to
-    /// have its latest writes. Before that, it ends its campaigns as [`Node::drain`] does.
+    /// The node first ends its campaigns, as [`Node::drain`] does. It then waits up to 3 s for another
+    /// member to receive its latest writes. It keeps its own copy of the cluster-wide keys.
     ///
     /// Dropping the future does not stop the leave.
     ///
@@ -83,7 +83,7 @@ impl Node {
     pub async fn leave(&self) -> Result<(), LeaveError> {
         let ((reply, outcome), started) = (oneshot::channel(), &self.0.started);
         let (shared, services) = (started.shared.clone(), started.services.clone());
-        // The engine refuses the leave of a node that is alone, so such a node must keep its leases.
+        // If the node is alone, the engine will refuse the leave, so its leases must not be ended first.
         let is_alone = self.view().size() + self.view().count(MemberState::Failed) <= 1;
         let campaigns = started.campaigns.clone();
         started.shared.tasks.spawn(async move {
@@ -156,8 +156,8 @@ impl Node {
     /// Sets how long a failed or left member stays listed before it is reaped; `None` disables
     /// reaping. The initial value is [`autoclean`](crate::EngineConfig::autoclean).
     ///
-    /// Members that have already been absent for longer are reaped within about a second, unless
-    /// this side lacks quorum. Use the same value on all nodes. The setting is lost at a restart.
+    /// Members that have already been absent for longer are reaped within about a second, unless this
+    /// node lacks quorum. Use the same value on all nodes. The setting is lost at a restart.
     ///
     /// Dropping the future does not undo the change.
     #[doc(alias = "reap")]
@@ -175,7 +175,7 @@ impl Node {
         let _ = set.await;
     }
 
-    /// Like [`Node::command`], after the present cluster has received this node's writes and events.
+    /// Like [`Node::command`], but first hands this node's writes and events to its current cluster.
     async fn change_cluster<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
         let (reply, outcome) = oneshot::channel();
         let (command, started) = (Input::Command(command(reply)), &self.0.started);

@@ -19,8 +19,8 @@ impl Node {
     }
 
     /// Sends an event of up to 64 KiB to every member, including this node, and returns its sequence
-    /// number. It does not wait for delivery, but does wait while this node sends more than 1 MB/s.
-    /// Dropping the future may or may not send the event.
+    /// number. It does not wait for delivery, but does wait while this node's events exceed the rate
+    /// limit of 1 MB/s. Dropping the future may or may not send the event.
     ///
     /// # Errors
     /// If the name or the payload is invalid, or the node is draining or has stopped.
@@ -72,7 +72,7 @@ impl Node {
     }
 
     /// Calls a handler on a running member, which may be this node, with up to 1 MiB each way. The
-    /// handler runs at most once. Dropping the future cancels it.
+    /// handler runs at most once. Dropping the future cancels the handler.
     ///
     /// # Errors
     /// See [`CallError`], which also says whether the handler may have run.
@@ -93,8 +93,8 @@ impl Node {
     /// answers it with `pong`.
     ///
     /// The handler runs on the current runtime, for up to 64 calls at a time. It is dropped at the
-    /// call's deadline or when the caller gives up. If it holds a clone of this node, the node runs
-    /// until it is stopped explicitly.
+    /// call's deadline or when the caller gives up. If the handler holds a clone of this `Node`,
+    /// dropping all other handles does not stop the node.
     ///
     /// # Errors
     /// If the name is invalid.

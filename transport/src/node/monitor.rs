@@ -1,6 +1,7 @@
 //! Keeps a running node's addresses current, and checks that they lead to this process.
 //!
-//! An address is kept while the machine has it, so a wrong DNS answer cannot move a working node.
+//! The node keeps its address while that address is assigned to the machine, so a wrong DNS answer
+//! cannot move a working node.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,7 +22,8 @@ use crate::quic::node_state::Shared;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
 
-/// Lookups and handshakes for a lasting condition, such as NAT, run once in this many checks.
+/// While a condition lasts, such as being behind NAT, its lookups and handshakes are repeated only
+/// once every `SLOW_EVERY` checks.
 const SLOW_EVERY: u64 = 15;
 /// Time limit of the check for a cloned node in `is_taken`. Behind NAT, it can delay the start by
 /// this much.
@@ -35,7 +37,8 @@ pub(super) struct Monitor {
     advertised: SocketAddr,
     sockets: Sockets,
     hints: Option<Listener>,
-    /// Quinn may keep the previous sockets bound, so a return to their address must reuse them.
+    /// The sockets from before the last move. Quinn may keep them bound, so if the node moves back to
+    /// their address, it must reuse them.
     previous: Option<Sockets>,
     reported: Option<String>,
 }
@@ -102,7 +105,7 @@ impl Monitor {
 
     async fn refresh(&mut self) -> Result<(), StartError> {
         let choice = self.policy.choose().await?;
-        // Between two DHCP leases, loopback may be all that is left.
+        // Never move to loopback, which may be the machine's only address between two DHCP leases.
         if choice.advertise.is_loopback() || choice.advertise.is_unspecified() {
             return Ok(());
         }

@@ -1,12 +1,13 @@
 //! Leads a secret rotation: install, switch and retire, each confirmed by every member.
 //!
-//! The leader keeps no state. Every run generates a fresh secret and finally retires all others, so
-//! running it again completes an interrupted rotation, and a member removed since then learns
-//! nothing that stays valid.
+//! The leader keeps no state. Every run generates a fresh secret and ends by retiring all others. A new
+//! run therefore completes an interrupted rotation, and a member that was removed between the two runs
+//! is left with no valid secret.
 //!
-//! Invariant: a node that was admitted and not removed either gets the new secret or is named in
-//! the outcome, provided that some participating member has that node in its member list or in its
-//! record of [absent members](crate::absent). Every survey asks all participating members.
+//! Invariant: a node that was admitted and not removed either gets the new secret or is named in the
+//! outcome, provided that some participating member has that node in its member list or in its record
+//! of [absent members](crate::absent). To find such nodes, every survey (a round of status requests)
+//! asks all participating members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -55,7 +56,7 @@ struct Rotation<'a, F> {
     /// The reaped members, as of the last survey. The outcome names them, but they do not stop the
     /// rotation.
     reaped: Vec<Obstacle>,
-    /// Whether a member could not be asked for reaped members.
+    /// Whether some member runs a release that is too old to report reaped members.
     has_old_members: bool,
     /// Whether a record of absent members was full.
     has_overflow: bool,
@@ -67,8 +68,8 @@ impl Node {
     /// member needs [`Secrets::File`](crate::security::Secrets::File), in a writable
     /// directory. `report` is called as members complete each stage.
     ///
-    /// A failed or left member stops the rotation. One that autoclean has reaped is locked out, and
-    /// named in [`Rotated::skipped`] until it returns or is [removed](Node::force_leave).
+    /// A failed or left member stops the rotation. A member that autoclean has reaped does not: it is locked
+    /// out, and named in [`Rotated::skipped`] until it returns or is [removed](Node::force_leave).
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
     /// skipped, which locks them out. `force` also waives the quorum check. A member that drops out
@@ -110,14 +111,14 @@ impl Node {
         rotation.run().await
     }
 
-    /// Waits until no connection uses the former secret, because retiring the secret would close them.
+    /// Waits until no connection uses the former secret, because retiring the secret closes such connections.
     async fn wait_until_drained(&self, survey: &Survey) {
         sleep(RENEW_SPREAD + RETRY_DELAY).await;
         let view = &self.view();
         let members: Vec<_> = survey.iter().map(|(member, _)| member.clone()).collect();
         let drained = stream::iter(members).for_each_concurrent(ASKED_MAX, |member| async move {
             let ask = || self.0.rpc.is_draining(view, &member, REQUEST_TIMEOUT);
-            // The next survey reports a member that does not answer.
+            // Stop waiting for a member that does not answer: the next survey reports it.
             while self.ask_member(&member, ask).await == Ok(true) {
                 sleep(RETRY_DELAY).await;
             }
@@ -262,15 +263,15 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
             }
             self.progress(stage, done, members);
         }
-        // A refusal may mean a concurrent rotation, which must not be forced.
+        // A refusal may mean that another rotation is in progress, so even `force` does not skip the member.
         if !refusing.is_empty() {
             return Err(blocked(stage, [refusing, unreachable].concat()));
         }
         self.skip(stage, unreachable)
     }
 
-    /// Asks every member for its status. Before the secret is sent, all must list the same running
-    /// members: this node may be the last to hear of a removal.
+    /// Asks every member for its status. In the check and install stages, all must list the same running
+    /// members. Otherwise this node could send the secret to a member whose removal it has not heard of yet.
     async fn survey(&mut self, stage: Stage) -> Result<Survey, RotationError> {
         let mut differing = Vec::new();
         for _ in 0..SURVEYS_MAX {

@@ -21,8 +21,8 @@ use crate::view::publish::Published;
 
 /// A strategy like [`Static`](crate::discovery::Static) that accepts every form of [`Target`].
 ///
-/// Hosts are resolved again in every pass. While every seed is a running member and needs no lookup,
-/// there are no passes.
+/// Hosts are resolved again in every pass. Passes pause while every seed is a running member, unless a
+/// seed is a domain name.
 #[derive(Debug)]
 pub struct SeedList {
     node: WeakNode,
@@ -42,7 +42,7 @@ struct State {
     /// The `Target::Word`s that turned out to be a member's host name. They no longer stand for a
     /// node on 127.0.0.1.
     hosts: BTreeSet<NodeName>,
-    /// The member for each target, if all were running when the last pass began.
+    /// The member for each target. `None` unless all were running when the last pass began.
     running: Option<Vec<Contact>>,
 }
 
@@ -73,8 +73,8 @@ impl SeedList {
         self.reloaded.notify_one();
     }
 
-    /// The hosts that could not be resolved, each with the reason. Node names without a port are in
-    /// [`Discovery::unresolved`](crate::discovery::Discovery::unresolved).
+    /// The hosts that could not be resolved, each with the reason. Failures of seeds in the form
+    /// `name@host` are instead in [`Discovery::unresolved`](crate::discovery::Discovery::unresolved).
     pub fn unresolved(&self) -> Vec<(String, String)> {
         let targets = lock(&self.state).targets.clone();
         let is_listed = |seed: &Target| seed.literal().is_none() && targets.contains(seed);
@@ -133,8 +133,8 @@ impl SeedList {
                 addresses.into_iter().map(Peer::Address).collect()
             }),
         };
-        // Record no lookup for a word, which need not be a host, or for a node name, whose lookups
-        // the watch loop reports.
+        // Two kinds of target are not recorded here: a single word need not be a host name, and the
+        // watch loop reports the lookups of a node name.
         if target.literal().is_none() {
             node.record_lookup(target, found.as_ref().err());
         }
@@ -193,7 +193,7 @@ impl Strategy for SeedList {
     }
 }
 
-/// Dials at once, so that a slow lookup does not delay the other seeds.
+/// Proposes peers before the pass ends, so that another seed's slow lookup does not delay them.
 async fn propose(node: &Node, peers: &[Peer]) {
     for peer in peers {
         // The watch loop proposes the peer again, and reports a failure.

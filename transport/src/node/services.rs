@@ -22,8 +22,8 @@ impl Node {
         }
     }
 
-    /// Asks a member, which may be this node, for the address of a service. Returns `None` if it
-    /// advertises none, as is always the case with release 0.1.0. Cancel safe.
+    /// Asks a member, which may be this node, for the address of a service. Returns `None` if the
+    /// member advertises no such service, or runs release 0.1.0. Cancel safe.
     ///
     /// # Errors
     /// If the member does not answer within `limit`, or is in another cluster.

@@ -23,7 +23,8 @@ use crate::storage::writer::RETRY_INTERVAL;
 /// The state behind a node's tags.
 pub(crate) struct LocalTags {
     table: Mutex<Table>,
-    /// Locked during a write, which must not delay the withdrawal of a held tag.
+    /// Locked during a disk write. It is separate from `table`, so that a slow write does not delay the
+    /// withdrawal of a held tag.
     stored: tokio::sync::Mutex<StoredTags>,
     /// Locked from reading the table until the engine has received the tags, so that the engine
     /// ends up with the latest tags.
@@ -57,7 +58,7 @@ impl Node {
     /// Dropping the future does not undo the change.
     ///
     /// # Errors
-    /// If the tags exceed 512 bytes, counting the key, the value and 2 bytes for each, or the node
+    /// If the tags exceed 512 bytes, counting each tag as its key, its value and 2 bytes, or the node
     /// has stopped.
     pub async fn set_tags(&self, tags: BTreeMap<String, String>) -> Result<(), TagsError> {
         let set = self.tag_table().set_plain(tags);
@@ -127,7 +128,7 @@ impl Node {
         Some(tags)
     }
 
-    /// Publishes in a task, which does not depend on the caller or its runtime.
+    /// Publishes in a task of the node, so that it happens even if the caller or its runtime goes away.
     fn publish_tags_soon(&self) {
         let node = self.downgrade();
         self.0.started.shared.tasks.spawn(async move {

@@ -100,7 +100,8 @@ pub(crate) fn establish(
 }
 
 /// Tells the engine if a connection ended because the peer refused this node, declared it failed, or
-/// restarted. A client learns of a refusal only here, because its side of the handshake completes first.
+/// restarted. The dialing side learns only here that its certificate was refused, because its handshake
+/// completes before the server checks that certificate.
 async fn report(shared: &Shared, link: &Link, ended: &ConnectionError) {
     if errors::is_refusal(ended) {
         shared.log_limited(link.contact().address, || errors::describe(ended));

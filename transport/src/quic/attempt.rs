@@ -44,7 +44,7 @@ pub(crate) enum DialError {
     Refused(SeedFault, String),
 }
 
-/// The kind of packets that wait for an attempt, which decides how long it may take.
+/// Which kind of packet is waiting for an attempt. With a reliable packet, the attempt may take longer.
 #[derive(Default)]
 pub(super) struct Waiting(AtomicU8);
 
@@ -62,7 +62,8 @@ impl Waiting {
         self.change(Self::DATAGRAMS, Self::STREAMS)
     }
 
-    /// Called when the datagram timeout ends. Returns whether only datagrams were waiting.
+    /// Called when the datagram timeout expires. Gives up the attempt, and returns true, if only
+    /// datagrams are waiting.
     fn gives_up(&self) -> bool {
         self.change(Self::DATAGRAMS, Self::NOBODY)
     }
@@ -135,8 +136,8 @@ impl Attempt {
                 let cause = errors::describe(&error);
                 if errors::is_refusal(&error) {
                     shared.log_limited(address, || cause.clone());
-                    // A peer with other credentials answers no reset probe, so only a handshake
-                    // reveals why it refuses.
+                    // A peer with other credentials answers no reset probe. So keep dialing after
+                    // unanswered probes, because only a handshake reveals why the peer refuses.
                     self.probe_policy.on_try(true);
                 }
                 let reason = format!("{address} {cause}");
@@ -181,7 +182,8 @@ impl Attempt {
         })
     }
 
-    /// Whether the target answers a reset probe. Returns true without probing while all peers respond.
+    /// Whether the target answers a reset probe. Returns true without probing if reset probes are not
+    /// in use at present, or the target is a bare address.
     async fn is_there(&self) -> bool {
         let probes = self.may_probe && self.probe_policy.is_active(self.shared.now());
         match &self.target {
@@ -255,7 +257,7 @@ impl Attempt {
     }
 }
 
-/// Starts a handshake with `target` at `address`. An error is a clause that follows the address.
+/// Starts a handshake with `target` at `address`. An error is worded to follow the address in a message.
 pub(crate) fn connect(
     shared: &Shared,
     config: ClientConfig,

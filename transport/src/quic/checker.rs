@@ -14,8 +14,8 @@ use crate::quic::node_state::Shared;
 use crate::reachability::port_check::{connected, is_refused};
 use crate::reachability::reset_probe::ResetProbe;
 
-/// Concurrent port checks. Further checks are dropped and counted, so the failure of those members
-/// is detected only by timeouts.
+/// Maximum number of concurrent port checks. Further checks are dropped and counted, so the failure of
+/// their targets is detected only by timeouts.
 const SOCKETS_MAX: usize = 128;
 
 /// Checks peers from the gossip socket's IP address.

@@ -1,6 +1,6 @@
 //! QUIC settings for endpoints, clients and servers, on top of an [`Identity`]'s TLS settings.
 //!
-//! Packets never exceed QUIC's minimum size of 1,200 bytes, and every buffer has a limit.
+//! Packets never exceed 1,200 bytes, which every QUIC path must support, and every buffer has a limit.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,8 +54,8 @@ impl Identity {
         config
     }
 
-    /// Endpoint settings. Their keys survive a restart, so a new process can reset the connections
-    /// of the previous process.
+    /// Endpoint settings. The stateless reset keys are the same after a restart, so a new process can
+    /// reset the connections of the previous process.
     pub fn endpoint_config(&self) -> EndpointConfig {
         self.endpoint_config_for(GOSSIP_ALPN)
     }

@@ -21,8 +21,8 @@ pub(crate) struct Datagrams(SelectAll<BoxStream<'static, Input>>);
 
 impl Datagrams {
     pub(crate) fn new() -> Self {
-        // The set yields to other tasks whenever it has polled all of its streams. A stream that is
-        // never woken prevents that needless yield.
+        // `SelectAll` yields to other tasks whenever one call has polled all of its streams. A dummy
+        // stream that is never woken keeps that from happening, and saves the needless yield.
         Self(stream::select_all([stream::pending().boxed()]))
     }
 

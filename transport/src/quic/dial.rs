@@ -170,8 +170,8 @@ impl Dials {
         may
     }
 
-    /// Sends or drops the packets of a finished dial. Returns false if the dial restarts instead,
-    /// because a reliable packet was queued after it had given up on its datagrams.
+    /// Sends or drops the packets of a finished dial. Returns false if the dial is restarted instead. That
+    /// happens if a reliable packet was queued just after the dial gave up at the datagram timeout.
     pub(crate) fn end(&mut self, target: &Target, result: Result<&Arc<Link>, ()>) -> bool {
         self.running -= 1;
         let dial = self

@@ -87,7 +87,8 @@ impl Drop for Work {
     }
 }
 
-/// When the chain that these credentials present expires, in seconds since 1970, if it ever does.
+/// The expiry time of the certificate chain that these credentials present, in seconds since 1970.
+/// `None` unless they are in PKI mode.
 pub(crate) fn expiry(presented: &Credentials) -> Option<u64> {
     let pki = presented
         .pki

@@ -27,7 +27,7 @@ const DECRYPT_ERROR: u64 = 51;
 const CERTIFICATE_REQUIRED: u64 = 116;
 const NO_APPLICATION_PROTOCOL: u64 = 120;
 
-/// Why a connection ended, as a clause that follows the peer's address.
+/// Why a connection ended, worded to follow the peer's address in a message.
 pub(crate) fn describe(error: &ConnectionError) -> String {
     if let Some(rejection) = rejection(error) {
         let by_us = matches!(error, ConnectionError::TransportError(_));
@@ -50,7 +50,7 @@ pub(crate) fn describe(error: &ConnectionError) -> String {
     }
 }
 
-/// The rejection of a certificate, as a clause that follows the peer's address.
+/// Why a certificate was rejected, worded to follow the peer's address in a message.
 pub(crate) fn describe_rejection(rejection: Rejection, by_us: bool) -> String {
     let subject = match by_us {
         true => "was refused: its certificate",

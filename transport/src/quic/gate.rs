@@ -1,9 +1,9 @@
 //! Limits the inbound handshakes and connections of one port.
 //!
-//! An address that the client has not proved may be forged, so it counts against no per-source
-//! limit. Under load, such a client gets a QUIC Retry, for which the server keeps no state. A
-//! failed handshake keeps counting against the limits for a moment, which bounds the rate of
-//! failures as well as their number.
+//! A client's address may be forged until QUIC has validated it, so an unvalidated client counts
+//! against no per-source limit. Under load, such a client gets a QUIC Retry, for which the server keeps
+//! no state. A failed handshake keeps counting against the limits for a moment, which bounds the rate
+//! of failures as well as their number.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(crate) struct Gate {
     pub(super) messages_limited: Counter,
 }
 
-/// One unit of a count, until it is dropped.
+/// Adds one to a count for as long as it exists.
 #[derive(Debug)]
 pub(crate) struct Place {
     counts: Arc<DashMap<Key, u32>>,
@@ -76,7 +76,8 @@ impl Gate {
     /// The next client that is within the limits; `None` when the endpoint has closed.
     pub(crate) async fn next(&self, endpoint: &Endpoint) -> Option<Arrival> {
         loop {
-            // Taking a waiting client never yields by itself, and a flood must not starve the driver.
+            // `accept` does not yield while clients are waiting, so yield here to keep a flood from
+            // starving the driver.
             tokio::task::coop::consume_budget().await;
             let incoming = endpoint.accept().await?;
             let address = canonical(incoming.remote_address());

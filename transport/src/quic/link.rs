@@ -62,8 +62,8 @@ pub(crate) struct Link {
     connection: Admitted,
     contact: Contact,
     dialed: Option<Target>,
-    /// The peer's advertised address. Set if a dial to that address failed, so that this connection
-    /// carries the peer's traffic instead.
+    /// The peer's advertised address, if a dial to it failed. This connection then carries the packets
+    /// for that address.
     replaces: OnceLock<SocketAddr>,
     /// The cluster tag of the last gossip packet received, or `u64::MAX` before the first packet.
     cluster: AtomicU64,
@@ -152,8 +152,8 @@ impl Link {
         self.connection.rtt()
     }
 
-    /// Clears a stale state if any UDP datagram, even a bare acknowledgement, has arrived since the
-    /// first unanswered packet was sent.
+    /// Marks the connection as no longer stale if any UDP datagram, even a bare acknowledgement, has
+    /// arrived since the first unanswered packet was sent.
     pub(crate) fn refresh_liveness(&self, now: Instant) {
         if self.liveness.is_stale(now)
             && self.datagrams_seen.load(Ordering::Relaxed) != self.arrivals()
@@ -268,7 +268,8 @@ impl Link {
         })
     }
 
-    /// The dialed target, if no packet has arrived from it. A close then counts as a failed dial.
+    /// The dialed target, if no packet has arrived from it. If the connection closes in that state, the
+    /// dial counts as failed.
     pub(crate) fn refused_target(&self) -> Option<Target> {
         self.dialed.clone().filter(|_| !self.liveness.is_proven())
     }

@@ -21,7 +21,7 @@ pub(crate) struct Liveness {
     opened: Instant,
     proven: AtomicInstant,
     received: AtomicInstant,
-    /// When the first packet since the last received one was sent.
+    /// When the oldest unanswered packet was sent. Any received packet clears it.
     unanswered: AtomicInstant,
     /// When any traffic, including QUIC acknowledgements, was last noticed.
     traffic: AtomicInstant,
@@ -69,8 +69,8 @@ impl Liveness {
         self.opened
     }
 
-    /// The time of the last received packet, the first unanswered one or the handshake, whichever
-    /// is latest.
+    /// When the connection was last used: the latest of its handshake, its last received packet and its
+    /// oldest unanswered packet.
     pub(crate) fn used(&self) -> Instant {
         let used = self.received.load().max(self.unanswered.load());
         used.map_or(self.opened, |used| used.max(self.opened))
@@ -90,9 +90,9 @@ impl Liveness {
 
     /// Whether to use this connection rather than `other`, which leads to the same peer.
     ///
-    /// A stale connection loses, and a proven one beats an unproven one. Otherwise both ends prefer
-    /// the initiator with the smaller id, then the newer connection. The preferred one still loses
-    /// if its last packet arrived before the other was proven, as happens when the peer restarts.
+    /// A stale connection loses, and a proven one beats an unproven one. Otherwise both ends prefer the
+    /// connection whose initiator has the smaller id, then the newer connection. The preferred one still
+    /// loses if its last packet arrived before the other was proven, as happens when the peer restarts.
     pub(crate) fn outranks(&self, other: &Self, now: Instant) -> bool {
         let stale = (self.is_stale(now), other.is_stale(now));
         if stale.0 != stale.1 {

@@ -35,10 +35,11 @@ use crate::storage::health::DiskHealth;
 const STREAMS_KILOBYTES_MAX: usize = 32 << 10;
 /// Concurrent hello requests. Each is brief, and further ones are refused.
 const HELLOS_MAX: usize = 16;
-/// Minimum time between two periodic checks. The driver sweeps every 1 to 2.5 s.
+/// Minimum time between two periodic checks. A check runs at one of the driver's sweeps, which are 1 to
+/// 2.5 s apart.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 
-/// The state that a node's tasks share. Nothing on the path of a packet is behind a lock of this crate.
+/// The state that a node's tasks share. Sending or receiving a packet takes none of this crate's locks.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) identity: Identity,
@@ -62,7 +63,7 @@ pub(crate) struct Shared {
     endpoints: ArcSwapOption<Endpoints>,
     bound: ArcSwap<Bound>,
     ended: AtomicBool,
-    /// The engine's `dial_slowdown`.
+    /// The overload factor for timeouts: a copy of the engine's `dial_slowdown`.
     slowdown: AtomicU32,
 }
 
@@ -128,8 +129,8 @@ impl Shared {
         self.clock.now()
     }
 
-    /// Waits about two seconds, until the driver is awake anyway. Wake-ups are the main cost of an
-    /// idle node, so periodic checks have no timer of their own.
+    /// Waits about two seconds, and returns at a moment when the driver is awake anyway. Wake-ups are
+    /// the main cost of an idle node, so periodic checks have no timer of their own.
     pub(crate) async fn next_check(&self) {
         let earliest = self.now() + CHECK_INTERVAL_MIN;
         while self.now() < earliest {

@@ -78,8 +78,8 @@ impl Peers {
         &self.gates[port as usize]
     }
 
-    /// Adds a connection to the table after its handshake, or refuses and closes it. An error is a
-    /// clause that follows the peer's address.
+    /// Adds a connection to the table after its handshake, or refuses and closes it. An error is worded
+    /// to follow the peer's address in a message.
     pub(crate) fn admit(
         self: &Arc<Self>,
         connection: Connection,

@@ -1,8 +1,8 @@
 //! The open connections, by peer.
 //!
-//! A simultaneous dial, a restart or a second address can give a peer several. All are read, the
-//! best one is used for sending, and only the side that opened a redundant connection closes it.
-//! Receiving a packet never touches the pool.
+//! A simultaneous dial, a restart or a second address can leave several connections to one peer. All
+//! are read, the best one is used for sending, and only the side that opened a redundant connection
+//! closes it. Receiving a packet never touches the pool.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -104,8 +104,8 @@ impl Pool {
         (!link.liveness().is_stale(now)).then(|| link.clone())
     }
 
-    /// Prevents the connections to a removed process from carrying packets for the next holder of
-    /// its name. Otherwise the removed process would learn of its successor before it learned of
+    /// Prevents the connections to a removed process from carrying packets meant for a new process with
+    /// the same name. Otherwise the removed process would learn of its successor before it learned of
     /// its own removal, and would reclaim the name.
     pub(crate) fn on_removed(&self, id: NodeId) {
         if let Some(links) = self.peers.get(&id) {

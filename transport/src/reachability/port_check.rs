@@ -19,9 +19,9 @@ use tokio::net::UdpSocket;
 
 use crate::runtime::random;
 
-/// Time limit of a port check, which may outlast the probe that started it. After a burst of six,
-/// Linux sends one ICMP error per second to each source, and QUIC's retransmissions compete for
-/// that allowance. The packet is therefore repeated for slightly more than a second.
+/// Time limit of a port check, which may outlast the probe that started it. Linux limits its ICMP errors to
+/// each peer to a burst of six and then one per second, and QUIC's retransmissions to the closed port use up
+/// that allowance too. The packet is therefore repeated for slightly more than a second.
 const TIMEOUT: Duration = Duration::from_millis(1100);
 const REPEAT_EVERY: Duration = Duration::from_millis(200);
 /// ICMP errors read at a time, so that a flood of forged ones cannot block the task.
@@ -118,7 +118,7 @@ fn is_quoted(socket: &UdpSocket, packet: &[u8; PACKET_BYTES]) -> bool {
     (0..QUOTES_MAX).map_while(next).any(|is_it| is_it)
 }
 
-/// Other systems do not report which packet was refused.
+/// Does nothing, because systems other than Linux do not report which packet was refused.
 #[cfg(not(target_os = "linux"))]
 fn enable_error_queue(_: &UdpSocket, _: SocketAddr) -> io::Result<()> {
     Ok(())

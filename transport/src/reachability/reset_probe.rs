@@ -43,7 +43,8 @@ impl ResetProbe {
         Self { packet, token }
     }
 
-    /// A probe for the named node's RPC port. That port has other reset keys, so any reset counts.
+    /// A probe for the named node's RPC port. That port uses different reset keys, so the token is
+    /// unknown and any reset counts.
     pub(crate) fn for_rpc(identity: &Identity, name: &NodeName) -> Self {
         Self {
             token: None,
@@ -89,7 +90,8 @@ impl ResetProbe {
         std::future::pending().await
     }
 
-    /// A reset has a short header, and is smaller than the probe of `sent` bytes.
+    /// Whether a packet is the expected reset. If the token is unknown, any packet counts that has a
+    /// short header and is smaller than the probe, which had `sent` bytes.
     fn is_answer(&self, packet: &[u8], sent: usize) -> bool {
         match &self.token {
             Some(token) => packet.ends_with(token),
@@ -132,8 +134,9 @@ impl ProbePolicy {
         is_due
     }
 
-    /// Records the result of a dial that followed an unanswered reset probe. If the peer answered
-    /// the dial, reset probes are unreliable on this network.
+    /// Records the result of a dial that followed an unanswered reset probe. If the peer answered the
+    /// dial, reset probes are unreliable on this network, so the next unanswered probe is also followed
+    /// by a dial. If not, such dials become rarer.
     pub(crate) fn on_try(&self, answered: bool) {
         let every = match answered {
             true => 1,

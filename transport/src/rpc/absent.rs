@@ -24,7 +24,7 @@ const PAGES_MAX: usize = 1024;
 
 /// A member's response to the request.
 pub(crate) enum Answer {
-    /// The list, which is empty if it equals the caller's.
+    /// The member's list. It is sent empty if the caller already has the same list.
     Listed(Absentees),
     /// The member does not list the caller as running.
     NotAMember,
@@ -33,7 +33,8 @@ pub(crate) enum Answer {
 }
 
 impl RpcClient {
-    /// Asks another member. `known` is the digest of this node's list, and `limit` applies to a page.
+    /// Asks another member. `known` is the digest of this node's list, and `limit` is the timeout for
+    /// each page.
     pub(crate) async fn absent(
         &self,
         view: &View,

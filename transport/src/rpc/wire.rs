@@ -32,7 +32,7 @@ pub(super) enum Request {
     /// The members that are not running and whose id is greater than `after`. No members are sent
     /// if the digest of the whole list equals `known`. Since 0.1.2.
     Absent { known: u64, after: Option<NodeId> },
-    /// The markers of a run that the node has seen. Since 0.1.3.
+    /// Which markers of this run the node has seen. Since 0.1.3.
     Markers { run: u64 },
 }
 

@@ -48,8 +48,8 @@ impl Clock {
     }
 
     /// Follows a step of the system clock, and returns whether there was one. `before` is an engine
-    /// time from shortly before `system` was read. Any reading between `before` and now is
-    /// expected, so a stall does not look like a step.
+    /// time from shortly before `system` was read. `system` may match any time between `before` and now
+    /// without counting as a step, so a stall is not mistaken for one.
     pub(crate) fn follow(&mut self, before: Instant, system: SystemTime) -> bool {
         let after = self.now();
         let expected = self.wall(before) - STEP_MIN..=self.wall(after) + STEP_MIN;

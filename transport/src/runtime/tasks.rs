@@ -106,7 +106,7 @@ impl Tasks {
             kind,
             ended: ended.clone(),
         };
-        // Uses `map`, because an `async` block would reserve space for the task twice.
+        // Uses `map`, because an `async` block would store the task's future twice.
         let task = task.map(move |()| drop(tracked));
         let handle = self.0.home.spawn(self.0.tracker.track_future(task));
         let table = self.0.table(kind);

@@ -82,8 +82,8 @@ impl Target {
                 (Some(_), None, Some((_, reason))) => Err(format!("cannot reach {self}: {reason}")),
                 (None, Some(_), None) if !found.is_myself => return Ok(address.into()),
                 (None, Some(_), _) => Ok(address.into()),
-                // Return a peer that refused this node, as for a wrong secret, so that the caller
-                // reports the refusal in full.
+                // The peer was reached but a later check failed, for example because of a wrong secret.
+                // Return it anyway, so that the caller reports the refusal in full.
                 (None, None, _) if found.failed() > Some(Check::Udp) => Ok(address.into()),
                 (_, None, _) => fallback,
             };

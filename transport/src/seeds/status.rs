@@ -9,14 +9,14 @@ use convoke_core::{Instant, NodeId, Profile};
 
 use super::Target;
 
-/// Room for the seed names of one discovery pass and for their addresses. A full table is emptied.
-/// Lasting failures are then logged again, but new failures are never missed.
+/// Room for the seed names of one discovery pass and for their addresses. When the table is full, it is
+/// emptied. That makes lasting failures appear in the log again, but no new failure is missed.
 const SEEDS_MAX: usize = 2 * convoke_discovery::SEEDS_MAX;
 /// A seed that was not proposed for this long is taken to be no longer listed.
 const UNLISTED_AFTER: Duration = Duration::from_secs(30);
 
-/// Discovery records lookups under the seed as it is listed, and the driver records dials under the
-/// address. Nothing waits, logs or does I/O under the lock.
+/// The status of each seed. Discovery records a lookup with the seed as written as its key, and the
+/// driver records a dial with the address as its key. Nothing waits, logs or does I/O under the lock.
 #[derive(Debug, Default)]
 pub(crate) struct SeedTable(Mutex<HashMap<Target, Status>>);
 
@@ -26,7 +26,8 @@ struct Status {
     is_unlisted: bool,
     /// Whether the last lookup or dial failed.
     is_lost: bool,
-    /// The node that was named or that answered. It may advertise another address.
+    /// The node that the seed names, or that answered at the seed's address. That node may advertise a
+    /// different address.
     node: Option<NodeId>,
     failure: Option<String>,
 }
@@ -98,8 +99,8 @@ impl SeedTable {
         }
     }
 
-    /// The failures of the seeds that `select` maps to a value. The second argument of `select` is
-    /// whether the seed has expired.
+    /// The failures of the seeds that `select` maps to a value. The second argument of `select` is true
+    /// if discovery no longer lists the seed.
     pub(crate) fn failures<T: Ord>(
         &self,
         select: impl Fn(&Target, bool) -> Option<T>,

@@ -18,7 +18,7 @@ use crate::storage::health::DataFile;
 use crate::storage::kv_backup::BACKUPS_MAX;
 use crate::storage::kv_log::KvLog;
 
-/// Time between two writes that nobody waits for.
+/// Minimum time between two disk writes, unless a caller is waiting for the second.
 const BATCH_INTERVAL: Duration = Duration::from_millis(200);
 /// Time between two attempts while the disk fails.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, Default)]
 struct Outcome {
-    /// Counts finished rounds.
+    /// The number of the last finished round. A round is one attempt to store the pending changes.
     round: u64,
     failure: Option<String>,
 }
@@ -53,7 +53,7 @@ pub(super) struct Disk {
     outcome: watch::Sender<Outcome>,
 }
 
-/// Waits for everything that was written before [`Disk::flush`].
+/// Waits until all changes made before the call to [`Disk::flush`] are on disk.
 pub(super) struct Flush(Option<(u64, watch::Receiver<Outcome>)>);
 
 impl Disk {

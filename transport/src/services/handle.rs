@@ -68,7 +68,8 @@ impl Handle {
             machine.recover_owned_keys();
         }
         let mut task = Task::new(machine, Disk::new(log), feeds.clone(), links.clone());
-        // The node changed cluster just before a crash, or while it ran release 0.1.0.
+        // Drop keys that were stored for another cluster. This happens if the node changed cluster just
+        // before a crash, or while it ran release 0.1.0.
         if stored_cluster.is_some_and(|cluster| cluster != links.view().cluster_id()) {
             task.clear_kv();
         }
@@ -154,7 +155,7 @@ impl Handle {
         }
     }
 
-    /// Waits until peers have the messages that are queued, such as the last replies to queries.
+    /// Waits until peers have received the queued messages, such as the last replies to queries.
     pub(crate) async fn finish_sending(&self) {
         let _ = timeout(SENDING_TIMEOUT, self.links.finish_sending()).await;
     }

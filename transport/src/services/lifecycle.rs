@@ -23,15 +23,15 @@ const READ_WAIT: Duration = Duration::from_secs(15);
 const CHANGE_WAIT: Duration = Duration::from_secs(3);
 /// Minimum time to wait for the services task to begin a drain.
 const BEGIN_WAIT: Duration = Duration::from_secs(1);
-/// The share of the drain timeout that is kept to hand off a leader's last writes: one fifth.
+/// The last `1 / HANDOFF_SHARE` of the drain timeout is reserved for handing off a leader's last writes.
 const HANDOFF_SHARE: u32 = 5;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Status {
     pub(super) lifecycle: Lifecycle,
-    /// The outstanding work. It is updated only during a handoff.
+    /// The outstanding work. It is filled in only during a drain or a handoff.
     pub(super) work: Outstanding,
-    /// Whether the cluster has other members, reachable or not.
+    /// Whether the cluster has or may have other members, reachable or not.
     pub(super) has_members: bool,
     /// Whether the cluster may have members that this node does not know.
     pub(super) is_uncertain: bool,
@@ -49,7 +49,8 @@ pub struct Abandoned {
     pub queries: u64,
     /// Calls that this node was making or serving.
     pub calls: u64,
-    /// Whether no member confirmed that it holds this node's copy of the other keys and events.
+    /// True if no member confirmed that it holds all keys and events that this node holds, including
+    /// those that came from other nodes.
     pub is_copy_unconfirmed: bool,
     /// The number of unreachable members, which may lack this node's keys and events. Zero if a
     /// member that keeps running has confirmed that it holds them.
@@ -163,16 +164,16 @@ impl Handle {
         }
     }
 
-    /// Zero if the engine does not answer.
+    /// The number of unreachable members, or zero if the engine does not answer.
     async fn count_unreachable(&self) -> usize {
         let count = self.links.shared.command(Command::CountUnreachable);
         let count = timeout(BEGIN_WAIT, count).await;
         count.ok().flatten().unwrap_or(0)
     }
 
-    /// Drains the services. The node's own work is still accepted until `handover` completes, or
-    /// until only the time reserved for the handoff is left. Later and concurrent calls return the
-    /// result of the first.
+    /// Drains the services. `handover` completes when the node's leaders have stepped down. Until then the
+    /// node still accepts its own work, except in the last fifth of the drain timeout, which is reserved for
+    /// handing off keys and events. Later and concurrent calls return the result of the first.
     pub(crate) async fn drain(&self, handover: impl Future + Send + 'static) -> Abandoned {
         *self.drained.get_or_init(|| self.drain_once(handover)).await
     }
@@ -208,7 +209,8 @@ impl Handle {
         let _ = timeout_at(deadline, finished).await;
         let status = self.links.status.borrow().clone();
         let mut abandoned = status.abandoned(self.links.calls.len());
-        // If the copy is on a member that is also stopping, unreachable members will never get it.
+        // No member that keeps running has confirmed the handoff. Even if a stopping member has the
+        // data, unreachable members will never get it.
         if !status.work.is_replicated {
             abandoned.unreachable = self.count_unreachable().await;
             abandoned.is_copy_unconfirmed |=
@@ -233,7 +235,8 @@ impl Handle {
 }
 
 impl Status {
-    /// What the node would abandon if it stopped now. The last member has nobody to send its work to.
+    /// What the node would abandon if it stopped now. The writes and events of a cluster's last member
+    /// do not count, because there is nobody to send them to.
     fn abandoned(&self, calls: usize) -> Abandoned {
         let is_owed = self.has_members && !self.work.is_replicated;
         Abandoned {

@@ -33,7 +33,7 @@ const CALLS_MAX: u32 = 64;
 /// How long both sides have to finish their messages on a draining connection. The state machine
 /// repairs the loss of any later messages.
 const HAND_OVER_MAX: Duration = Duration::from_secs(10);
-/// How long a connection may stay silent after its member has restarted.
+/// After a member restarts, a connection to it is closed if nothing arrives on it within this time.
 const RESTART_SILENCE_MAX: Duration = Duration::from_secs(2);
 const _: () = assert!(
     CALL_TIMEOUT_MAX.as_secs() <= RPC_DRAIN_MAX.as_secs(),
@@ -56,7 +56,7 @@ pub(super) struct Outgoing {
     pub(super) _sending: Option<TaskTrackerToken>,
 }
 
-/// The member process for which a connection was made.
+/// The peer's process at the time the connection was made.
 pub(super) struct Process {
     pub(super) instance: Instance,
     /// The member's process in the current view. `None` while it is not running.
@@ -113,7 +113,8 @@ pub(super) async fn serve(
             _ = finished => drop(work),
             () = hand_over => drop(work),
         }
-        // A replaced link still carries the peer's messages and the calls in progress.
+        // Keep serving: a connection that was replaced still carries the peer's messages and the calls
+        // in progress.
         std::future::pending::<()>().await;
     };
     tokio::select! {

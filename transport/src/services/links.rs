@@ -33,7 +33,8 @@ use crate::stats::ServiceStats;
 use crate::view::publish::Published;
 use crate::view::{MemberView, View};
 
-/// Connections in both directions. It also bounds the members that one query can reach.
+/// Maximum number of connections, inbound and outbound together. It also bounds the number of members
+/// that one query can reach.
 const CONNECTIONS_MAX: usize = 4096;
 /// Handshakes that this node starts at a time.
 const DIALS_MAX: usize = 64;
@@ -117,8 +118,8 @@ impl Links {
         (!self.calls.is_closed()).then_some(token)
     }
 
-    /// Like `begin_call`, for a call from a peer. Such a call is also refused early in a drain,
-    /// while a leader on this node hands over.
+    /// Like `begin_call`, for a call from a peer. Such a call is refused from the very start of a
+    /// drain, whereas the node's own calls are accepted until its leaders have stepped down.
     pub(super) fn begin_incoming_call(&self) -> Option<TaskTrackerToken> {
         let is_draining = self.status.borrow().lifecycle.phase == Phase::Draining;
         self.begin_call().filter(|_| !is_draining)
@@ -217,7 +218,7 @@ impl Links {
         }
     }
 
-    /// Releases the socket, and the handlers, which may hold the node.
+    /// Drops the links, which keep the socket open, and the call handlers, which may own handles to the node.
     pub(super) fn clear(&self) {
         self.connections.close();
         lock(&self.table).clear();

@@ -75,7 +75,8 @@ impl<T> fmt::Debug for Listener<T> {
 struct Queue<T> {
     prefix: Box<str>,
     initial: Option<Box<dyn ExactSizeIterator<Item = T> + Send>>,
-    /// `None` stands for the count in `dropped`, and is queued at most once.
+    /// `None` marks where items were dropped, and is delivered as `Missed::Lagged(dropped)`. The queue
+    /// holds at most one.
     slots: VecDeque<Option<Arc<Published<T>>>>,
     bytes: usize,
     dropped: u64,
@@ -87,7 +88,7 @@ struct Queue<T> {
 struct Published<T> {
     /// The mutex keeps `Listener<T>` `Send` for a `T` that is not `Sync`.
     item: Mutex<Result<T, Missed>>,
-    /// `T` is `Clone` wherever it is published, but `Listener<T>` has no such bound.
+    /// Clones the item. The publisher supplies this function, because `Listener<T>` has no `T: Clone` bound.
     copy: fn(&Result<T, Missed>) -> Result<T, Missed>,
     sequence: u64,
     bytes: usize,

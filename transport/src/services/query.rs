@@ -69,8 +69,8 @@ impl Stream for QueryResponses {
     }
 }
 
-/// A query that this node was asked, for an observer: it cannot reply, and the sender does not wait
-/// for it.
+/// An observer's copy of a query that this node received. An observer cannot reply, and the sender does
+/// not wait for it.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ObservedQuery {

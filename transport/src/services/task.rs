@@ -33,9 +33,9 @@ use crate::view::{MemberState, View};
 const BATCH_MAX: usize = 64;
 /// Entries above which the task works on a blocking thread.
 const INLINE_ENTRIES_MAX: usize = 8192;
-/// Minimum time between two rebuilds of the peer list, unless an input needs one. A rebuild takes
-/// time in proportion to the number of members, so while the services are unused, the interval also
-/// grows with that number.
+/// Minimum time between two rebuilds of the peer list, unless an input needs one. A rebuild takes time
+/// in proportion to the number of members. While the services are unused, the interval is therefore at
+/// least `UNUSED_INTERVAL_PER_MEMBER` times that number.
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(50);
 const UNUSED_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
 /// Time between two log lines about refused data.
@@ -69,8 +69,8 @@ pub(super) struct Task {
     /// The view that the machine's peer list was built from, and the earliest time for the next rebuild.
     members_of: Weak<View>,
     members_due: Instant,
-    /// Whether that view had quorum, and whether it had other members. If either changes, the peer
-    /// list is rebuilt at once.
+    /// Whether the node had reached its cluster and had quorum in that view, and whether the view had
+    /// other members. If either changes, the peer list is rebuilt at once.
     outline: (bool, bool),
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
@@ -190,8 +190,8 @@ impl Task {
         ticket
     }
 
-    /// With `is_handing_over`, the node's own work is still accepted until this is called again
-    /// with `false`.
+    /// Starts the drain. With `is_handing_over`, the node's own work is still accepted until this is
+    /// called again with `false`.
     pub(super) fn begin_drain(&mut self, is_handing_over: bool) {
         if is_handing_over {
             self.machine.drain_after_handover(self.now());
@@ -202,7 +202,7 @@ impl Task {
         self.publish();
     }
 
-    /// Replaces the key-value state with an empty one, and keeps a backup.
+    /// Drops the key-value state, except for the keys that this node owns, and keeps a backup.
     pub(super) fn clear_kv(&mut self) {
         if let Some(former) = self.machine.clear_kv(self.now()) {
             self.disk.back_up(former);
@@ -286,8 +286,8 @@ impl Task {
         true
     }
 
-    /// A new node keeps its events for the cluster that it was looking for. Any other node drops
-    /// its events.
+    /// Moves the state machine to the new cluster. A node that enters its first cluster keeps its user
+    /// events, so that the members receive them. Any other node drops them.
     fn change_cluster(&mut self) {
         if self.is_new {
             return self.machine.enter_first_cluster(self.now());

@@ -29,7 +29,7 @@ pub(crate) struct StoredAbsentees {
 }
 
 impl StoredAbsentees {
-    /// Sets a damaged file aside, and then also returns a warning. Blocks.
+    /// Reads the record. A damaged file is set aside, and a warning is returned. Blocks.
     pub(crate) fn read(dir: &Path) -> Result<(Self, Option<String>), StoreError> {
         let Some(bytes) = whole_file::read(&dir.join(FILE), FILE_BYTES_MAX)? else {
             return Ok(Default::default());

@@ -1,8 +1,8 @@
 //! Decides when to persist the engine's state, and composes it.
 //!
-//! An incarnation must never be reused, even after a crash. The file therefore holds a ceiling
-//! above the current incarnation, raised when half of the reserve is used. A restart begins above
-//! the ceiling.
+//! An incarnation must never be reused, even after a crash. The file therefore holds a ceiling that is
+//! `RESERVE` above the current incarnation. The ceiling is raised when half of that reserve is used. A
+//! restart begins above the ceiling.
 
 use std::time::Duration;
 
@@ -30,7 +30,8 @@ pub(crate) struct Checkpointer {
     discovery: bool,
     discovery_stopped: bool,
     written: Option<Membership>,
-    /// The unstored revision of the vote record that the writer was last given.
+    /// The revision of the vote record that was last given to the writer, if it was not yet on disk at
+    /// that time.
     votes: Option<u64>,
     /// When to write pending changes to the address book or the tombstones.
     due: Option<Instant>,
@@ -87,7 +88,8 @@ impl Checkpointer {
     /// Writes a changed vote record at once. Without a data directory it counts as stored.
     pub(crate) fn store_votes(&mut self, engine: &mut Engine, now: Instant) {
         if !self.writer.is_kept() {
-            // Releasing the node's own vote can change the record again.
+            // Reporting a revision as stored lets the node's own vote take effect, which can change the
+            // record again.
             while let Some(revision) = engine.unstored_votes() {
                 engine.votes_stored(now, revision);
             }
@@ -154,8 +156,8 @@ impl Checkpointer {
         let contacts = engine.acquaintances();
         let delay = BOOK_DELAY_PER_CONTACT.mul_f64(contacts.len() as f64);
         self.book_delay = delay.clamp(BOOK_DELAY_MIN, BOOK_DELAY_MAX);
-        // Without a voter set, any growth is written soon, because the stored members then decide
-        // quorum after a restart.
+        // Without a voter set, quorum after a restart depends on the stored members, so even one new
+        // member is written after the shortest delay.
         self.outgrown = match engine.quorum_status().epoch() {
             Some(_) => engine.size() + engine.size() / 2,
             None => engine.size(),

@@ -1,7 +1,7 @@
 //! Keeps a damaged file as `<name>.damaged`, then `<name>.damaged.2`, and so on.
 //!
-//! A copy is replaced only by the same bytes, so repeated starts neither lose nor multiply copies.
-//! The functions block.
+//! A name is reused only for identical content, so repeated starts neither overwrite an earlier copy
+//! nor add duplicates. The functions block.
 
 use std::fs;
 use std::path::Path;

@@ -26,11 +26,12 @@ const OWN_PREFIXES: [&str; 8] = [
     "control.sock",
 ];
 
-/// Creates the directory with mode 0700. An existing one is given that mode only if it is empty or
-/// a node has used it. File names do not prove that: `/run` has an entry named `lock`.
+/// Creates the directory with mode 0700. An existing one is given that mode only if it is empty or a
+/// node has used it. File names alone do not prove that a node has used it: `/run`, for example, has an
+/// entry named `lock`.
 ///
-/// Only the directory's owner can change the mode. A node that runs as another user, as on a volume that
-/// is shared through its group, accepts the existing mode unless the directory is world-writable.
+/// Only the directory's owner can change the mode. The node may run as another user, for example on a
+/// volume with group access. It then accepts the existing mode, unless the directory is world-writable.
 pub(crate) fn make_private(
     dir: &Path,
     has_state: impl FnOnce() -> Result<bool, StoreError>,

@@ -24,7 +24,7 @@ use crate::storage::{damaged, whole_file};
 
 const FORMAT: u32 = 1;
 const FILE: &str = DataFile::State.name();
-/// The limit for reading and writing alike. A member takes less than 700 bytes.
+/// Size limit of the file, for reads and writes. A member takes less than 700 bytes.
 const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// The state that survives a restart.
@@ -128,7 +128,8 @@ impl Store {
         }
     }
 
-    /// If no node has used the directory, an invalid file may belong to another program.
+    /// Fails if the state file is invalid and no node has used the directory, because the file may then
+    /// belong to another program.
     fn refuse_foreign(dir: &Path) -> Result<(), StoreError> {
         if !has_lock(dir)
             && let Found::Damaged { cause, .. } = Self::read(dir)?
@@ -207,7 +208,8 @@ struct Content<'a> {
     down: bool,
     address_book: Cow<'a, [Acquaintance]>,
     tombstones: Vec<(String, Admission)>,
-    /// Version 0.1.0 erases this, as it must: the record is out of date once that version has run.
+    /// Version 0.1.0 drops this field when it rewrites the file. That is intended, because the record
+    /// is out of date once that version has run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     votes: Option<VoteRecord>,
 }

@@ -1,7 +1,7 @@
 //! Whether the data directory accepts writes.
 //!
-//! A write to a hung disk never returns, so it cannot report itself. Each writer therefore records
-//! when its write began, and readers compare that with the clock. Nothing runs between writes.
+//! A write to a hung disk never returns, so the writer cannot report the problem. Each writer therefore
+//! records when its write began, and readers compare that with the clock. Nothing runs between writes.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -171,7 +171,8 @@ fn frame(body: &[u8]) -> Vec<u8> {
     [&length[..], &inverse, &checksum(body), body].concat()
 }
 
-/// The length of a record's checksum and body, and the bytes from there on.
+/// Reads a record's length fields. Returns the combined length of its checksum and body, and the bytes
+/// after the length fields.
 fn read_length(bytes: &[u8]) -> Option<(usize, &[u8])> {
     let (length, rest) = bytes.split_first_chunk()?;
     let (inverse, rest) = rest.split_first_chunk()?;

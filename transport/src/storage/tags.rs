@@ -25,7 +25,7 @@ pub(crate) struct StoredTags {
 }
 
 impl StoredTags {
-    /// Sets a damaged file aside, and then also returns a warning. Blocks.
+    /// Reads the stored changes. A damaged file is set aside, and a warning is returned. Blocks.
     pub(crate) fn open(
         dir: Option<&Path>,
         configured: Tags,

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::error::{StoreError, failed};
 
-/// Writes `parts` as the file `name` with mode 0600. Returns the file, open at its end. Blocks.
+/// Writes `parts` as the file `name` with mode 0600. Returns the open file, positioned at its end. Blocks.
 pub(crate) fn replace(dir: &Path, name: &str, parts: &[&[u8]]) -> Result<File, StoreError> {
     let (path, beside) = (dir.join(name), dir.join(format!("{name}.new")));
     let write = || {

@@ -49,7 +49,7 @@ struct Progress {
 }
 
 impl StateWriter {
-    /// A writer that remembers nothing.
+    /// A writer that discards every state, for a node without a data directory.
     pub(crate) fn none() -> Self {
         Self(None)
     }
@@ -94,7 +94,8 @@ impl StateWriter {
         }
     }
 
-    /// The result of writing the state that is the newest at the time of this call. Cancel safe.
+    /// Waits for the write of the last state that was submitted before this call, and returns the
+    /// result. Cancel safe.
     pub(crate) fn written(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
         let awaited = self
             .0

@@ -14,8 +14,8 @@ impl View {
     /// it gains or loses move. Owners are spread over the values of the tag `zone`. Finding one
     /// owner takes time linear in the number of members. Finding more sorts the members.
     ///
-    /// A node that has not found the other members owns every key here. To divide work, use
-    /// [`View::try_owners`].
+    /// If the local node has not found the other members, this names it as the owner of every key. To
+    /// divide work, use [`View::try_owners`].
     pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> Vec<&MemberView> {
         self.owners_tagged(key, count, &BTreeMap::new())
     }
@@ -30,7 +30,7 @@ impl View {
         rank(key.as_ref(), count, self.running_with(tags))
     }
 
-    /// Like [`View::owners_tagged`], but fails if this view may not represent the cluster.
+    /// Like [`View::owners_tagged`], but fails if this view might not reflect the whole cluster.
     ///
     /// # Errors
     /// The view's [uncertainty](View::uncertainty).
@@ -47,9 +47,9 @@ impl View {
     /// Like [`View::owners_tagged`], with the members of the [local zone](View::local_zone) first. Other
     /// members follow, in their usual order, if that zone has fewer than `count` eligible members.
     ///
-    /// Each zone thus has its own primary owner of a key, and only nodes of one zone get equal
-    /// answers. A node without a zone has no preference. A node that has not found the other members
-    /// owns every key here; see [`View::try_owners_preferring_local_zone`].
+    /// Each zone thus has its own primary owner of a key, and only nodes in the same zone are sure to get
+    /// equal answers. A node without a zone has no preference. If the local node has not found the other
+    /// members, this names it as the owner of every key; see [`View::try_owners_preferring_local_zone`].
     pub fn owners_preferring_local_zone(
         &self,
         key: impl AsRef<[u8]>,
@@ -66,7 +66,8 @@ impl View {
         owners
     }
 
-    /// Like [`View::owners_preferring_local_zone`], but fails if this view may not represent the cluster.
+    /// Like [`View::owners_preferring_local_zone`], but fails if this view might not reflect the whole
+    /// cluster.
     ///
     /// # Errors
     /// The view's [uncertainty](View::uncertainty).

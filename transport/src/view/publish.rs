@@ -19,7 +19,7 @@ use crate::stats::{EventCounts, NodeStats};
 use crate::view::members::Members;
 use crate::view::{Down, MemberView, Partition, View};
 
-/// Time between two publications of counters, and two readings of the system clock.
+/// How often the counters are published and the system clock is checked for a step.
 const STATS_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
 /// The capacity that the event buffer keeps between publications. Any extra capacity from a burst
 /// is freed.
@@ -169,8 +169,8 @@ impl Publisher {
 
     /// Counts a manual join if this change of membership completes one.
     pub(crate) fn on_membership(&mut self, membership: &Membership, is_joining: bool) {
-        // A first admission also counts as a move, because nodes that start with discovery share a
-        // cluster id before they have met.
+        // The first admission counts as a change of cluster even if the id stays the same, because
+        // nodes that start with discovery share a cluster id before they have met.
         let has_moved =
             !self.is_admitted || membership.cluster != self.published.view.load().cluster_id;
         self.manual_joins += u32::from(is_joining && has_moved && membership.admitted);

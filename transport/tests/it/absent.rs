@@ -168,7 +168,8 @@ async fn history(seed: u64) {
                 world.reap(&name).await;
             }
         }
-        // The newest process leads a rotation, before it has fetched anything or heard of every removal.
+        // Let the newest process lead a rotation: it may not yet have fetched the record or heard of
+        // every removal.
         if !world.absent.is_empty() && rng.bool() {
             let named = world.named_by(world.running.last().unwrap()).await;
             assert!(named.is_superset(&world.absent), "seed {seed}: {named:?}");

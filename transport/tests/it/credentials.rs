@@ -82,7 +82,7 @@ async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
         dial(&ports[0]).await.unwrap(),
         dial(&ports[1]).await.unwrap(),
     ];
-    // Wait for a response, because the session tickets arrive before it.
+    // Make sure that the session tickets have arrived, by waiting for a response that is sent after them.
     let (mut send, mut receive) = open[1].open_bi().await.unwrap();
     send.write_all(&[0]).await.unwrap();
     send.finish().unwrap();
@@ -209,7 +209,7 @@ async fn a_renewal_lets_calls_finish_and_then_closes_their_connection() {
     keep_busy(&nodes).await;
     until_connections(&nodes[1], |open| open >= 2).await;
     held.finish().await;
-    // Work that had stayed on the old connection would keep it open.
+    // The old connection must close despite constant traffic, which shows that new work uses the new one.
     tokio::select! {
         () = until_connections(&nodes[1], |open| open == 1) => {}
         () = async { loop { keep_busy(&nodes).await; } } => {}

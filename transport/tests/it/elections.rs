@@ -16,8 +16,8 @@ use tokio::task::JoinHandle;
 use crate::common::{address, options, until};
 use crate::voting::{restart, stored_fleet};
 
-/// Shorter than [`LEASE_MAX`], so a successor that leads within this time shows that a lease of
-/// that length was released.
+/// Shorter than [`LEASE_MAX`]. If a successor leads within this time, the previous leader's lease of
+/// that length was released and did not just expire.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
 fn job() -> ElectionName {

@@ -90,7 +90,8 @@ async fn a_crashed_node_is_failed_everywhere_and_rejoins_after_a_restart() {
     dead.abort();
     dead.closed().await;
     all_hold(&nodes, &victim, Some(MemberState::Failed)).await;
-    // Only the victim stays failed. A member that a busy host delayed refutes its failure.
+    // Only the victim stays failed. On a busy host another member may be declared failed too, but it
+    // refutes that.
     until("only the victim is failed", || {
         nodes.iter().find_map(|node| {
             let view = node.view();

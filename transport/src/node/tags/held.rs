@@ -105,7 +105,8 @@ impl HeldTags {
     }
 
     /// Waits until the node's own [view](Node::view) shows the changes so far, or the node has stopped.
-    /// The future may outlive the guard, and then also waits for the withdrawal. Cancel safe.
+    /// If the future is awaited after the guard was dropped, it also waits for the withdrawal of the
+    /// tags. Cancel safe.
     pub fn applied(&self) -> impl Future<Output = ()> + Send + use<> {
         let node = self.node.clone();
         async move {

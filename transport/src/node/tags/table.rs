@@ -1,8 +1,8 @@
 //! The local node's tags, by source: the plain ones, and those of each holder.
 //!
-//! Invariant: the plain tags and the tags of all holders, active or not, fit the size limit together,
-//! no key is both plain and held, and holders agree on the value of a shared key. So activating or
-//! dropping a holder cannot fail, and a withdrawn tag is really gone.
+//! Three invariants hold. The plain tags and the tags of all holders, active or not, together fit the size
+//! limit. No key is both plain and held. Holders that share a key agree on its value. So activating or
+//! dropping a holder cannot fail, and withdrawing a held tag never uncovers another value for its key.
 
 use std::collections::BTreeMap;
 

@@ -116,7 +116,7 @@ async fn exchange(
     let mut bytes = postcard::to_extend(&request, header).expect("a request is plain data");
     let length = u32::try_from(bytes.len() - 5).expect("the payload was checked");
     bytes[1..5].copy_from_slice(&length.to_le_bytes());
-    // A busy member responds without reading the request, so only the response counts.
+    // Ignore a write error: a busy member responds without reading the request.
     let _ = send.write_all(&bytes).await;
     drop((send, bytes));
     let response = receive.read_to_end(ENCODED_BYTES_MAX).await;

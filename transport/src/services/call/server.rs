@@ -1,7 +1,7 @@
 //! Runs the handlers of calls.
 //!
-//! Three limits give back-pressure: QUIC's stream credit for each peer, a concurrency limit for each
-//! handler, and a memory budget for all calls, beyond which the node responds that it is busy.
+//! Three limits give back-pressure: QUIC's stream credit for each peer, a concurrency limit for each handler,
+//! and a memory budget for all calls. When the budget is used up, the node responds that it is busy.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -59,7 +59,8 @@ impl Handlers {
             runtime: Handle::current(),
             running: Semaphore::new(RUNNING_MAX),
         });
-        // Dropped after the lock is released, because a handler may hold the node.
+        // The replaced handler is dropped only after the lock is released, because it may own a handle
+        // to the node.
         let _replaced = (lock(&self.by_name).as_mut()).map(|all| all.insert(name.into(), handler));
         Ok(())
     }

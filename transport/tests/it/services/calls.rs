@@ -57,7 +57,7 @@ async fn a_call_returns_the_response_or_a_typed_error() {
     assert_eq!(unknown, Err(CallError::NotRunning(nobody)));
 }
 
-/// Registers `hang`, which never returns. The result counts the calls that are running.
+/// Registers `hang`, which never returns. The returned function gives the number of running calls.
 fn hang(node: &Node) -> impl Fn() -> usize + use<> {
     let slots = Arc::new(Semaphore::new(1000));
     let taken = slots.clone();
@@ -158,7 +158,7 @@ async fn a_holder_of_the_secret_that_is_not_a_member_is_turned_away() {
 #[tokio::test]
 async fn a_restarted_or_removed_member_releases_all_its_connections() {
     let (secret, dir) = (Secret::generate(), tempfile::tempdir().unwrap());
-    // Neither a failure declaration nor a stateless reset may end the connection instead.
+    // These settings keep a failure declaration or a stateless reset from closing the connection first.
     let mut settings = options("b@127.0.0.1", &secret);
     (settings.engine, settings.data_dir) = (convoke::EngineConfig::lan(), Some(dir.path().into()));
     let mut own = options("a@127.0.0.1", &secret);
