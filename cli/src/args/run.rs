@@ -53,7 +53,7 @@ pub(crate) struct CheckArgs {
     /// Consecutive failures after which a check fails [default: 3]
     #[arg(long, value_name = "N", requires = "check", value_parser = clap::value_parser!(u32).range(COUNTS))]
     check_failures: Option<u32>,
-    /// Name in the status and the metrics, before -http, -tcp or -command [default: the program or election]
+    /// Name in the status and the metrics; -http, -tcp or -command is appended [default: the program or election]
     #[arg(long, value_name = "NAME", requires = "check", value_parser = check_name)]
     check_name: Option<String>,
     /// PEM file with the CAs to trust for an https:// URL [default: the system's]
@@ -62,7 +62,8 @@ pub(crate) struct CheckArgs {
 }
 
 impl CheckArgs {
-    /// `default_name` may be any text.
+    /// Builds the checks. `default_name` need not be a valid check name: invalid characters become `_`,
+    /// and a long name is truncated.
     pub(crate) fn checks(&self, default_name: &str) -> Result<Vec<Check>, Exit> {
         if self.check_ca_file.is_some() && !self.check_http.as_ref().is_some_and(Probe::is_https) {
             let message = "--check-ca-file needs an https:// URL in --check-http";

@@ -27,8 +27,8 @@ macro_rules! detector_settings {
             probe_timeout_max: Duration [1, 3_600_000],
             /// Number of members asked to probe a target indirectly after a direct probe times out.
             ///
-            /// The target's primary observers are asked first. If the value is at most 3, a prober
-            /// that is not itself a primary observer may ask only two members. Default 3.
+            /// The target's primary observers are asked first. With a value of 3, a prober
+            /// that is not itself a primary observer usually asks only two members. Default 3.
             indirect_probes: usize [0, 32],
             /// Members to probe: observed (up to 10 hash ring neighbors, over existing connections)
             /// or all (round-robin, as in SWIM).
@@ -42,8 +42,8 @@ macro_rules! detector_settings {
             /// Maximum local health score (Lifeguard). A higher value makes a degraded node slower
             /// to suspect others.
             ///
-            /// With a high value, the suspicions of a minority side may outlast a partition.
-            /// Default 3.
+            /// With a high value, nodes on the minority side of a partition may still suspect other
+            /// members after it has healed. Default 3.
             awareness_max: u32 [0, 32],
             /// A node that has received nothing for this long assumes it may be isolated and stops
             /// declaring members failed.
@@ -156,9 +156,9 @@ macro_rules! detector_settings {
             /// Pauses of this process do not count towards it. Default 10 s.
             join_timeout: Duration [100, 10_000],
             /// Maximum number of members in a join response; values above 1024 act as 1024. The
-            /// joining node fetches the full member list from them.
+            /// joining node fetches the full member list from those members.
             ///
-            /// That spreads the load of a join storm. Default 32.
+            /// Fetching from several members spreads the load of a join storm. Default 32.
             join_members_max: usize [1, 4096],
             /// How long a leaving node waits for its leave messages to be acknowledged.
             ///

@@ -11,7 +11,7 @@
 //! 2. The old cluster is left only after the new one has granted the join and the application has
 //!    prepared, so a refusal changes nothing.
 //! 3. Only the answer to a pending request can move the node to another cluster.
-//! 4. One value says whether the node may answer for its cluster (`certainty`).
+//! 4. `certainty` alone decides whether the local member list may be taken for the whole cluster.
 
 mod admit;
 mod catch_up;
@@ -151,7 +151,7 @@ impl Lifecycle {
         }
     }
 
-    /// Ends the command in progress, because the node stops being a member.
+    /// Ends any join, catch-up or leave in progress, because the node stops being a member.
     pub(crate) fn abort(&mut self, cx: &mut Context<'_>) {
         match std::mem::take(&mut self.phase) {
             Phase::Idle => {}
@@ -621,7 +621,8 @@ fn stays_apart(cx: &Context<'_>, id: NodeId) -> bool {
 }
 
 /// Whether the seed's side and the local side have removed each other. Such sides are separate
-/// clusters, although they share an id. The seed itself may have joined its side after the removals.
+/// clusters, although they share an id. A seed that joined its side after the removals has no tombstone
+/// here, so the grant's admission and members are checked too.
 fn is_from_removed_side(cx: &Context<'_>, grant: &Grant) -> bool {
     let (seed, granted) = (grant.seed.id(), &grant.message);
     let was_removed_there = granted.admission > cx.local.life().admission;

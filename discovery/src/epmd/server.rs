@@ -182,8 +182,7 @@ async fn respond(mut stream: TcpStream, registry: Arc<Registry>, port: u16) -> O
         Request::Names => stream.write_all(&registry.names(port)).await.ok()?,
         Request::Kill => stream.write_all(codec::KILL_DENIED).await.ok()?,
     }
-    // Shut the stream down gracefully, so that the whole response arrives even if the client sent
-    // data that was not read.
+    // Send a FIN first, because closing a socket with unread data sends a reset instead.
     stream.shutdown().await.ok()?;
     None
 }

@@ -49,7 +49,7 @@ impl BootstrapSeeds {
         matches!(&self.bootstrap, Bootstrap::Seeds(seeds) if seeds.contains(&seed))
     }
 
-    /// Records which node answered at an address. Returns whether [`Self::named`] changed.
+    /// Records which node answered at an address. Returns whether [`Self::named`] may have changed.
     pub(crate) fn identify(&mut self, address: SocketAddr, name: &NodeName) -> bool {
         self.lists(address) && self.names.insert(address, name.clone()).as_ref() != Some(name)
     }

@@ -19,9 +19,9 @@ use super::task::Task;
 /// fails with [`ServiceError::Stopped`] after the node has stopped, and writes are
 /// [rejected](super::Rejected::Draining) while it drains.
 ///
-/// Until the node is [ready](crate::Node::ready), it cannot know that a key does not exist. Reading a
-/// key that it lacks, listing and watching wait up to 15 s, then fail with
-/// [`ServiceError::Synchronizing`].
+/// Until the node is [ready](crate::Node::ready), it cannot know that a key does not exist. Until
+/// then, `list`, `watch` and a `get` of a missing key wait for readiness, and fail with
+/// [`ServiceError::Synchronizing`] after 15 s.
 #[derive(Clone, Copy, Debug)]
 pub struct Kv<'a> {
     services: &'a Handle,
