@@ -1,11 +1,13 @@
 //! Prints the configuration: the commented template, and the effective values with their origins.
 
 use std::fmt::Write;
+use std::net::{IpAddr, SocketAddr};
 
+use super::addresses::Address;
 use super::choice::PortMapping;
 use super::detector::{DETECT_WITHIN, TOLERATE_PAUSE};
 use super::key::{self, Key};
-use super::settings::Settings;
+use super::settings::{Node, Settings};
 use super::value::Parse;
 use super::{Effective, is_reloadable};
 use crate::paths::Places;
@@ -100,21 +102,27 @@ pub(crate) fn show(effective: &Effective, places: &Places) -> String {
         })
 }
 
-/// The value that the node computes for an unset key, as TOML. `None` if the key stays unset.
+/// The value that the node computes for an unset key, as TOML. `None` if the key stays unset, or if
+/// its value depends on the host's interfaces.
 fn computed(path: &str, settings: &Settings, places: &Places) -> Option<String> {
     let node = &settings.node;
-    let listen = || match node.listen {
-        Some(address) => Some(address.print()),
+    let gossip_port = || match node.listen.and_then(Address::socket) {
+        Some(address) => Some(address.port()),
         None if node.port_mapping == PortMapping::Epmd => {
-            let port = Some(node.dist_listen_min).filter(|port| *port == node.dist_listen_max);
-            at_host(&node.name, port?)
+            Some(node.dist_listen_min).filter(|port| *port == node.dist_listen_max)
         }
         None => conventional(&node.name, GOSSIP_PORT_BASE),
     };
+    let bound = node.listen.map(Address::ip);
     match path {
         "node.data_dir" => Some(places.data_dir(&node.name).print()),
-        "node.listen" | "node.advertise" => listen(),
-        "node.rpc_listen" => conventional(&node.name, RPC_PORT_BASE),
+        "node.listen" => address(node, bound, gossip_port()?),
+        "node.advertise" => address(
+            node,
+            bound.filter(|ip| !ip.is_unspecified()),
+            gossip_port()?,
+        ),
+        "node.rpc_listen" => address(node, bound, conventional(&node.name, RPC_PORT_BASE)?),
         "cluster.dns.app" => Some(node.name.local_part().to_owned().print()),
         DETECT_WITHIN => Some(settings.engine.detect_within().print()),
         TOLERATE_PAUSE => Some(settings.engine.tolerate_pause().print()),
@@ -123,16 +131,17 @@ fn computed(path: &str, settings: &Settings, places: &Places) -> Option<String> 
     }
 }
 
-fn conventional(name: &NodeName, base: u16) -> Option<String> {
-    at_host(name, base + name.port_offset().ok()?)
+fn conventional(name: &NodeName, base: u16) -> Option<u16> {
+    Some(base + name.port_offset().ok()?)
 }
 
-/// The host of `name` with a port. A domain name stays unresolved, because the node resolves it
-/// only when it starts.
-fn at_host(name: &NodeName, port: u16) -> Option<String> {
-    let address = match name.host() {
-        Host::Ip(ip) => std::net::SocketAddr::new(ip, port).to_string(),
-        Host::Domain(domain) => format!("{domain}:{port}"),
+/// `ip`, or else the host in the node's name, with a port. A domain name stays unresolved, because
+/// the node resolves it only when it starts.
+fn address(node: &Node, ip: Option<IpAddr>, port: u16) -> Option<String> {
+    let address = match (ip, node.name.host()) {
+        (None, _) if node.interface.is_some() => return None,
+        (Some(ip), _) | (None, Host::Ip(ip)) => SocketAddr::new(ip, port).to_string(),
+        (None, Host::Domain(domain)) => format!("{domain}:{port}"),
     };
     Some(address.print())
 }

@@ -126,6 +126,32 @@ fn a_file_with_every_original_key_is_accepted() {
 }
 
 #[test]
+fn show_derives_unset_addresses_from_the_bound_one() {
+    let places = Places::of(Environment::of(&[]), true);
+    for (setting, advertise, rpc) in [
+        (
+            "listen = '10.0.0.8'",
+            " = \"10.0.0.8:4370\"",
+            " = \"10.0.0.8:5370\"",
+        ),
+        (
+            "listen = '0.0.0.0:7000'",
+            " = \"10.0.0.7:7000\"",
+            " = \"0.0.0.0:5370\"",
+        ),
+        ("interface = 'eth1'", " (not set)", " (not set)"),
+    ] {
+        let text = format!("[node]\nname = 'a@10.0.0.7'\n{setting}");
+        let shown = show(&from_text(&text).unwrap(), &places);
+        assert!(
+            shown.contains(&format!("node.advertise{advertise}")),
+            "{shown}"
+        );
+        assert!(shown.contains(&format!("node.rpc_listen{rpc}")), "{shown}");
+    }
+}
+
+#[test]
 fn show_names_every_value_with_its_origin_and_hides_passwords() {
     let variables = [
         ("CONVOKE_CLUSTER_ETCD_PASSWORD", "hunter2"),
