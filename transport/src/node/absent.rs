@@ -78,7 +78,10 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
         let view = published.view.load_full();
         let is_done = !is_needed || Box::pin(fetch(shared, &view)).await.is_some();
         delay = match is_done {
-            true => INTERVAL,
+            true => {
+                sleep(INTERVAL).await;
+                DELAY_MIN
+            }
             false => INTERVAL.min(2 * delay),
         };
     }
