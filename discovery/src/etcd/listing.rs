@@ -145,8 +145,8 @@ impl Listing {
                     .filter_map(|kv| Some((kv.key.clone(), self.seed(kv)?))),
             );
             match page.kvs.last().filter(|_| page.more) {
+                _ if nodes.len() > NODES_MAX => return Err(crowded()),
                 None => return Ok((nodes, request.revision)),
-                Some(_) if nodes.len() >= NODES_MAX => return Err(crowded()),
                 Some(last) => request.key = [&last.key[..], &[0]].concat(),
             }
         }
