@@ -20,7 +20,7 @@ pub(super) enum Figure {
     Crash,
     /// A tenth of the nodes crash silently at once
     Crash10,
-    /// One `convoke` process is killed (`kill -9`), among as many as --processes says
+    /// One `convoke` process is killed (`kill -9`); --processes sets the cluster size
     Kill,
     /// 5% of all packets are lost
     Loss5,

@@ -85,7 +85,7 @@ pub(crate) enum KvCommand {
         /// The key
         #[arg(value_parser = key)]
         key: String,
-        /// Read the key that this node owns
+        /// Read the key that NODE owns
         #[arg(long, value_name = "NODE", value_parser = cli_name)]
         owner: Option<NodeName>,
         /// Use the keys that the node has, even if it is not ready
@@ -100,7 +100,7 @@ pub(crate) enum KvCommand {
         /// List only keys that start with this
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
-        /// List only the keys that this node owns
+        /// List only the keys that NODE owns
         #[arg(long, value_name = "NODE", value_parser = cli_name)]
         owner: Option<NodeName>,
         /// Use the keys that the node has, even if it is not ready

@@ -15,7 +15,7 @@ pub(crate) struct Health {
     /// Why the node cannot write to its data directory; null while it can.
     #[serde(default)]
     pub(crate) storage: Option<String>,
-    /// Null unless the node's keys have been out of sync for 30 s.
+    /// Describes the problem once the node's keys have been out of sync for 30 s; otherwise null.
     #[serde(default)]
     pub(crate) keys: Option<String>,
     pub(crate) log_lines_dropped: u64,

@@ -14,7 +14,7 @@ pub(crate) struct Lifecycle {
     /// Null while it can.
     #[serde(default)]
     pub(crate) uncertainty: Option<String>,
-    /// The progress of the fetch of keys that is under way.
+    /// Number of keys received so far in the current fetch.
     pub(crate) keys_received: usize,
     pub(crate) bytes_received: usize,
     /// The cluster's number of keys while synchronizing, once a member has stated it.

@@ -35,10 +35,12 @@ pub(crate) struct Convergence {
     /// The node that sent the markers.
     pub(crate) origin: String,
     pub(crate) markers: u16,
-    /// Number of other running members that support markers. If `members` has fewer, it is a random sample.
+    /// Number of other running members that support markers. If `members` lists fewer, they are a
+    /// random sample.
     pub(crate) eligible: usize,
     pub(crate) all: MarkerSummary,
-    /// By the value of the tag `zone`. Members without it are under the empty name. Empty if no member has it.
+    /// One summary per value of the tag `zone`. Members without the tag are grouped under the empty name.
+    /// Empty if no member has the tag.
     pub(crate) zones: Vec<ZoneSummary>,
     /// Up to five members with the highest `max_ms`, slowest first.
     pub(crate) slowest: Vec<String>,

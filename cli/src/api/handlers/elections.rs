@@ -175,7 +175,8 @@ pub(in crate::api) async fn renew(
 /// Release a lease after its work has stopped, or ask its holder to step down
 ///
 /// Without the holder's `id`, the holder gets `step_down` and can renew for 15 s more. The lease is
-/// released when it resigns or its last renewal has run out. Any member passes that request on.
+/// released when it resigns or its last renewal has run out. Any member forwards the request
+/// to the holder's node.
 #[utoipa::path(post, path = "/v1/elections/{election}/resign",
     params(
         ("election" = String, Path),

@@ -26,7 +26,7 @@ use crate::target::local_name;
 #[utoipa::path(get, path = "/v1/kv",
     params(
         ("prefix" = Option<String>, Query, description = "Only keys that start with this"),
-        ("owner" = Option<String>, Query, description = "Only the keys that this node owns"),
+        ("owner" = Option<String>, Query, description = "Only the keys that the named node owns"),
         ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),
         ("after" = Option<String>, Query, description = "The last key of the previous page"),
         ("after_owner" = Option<String>, Query, description = "The owner of that entry, or empty for a cluster-wide one. Without it, all entries of that key are skipped"),
@@ -50,7 +50,7 @@ pub(in crate::api) async fn list_keys(
 #[utoipa::path(get, path = "/v1/kv/{key}",
     params(
         ("key" = String, Path, description = "May contain slashes"),
-        ("owner" = Option<String>, Query, description = "Read this node's key instead of the cluster-wide one"),
+        ("owner" = Option<String>, Query, description = "Read the named node's key instead of the cluster-wide one"),
         ("stale" = Option<bool>, Query, description = "Use the keys that the node has, even if it is not ready"),
     ),
     responses(
