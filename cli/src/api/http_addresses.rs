@@ -1,8 +1,8 @@
 //! Finds the HTTP addresses of members.
 //!
 //! Addresses are fetched by RPC on demand, so they take no room in gossip. An address changes only
-//! with a restart, which raises the incarnation, so a stable cluster is asked once. A failed member
-//! keeps its last address, which lets a scraper report it as down.
+//! with a restart, which raises the incarnation, so a known address is fetched once per incarnation. A
+//! failed member keeps its last address, which lets a scraper report it as down.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

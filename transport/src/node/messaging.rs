@@ -92,9 +92,9 @@ impl Node {
     /// Serves calls of this name, replacing any earlier handler. If `ping` has no handler, the node
     /// answers it with `pong`.
     ///
-    /// The handler runs on the current runtime, for up to 64 calls at a time. It is dropped at the
-    /// call's deadline or when the caller gives up. If the handler holds a clone of this `Node`,
-    /// dropping all other handles does not stop the node.
+    /// The handler runs on the current runtime, for up to 64 calls at a time. The future that it
+    /// returns is dropped at the call's deadline or when the caller gives up. If the handler holds a
+    /// clone of this `Node`, dropping all other handles does not stop the node.
     ///
     /// # Errors
     /// If the name is invalid.

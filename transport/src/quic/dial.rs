@@ -247,8 +247,9 @@ impl Dials {
 }
 
 impl Dial {
-    /// Whether this dial holds only expired datagrams. Such a dial is dropped, so that when many
-    /// peers are down, dials to them do not delay the other dials.
+    /// Whether this dial has been queued for longer than the datagram timeout, and holds no reliable
+    /// packet. Such a dial is dropped, so that when many peers are down, dials to them do not delay
+    /// the other dials.
     fn is_late(&self, datagram_timeout: Duration, now: Instant) -> bool {
         now - self.since > datagram_timeout && !self.has_reliable()
     }

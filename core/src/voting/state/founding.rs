@@ -1,10 +1,10 @@
-//! When a node without a voter set helps to form a cluster, and how a node records the origin of its set.
+//! The rules for forming a cluster, and for recording where a node's voter set came from.
 //!
 //! A cluster forms once. A new node neither proposes nor accepts a first set while it waits for its
 //! seeds, and never again once it has heard of an existing set. The first vote needs the answer of
 //! every member, so one node that knows of a cluster, or is still asking its seeds, holds back all
-//! others. A node answers a proposer only if the proposer has heard of every member that the node
-//! knows, so this also works along a chain of seeds.
+//! others. A node withholds its vote if it knows a member that the proposer does not. So if A's seed
+//! is B and B's seed is C, A cannot form a cluster without C's answer.
 
 use super::VotingState;
 use crate::config::QuorumRule;
@@ -66,8 +66,8 @@ impl VotingState {
         }
     }
 
-    /// Stops treating the node as a founder, because its seeds may have changed since it formed its
-    /// cluster.
+    /// Stops treating the node as a founder. A founder whose seeds lead to another cluster concludes
+    /// that the cluster was formed twice. That no longer follows once the seeds may have changed.
     pub(crate) fn forget_founding(&mut self) {
         if self.record.origin() == Origin::Founded {
             self.record.set_origin(Origin::Joined);
@@ -99,7 +99,7 @@ impl VotingState {
         known.is_some_and(|known| members.any(|id| known.binary_search(&id).is_err()))
     }
 
-    /// Whether a join grant that claims quorum shows that its sender has a voter set. Before 0.1.3,
+    /// Whether `seed` must have a voter set if it claims quorum in a join grant. Before 0.1.3,
     /// a new node could also claim quorum under any rule other than the majority rule.
     pub(super) fn proves_history(fleet: Fleet<'_>, seed: NodeId) -> bool {
         let seed = fleet.roster.member(seed);

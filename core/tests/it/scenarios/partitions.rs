@@ -123,9 +123,9 @@ fn groups_that_cannot_reach_each_other_stay_members_through_the_rest() {
 
 #[test]
 fn two_thirds_that_cannot_reach_each_other_stabilize_without_failures() {
-    // Three observers that cannot reach a member suffice to declare it failed, and among 64 members
-    // some have only such observers. Each such member may be declared failed once, before a relay
-    // for it is known.
+    // Three observers that cannot reach a member suffice to declare it failed. Among 64 members, a
+    // few are cut off from all of their observers. Each of those may be declared failed once, before
+    // a relay for it is known.
     for seed in 8..12 {
         let mut world = partially_connected(seed, 64, 21);
         world.checks = true;

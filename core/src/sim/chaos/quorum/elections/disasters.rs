@@ -14,8 +14,8 @@ const REACTION_TIME: Duration = Duration::from_secs(15);
 impl Run {
     /// Plays one random disaster. The cluster must have settled.
     pub(super) fn suffer_disaster(&mut self) -> Result<(), String> {
-        // Let a raised floor take effect first. If it were raised only in the lost part of the
-        // history, no clock could make later tokens exceed it.
+        // Let a raised token floor take effect first, so that the disaster does not erase it. Otherwise
+        // the nodes would take their floor from the clock, which may be behind the issued tokens.
         self.pass(REACTION_TIME * u32::from(self.has_raised));
         match self.trial.rng.u8(..4) {
             // Voters of 0.1.2 take part in a forced recovery, but do not notice the other disasters.
@@ -43,8 +43,8 @@ impl Run {
             .running()
             .into_iter()
             .for_each(|node| world.crash(node));
-        // The clocks have drifted apart by up to a tenth of their readings, so also wait for the
-        // slowest to pass the fastest one's last reading.
+        // Clocks run up to 5% fast or slow. Also wait until the slowest has passed the time that the
+        // fastest showed at the crash. That takes less than a ninth of the elapsed time.
         world.run_for(REACTION_TIME + Duration::from_micros(world.now.as_micros() / 9));
     }
 
