@@ -172,6 +172,11 @@ impl Detector {
         patience::may_hide_partition(cx, &self.seen, self.suspects())
     }
 
+    /// See [`patience::postponed`].
+    pub(crate) fn postponed(&self, cx: &Context<'_>) -> Vec<NodeId> {
+        patience::postponed(cx, &self.seen, self.suspects())
+    }
+
     /// Whether a suspect kept sending without refuting, which suggests a one-way partition.
     pub(crate) fn spoke_without_refuting(&self, id: NodeId) -> bool {
         let suspicion = self.suspects().get(id);

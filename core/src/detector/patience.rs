@@ -6,7 +6,8 @@
 //!
 //! A minority must still lose quorum in time. If several members are silent, a partition is
 //! likelier than a lack of CPU time, so they get less patience. If even the reduced patience is too
-//! long, the local side must prove its quorum by a vote.
+//! long, the local side must prove its quorum by a vote. It must also do so if one or two silent
+//! voters, which get the full patience, may be all that stands between it and the loss of quorum.
 
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use super::observations::Observations;
 use super::suspects::Suspects;
 use crate::context::Context;
 use crate::members::OBSERVERS_MAX;
+use crate::name::NodeId;
 
 /// Number of long-silent suspects that suggests a partition.
 const SEVERAL: usize = 3;
@@ -49,6 +51,16 @@ pub(super) fn may_hide_partition(
     with_each(cx, seen, suspects) > cx.config.suspicion_max * 2 / 3 && has_several(cx, suspects)
 }
 
+/// The suspects that an idle host might have declared failed by now.
+pub(super) fn postponed(cx: &Context<'_>, seen: &Observations, suspects: &Suspects) -> Vec<NodeId> {
+    let usual = cx.config.suspicion_min;
+    match with_each(cx, seen, suspects) > usual {
+        true => suspects.older_than(usual, cx.now).collect(),
+        false => Vec::new(),
+    }
+}
+
 fn has_several(cx: &Context<'_>, suspects: &Suspects) -> bool {
-    suspects.count_older(cx.config.suspicion_min / 2, cx.now) >= SEVERAL
+    let silent = suspects.older_than(cx.config.suspicion_min / 2, cx.now);
+    silent.count() >= SEVERAL
 }

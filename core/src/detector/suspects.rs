@@ -73,12 +73,10 @@ impl Suspects {
         failed.is_some_and(|at| now.since(at) < window)
     }
 
-    /// The number of suspects that have had `time` to refute.
-    pub(super) fn count_older(&self, time: Duration, now: Instant) -> usize {
-        let suspicions = self.suspicions.values();
-        suspicions
-            .filter(|it| now.since(it.since()) >= time)
-            .count()
+    /// The suspects that have had `time` to refute.
+    pub(super) fn older_than(&self, time: Duration, now: Instant) -> impl Iterator<Item = NodeId> {
+        let suspicions = self.suspicions.iter();
+        suspicions.filter_map(move |(id, it)| (now.since(it.since()) >= time).then_some(*id))
     }
 
     /// Starts a suspicion that has no reporter yet.

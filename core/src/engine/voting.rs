@@ -221,6 +221,12 @@ impl Engine {
         if self.detector.may_hide_partition(&self.shared.at(now)) {
             self.vote(now, VotingState::demand_renewal);
         }
+        let postponed = self.detector.postponed(&self.shared.at(now));
+        if !postponed.is_empty() {
+            self.vote(now, |voting, fleet| {
+                voting.on_declarations_postponed(fleet, &postponed);
+            });
+        }
         // Pass no neighbors while the rings are stale or the node is slowed or bootstrapping,
         // because contacting them would open new connections. A later sweep is soon enough.
         let rings = &self.shared.rings;

@@ -374,11 +374,26 @@ impl VotingState {
         }
     }
 
-    /// Asks this side to prove its quorum by a vote, at most once per `suspicion_max`.
+    /// The detector is postponing the declarations of these suspects, so other nodes still count
+    /// them. Demands a vote if the quorum of those nodes may depend on them.
+    pub(crate) fn on_declarations_postponed(&mut self, fleet: Fleet<'_>, suspects: &[NodeId]) {
+        let Some(set) = self.record.set() else {
+            return;
+        };
+        let (side, base) = (self.tally.side(fleet, set), self.tally.base());
+        let silent = set.seats(|voter| suspects.contains(&voter.id())).and(base);
+        if silent.len() > 0
+            && set.is_quorum(side.or(silent), base, fleet.config.quorum_tie)
+            && set.is_near_loss(side.without(silent), base)
+        {
+            self.require_renewal_sparingly(fleet);
+        }
+    }
+
+    /// Asks this side to prove its quorum by a vote.
     pub(crate) fn demand_renewal(&mut self, fleet: Fleet<'_>) {
-        if self.outcome.confirmed && fleet.now >= self.demand_after {
-            self.demand_after = fleet.now + fleet.config.suspicion_max;
-            self.require_renewal(fleet, fleet.now);
+        if self.outcome.confirmed {
+            self.require_renewal_sparingly(fleet);
         }
     }
 

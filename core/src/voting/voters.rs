@@ -237,6 +237,13 @@ impl VoterSet {
         }
     }
 
+    /// Whether `side` could lose quorum through so few failures that no node would see several of
+    /// them. That is so once a third of the voters are missing, or the oldest under `keep-oldest`.
+    pub(super) fn is_near_loss(&self, side: Seats, base: Seats) -> bool {
+        side.and(base).len() * 3 <= base.len() * 2
+            || (self.keep_oldest && !self.has_oldest(side, base))
+    }
+
     /// Whether `side` has quorum and stays up under the configured rule and policy.
     pub(super) fn serves(&self, side: Seats, config: &Config) -> bool {
         let (all, tie) = (self.all(), config.quorum_tie);
@@ -280,6 +287,10 @@ impl Seats {
 
     pub(super) fn and(self, other: Self) -> Self {
         Self(self.0 & other.0)
+    }
+
+    pub(super) fn or(self, other: Self) -> Self {
+        Self(self.0 | other.0)
     }
 
     pub(super) fn without(self, other: Self) -> Self {

@@ -58,6 +58,14 @@ impl VotingState {
         }
     }
 
+    /// Requires a renewal, at most once per `suspicion_max`.
+    pub(super) fn require_renewal_sparingly(&mut self, fleet: Fleet<'_>) {
+        if fleet.now >= self.demand_after {
+            self.demand_after = fleet.now + fleet.config.suspicion_max;
+            self.require_renewal(fleet, fleet.now);
+        }
+    }
+
     pub(super) fn review_soon(&mut self, fleet: Fleet<'_>, urgent: bool) {
         let may_propose = !self.has_voters()
             || self.seated_at(fleet.me()).is_some()

@@ -4,14 +4,19 @@
 use std::ops::Range;
 use std::time::Duration;
 
+use convoke_core::config::{QuorumRule, SplitBrain};
 use convoke_core::sim::{Health, Machine, SharedHost};
 use convoke_core::{Config, Departure, Signal};
 
-use super::{World, ms, reset_packet_counters, s, settled};
+use super::limits::{With, Without, assert_means, limit};
+use super::{World, group, ms, reset_packet_counters, s, seeded, settled};
 
 /// A settled fleet on two cores that are `slowness` times slower than the measured ones.
 fn fleet(seed: u64, size: usize, slowness: u32) -> World {
-    let mut world = settled(seed, size, Config::lan());
+    on_shared_host(settled(seed, size, Config::lan()), slowness)
+}
+
+fn on_shared_host(mut world: World, slowness: u32) -> World {
     world.machine = Machine {
         packet: Duration::from_micros(60) * slowness,
         handshake: Machine::CROWDED.handshake * slowness,
@@ -32,6 +37,14 @@ fn fleet(seed: u64, size: usize, slowness: u32) -> World {
 
 fn set_other_processes(world: &mut World, count: usize) {
     world.host.as_mut().expect("a shared host").others = count;
+}
+
+/// A fleet that has run for a while beside this many other processes.
+fn busy_fleet(seed: u64, size: usize, config: Config, others: usize) -> World {
+    let mut world = on_shared_host(settled(seed, size, config), 1);
+    set_other_processes(&mut world, others);
+    world.run_for(s(20));
+    world
 }
 
 fn run_until(world: &mut World, limit: Duration, holds: impl Fn(&World) -> bool) -> bool {
@@ -151,9 +164,7 @@ fn restarts_on_a_saturated_host_fail_no_running_member_and_the_fleet_returns_to_
 fn a_minority_on_a_busy_host_loses_quorum_in_time_and_the_majority_has_it_afterwards() {
     for others in [12, 40, 70, 150, 500] {
         for (size, minority) in [(16, 7), (48, 3), (48, 23)] {
-            let mut world = fleet(others as u64, size, 1);
-            set_other_processes(&mut world, others);
-            world.run_for(s(20));
+            let mut world = busy_fleet(others as u64, size, Config::lan(), others);
             let sides = [(0..minority).collect(), (minority..size).collect()];
             world.network.cut_into(&sides);
             world.run_for(world.config.quorum_overlap_max());
@@ -168,26 +179,105 @@ fn a_minority_on_a_busy_host_loses_quorum_in_time_and_the_majority_has_it_afterw
     }
 }
 
-/// A node sends about 40 packets for a wave, and would send 120 if leaves were not batched.
+/// The last one or two silent voters get the full patience, and may be the ones that decide quorum.
+#[test]
+fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
+    for seed in 0..16 {
+        let mut rng = seeded::rng(seed);
+        let (size, others) = (rng.usize(20..=40), rng.usize(40..=120));
+        let mut config = rng.choice([Config::lan(), Config::local()]).unwrap();
+        let majority = size / 2 + 1;
+        if rng.bool() {
+            config.quorum = QuorumRule::Static(majority as u32);
+        }
+        let mut world = busy_fleet(seed, size, config, others);
+        // In every other history, the side first keeps its majority and then loses a few more nodes.
+        let mut kept = vec![size - majority];
+        if seed % 2 == 0 {
+            kept.insert(0, majority + rng.usize(0..2));
+        }
+        for &kept in &kept {
+            let sides = [(0..kept).collect(), (kept..size).collect()];
+            world.network.mend();
+            world.network.cut_into(&sides);
+            world.run_for(world.config.quorum_overlap_max());
+            let losers = if kept < majority { 0..kept } else { kept..size };
+            let claims = |world: &World| losers.clone().any(|n| have_quorum(world, n..n + 1));
+            let case = format!("seed {seed}: {kept} of {size} beside {others} processes");
+            assert!(!run_until(&mut world, s(40), claims), "{case}");
+        }
+    }
+}
+
+#[test]
+fn a_busy_side_without_the_oldest_member_goes_down_in_time() {
+    for seed in 0..6 {
+        let mut rng = seeded::rng(seed);
+        let (size, others) = (rng.usize(12..=32), rng.usize(60..=150));
+        let config = Config {
+            split_brain: SplitBrain::KeepOldest,
+            ..Config::lan()
+        };
+        let mut world = busy_fleet(seed, size, config, others);
+        let oldest = super::split_brain::oldest(&world);
+        let winners = vec![oldest, (oldest + 1) % size];
+        let losers: Vec<_> = (0..size).filter(|node| !winners.contains(node)).collect();
+        world.network.cut_into(&[winners, losers.clone()]);
+        world.run_for(world.config.quorum_overlap_max() + world.config.stable_after);
+        let is_down = |&node: &usize| super::split_brain::is_down(&world, node);
+        assert!(losers.iter().all(is_down), "seed {seed}");
+    }
+}
+
+/// Waiting for the vote to expire would leave too little of the 24 s that the guarantee allows.
+#[test]
+fn a_busy_minority_gives_up_quorum_soon_after_its_vote_is_overdue() {
+    let time = limit("seconds with quorum", 17.0, With(14.5), Without(20.3));
+    assert_means(4, [time], |seed| {
+        let mut world = busy_fleet(seed, 48, Config::lan(), 110);
+        let began = world.now;
+        world.network.cut_into(&[group(0, 23), group(23, 48)]);
+        let has_lost = |world: &World| !(0..23).any(|node| have_quorum(world, node..node + 1));
+        assert!(run_until(&mut world, s(60), has_lost), "seed {seed}");
+        [world.now.since(began).as_secs_f64()]
+    });
+}
+
 #[test]
 fn a_busy_host_batches_the_leaves_of_a_wave() {
-    let mut world = fleet(1, 384, 1);
-    world.run_for(s(20));
-    reset_packet_counters(&mut world);
-    for wave in 0..3 {
-        restart(&mut world, wave * 25..(wave + 1) * 25);
+    let packets = limit("packets per wave", 164.0, With(152.0), Without(175.0));
+    assert_means(8, [packets], |seed| {
+        let mut world = fleet(seed, 100, 6);
+        world.run_for(s(20));
+        reset_packet_counters(&mut world);
+        restart(&mut world, 0..25);
+        restart(&mut world, 25..50);
+        let bystanders = world.nodes[50..].iter().map(|node| &node.sent);
+        let sent: u64 = bystanders.map(|sent| sent.datagrams + sent.reliable).sum();
+        [sent as f64 / 50.0 / 2.0]
+    });
+}
+
+/// If each proposer had only the usual time, the next would interrupt it, and no vote would finish.
+#[test]
+fn a_vote_among_127_finishes_on_a_saturated_host() {
+    for seed in 0..2 {
+        let mut world = fleet(seed, 127, 8);
+        set_other_processes(&mut world, 20);
+        world.run_for(s(20));
+        world.shut_down(1);
+        let is_voted_out = |world: &World| {
+            let status = world.nodes[0].engine().quorum_status();
+            status.voters().all(|voter| *voter != world.nodes[1].name)
+        };
+        assert!(run_until(&mut world, s(120), is_voted_out), "seed {seed}");
     }
-    let sent = world.nodes[75..].iter().map(|node| &node.sent);
-    let packets = sent.map(|sent| sent.datagrams + sent.reliable).sum::<u64>() / (309 * 3);
-    assert!(packets < 75, "{packets}");
 }
 
 #[test]
 fn a_minority_that_returns_takes_no_quorum_from_a_busy_majority() {
     for (seed, minority) in [(1, 2), (2, 2), (3, 4), (4, 4)] {
-        let mut world = fleet(seed, 16, 1);
-        set_other_processes(&mut world, 40);
-        world.run_for(s(20));
+        let mut world = busy_fleet(seed, 16, Config::lan(), 40);
         let sides = [(0..minority).collect(), (minority..16).collect()];
         world.network.cut_into(&sides);
         world.run_for(s(30));

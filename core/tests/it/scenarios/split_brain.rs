@@ -15,7 +15,7 @@ fn config(policy: SplitBrain) -> Config {
     }
 }
 
-fn is_down(world: &World, number: usize) -> bool {
+pub(super) fn is_down(world: &World, number: usize) -> bool {
     world.nodes[number].engine().downed().is_some()
 }
 
@@ -53,7 +53,7 @@ fn downed(world: &mut World, sides: &[Vec<usize>]) -> Vec<bool> {
     down.collect()
 }
 
-fn oldest(world: &World) -> usize {
+pub(super) fn oldest(world: &World) -> usize {
     let age = |n: &usize| {
         let profile = world.nodes[*n].engine().profile();
         (profile.life.incarnation, profile.id())
