@@ -167,11 +167,6 @@ impl Detector {
         self.seen.may_be_cut_off(cx)
     }
 
-    /// See [`patience::may_hide_partition`].
-    pub(crate) fn may_hide_partition(&self, cx: &Context<'_>) -> bool {
-        patience::may_hide_partition(cx, &self.seen, self.suspects())
-    }
-
     /// See [`patience::postponed`].
     pub(crate) fn postponed(&self, cx: &Context<'_>) -> Vec<NodeId> {
         patience::postponed(cx, &self.seen, self.suspects())

@@ -5,9 +5,8 @@
 //! therefore predict long silences of other members. A member whose port is closed gets no patience.
 //!
 //! A minority must still lose quorum in time. If several members are silent, a partition is
-//! likelier than a lack of CPU time, so they get less patience. If even the reduced patience is too
-//! long, the local side must prove its quorum by a vote. It must also do so if one or two silent
-//! voters, which get the full patience, may be all that stands between it and the loss of quorum.
+//! likelier than a lack of CPU time, so they get less patience. If postponed declarations may be
+//! hiding a partition, the local side must prove its quorum by a vote.
 
 use std::time::Duration;
 
@@ -39,16 +38,6 @@ pub(super) fn with_each(cx: &Context<'_>, seen: &Observations, suspects: &Suspec
         true => patience,
         false => patience / SEVERAL_DIVISOR,
     }
-}
-
-/// Whether patience is so long that a minority would lose quorum too late, because the declarations
-/// that would reveal the partition are delayed.
-pub(super) fn may_hide_partition(
-    cx: &Context<'_>,
-    seen: &Observations,
-    suspects: &Suspects,
-) -> bool {
-    with_each(cx, seen, suspects) > cx.config.suspicion_max * 2 / 3 && has_several(cx, suspects)
 }
 
 /// The suspects that an idle host might have declared failed by now.

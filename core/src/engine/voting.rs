@@ -218,9 +218,6 @@ impl Engine {
         if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
             self.vote(now, VotingState::on_neighbours_silent);
         }
-        if self.detector.may_hide_partition(&self.shared.at(now)) {
-            self.vote(now, VotingState::demand_renewal);
-        }
         let postponed = self.detector.postponed(&self.shared.at(now));
         if !postponed.is_empty() {
             self.vote(now, |voting, fleet| {

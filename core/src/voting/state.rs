@@ -39,6 +39,9 @@ use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 use leases::Leases;
 
+/// Number of postponed declarations at one node that suggests a partition.
+const POSTPONED_MANY: usize = 3;
+
 #[derive(Debug)]
 pub(crate) struct VotingState {
     record: VoteRecord,
@@ -369,31 +372,24 @@ impl VotingState {
     /// Nearly all of the node's recent probes went unanswered, so it asks for a vote to prove its
     /// quorum. Under overload a vote would add to the load, so quorum is withheld instead.
     pub(crate) fn on_neighbours_silent(&mut self, fleet: Fleet<'_>) {
-        if fleet.slowdown == 1 {
+        if fleet.slowdown == 1 && self.outcome.confirmed {
             self.demand_renewal(fleet);
         }
     }
 
     /// The detector is postponing the declarations of these suspects, so other nodes still count
-    /// them. Demands a vote if the quorum of those nodes may depend on them.
+    /// them. Demands a vote if the suspects are many, or if quorum may depend on them.
     pub(crate) fn on_declarations_postponed(&mut self, fleet: Fleet<'_>, suspects: &[NodeId]) {
         let Some(set) = self.record.set() else {
             return;
         };
         let (side, base) = (self.tally.side(fleet, set), self.tally.base());
         let silent = set.seats(|voter| suspects.contains(&voter.id())).and(base);
-        if silent.len() > 0
-            && set.is_quorum(side.or(silent), base, fleet.config.quorum_tie)
-            && set.is_near_loss(side.without(silent), base)
-        {
-            self.require_renewal_sparingly(fleet);
-        }
-    }
-
-    /// Asks this side to prove its quorum by a vote.
-    pub(crate) fn demand_renewal(&mut self, fleet: Fleet<'_>) {
-        if self.outcome.confirmed {
-            self.require_renewal_sparingly(fleet);
+        let are_many = suspects.len() >= POSTPONED_MANY;
+        let may_decide = silent.len() > 0 && set.is_near_loss(side.without(silent), base);
+        let others_claim_quorum = set.is_quorum(side.or(silent), base, fleet.config.quorum_tie);
+        if others_claim_quorum && (are_many || may_decide) {
+            self.demand_renewal(fleet);
         }
     }
 

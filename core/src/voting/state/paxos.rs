@@ -58,8 +58,8 @@ impl VotingState {
         }
     }
 
-    /// Requires a renewal, at most once per `suspicion_max`.
-    pub(super) fn require_renewal_sparingly(&mut self, fleet: Fleet<'_>) {
+    /// Asks this side to prove its quorum by a vote, at most once per `suspicion_max`.
+    pub(super) fn demand_renewal(&mut self, fleet: Fleet<'_>) {
         if fleet.now >= self.demand_after {
             self.demand_after = fleet.now + fleet.config.suspicion_max;
             self.require_renewal(fleet, fleet.now);

@@ -232,7 +232,7 @@ fn a_busy_side_without_the_oldest_member_goes_down_in_time() {
 /// Waiting for the vote to expire would leave too little of the 24 s that the guarantee allows.
 #[test]
 fn a_busy_minority_gives_up_quorum_soon_after_its_vote_is_overdue() {
-    let time = limit("seconds with quorum", 17.0, With(14.5), Without(20.3));
+    let time = limit("seconds with quorum", 20.0, With(17.1), Without(22.9));
     assert_means(4, [time], |seed| {
         let mut world = busy_fleet(seed, 48, Config::lan(), 110);
         let began = world.now;
