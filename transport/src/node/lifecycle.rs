@@ -158,3 +158,45 @@ impl Node {
         self.0.rpc.clear();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::net::{SocketAddr, UdpSocket};
+
+    use convoke_core::{Contact, Target};
+
+    use super::*;
+    use crate::identity::GOSSIP_ALPN;
+    use crate::quic::peers::Port;
+    use crate::quic::{accept, attempt};
+    use crate::{Options, Secret};
+
+    async fn start(name: &str, secret: &Secret) -> Node {
+        let any_port = Some(SocketAddr::from(([127, 0, 0, 1], 0)));
+        let options = Options {
+            listen: any_port,
+            rpc_listen: any_port,
+            ..Options::new(name.parse().unwrap(), secret.clone())
+        };
+        Node::start(options).await.unwrap()
+    }
+
+    /// A task on another thread keeps running until its next await point.
+    #[tokio::test]
+    async fn a_handshake_that_completes_during_an_abort_does_not_keep_the_port() {
+        let secret = Secret::generate();
+        let node = start("a@127.0.0.1", &secret).await;
+        let peer = start("b@127.0.0.1", &secret).await;
+        let (name, address) = (peer.name().clone(), peer.gossip_address());
+        let (shared, contact) = (&node.0.started.shared, Contact { name, address });
+        let config = shared.identity.client_config(GOSSIP_ALPN);
+        let target = Target::Node(contact.clone());
+        let connecting = attempt::connect(shared, config, &target, address).unwrap();
+        let connection = shared.peers.admit(connecting.await.unwrap(), Port::Gossip);
+
+        node.abort();
+        accept::establish(shared, connection.unwrap(), contact, Some(target));
+        node.closed().await;
+        UdpSocket::bind(node.gossip_address()).unwrap();
+    }
+}

@@ -87,16 +87,33 @@ pub(crate) fn establish(
         shared.now(),
     );
     let link = Arc::new(link);
-    shared.pool.insert(link.clone());
+    let pooled = Pooled::new(shared, &link);
     let (task_shared, read) = (shared.clone(), link.clone());
     shared.tasks.spawn(async move {
         task_shared.submit(Input::Opened(read.clone())).await;
         let ended = read.read(&task_shared).await;
-        task_shared.pool.remove(&read);
+        drop(pooled);
         // Boxed, so that the task does not reserve space for it while the connection lasts.
         Box::pin(report(&task_shared, &read, &ended)).await;
     });
     link
+}
+
+/// Keeps a connection in the pool until it is dropped. A connection holds the node's socket open, so
+/// it must leave the pool even if its task is aborted.
+struct Pooled(Arc<Shared>, Arc<Link>);
+
+impl Pooled {
+    fn new(shared: &Arc<Shared>, link: &Arc<Link>) -> Self {
+        shared.pool.insert(link.clone());
+        Self(shared.clone(), link.clone())
+    }
+}
+
+impl Drop for Pooled {
+    fn drop(&mut self) {
+        self.0.pool.remove(&self.1);
+    }
 }
 
 /// Tells the engine if a connection ended because the peer refused this node, declared it failed, or

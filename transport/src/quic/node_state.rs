@@ -195,7 +195,6 @@ impl Shared {
             self.heartbeat.end(Health::Stopped);
             self.tasks.abort();
             self.endpoints.store(None);
-            self.pool.clear();
         }
     }
 }

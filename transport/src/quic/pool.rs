@@ -133,11 +133,6 @@ impl Pool {
             .for_each(|link| link.close(why, reason));
     }
 
-    /// Drops all connections from the pool without closing them.
-    pub(crate) fn clear(&self) {
-        self.peers.clear();
-    }
-
     /// Closes redundant connections. The driver calls it every 1 to 2.5 s.
     pub(crate) fn sweep(&self, now: Instant) {
         if !self.has_duplicates.swap(false, Ordering::Relaxed) {
