@@ -73,8 +73,8 @@ pub(super) enum Resignation {
 enum Request {
     /// Gets no reply if the lease is lost.
     Renew(oneshot::Sender<Duration>),
-    /// Gets no reply if the lease was lost. Dropping the `Leadership` guard might not release a
-    /// lost lease, so the caller then has to release it by its key.
+    /// Gets no reply if the lease was lost. `Leadership::resign` might not release a lost lease, so
+    /// the HTTP handler then calls `Node::release` with the lease's key.
     Resign(oneshot::Sender<()>),
     StepDown(oneshot::Sender<()>),
 }

@@ -5,8 +5,9 @@
 //! 1. no voter set has two successors,
 //! 2. two disjoint sides can never both be confirmed, each by a quorum of voters that share a version
 //!    and have no pending proposal, and
-//! 3. every quorum of a replaced set has a voter that has adopted a later set or asks for a
-//!    successor. This is why a voter that keeps its record may restart without a vote.
+//! 3. every quorum of a replaced set has a voter that has adopted a later set, or that asks for a new
+//!    vote because it has accepted a proposal or lost its record. A replaced set thus cannot keep a
+//!    quorum unnoticed, so a voter that restarts with its record needs no new vote.
 //!
 //! The module `leases` explores leader elections across a change of voters.
 //!
@@ -24,16 +25,16 @@
 //!
 //! All nodes start as the voters of one set. Each scope is searched to its end, but the dimensions
 //! are not all combined: scopes with more nodes have fewer ballots, changes or candidate sets. The
-//! tests below list them. The limits are three ballots for one change (two beyond three nodes) and
-//! two consecutive changes. With four and five nodes, competing ballots choose between two disjoint
-//! sets. `TESTS_LONG=1` adds each test's second list of scopes.
+//! tests below list them. By default, at most three ballots compete for one change, and there are at
+//! most two consecutive changes. With four or five nodes, at most two ballots compete, and they choose
+//! between two disjoint sets. `TESTS_LONG=1` adds scopes beyond these limits.
 //!
 //! # Not modelled
 //!
 //! `VotingState` is not run: the model restates its version check and its exclusion of pending voters.
-//! Records are stored at once. Time, the failure detector, confirmation by a neighbour, how long a
-//! node stays confirmed, the deadline of a renewal, bootstrap, a second history, suspension and
-//! `force-leave` without quorum are absent, and liveness is checked only as reachability.
+//! Records are stored at once, and liveness is checked only as reachability. The model omits time, the
+//! failure detector, confirmation by a neighbour, bootstrap, a cluster that was formed twice, suspended
+//! voting, and `force-leave` without quorum.
 
 mod cluster;
 mod leases;

@@ -35,8 +35,9 @@ const STREAMS_MAX: usize = 4096;
 /// A sender's stream is compared with peers for this long after its last event, so that gaps are still
 /// found. The stream is remembered for twice as long, so that no peer can present it as new.
 const ACTIVE_FOR: Duration = Duration::from_secs(24 * 3600);
-/// After a full batch, how long to wait for the next one before other pulls are sent. On a narrow
-/// link, a pull for every digest would fill the link with copies of one batch.
+/// A node that receives a full batch pulls the next one from the same peer. It sends no other pull
+/// until that batch arrives or this time has passed. A pull for every digest would fill a narrow link
+/// with copies of one batch.
 const BATCH_WAIT: Duration = Duration::from_secs(3);
 
 /// An event that an application sent to the whole cluster.

@@ -66,8 +66,8 @@ impl VotingState {
         }
     }
 
-    /// Stops treating the node as a founder. A founder whose seeds lead to another cluster concludes
-    /// that the cluster was formed twice. That no longer follows once the seeds may have changed.
+    /// Stops treating the node as a founder, because its seeds may have changed. If a founder's original
+    /// seeds lead to another cluster, its own was formed twice. New seeds prove nothing of the kind.
     pub(crate) fn forget_founding(&mut self) {
         if self.record.origin() == Origin::Founded {
             self.record.set_origin(Origin::Joined);
@@ -99,7 +99,7 @@ impl VotingState {
         known.is_some_and(|known| members.any(|id| known.binary_search(&id).is_err()))
     }
 
-    /// Whether `seed` must have a voter set if it claims quorum in a join grant. Before 0.1.3,
+    /// Whether a claim of quorum in `seed`'s join grant proves that it has a voter set. Before 0.1.3,
     /// a new node could also claim quorum under any rule other than the majority rule.
     pub(super) fn proves_history(fleet: Fleet<'_>, seed: NodeId) -> bool {
         let seed = fleet.roster.member(seed);

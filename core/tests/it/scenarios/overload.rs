@@ -122,7 +122,8 @@ fn a_slowed_fleet_keeps_quorum_and_still_detects_a_crash() {
     assert_eq!(world.ledger.false_failed_events, 0);
 }
 
-/// A report of a closed port can be forged, and leaves the suspect no time to resend a lost datagram.
+/// A report of a closed port shortens the suspicion timeout, so there is no time to resend a lost
+/// refutation. The suspect may still be alive, because the ICMP error can be forged.
 #[test]
 fn a_slowed_node_refutes_a_closed_port_over_a_stream() {
     for refused in [false, true] {
