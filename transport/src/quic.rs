@@ -17,9 +17,8 @@ pub(crate) mod hello;
 pub(crate) mod input;
 pub(crate) mod link;
 mod liveness;
-pub(crate) mod node_state;
 pub(crate) mod peers;
-mod pool;
+pub(crate) mod pool;
 
 use std::net::{IpAddr, SocketAddr};
 

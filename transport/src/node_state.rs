@@ -1,7 +1,7 @@
 //! State shared by all tasks of a node: endpoints, connection pool, input queue and counters, and
 //! also the credentials, the elections and the health of the driver and the disk.
 //!
-//! It holds no membership state. After [`Shared::abort`] it no longer keeps a socket open.
+//! It holds no membership state. After [`Shared::abort`], the sockets close with the last task.
 
 use std::future::{Future, ready};
 use std::net::SocketAddr;
