@@ -26,7 +26,7 @@ use crate::time::Instant;
 /// declaration and its refutation take.
 const GRACE_DIVISOR: u32 = 2;
 /// For this long after a sign that sides are merging, declarations are verified by a probe.
-const CONTESTED_FOR: Duration = Duration::from_secs(1);
+pub(super) const CONTESTED_FOR: Duration = Duration::from_secs(1);
 /// Maximum number of recently returned members recorded.
 const RETURNED_MAX: usize = 16_384;
 

@@ -489,6 +489,9 @@ impl Detector {
         self.hints.stop(cx, id);
         let still_suspected = self.suspects().life(id) >= Some(life);
         if !still_suspected {
+            let follows_another =
+                (self.seen.history).was_refuted_within(declarations::CONTESTED_FOR, cx.now);
+            let is_one_of_several = self.suspects().len() > 1 || follows_another;
             if !restarted && self.suspects().reported_by(id, cx.me).is_some() {
                 self.seen
                     .history
@@ -500,7 +503,7 @@ impl Detector {
             }
             let is_long = |held: &suspicion::Suspicion| held.is_long(cx.now);
             // A late refutation suggests that sides are merging, unless overload explains the delay.
-            let may_be_merge = !restarted && self.suspects().len() > 1 && !cx.overload.is_slowed();
+            let may_be_merge = !restarted && is_one_of_several && !cx.overload.is_slowed();
             if may_be_merge && self.suspects().get(id).is_some_and(is_long) {
                 self.declarations.on_reconnected(cx.now);
             }

@@ -73,7 +73,9 @@ impl Guard {
 
         let members = present + failed;
         let unresponsive = evidence.suspects + failed - self.failed_before;
-        let has_signs = (is_slowed && evidence.suspects >= UNRESPONSIVE_MIN)
+        // The slowdown may end before the detector has found the rest of the unreachable members.
+        let still_lags = is_slowed || (was_slowed && self.withholds);
+        let has_signs = (still_lags && evidence.suspects >= UNRESPONSIVE_MIN)
             || was_starved
             || (stays_overdue && !cx.overload.patience(cx.config).is_zero())
             || (failed > self.failed_before

@@ -54,7 +54,7 @@ pub(crate) struct VotingState {
     /// Runs while the tally shows a quorum that is not yet confirmed.
     inquiry: Option<Inquiry>,
     renewal: Renewal,
-    /// Limits how often a node with a bad link makes the cluster vote.
+    /// Limits how often a node with a bad link or a busy host makes the cluster vote.
     demand_after: Instant,
     proposer: Proposer,
     spread: Spread,

@@ -206,6 +206,9 @@ fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
             let case = format!("seed {seed}: {kept} of {size} beside {others} processes");
             assert!(!run_until(&mut world, s(40), claims), "{case}");
         }
+        set_other_processes(&mut world, 0);
+        let serves = |world: &World| have_quorum(world, size - majority..size);
+        assert!(run_until(&mut world, s(120), serves), "seed {seed}");
     }
 }
 
@@ -222,24 +225,45 @@ fn a_busy_side_without_the_oldest_member_goes_down_in_time() {
         let oldest = super::split_brain::oldest(&world);
         let winners = vec![oldest, (oldest + 1) % size];
         let losers: Vec<_> = (0..size).filter(|node| !winners.contains(node)).collect();
-        world.network.cut_into(&[winners, losers.clone()]);
+        world.network.cut_into(&[winners.clone(), losers.clone()]);
         world.run_for(world.config.quorum_overlap_max() + world.config.stable_after);
         let is_down = |&node: &usize| super::split_brain::is_down(&world, node);
         assert!(losers.iter().all(is_down), "seed {seed}");
+        assert!(!winners.iter().any(is_down), "seed {seed}");
     }
+}
+
+/// Cuts off the first `minority` nodes, and returns the last moment at which one of them had quorum.
+fn seconds_until_quorum_is_lost(mut world: World, minority: usize) -> f64 {
+    let (began, mut last) = (world.now, world.now);
+    let sides = [group(0, minority), group(minority, world.nodes.len())];
+    world.network.cut_into(&sides);
+    while world.now.since(began) < world.config.quorum_overlap_max() * 3 / 2 {
+        world.run_for(ms(100));
+        if (0..minority).any(|node| have_quorum(&world, node..node + 1)) {
+            last = world.now;
+        }
+    }
+    last.since(began).as_secs_f64()
+}
+
+/// The guarantee allows 64 s with these timeouts.
+#[test]
+fn a_busy_minority_across_regions_loses_quorum_well_within_the_bound() {
+    let time = limit("seconds with quorum", 51.0, With(44.5), Without(57.2));
+    assert_means(3, [time], |seed| {
+        let world = busy_fleet(seed, 37, Config::wan(), 250);
+        [seconds_until_quorum_is_lost(world, 18)]
+    });
 }
 
 /// Waiting for the vote to expire would leave too little of the 24 s that the guarantee allows.
 #[test]
 fn a_busy_minority_gives_up_quorum_soon_after_its_vote_is_overdue() {
-    let time = limit("seconds with quorum", 20.0, With(17.1), Without(22.9));
+    let time = limit("seconds with quorum", 20.0, With(17.0), Without(22.8));
     assert_means(4, [time], |seed| {
-        let mut world = busy_fleet(seed, 48, Config::lan(), 110);
-        let began = world.now;
-        world.network.cut_into(&[group(0, 23), group(23, 48)]);
-        let has_lost = |world: &World| !(0..23).any(|node| have_quorum(world, node..node + 1));
-        assert!(run_until(&mut world, s(60), has_lost), "seed {seed}");
-        [world.now.since(began).as_secs_f64()]
+        let world = busy_fleet(seed, 48, Config::lan(), 110);
+        [seconds_until_quorum_is_lost(world, 23)]
     });
 }
 

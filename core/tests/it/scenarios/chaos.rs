@@ -10,8 +10,7 @@ use convoke_core::sim::chaos::{Place, Schedule, Step, minimise, run};
 use convoke_core::sim::report::Net;
 use convoke_core::sim::{Health, Machine};
 
-use super::World;
-use super::{ms, s};
+use super::{World, ms, s, seeded};
 
 /// Number of seeds to run: the environment variable `CHAOS_SEEDS`, or 24 by default.
 pub(super) fn seeds() -> u64 {
@@ -37,7 +36,10 @@ fn random_fault_schedules_violate_no_invariant() {
         let run_some = move || {
             let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
             let seeds = seeds.take_while(|&seed| seed < count);
-            seeds.filter_map(run_seed).collect::<Vec<_>>()
+            seeds
+                .map(seeded::shift)
+                .filter_map(run_seed)
+                .collect::<Vec<_>>()
         };
         let workers: Vec<_> = (0..jobs).map(|_| scope.spawn(run_some)).collect();
         let ended = workers.into_iter().map(|worker| worker.join());

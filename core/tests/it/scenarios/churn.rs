@@ -69,6 +69,7 @@ fn one_replacement_a_second_costs_a_node_under_three_kilobytes_a_second() {
     }
     let node_seconds = world.now.since(began).as_secs_f64() * SIZE as f64;
     let rate = sum(&world, |(sent, _)| sent.bytes) as f64 / node_seconds;
+    // The rate is about 2,110, and differs by less than 1% between seeds.
     assert!(rate < 2800.0, "{rate} B/s");
     let voted = world.nodes[0].engine().quorum_status().epoch();
     assert!(voted > epoch, "votes are included");

@@ -30,7 +30,7 @@ fn a_leave_is_known_by_all_of_128_within_10_ms_at_a_few_messages_a_node() {
     world.run_for(s(1));
     let a_node = (sent(&world) - before) as f64 / 128.0;
     // The leave message, plus one second of probing: at most two pings and two acks.
-    assert!(a_node < 16.0, "{a_node} messages a node");
+    assert!(a_node < 7.5, "{a_node} messages a node");
     world.run_for(s(20));
     assert_eq!(world.count("failed", since), 0);
 }

@@ -190,6 +190,20 @@ fn a_slowed_minority_loses_quorum_in_time() {
     }
 }
 
+/// A cut-off node gets no more late acks, so its slowdown ends during the partition.
+#[test]
+fn a_minority_does_not_regain_quorum_when_its_slowdown_ends() {
+    for seed in 0..8 {
+        let mut world = settled(seed, 64, Config::lan());
+        delay(&mut world, 250);
+        world.run_for(s(30));
+        world.network.cut_into(&[group(0, 3), group(3, 64)]);
+        world.run_for(Config::lan().quorum_overlap_max());
+        let has_quorum = |world: &World| (0..3).any(|node| world.nodes[node].engine().has_quorum());
+        assert_eq!(world.run_until(s(20), has_quorum), None, "seed {seed}");
+    }
+}
+
 #[test]
 fn a_slowed_survivor_detects_the_crash_of_its_only_peer() {
     let is_slowed = |world: &World| world.nodes[0].engine().slowdown() > 1;

@@ -38,7 +38,7 @@ fn a_crash_is_known_in_all_regions_in_the_time_that_the_profile_promises() {
 
 #[test]
 fn packet_loss_between_regions_fails_no_member() {
-    let mut suspicions: [_; 21] = std::array::from_fn(|seed| {
+    let suspicions: [_; 21] = std::array::from_fn(|seed| {
         let mut world = across_regions(seed as u64, 32);
         let since = world.now;
         world.network.loss = 0.05;
@@ -47,6 +47,8 @@ fn packet_loss_between_regions_fails_no_member() {
         assert!(world.is_converged(), "{}", world.describe());
         world.count("suspected", since)
     });
-    suspicions.sort_unstable();
-    assert_eq!(suspicions[10], 0, "most runs have none: {suspicions:?}");
+    // Over 150 seeds, 58% of the runs have no suspicion event, and the mean is 1.4 (deviation 1.9).
+    // The limit is four standard errors above that.
+    let mean = suspicions.iter().sum::<usize>() as f64 / suspicions.len() as f64;
+    assert!(mean < 3.1, "{suspicions:?}");
 }

@@ -83,10 +83,13 @@ fn a_stale_member_list_does_not_supply_a_static_quorum() {
 
 #[test]
 fn both_checkers_reject_counting_members() {
-    let unsafe_runs = || (0..200).filter_map(|seed| partitions(seed, Rule::MemberCount).violation);
+    let unsafe_runs =
+        || seeded::first(200).filter_map(|seed| partitions(seed, Rule::MemberCount).violation);
     assert!(unsafe_runs().any(|violation| violation.contains("both have quorum")));
     assert!(unsafe_runs().any(|violation| violation.contains("both up")));
-    assert!((0..200).any(|seed| replacements(seed, Rule::MemberCount).violation.is_some()));
+    assert!(
+        seeded::first(200).any(|seed| replacements(seed, Rule::MemberCount).violation.is_some())
+    );
 }
 
 #[test]
