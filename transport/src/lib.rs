@@ -99,7 +99,6 @@ pub mod measure;
 pub mod metrics;
 pub mod network;
 pub mod node;
-mod node_state;
 pub mod options;
 pub mod peer;
 pub mod port_map;

@@ -17,8 +17,9 @@ pub(crate) mod hello;
 pub(crate) mod input;
 pub(crate) mod link;
 mod liveness;
+pub(crate) mod node_state;
 pub(crate) mod peers;
-pub(crate) mod pool;
+mod pool;
 
 use std::net::{IpAddr, SocketAddr};
 

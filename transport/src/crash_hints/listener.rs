@@ -15,7 +15,7 @@ use tokio::sync::{SemaphorePermit, mpsc, oneshot, watch};
 
 use super::proof::{Key, Proof, Role};
 use super::{BANNER, OPEN_TIMEOUT, bind, descriptor, digest, is_closed_in_order};
-use crate::node_state::Shared;
+use crate::quic::node_state::Shared;
 use crate::runtime::timeout::within;
 
 /// Limit on connections that have sent a valid proof, and separately on those that have not. At the

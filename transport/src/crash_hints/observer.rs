@@ -14,9 +14,9 @@ use tokio::time::{Instant, sleep};
 
 use super::proof::{Key, Proof, Role};
 use super::{OPEN_TIMEOUT, connect, descriptor, is_closed_in_order};
-use crate::node_state::Shared;
 use crate::quic::input::Input;
 use crate::quic::link::Link;
+use crate::quic::node_state::Shared;
 use crate::runtime::timeout::within;
 
 /// The wait before the next attempt grows by [`RETRY_FACTOR`] between these bounds.

@@ -20,10 +20,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use convoke_core::NodeName;
 
 use crate::credentials::store::CredentialStore;
-use crate::node_state::Shared;
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::port_map::PortMap;
+use crate::quic::node_state::Shared;
 use crate::view::View;
 use diagnoser::Diagnoser;
 

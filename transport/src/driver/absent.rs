@@ -8,7 +8,7 @@ use convoke_core::voting::Removal;
 use convoke_core::{ClusterId, Engine, Member, NodeId};
 
 use crate::absent::{Absentee, Absentees, RECORDED_MAX};
-use crate::node_state::Shared;
+use crate::quic::node_state::Shared;
 use crate::storage::absent::{AbsentWriter, StoredAbsentees};
 
 /// The members of the current cluster that the engine no longer lists and that were not removed.

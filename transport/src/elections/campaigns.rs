@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::leadership::{Grant, Leadership, Loss, Term};
 use crate::command::{Command, Reply};
-use crate::node_state::Shared;
+use crate::quic::node_state::Shared;
 use crate::runtime::clock::Awake;
 
 /// Maximum number of campaigns on one node, including those that wait behind another for the same name.

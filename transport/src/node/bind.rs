@@ -12,8 +12,8 @@ use quinn::AsyncUdpSocket;
 use crate::address::{Choice, Policy};
 use crate::error::StartError;
 use crate::network::Network;
-use crate::node_state::Bound;
 use crate::options::Options;
+use crate::quic::node_state::Bound;
 
 type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);
 

@@ -15,8 +15,8 @@ use crate::error::{RpcError, StartError};
 use crate::file_watch::FileWatch;
 use crate::identity::following::Following;
 use crate::identity::pki::Pki;
-use crate::node_state::Shared;
 use crate::options::Options;
+use crate::quic::node_state::Shared;
 use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };

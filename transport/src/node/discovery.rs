@@ -16,9 +16,9 @@ use tokio::time::timeout;
 
 use super::{Node, WeakNode};
 use crate::command::Command;
-use crate::node_state::Shared;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
+use crate::quic::node_state::Shared;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;

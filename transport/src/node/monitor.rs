@@ -16,9 +16,9 @@ use crate::crash_hints::Listener;
 use crate::error::StartError;
 use crate::identity::{self, GOSSIP_ALPN};
 use crate::network::Network;
-use crate::node_state::Shared;
 use crate::quic::attempt::connect;
 use crate::quic::input::Input;
+use crate::quic::node_state::Shared;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
 

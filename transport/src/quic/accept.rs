@@ -7,12 +7,12 @@ use std::sync::Arc;
 use convoke_core::{Contact, Target};
 use quinn::ConnectionError;
 
-use crate::node_state::Shared;
 use crate::quic::errors;
 use crate::quic::gate::Arrival;
 use crate::quic::hello;
 use crate::quic::input::Input;
 use crate::quic::link::{Close, Link};
+use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
 use crate::view::publish::Published;
 

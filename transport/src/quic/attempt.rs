@@ -17,10 +17,10 @@ use thiserror::Error;
 
 use crate::address::Candidates;
 use crate::identity::server_name;
-use crate::node_state::Shared;
 use crate::quic::checker::PeerChecker;
 use crate::quic::errors::Refused;
 use crate::quic::link::{Close, Link};
+use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
 use crate::quic::{accept, address_of, as_family_of, canonical, errors};
 use crate::reachability::reset_probe::ProbePolicy;

@@ -9,8 +9,8 @@ use convoke_core::Contact;
 use tokio::sync::Semaphore;
 
 use crate::network::Network;
-use crate::node_state::Shared;
 use crate::quic::input::Input;
+use crate::quic::node_state::Shared;
 use crate::reachability::port_check::{connected, is_refused};
 use crate::reachability::reset_probe::ResetProbe;
 

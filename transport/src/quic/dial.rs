@@ -17,12 +17,12 @@ use tokio::time::timeout;
 
 use crate::address::Candidates;
 use crate::identity::GOSSIP_ALPN;
-use crate::node_state::Shared;
 use crate::port_map::PortMap;
 use crate::quic::attempt::{Attempt, Waiting};
 use crate::quic::checker::PeerChecker;
 use crate::quic::input::Input;
 use crate::quic::link::Link;
+use crate::quic::node_state::Shared;
 use crate::reachability::reset_probe::ProbePolicy;
 
 /// Concurrent outgoing handshakes. Each costs about a millisecond of CPU time.

@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
 use crate::identity::{self, GOSSIP_ALPN, HELLO_ALPN};
-use crate::node_state::Shared;
 use crate::quic::canonical;
+use crate::quic::node_state::Shared;
 use crate::reachability::port_check;
 use crate::reachability::reset_probe::ResetProbe;
 use crate::view::publish::Published;

@@ -13,9 +13,9 @@ use futures_util::{Stream, stream};
 use quinn::{ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::time::timeout;
 
-use crate::node_state::Shared;
 use crate::quic::input::Input;
 use crate::quic::liveness::Liveness;
+use crate::quic::node_state::Shared;
 use crate::quic::peers::Admitted;
 use crate::quic::{address_of, errors};
 

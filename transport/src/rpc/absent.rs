@@ -11,8 +11,8 @@ use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::absent::Absentees;
 use crate::command::Command;
 use crate::error::RpcError;
-use crate::node_state::Shared;
 use crate::quic::input::Input;
+use crate::quic::node_state::Shared;
 use crate::view::{MemberView, View};
 
 /// Room for the entries of a page.

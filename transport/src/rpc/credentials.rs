@@ -11,7 +11,7 @@ use super::client::malformed;
 use super::wire::{Request, Response};
 use crate::credentials::store::{Step, StepError};
 use crate::error::RpcError;
-use crate::node_state::Shared;
+use crate::quic::node_state::Shared;
 use crate::security::CredentialStatus;
 use crate::view::{MemberView, View};
 

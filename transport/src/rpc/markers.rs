@@ -9,7 +9,7 @@ use super::wire::{Request, Response};
 use crate::command::Command;
 use crate::error::RpcError;
 use crate::measure::Reading;
-use crate::node_state::Shared;
+use crate::quic::node_state::Shared;
 use crate::view::{MemberView, View};
 
 impl RpcClient {

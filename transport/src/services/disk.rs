@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 
 use super::error::ServiceError;
 use crate::error::StoreError;
-use crate::node_state::Shared;
+use crate::quic::node_state::Shared;
 use crate::storage::health::DataFile;
 use crate::storage::kv_backup::BACKUPS_MAX;
 use crate::storage::kv_log::KvLog;

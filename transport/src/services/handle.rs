@@ -18,7 +18,7 @@ use super::listener::{Feed, Listener};
 use super::lock;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use super::task::{self, Feeds, Input, Task};
-use crate::node_state::Shared;
+use crate::quic::node_state::Shared;
 use crate::quic::peers::Admitted;
 use crate::runtime::random;
 use crate::stats::ServiceStats;
