@@ -47,6 +47,7 @@ use crate::quorum::Quorum;
 use crate::reconnect::Reconnect;
 use crate::stats::Stats;
 use crate::time::Instant;
+use crate::voting::QuorumStatus;
 
 /// A node's identity and stored state at startup.
 #[derive(Clone, Debug)]
@@ -93,6 +94,8 @@ pub struct Engine {
     quorum: Quorum,
     ceiling: ceiling::Ceiling,
     hazards: Vec<Hazard>,
+    /// The quorum status at the last sweep, to detect a change.
+    swept_status: QuorumStatus,
     /// The members that this node left behind when it joined another cluster with the same ID.
     left_behind: BTreeSet<NodeId>,
 }
@@ -133,6 +136,7 @@ impl Engine {
             quorum: Quorum::default(),
             ceiling,
             hazards: Vec::new(),
+            swept_status: QuorumStatus::default(),
             left_behind: BTreeSet::new(),
             shared,
         };

@@ -126,9 +126,9 @@ impl Engine {
         let support = self.support();
         self.lifecycle.sweep(&mut self.shared.at(now), support);
         self.update_seed_wait(now);
-        let hazards = self.find_hazards(now);
-        if hazards != self.hazards {
-            self.hazards = hazards;
+        let (hazards, status) = (self.find_hazards(now), self.quorum_status());
+        if hazards != self.hazards || status != self.swept_status {
+            (self.hazards, self.swept_status) = (hazards, status);
             self.shared.outbox.mark_changed(self.shared.local.id());
         }
     }

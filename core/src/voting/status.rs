@@ -14,7 +14,7 @@ use crate::name::{NodeId, NodeName};
 const NAMES_SHOWN_MAX: usize = 8;
 
 /// A node's voter set, how many voters it may lose, and why it has no quorum if it has none.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QuorumStatus {
     pub(super) set: Option<Arc<VoterSet>>,
     pub(super) missing: Seats,

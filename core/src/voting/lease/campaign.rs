@@ -38,6 +38,8 @@ pub(in crate::voting) struct Campaign {
     failures: u32,
     /// Why the last claim failed.
     refusal: Option<Refusal>,
+    /// When a claim first failed because its token was too low.
+    too_low_since: Option<Instant>,
     /// The last claim that failed, and the time until which a voter may still back it.
     withdrawn: Option<(Lease, Instant)>,
     /// The voter set has changed, so the release of `withdrawn` must be sent again: the new voters
@@ -109,6 +111,7 @@ impl Campaign {
             predecessor,
             failures: 0,
             refusal: None,
+            too_low_since: None,
             withdrawn: None,
             repeats_release: false,
             detour: Detour::default(),
@@ -305,9 +308,9 @@ impl Campaign {
                 (poll.is_won(cx)).then(|| leading(poll, poll.began + term / RENEWALS_PER_TERM))
             }
             Phase::Claiming { poll, give_up_at } if *give_up_at <= now || poll.is_lost(cx) => {
-                if let Some(floor) = poll.floor(cx) {
-                    let corroborated = poll.demands.corroborated(cx.fleet.me(), now);
-                    *cx.floor = floor.max(corroborated).max(*cx.floor);
+                if poll.floor(cx).is_some() {
+                    let since = *self.too_low_since.get_or_insert(now);
+                    *cx.floor = poll.floor_to_demand(cx, since).max(*cx.floor);
                 }
                 cx.sent.extend(self.releases(cx.fleet, cx.set));
                 self.withdrawn = Some((self.lease.clone(), now + term));
@@ -337,6 +340,9 @@ impl Campaign {
         });
         if let Some(rival) = rival.filter(|rival| rival.granted) {
             (self.predecessor, self.failures, self.refusal) = (Some(rival.holder.id()), 0, None);
+        }
+        if self.failures == 0 || cx.obstacle.is_some() {
+            self.too_low_since = None;
         }
         match (&self.phase, cx.obstacle.cloned().or(held)) {
             (Phase::Blocked(before), Some(reason)) if *before == reason => None,

@@ -8,7 +8,7 @@
 //!
 //! The candidate raises the range only far enough to exceed the floors of some quorum. One correct
 //! clock in that quorum is enough to exceed the lost history's tokens. A voter whose clock is ahead
-//! affects the range only if there is no quorum without that voter.
+//! affects the range only if no quorum answers without that voter.
 
 use std::collections::BTreeMap;
 

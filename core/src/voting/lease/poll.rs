@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Circumstances, Consents, Demands};
+use super::{Circumstances, Consents, Demands, recipients};
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -42,6 +42,22 @@ impl Poll {
     /// The lowest floor under which the claim would have won.
     pub(super) fn floor(&self, cx: &Circumstances<'_>) -> Option<u64> {
         self.demands.lowest(|met| self.suffices_with(cx, met))
+    }
+
+    /// The floor to which the range of tokens is raised after this claim has failed. Claims have been
+    /// too low from `since` on.
+    ///
+    /// A floor that only one clock supports may be far ahead, and tokens never fall again. It is
+    /// therefore ignored for `suspicion_min` while a healthy voter has yet to consent or to name its floor.
+    pub(super) fn floor_to_demand(&self, cx: &Circumstances<'_>, since: Instant) -> u64 {
+        let fleet = cx.fleet;
+        let corroborated = self.demands.corroborated(fleet.me(), fleet.now);
+        let is_awaited =
+            |id| fleet.is_healthy(id) && !self.consents.is_final(id) && !self.demands.contains(id);
+        let waits = fleet.now.since(since) < fleet.config.suspicion_min
+            && recipients(fleet, cx.set).into_iter().any(is_awaited);
+        let needed = self.floor(cx).filter(|_| !waits);
+        corroborated.max(needed.unwrap_or(0))
     }
 
     /// Whether the consents would be a quorum together with those of `others`.

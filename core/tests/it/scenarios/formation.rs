@@ -94,6 +94,26 @@ fn each_checker_rejects_a_node_that_does_not_wait() {
 }
 
 #[test]
+fn a_change_of_the_awaited_seeds_is_reported() {
+    let mut world = seeded::new(1);
+    let nodes = start_new(&mut world, 2, &Bootstrap::Expect(2));
+    let silent = world.add_down();
+    for &node in &nodes {
+        world.tell(node, |engine, now| engine.set_discovery_wait(now, s(60)));
+    }
+    discover(&mut world, 1, 0);
+    world.run_for(s(5));
+    let status = |world: &World| world.nodes[0].engine().quorum_status();
+    assert_eq!(status(&world).reason(), Some(&NoQuorum::Seeds(Vec::new())));
+    world.nodes[0].changed.clear();
+    list(&mut world, &[0], &[silent]);
+    world.run_for(ms(1100));
+    let awaited = NoQuorum::Seeds(vec![world.nodes[silent].address]);
+    assert_eq!(status(&world).reason(), Some(&awaited));
+    assert!(world.nodes[0].changed.contains(&world.nodes[0].id()));
+}
+
+#[test]
 fn a_first_start_waits_only_for_a_seed_that_is_missing() {
     for missing in [0, 1] {
         let mut world = seeded::new(1);

@@ -66,39 +66,52 @@ fn two_crossing_partitions_heal_one_after_the_other() {
     assert_eq!(world.checked.violations, []);
 }
 
+/// Splits twelve nodes into halves, and stalls random nodes while the halves merge. Returns the first
+/// event in which a node reports that a member of its own half has failed.
+fn stall_during_merge(mut world: World, mut rng: fastrand::Rng, cut_ms_max: u64) -> Option<Event> {
+    let halves = [group(0, 6), group(6, 12)];
+    world.settle_cluster(12);
+    world.run_for(s(20));
+    world.network.cut_into(&halves);
+    world.run_for(ms(rng.u64(3500..cut_ms_max)));
+    world.network.mend();
+    for _ in 0..3 {
+        let stalled = [rng.usize(..12), rng.usize(..12)];
+        stalled.iter().for_each(|&node| world.pause(node));
+        world.run_for(ms(rng.u64(300..700)));
+        stalled.iter().for_each(|&node| world.resume(node));
+        world.run_for(ms(rng.u64(..100)));
+    }
+    world.run_for(s(3));
+    // Check the events directly, because `wrong_failures` leaves out failures of paused nodes.
+    halves.iter().find_map(|half| {
+        let own = half.iter().map(|&node| &world.nodes[node]);
+        let names = Vec::from_iter(own.clone().map(|node| &node.name));
+        let mut events = own.flat_map(|node| &node.events).map(|(_, event)| event);
+        let wrong = events.find(|event| {
+            matches!(event, Event::MemberFailed { member, .. } if names.contains(&&member.name))
+        });
+        wrong.cloned()
+    })
+}
+
 /// The other side's declarations arrive with the heal, when hosts are busiest.
 #[test]
 fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
-    let halves = [group(0, 6), group(6, 12)];
     for seed in 0..100 {
-        let mut world = settled(seed, 12, Config::lan());
-        let mut rng = seeded::rng(seed);
-        world.network.cut_into(&halves);
         // Most cuts end while the first members are being declared failed.
         let cut_ms_max = if seed % 3 == 0 { 12_000 } else { 5500 };
-        world.run_for(ms(rng.u64(3500..cut_ms_max)));
-        world.network.mend();
-        for _ in 0..3 {
-            let stalled = [rng.usize(..12), rng.usize(..12)];
-            stalled.iter().for_each(|&node| world.pause(node));
-            world.run_for(ms(rng.u64(300..700)));
-            stalled.iter().for_each(|&node| world.resume(node));
-            world.run_for(ms(rng.u64(..100)));
-        }
-        world.run_for(s(3));
-        // Check the events directly, because `wrong_failures` leaves out failures of paused nodes.
-        for half in &halves {
-            let own = half.iter().map(|&node| &world.nodes[node]);
-            let names: Vec<_> = own
-                .clone()
-                .map(|node| &node.engine().profile().name)
-                .collect();
-            let wrong = own.flat_map(|node| &node.events).find(|(_, event)| {
-                matches!(event, Event::MemberFailed { member, .. } if names.contains(&&member.name))
-            });
-            assert_eq!(wrong, None, "seed {seed}");
-        }
+        let world = seeded::empty(seed, Config::lan());
+        let wrong = stall_during_merge(world, seeded::rng(seed), cut_ms_max);
+        assert_eq!(wrong, None, "seed {seed}");
     }
+}
+
+/// That order of refutations is rare, so this replays a seed that has it.
+#[test]
+fn a_merge_is_noticed_if_a_short_suspicion_is_refuted_before_a_long_one() {
+    let (world, rng) = seeded::replay(2_000_022, Config::lan());
+    assert_eq!(stall_during_merge(world, rng, 5500), None);
 }
 
 /// The first `part` members cannot reach the next `part`. All others reach both groups.

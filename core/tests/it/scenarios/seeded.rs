@@ -36,6 +36,11 @@ pub(super) fn empty(seed: u64, config: Config) -> World {
     World::empty(shift(seed), config)
 }
 
+/// The empty world and the generator of a recorded seed, which are the same at every offset.
+pub(super) fn replay(seed: u64, config: Config) -> (World, fastrand::Rng) {
+    (World::empty(seed, config), fastrand::Rng::with_seed(seed))
+}
+
 /// See [`World::new`].
 pub(super) fn new(seed: u64) -> World {
     World::new(shift(seed))

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use convoke_core::voting::{ElectionError, TOKEN_FLOOR_MAX};
+use convoke_core::Config;
+use convoke_core::voting::{ElectionError, LEASE_DEFAULT, TOKEN_FLOOR_MAX};
 
 use super::{assert_orderly, await_term, campaign, job, led};
-use crate::scenarios::{World, s};
+use crate::scenarios::{World, ms, s, seeded, settled};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
@@ -42,6 +43,42 @@ fn one_clock_that_is_ahead_does_not_move_the_tokens() {
         let token = next_token(&mut world);
         assert!(token <= world.now.as_micros(), "n{wrong}: {token}");
         assert_orderly(&world, 2);
+    }
+}
+
+#[test]
+fn a_late_voter_does_not_let_a_wrong_clock_move_the_tokens() {
+    for seed in 0..24 {
+        let (wrong, late) = [(0, 1), (1, 2), (2, 1)][seed as usize % 3];
+        let mut world = led(seed, 3, []);
+        restart_all(&mut world, |world| {
+            world.nodes[wrong].clock_ahead = YEAR * 10;
+        });
+        campaign(&mut world, 0);
+        world.pause(late);
+        world.run_for(ms(seeded::rng(seed).u64(100..400)));
+        world.resume(late);
+        await_term(&mut world, 2);
+        let token = world.terms[1].token;
+        assert!(token <= world.now.as_micros(), "seed {seed}: {token}");
+    }
+}
+
+#[test]
+fn a_restarted_candidate_waits_only_briefly_for_the_floor_of_a_voter_behind_a_broken_link() {
+    for seed in 0..8 {
+        let mut world = settled(seed, 3, Config::lan());
+        world.run_for(s(60));
+        world.crash(0);
+        world.start(0);
+        world.run_for(s(10));
+        world.network.cut_pair(0, 2);
+        campaign(&mut world, 0);
+        let elapsed = await_term(&mut world, 1);
+        // After the wait come at most two backoffs and one claim, each within a fifth of the lease,
+        // and the vote.
+        let limit = world.config.suspicion_min + LEASE_DEFAULT * 3 / 5 + ms(100);
+        assert!(elapsed < limit, "seed {seed}: {elapsed:?}");
     }
 }
 
