@@ -283,8 +283,9 @@ pub enum LeaveError {
 /// failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ForceLeaveError {
-    /// The name is the local node's, or is reported as unknown; each method documents when. No member
-    /// was removed.
+    /// The name is the local node's, or is reported as unknown. A known name is also reported as unknown
+    /// if this node may not remove members or, for `force_leave`, if the voters did not confirm the
+    /// removal. No member was removed.
     #[error(transparent)]
     Cluster(#[from] output::ForceLeaveError),
     /// The node has stopped.

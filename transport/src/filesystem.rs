@@ -10,8 +10,8 @@ use std::path::Path;
 
 use rustix::process::{getegid, geteuid};
 
-/// Creates a directory and its missing ancestors with `mode`, and syncs the parent of each. The
-/// parent of an existing directory is synced too, because its creator may not have done so. Blocks.
+/// Creates a directory and its missing ancestors with `mode`, and syncs the parent of each. If `dir`
+/// already exists, its parent is still synced, because whoever created `dir` may not have done so. Blocks.
 pub(crate) fn create(dir: &Path, mode: u32) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let missing = dir.ancestors().take_while(|path| !path.exists()).count();

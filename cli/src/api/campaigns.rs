@@ -328,7 +328,8 @@ async fn hold(
     }
 }
 
-/// A client that has gone or has stopped reading gets no more events, and so stops renewing.
+/// Queues an event for the client, or drops it if the client has gone or its queue is full. A client
+/// that gets no more events stops renewing.
 fn notify(client: &mpsc::Sender<Update>, update: Update) {
     let _ = client.try_send(update);
 }

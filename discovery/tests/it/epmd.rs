@@ -16,7 +16,8 @@ use tokio::time::{Instant, sleep, timeout};
 const PATIENCE: Duration = Duration::from_secs(20);
 const SOON: Duration = Duration::from_millis(300);
 
-/// A free loopback port below the ephemeral range, different for each test and process.
+/// A free loopback port below the ephemeral range. It differs for each call, and is unlikely to be
+/// chosen by another process.
 fn free_place() -> Place {
     static TAKEN: AtomicU32 = AtomicU32::new(0);
     let listen = vec![Ipv4Addr::LOCALHOST.into()];

@@ -1,4 +1,5 @@
-//! Operator mistakes at startup. Each gives a clear error and exit code 78.
+//! Operator mistakes at startup. A refused start gives a clear error and exit code 78, or 75 if the
+//! cause may be temporary.
 
 use std::path::{Path, PathBuf};
 

@@ -57,7 +57,8 @@ impl Waiting {
         self.0.compare_exchange(from, to, Relaxed, Relaxed).is_ok()
     }
 
-    /// Notes that a reliable packet waits. Returns whether it is the first.
+    /// Notes that a reliable packet is waiting. Returns false, and changes nothing, if one is already
+    /// waiting or the attempt was given up.
     pub(super) fn for_stream(&self) -> bool {
         self.change(Self::DATAGRAMS, Self::STREAMS)
     }
@@ -257,7 +258,8 @@ impl Attempt {
     }
 }
 
-/// Starts a handshake with `target` at `address`. An error is worded to follow the address in a message.
+/// Starts a handshake with `target` at `address`. An error is a phrase, such as "cannot be dialed: ...",
+/// that the caller prefixes with the address.
 pub(crate) fn connect(
     shared: &Shared,
     config: ClientConfig,

@@ -28,7 +28,8 @@ use crate::time::Instant;
 /// Bytes of events that a node keeps. Beyond that, the oldest event of the sender with the most
 /// bytes is dropped.
 const KEPT_BYTES_MAX: usize = 16 << 20;
-/// Bytes added to the size of an event's name and payload when the event is counted towards limits.
+/// Bytes added to an event's size when it is counted towards a limit. The size is that of the name and
+/// the payload. The send rate limit counts only the payload.
 const OVERHEAD_BYTES: usize = 256;
 /// Sender processes that a node tracks. Beyond that, the least recently active one is forgotten.
 const STREAMS_MAX: usize = 4096;
@@ -233,7 +234,8 @@ impl Events {
         for event in events {
             self.on_event(cx, event);
         }
-        // A batch of duplicates means that another peer is already serving this node.
+        // Pull the next batch only if this one had something new. A batch of duplicates means that
+        // another peer is already serving this node.
         if self.digest(cx.now.instant) != before {
             self.next_pull = Instant::ORIGIN;
             if has_more {
@@ -359,7 +361,7 @@ impl UserEvent {
 }
 
 impl RepairMessage {
-    /// The last events that the sender has, if this is a pull.
+    /// If this is a pull, the last event of each stream that the requester has.
     pub(super) fn seen(&self) -> Option<&Seen> {
         match self {
             Self::Pull(heads) => Some(heads),

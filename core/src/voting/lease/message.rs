@@ -50,7 +50,7 @@ pub(in crate::voting) enum LeaseMessage {
     /// Asks a voter to send its `Table` now, and again after each change for the next few seconds.
     Watch,
     Table(Handover),
-    /// A consent to a renewal from a node that has accepted a successor set, or is not a voter yet.
+    /// A consent to a renewal. Its sender has accepted a successor set, or is not a voter yet.
     Provisional {
         campaign: u64,
         serial: u32,
@@ -72,7 +72,8 @@ pub(in crate::voting) enum LeaseMessage {
         /// The voters to pass it on to. Empty on the second hop.
         to: Vec<NodeId>,
     },
-    /// Another history, since merged into this one, gave a token at least as high as this lease's.
+    /// Tells a holder that another history gave a token at least as high as that of its lease. That
+    /// history has been merged into the current one.
     Outranked(Lease),
     /// For how many seconds the sender's voter set has been in use.
     Age(u64),
@@ -83,7 +84,7 @@ pub(in crate::voting) enum LeaseMessage {
 pub(in crate::voting) enum Refusal {
     /// It backs another lease on the name, or cannot rule one out.
     Held,
-    /// It has consented to this token.
+    /// A claim must exceed this token, which the voter has consented to or knows to have ended.
     Token(u64),
     /// It backs [`ELECTIONS_MAX`] other elections.
     Full,

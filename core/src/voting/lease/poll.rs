@@ -44,11 +44,12 @@ impl Poll {
         self.demands.lowest(|met| self.suffices_with(cx, met))
     }
 
-    /// The floor to which the range of tokens is raised after this claim has failed. Claims have been
-    /// too low from `since` on.
+    /// The floor to which the range of tokens is raised after this claim has failed. `since` is when the
+    /// campaign's claims began to fail because their tokens were too low.
     ///
-    /// A floor that only one clock supports may be far ahead, and tokens never fall again. It is
-    /// therefore ignored for `suspicion_min` while a healthy voter has yet to consent or to name its floor.
+    /// A voter derives its floor from its clock, which may be far ahead, and raising the range cannot be
+    /// undone. A floor that no second clock confirms is therefore ignored while a healthy voter has yet
+    /// to consent or to name its floor, for at most `suspicion_min` after `since`.
     pub(super) fn floor_to_demand(&self, cx: &Circumstances<'_>, since: Instant) -> u64 {
         let fleet = cx.fleet;
         let corroborated = self.demands.corroborated(fleet.me(), fleet.now);
