@@ -116,8 +116,8 @@ impl Engine {
 
     // ---- hazards ----
 
-    /// The conditions that need an operator. They are updated once a second, and a change is reported
-    /// as an [`Output::Changed`](crate::Output::Changed) of the local node.
+    /// The conditions that need an operator. They are updated every one to three seconds, and a change
+    /// is reported as an [`Output::Changed`](crate::Output::Changed) of the local node.
     pub fn hazards(&self) -> &[Hazard] {
         &self.hazards
     }

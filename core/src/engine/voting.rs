@@ -130,8 +130,8 @@ impl Engine {
         });
     }
 
-    /// The voter set, and why the node has no quorum if it has none. A change is followed within a
-    /// second by an [`Output::Changed`](crate::Output::Changed) of the local node.
+    /// The voter set, and why the node has no quorum if it has none. A change is followed within
+    /// three seconds by an [`Output::Changed`](crate::Output::Changed) of the local node.
     pub fn quorum_status(&self) -> QuorumStatus {
         let shared = &self.shared;
         let awaited = self.lifecycle.awaited_seeds();

@@ -56,20 +56,22 @@ fn a_restart_opens_the_connections_of_one_member_again_and_no_others() {
 fn connections_fall_idle_only_where_probes_are_a_minute_apart() {
     // QUIC's idle timeout is 30 s. Neighbors exchange a probe about every eight intervals, and at
     // least every 25 s.
-    let per_minute = |interval: u64| {
+    let per_minute = |seed: u64, interval: u64| {
         let mut config = Config::lan();
         config.probe_interval = s(interval);
         config.random_probe_every = 0;
-        let mut world = settled(5, 32, config);
+        let mut world = settled(seed, 32, config);
         world.run_for(s(60));
         reset_packet_counters(&mut world);
         world.run_for(s(240));
         handshakes(&world) as f64 / 32.0 / 4.0
     };
-    // A few handshakes remain, from nodes that happen to receive nothing for three intervals.
-    let warm = [per_minute(1), per_minute(5)];
+    let mean = |interval| (0..12).map(|seed| per_minute(seed, interval)).sum::<f64>() / 12.0;
+    // A few handshakes remain, from nodes that happen to receive nothing for three intervals. One
+    // such node adds about 0.3 to its seed's result.
+    let warm = [mean(1), mean(5)];
     assert!(warm.iter().all(|&made| made < 0.1), "{warm:?} a minute");
-    let cold = per_minute(60);
+    let cold = mean(60);
     assert!((0.5..=10.0).contains(&cold), "{cold} a minute");
 }
 

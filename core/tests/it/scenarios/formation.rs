@@ -107,7 +107,7 @@ fn a_change_of_the_awaited_seeds_is_reported() {
     assert_eq!(status(&world).reason(), Some(&NoQuorum::Seeds(Vec::new())));
     world.nodes[0].changed.clear();
     list(&mut world, &[0], &[silent]);
-    world.run_for(ms(1100));
+    world.run_for(s(3));
     let awaited = NoQuorum::Seeds(vec![world.nodes[silent].address]);
     assert_eq!(status(&world).reason(), Some(&awaited));
     assert!(world.nodes[0].changed.contains(&world.nodes[0].id()));
