@@ -24,7 +24,7 @@ type Scale = [(usize, u64); 2];
 const SMALL: Scale = [(128, 40), (32, 10)];
 const MEDIUM: Scale = [(1000, 40), (128, 10)];
 const LARGE: Scale = [(10_000, 2), (1000, 1)];
-const LOSSY: Scale = [(256, 1), (48, 1)];
+const LOSSY: Scale = [(256, 5), (48, 1)];
 
 const DETECTION: &[Limit] = &[AtMost(5000.0), Below(7000.0)];
 const ZERO: &[Limit] = &[AtMost(0.0)];
@@ -144,7 +144,7 @@ impl Plan {
     fn anomalies(&self, anomaly: &str) -> Case {
         let grid = self.pick(["", " --set anomalous=8 --set stop=32768ms"]);
         let scenario = format!("anomalies --set anomaly={anomaly}{grid}");
-        self.case(scenario, [(128, 1), (48, 1)])
+        self.case(scenario, [(128, 5), (48, 1)]).with_model_seeds(1)
     }
 
     /// Returns the row's title and its case.
@@ -152,7 +152,7 @@ impl Plan {
         let minutes = self.pick([10, 2]);
         let what = format!("{percent} % loss for {minutes} minutes: false failures");
         let scenario = format!("loss --loss {percent}% --set duration={minutes}m");
-        (what, self.case(scenario, LOSSY))
+        (what, self.case(scenario, LOSSY).with_model_seeds(1))
     }
 }
 
