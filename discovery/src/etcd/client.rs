@@ -15,11 +15,20 @@ use super::server::Server;
 use super::tls::{self, TlsFiles};
 use crate::backoff;
 
-/// Maximum number of extra rounds over all servers. A call starts another round only if a server
-/// reported that it is unavailable. That usually means a leader election, which takes a second or
-/// two.
+/// Maximum number of extra rounds over all servers.
 const ROUNDS_MAX: u32 = 10;
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
+
+/// How many extra rounds over all servers a call makes because of this fault.
+fn extra_rounds(fault: &ServerFault) -> u32 {
+    match fault {
+        // This usually means a leader election, which takes a second or two.
+        ServerFault::Unavailable(_) => ROUNDS_MAX,
+        // The server may have restarted since the previous call, and accept a new connection.
+        ServerFault::Lost(_) => 1,
+        _ => 0,
+    }
+}
 
 /// A user name and password for etcd authentication. They travel in clear text unless the server
 /// uses HTTPS.
@@ -136,9 +145,10 @@ impl Client {
         loop {
             if tries.faults.len() >= self.servers.len() {
                 let mut faults = std::mem::take(&mut tries.faults);
-                let is_electing =
-                    |(_, fault): &(_, ServerFault)| matches!(fault, ServerFault::Unavailable(_));
-                if tries.rounds >= ROUNDS_MAX || !faults.iter().any(is_electing) {
+                if !faults
+                    .iter()
+                    .any(|(_, fault)| tries.rounds < extra_rounds(fault))
+                {
                     self.explain_rejections(&mut faults).await;
                     return Err(Refusal::Error(EtcdError::NoServer(faults)));
                 }

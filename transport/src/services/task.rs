@@ -158,6 +158,11 @@ impl Task {
     /// Brings the published status up to date, and returns its lifecycle.
     pub(super) fn publish(&mut self) -> Lifecycle {
         self.execute_outputs();
+        // Update the counts first, so that a node that reports being ready also reports its keys.
+        {
+            let (usage, mut stats) = (self.machine.usage(), lock(&self.links.stats));
+            (stats.kv_keys, stats.kv_bytes) = (usage.keys as u64, usage.bytes as u64);
+        }
         let mut status = Status {
             lifecycle: self.machine.lifecycle(),
             ..Status::default()
@@ -238,11 +243,7 @@ impl Task {
         self.publish();
         self.disk
             .drive(&self.links.shared, &mut self.machine, self.cluster);
-        {
-            let (usage, mut stats) = (self.machine.usage(), lock(&self.links.stats));
-            (stats.kv_keys, stats.kv_bytes) = (usage.keys as u64, usage.bytes as u64);
-            stats.storage_failing = self.disk.is_failing();
-        }
+        lock(&self.links.stats).storage_failing = self.disk.is_failing();
         let members = (!is_current).then_some(self.members_due);
         let timers = [self.machine.deadline(), members, self.disk.deadline()];
         timers.into_iter().flatten().min()

@@ -298,6 +298,17 @@ async fn a_lease_survives_an_etcd_outage_longer_than_its_ttl() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_restart_of_the_server_between_two_calls_goes_unnoticed() {
+    let fleet = Fleet::new();
+    let mut etcd = Etcd::start(&fleet);
+    let one = at(&etcd, 1);
+    found(&one).await;
+    etcd.kill(0);
+    etcd.start_again(0);
+    assert_eq!(found(&one).await, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_loss_of_any_one_of_three_servers_goes_unnoticed() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start_three(&fleet);
