@@ -8,6 +8,7 @@ use crate::program::run;
 /// Runs `curl` on `host`, or locally if `host` is `None`, and returns the body. The error holds the
 /// HTTP status, if any, and the body.
 pub fn curl<'a>(host: impl Into<Option<&'a Host>>, args: &[&str]) -> Result<String, String> {
+    crate::require("curl");
     let mut command = Command::new("curl");
     command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
     command.args(["--disable", "-gsS", "--fail-with-body", "--max-time", "30"]);

@@ -14,6 +14,8 @@ impl Delay {
     /// Creates the devices. Each entry of `taps` is a device's name and the delay for frames sent
     /// to that device.
     pub(crate) fn start(namespace: &Namespace, taps: [(&str, Duration); 2]) -> Self {
+        crate::require("python3");
+        crate::require("tun");
         let mut command = Command::new("python3");
         command.args(["-c", include_str!("delay.py")]);
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default());

@@ -157,6 +157,7 @@ fn with_files_at(command: &Command, path: &str, folder: &Path) -> Command {
 
 /// Wraps a command in a new mount namespace, in which the shell line `mount` runs first.
 fn after_mount(mount: &str, command: &Command) -> Command {
+    crate::require("namespaces");
     let script = format!("{mount} && exec \"$@\"");
     let mut wrapped = Command::new("unshare");
     wrapped.args(["--mount", "sh", "-c", &script, "sh"]);
@@ -225,6 +226,7 @@ impl Launch {
     /// # Panics
     /// If libfaketime is not installed.
     pub fn with_clock(self, offset_secs: i64) -> Self {
+        crate::require("libfaketime");
         let library = format!(
             "/usr/lib/{}-linux-gnu/faketime/libfaketime.so.1",
             std::env::consts::ARCH
@@ -366,6 +368,7 @@ impl Launch {
     /// Like [`Launch::run_to_end`], with the data directory on a private tmpfs with these mount
     /// `options`. The shell line `prepare` runs first, in the root of that file system.
     pub fn run_to_end_on_disk(&self, options: &str, prepare: &str) -> Run {
+        crate::require("namespaces");
         let disk = self.home.join("disk");
         std::fs::create_dir_all(&disk).expect("the fleet's folder is writable");
         let launch = self.clone().env(

@@ -9,7 +9,7 @@
 //! twelve nodes on such a network. A [`Disk`] makes a node's flushes slow, hang or fail.
 //!
 //! [`server`] starts the external servers, and [`discovering`] has the steps that the tests of all
-//! discovery strategies share.
+//! discovery strategies share. A fixture that needs a program or a privilege calls [`require`].
 //!
 //! Tests wait for conditions, not for fixed times. [`eventually`] waits up to [`TIMEOUT`] for a
 //! condition, and [`throughout`] asserts that a condition keeps holding.
@@ -31,6 +31,7 @@ mod namespace;
 mod network;
 mod node;
 mod program;
+mod requirements;
 pub mod server;
 mod status;
 mod wait;
@@ -46,5 +47,6 @@ pub use long::{lasting, long, rounds};
 pub use network::Network;
 pub use node::Node;
 pub use program::{Run, artifact, run, run_within, without_package_variables};
+pub use requirements::require;
 pub use status::{Cluster, Down, Event, Member, Status};
 pub use wait::{TIMEOUT, eventually, throughout};

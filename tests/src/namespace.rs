@@ -26,6 +26,7 @@ impl Namespace {
     /// # Panics
     /// Without root privileges or `ip` (package iproute2).
     pub(crate) fn new() -> Self {
+        crate::require("namespaces");
         static SWEPT: Once = Once::new();
         SWEPT.call_once(sweep);
         static MADE: AtomicU32 = AtomicU32::new(0);
@@ -54,6 +55,7 @@ impl Namespace {
 
     /// Runs these `nft` commands in it atomically, and returns their output.
     pub(crate) fn nft(&self, lines: &str) -> String {
+        crate::require("nft");
         expect(
             &["ip", "netns", "exec", &self.name, "nft", "-f", "-"],
             lines,

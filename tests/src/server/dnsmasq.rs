@@ -84,6 +84,7 @@ impl Dnsmasq {
         let file = self.folder.path().join("dnsmasq.conf");
         std::fs::write(&file, own + &lines.join("\n") + "\n").expect("the folder is writable");
         let log = File::create(self.folder.path().join("log")).expect("the folder is writable");
+        crate::require("dnsmasq");
         let mut command = Command::new("dnsmasq");
         command.arg(format!("--conf-file={}", file.display()));
         if let Some(host) = &self.host {

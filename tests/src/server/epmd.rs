@@ -117,6 +117,7 @@ fn spawn(port: u16, host: Option<&Host>) -> Child {
 }
 
 fn program(host: Option<&Host>, args: &[&str]) -> Command {
+    crate::require("epmd");
     let mut command = Command::new("epmd");
     command.env_clear();
     command.env("PATH", std::env::var_os("PATH").unwrap_or_default());

@@ -224,6 +224,7 @@ impl Etcd {
             .collect();
         let log = File::create(self.folder.path().join(format!("log{n}")))
             .expect("a fresh folder is writable");
+        crate::require("etcd");
         let mut command = Command::new("etcd");
         command
             .env_clear()
@@ -291,6 +292,7 @@ impl Etcd {
     }
 
     fn command(&self, urls: &[String], args: &[&str]) -> Command {
+        crate::require("etcdctl");
         let mut command = Command::new("etcdctl");
         command
             .env_clear()

@@ -18,6 +18,7 @@ impl Haproxy {
         let folder = tempfile::tempdir().expect("the temporary folder is writable");
         std::fs::write(folder.path().join("haproxy.cfg"), config).expect("a writable folder");
         let log = File::create(folder.path().join("log")).expect("a writable folder");
+        crate::require("haproxy");
         let child = Command::new("haproxy")
             .args(["-db", "-n", "100", "-f", "haproxy.cfg"])
             .current_dir(folder.path())

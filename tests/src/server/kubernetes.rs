@@ -46,6 +46,8 @@ pub struct Pod {
 impl Kubernetes {
     /// Starts an API server at an address of `host`, or of the test's own network.
     pub fn start(ip: Ipv4Addr, host: Option<&Host>) -> Self {
+        crate::require("etcd");
+        crate::require("kube-apiserver");
         let mut cluster = Self {
             address: (ip, 6443).into(),
             host: host.cloned(),
@@ -112,6 +114,7 @@ impl Kubernetes {
         self.kubectl("delete -f manifest.yaml");
         let flags = "--kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0 \
                      --controllers=statefulset,endpointslice,serviceaccount";
+        crate::require("kube-controller-manager");
         self.spawn("kube-controller-manager", flags)
     }
 

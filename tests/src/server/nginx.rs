@@ -50,6 +50,7 @@ impl Nginx {
             }}"
         );
         std::fs::write(folder.path().join("nginx.conf"), config).expect("a writable folder");
+        crate::require("nginx");
         let mut command = Command::new("nginx");
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
         command

@@ -40,6 +40,7 @@ fn displayed_times_follow_the_clock() {
         std::fs::rename(&next, &file).expect("writable");
     };
     set_clock(to_1970());
+    convoke_tests::require("libfaketime");
     let library = format!(
         "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
         std::env::consts::ARCH

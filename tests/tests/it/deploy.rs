@@ -333,6 +333,7 @@ fn systemd_accepts_the_unit() {
     std::fs::create_dir(&drop_ins).expect("a fresh folder is writable");
     std::fs::copy(file("pki.conf"), drop_ins.join("pki.conf")).expect("a fresh folder is writable");
     let verify = |path: &Path| {
+        convoke_tests::require("systemd-analyze");
         let mut command = Command::new("systemd-analyze");
         convoke_tests::run(command.args(["verify", "--man=no"]).arg(path))
     };

@@ -284,18 +284,21 @@ fn rust_files(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_top_level_holds_nothing_else() {
-    let listed = output(
-        "git",
-        &["ls-files", "--cached", "--others", "--exclude-standard"],
-    );
-    let top: BTreeSet<&str> = listed
-        .lines()
+fn the_top_level_holds_the_expected_entries_and_git_tracks_no_others() {
+    for entry in TOP_LEVEL {
+        assert!(root().join(entry).exists(), "{entry} is missing");
+    }
+    let tracked = tracked_files();
+    let top: BTreeSet<&str> = tracked
+        .split('\0')
         .filter_map(|path| path.split('/').next())
+        .filter(|entry| !entry.is_empty())
         .collect();
     assert!(
-        top.contains("Cargo.toml"),
-        "git lists the workspace: {top:?}"
+        top.contains("Cargo.toml")
+            || std::env::var_os("CI").is_none()
+            || !root().join(".git").exists(),
+        "git lists the workspace in CI: {top:?}"
     );
     let strange: Vec<_> = top
         .iter()
@@ -305,6 +308,14 @@ fn the_top_level_holds_nothing_else() {
         strange.is_empty(),
         "unexpected top-level entries: {strange:?}"
     );
+}
+
+/// The paths that Git tracks, each ended by a NUL. Empty in a source archive, where the project's
+/// files cannot be told from the user's.
+fn tracked_files() -> String {
+    let mut git = Command::new("git");
+    let listed = git.args(["ls-files", "-z"]).current_dir(root()).output();
+    String::from_utf8_lossy(&listed.map(|it| it.stdout).unwrap_or_default()).into_owned()
 }
 
 #[test]

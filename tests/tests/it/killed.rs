@@ -66,6 +66,7 @@ fn behind_a_firewall_that_drops_packets_a_killed_process_times_out() {
         "table inet filtered {{ chain input {{ type filter hook input priority 0; ip daddr {} drop; }}; }}",
         fleet.address(4)
     );
+    convoke_tests::require("nft");
     let mut nft = Command::new("nft");
     nft.arg(rules)
         .env("PATH", std::env::var_os("PATH").unwrap_or_default());

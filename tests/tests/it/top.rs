@@ -23,6 +23,7 @@ impl Terminal {
     }
 
     fn tmux(&self, args: &[&str]) -> Command {
+        convoke_tests::require("tmux");
         let mut tmux = Command::new("tmux");
         tmux.args(["-u", "-f", "/dev/null", "-S"])
             .arg(&self.0)

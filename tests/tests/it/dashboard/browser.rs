@@ -13,6 +13,8 @@ pub(super) struct Browser(Child);
 
 /// The command that runs a Node.js script on `host`. The path is relative to this crate.
 pub(super) fn script(host: &Host, path: &str) -> Command {
+    convoke_tests::require("npm");
+    convoke_tests::require("chromium");
     let mut node = Command::new("node");
     node.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join(path));
     host.wrap(node.envs(std::env::vars_os()))

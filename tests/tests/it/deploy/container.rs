@@ -24,6 +24,7 @@ impl Image {
         let folder = tempfile::tempdir().expect("the temporary folder is writable");
         let script = r#""$0" "$1" image.tar; mkdir layout; tar -xf image.tar -C layout
             umoci unpack --image "layout:$2" bundle"#;
+        convoke_tests::require("umoci");
         let mut command = Command::new("sh");
         command
             .args(["-ec", script])
@@ -101,6 +102,8 @@ impl Container {
             "{MOUNT_ROOT}\n{}\nexec env -i \"$@\"",
             self.mounts.join("\n")
         );
+        convoke_tests::require("root");
+        convoke_tests::require("namespaces");
         let mut command = Command::new("unshare");
         command
             .args(["--mount", "sh", "-ec", &script, "sh"])

@@ -12,6 +12,7 @@ use crate::readme::links::assert_links_resolve;
 const PATIENCE: Duration = Duration::from_secs(240);
 
 fn build(binary: &Path, out: &Path) -> Run {
+    convoke_tests::require("dpkg-shlibdeps");
     let mut command = Command::new(super::file("release"));
     command.arg("--binary").arg(binary).arg("--out").arg(out);
     run_within(command.env("DPKG_DEB_COMPRESSOR_TYPE", "none"), PATIENCE)

@@ -120,6 +120,7 @@ fn the_hosts_file_precedes_search_domains_and_needs_no_server() {
         let file = fleet.folder().join(name);
         std::fs::write(&file, text).expect("the folder is writable");
         // The node has a mount namespace of its own.
+        convoke_tests::require("namespaces");
         let mut mount = Command::new("nsenter");
         mount.args(["--mount", "--target", &pid.to_string(), "mount", "--bind"]);
         run(mount.arg(file).arg(format!("/etc/{name}"))).expect_code(0);

@@ -35,6 +35,8 @@ fn dnsmasq_and_unbound_forward_the_zone_and_follow_its_changes() {
     );
     let file = fleet.folder().join("unbound.conf");
     std::fs::write(&file, config).unwrap();
+    convoke_tests::require("unbound");
+    convoke_tests::require("dig");
     let mut unbound = Command::new("unbound");
     let _unbound = Process::start(
         unbound.args(["-dd", "-c"]).arg(file),

@@ -28,6 +28,7 @@ fn the_scheduled_job_moves_to_a_successor_and_its_store_rejects_a_stale_token() 
     let stale = first
         .number("convoke: leading billing with token", 0)
         .to_string();
+    convoke_tests::require("python3");
     let mut woken = Command::new("python3");
     woken.args([&job, &store]).arg("0.2");
     woken.envs([
@@ -62,6 +63,7 @@ fn workers_share_the_shards_and_hand_over_shards_and_leadership() {
     let mut nodes = Node::start_all((1..=3).map(launch));
     Node::form_cluster(&nodes);
     let start = |node: &Node| {
+        convoke_tests::require("python3");
         let mut worker = Command::new("python3");
         worker
             .arg(example("worker.py"))

@@ -1,9 +1,8 @@
 //! The command ends in time, whichever of the processes around it is killed or frozen.
 
-use std::process::Command;
 use std::time::Duration;
 
-use convoke_tests::{Fleet, Node, throughout};
+use convoke_tests::{Fleet, Node, require, throughout};
 use rustix::process::{Signal, kill_process};
 
 use super::{
@@ -196,10 +195,20 @@ fn background_jobs_and_daemons_end_before_lead_resigns() {
 }
 
 #[test]
-fn daemons_and_jobs_of_other_users_end_when_lead_or_the_supervisor_is_killed() {
+fn daemons_end_when_lead_or_the_supervisor_is_killed() {
+    assert_jobs_end_when_killed(&["setsid -f sh", "setsid -w sh"]);
+}
+
+#[test]
+fn jobs_of_other_users_end_when_lead_or_the_supervisor_is_killed() {
+    require("root");
+    assert_jobs_end_when_killed(&["su nobody -s /bin/sh"]);
+}
+
+/// Starts a job through each of `shells`, and checks that it has ended when the successor starts.
+fn assert_jobs_end_when_killed(shells: &[&str]) {
     let (_fleet, node) = start_single();
-    let su = has_other_users().then_some("su nobody -s /bin/sh");
-    for shell in ["setsid -f sh", "setsid -w sh"].into_iter().chain(su) {
+    for shell in shells {
         let script = format!(
             r#"echo "supervisor $PPID"; echo "pid $$"
             {shell} -c 'echo "job $$"; exec sleep 120'; exec sleep 120"#
@@ -221,10 +230,7 @@ fn daemons_and_jobs_of_other_users_end_when_lead_or_the_supervisor_is_killed() {
 
 #[test]
 fn a_process_that_may_not_be_signalled_is_reported_and_keeps_the_lease() {
-    if !has_other_users() {
-        // Without a second user, every descendant may be signalled.
-        return;
-    }
+    require("root");
     let (_fleet, node) = start_single();
     // The daemon starts a job and then changes its user, so `lead` may signal the job but not the daemon.
     let script = r#"trap 'exit 7' USR1
@@ -245,12 +251,4 @@ fn a_process_that_may_not_be_signalled_is_reported_and_keeps_the_lease() {
     kill_process(pid(daemon), Signal::KILL).unwrap();
     assert_eq!(first.exit_code(), Some(7), "{}", first.output());
     assert_eq!(second.number("running", 0), 0);
-}
-
-/// Whether a process can switch to another user. It cannot in a user namespace that maps only one user.
-fn has_other_users() -> bool {
-    let switched = Command::new("setpriv")
-        .args(["--reuid=65534", "true"])
-        .output();
-    switched.is_ok_and(|it| it.status.success())
 }

@@ -13,6 +13,7 @@ use super::https::{issue, text};
 
 /// Opens a stream with `curl`, causes an event, and waits for a line that has `expected`.
 fn expect_live(args: &[&str], cause: impl FnOnce(), expected: &str) {
+    convoke_tests::require("curl");
     let mut curl = Command::new("curl");
     curl.args([
         "--disable",

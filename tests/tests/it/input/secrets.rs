@@ -63,6 +63,7 @@ fn a_mounted_secret_may_be_world_readable() {
         let fleet = Fleet::new();
         store(&fleet, HEX, mode);
         let script = format!("{mount} && \"$0\" secret fingerprint $file");
+        convoke_tests::require("namespaces");
         let read = run(Command::new("unshare")
             .args(["--mount", "sh", "-c", &script])
             .arg(fleet.command(&[]).get_program())

@@ -157,6 +157,7 @@ fn one_file_without_a_name_serves_all_hosts() {
             "convoke.toml",
             &import(&serf.to_string()).expect_code(0).stdout,
         );
+        convoke_tests::require("namespaces");
         // Starts the node under this host name, and without the harness's --node-name.
         let (program, config) = (artifact("convoke"), fleet.folder().join("convoke.toml"));
         let script = format!(

@@ -103,6 +103,7 @@ fn prometheus_scrapes_each_member_with_its_own_scheme() {
 
 #[test]
 fn every_alert_is_valid_fires_on_its_condition_and_has_a_runbook_entry() {
+    convoke_tests::require("prometheus");
     for args in [
         ["check", "rules", "../cli/deploy/monitoring/alerts.yml"],
         ["test", "rules", ALERT_CASES],
@@ -124,6 +125,7 @@ fn every_alert_is_valid_fires_on_its_condition_and_has_a_runbook_entry() {
 }
 
 fn expect_valid_and_documented(page: &str) {
+    convoke_tests::require("prometheus");
     let lint = r#"printf %s "$0" | promtool check metrics"#;
     run(Command::new("sh").args(["-c", lint, page])).expect_code(0);
     let manual = read("../cli/docs/monitoring.md");

@@ -31,6 +31,7 @@ impl Prometheus {
         ] {
             fs::write(directory.join(name), text).expect("a writable directory");
         }
+        convoke_tests::require("prometheus");
         let mut command = Command::new("prometheus");
         command
             .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"])

@@ -46,6 +46,7 @@ const FUNCTIONS: &str = r#"
 "#;
 
 fn shell(fleet: &Fleet, script: &str) {
+    convoke_tests::require("openssl");
     let script = format!("{FUNCTIONS}\n{script}");
     run(Command::new("sh")
         .args(["-c", &script])

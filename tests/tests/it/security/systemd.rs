@@ -11,6 +11,7 @@ use super::{check, convoke, expect_clean, in_pki_mode, read};
 /// Runs `config check` without the capabilities that let root read every file.
 fn check_unprivileged(launch: &Launch) -> convoke_tests::Run {
     let inner = launch.command(&["config", "check"]);
+    convoke_tests::require("root");
     let mut command = Command::new("setpriv");
     command.args(["--bounding-set=-all", "--inh-caps=-all"]);
     command.arg(inner.get_program()).args(inner.get_args());

@@ -40,6 +40,7 @@ impl Agent {
         });
         fs::write(fleet.folder().join(&file), config.to_string()).expect("a writable folder");
         if is_serf {
+            convoke_tests::require("serf");
             let mut serf = Command::new("serf");
             serf.args(["agent", "-config-file", &file]);
             let serf = serf.current_dir(fleet.folder()).stdout(Stdio::null());

@@ -275,6 +275,7 @@ fn process_1_leaves_no_zombies() {
         .launch(1)
         .args(&["--handler", &handler])
         .start_command();
+    convoke_tests::require("namespaces");
     let mut command = Command::new("unshare");
     command
         .args(["--pid", "--fork", "--kill-child"])

@@ -108,6 +108,7 @@ fn vault_issues_renews_and_revokes() {
         ("VAULT_TOKEN", "test".into()),
         ("HOME", fleet.folder().display().to_string()),
     ];
+    convoke_tests::require("vault");
     let mut server = Command::new("vault");
     server.args([
         "server",
