@@ -1,0 +1,108 @@
+# What tests/run and tests/lint share: requirements, steps and the final report.
+# Source it in the root directory.
+
+export PATH=$PATH:/usr/sbin:/sbin CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never}
+script=tests/${0##*/}
+scratch=$(mktemp -d)
+trap 'kill $(jobs -p) 2>/dev/null || true; rm -rf "$scratch"' EXIT
+
+die() { echo "$script: $*" >&2; exit 1; }
+
+usage() { sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$script"; }
+
+# The Debian package that provides each requirement.
+declare -A packages=(
+    [cc]=build-essential [ip]=iproute2 [nft]=nftables [dnsmasq]=dnsmasq-base [epmd]=erlang-base
+    [etcd]=etcd-server [etcdctl]=etcd-client [systemd-analyze]=systemd [libfaketime]=libfaketime
+    [chromium]=chromium [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux [dpkg-shlibdeps]=dpkg-dev
+    [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
+    [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
+    [memberlist]=golang-github-hashicorp-memberlist-dev
+)
+
+probe() {
+    case $1 in
+        # Root in a user namespace that maps only one user does not count.
+        root) [ "$(id -u)" = 0 ] && setpriv --reuid=65534 true ;;
+        namespaces) tests/isolated ip netns add probe ;;
+        tun) tests/isolated ip tuntap add dev probe mode tap ;;
+        release-*) tests/released-binary --check "${1#release-}" ;;
+        libfaketime) compgen -G '/usr/lib/*/faketime/libfaketime.so.1' ;;
+        memberlist) [ -d /usr/share/gocode/src/github.com/hashicorp/memberlist ] ;;
+        kube-apiserver) command -v kube-apiserver && command -v kubectl ;;
+        prometheus) command -v prometheus && command -v promtool ;;
+        git) git cat-file -e HEAD:./Cargo.toml ;;
+        # Fails for a version older than .config/nextest.toml recommends.
+        nextest) cargo nextest show-config version ;;
+        fmt | clippy) cargo "$1" --version ;;
+        *) command -v "$1" ;;
+    esac </dev/null >/dev/null 2>&1
+}
+
+# Like probe, but remembers a success.
+declare -A found=()
+have() { [ -n "${found[$1]:-}" ] || { probe "$1" && found[$1]=1; }; }
+
+# install_missing REQUIREMENT...: does nothing without root and apt-get. Ends the run without a compiler.
+install_missing() {
+    local requirement missing=()
+    for requirement in cc "$@"; do
+        have "$requirement" || missing+=("${packages[$requirement]}")
+    done
+    if [ ${#missing[@]} != 0 ] && have root && have apt-get; then
+        tests/install-packages "${missing[@]}" || echo "$script: continuing without ${missing[*]}" >&2
+    fi
+    have cc || die "a C compiler named cc is required"
+    have cargo || die "cargo is required: https://rustup.rs"
+}
+
+install_javascript() {
+    [ ! tests/browser/node_modules/.package-lock.json -nt tests/browser/package-lock.json ] || return 0
+    echo "Installing the npm packages of tests/browser/package-lock.json into tests/browser/node_modules."
+    (cd tests/browser && npm ci --no-audit --no-fund --ignore-scripts)
+}
+
+# can_run NAME REQUIREMENT,...: fails, and records NAME as skipped, if a requirement is missing.
+can_run() {
+    local requirement needed
+    for requirement in ${2//,/ }; do
+        have "$requirement" && continue
+        case $requirement in
+            root | micromamba) needed=$requirement ;;
+            namespaces) needed="iproute2 and permission to create namespaces" ;;
+            tun) needed="access to /dev/net/tun" ;;
+            git) needed="a Git clone" ;;
+            release-*) needed="a Git clone with the commit of ${requirement/-/ }: git fetch --unshallow" ;;
+            kube-apiserver) needed="micromamba, or kube-apiserver and kubectl on PATH" ;;
+            kube-controller-manager | helm | vault) needed="micromamba, or $requirement on PATH" ;;
+            fmt | clippy) needed="cargo $requirement" ;;
+            *) needed="the package ${packages[$requirement]}" ;;
+        esac
+        [ "${CI:-}" != true ] || die "$1 needs $needed, and CI=true allows no skipped tests"
+        echo "$1 (needs $needed)" >>"$scratch/skipped"
+        return 1
+    done
+}
+
+# step NAME COMMAND...: runs and times the command; a failure ends the run.
+step() {
+    local name=$1 began=$SECONDS
+    shift
+    echo "== $name"
+    "$@" 2>&1 | tee "$scratch/log" || die "FAILED: $name, after $((SECONDS - began)) s"
+    echo "$name: $((SECONDS - began)) s" >>"$scratch/steps"
+    sed -nE '/ 0 passed;/d; s/^ *(test result:|Summary)/  \1/p' "$scratch/log" >>"$scratch/steps"
+}
+
+# step_with REQUIREMENT,... NAME COMMAND...: a step that is skipped if a requirement is missing.
+step_with() { ! can_run "$2" "$1" || step "${@:2}"; }
+
+# finish MODE
+finish() {
+    local list outcome="all passed"
+    for list in figures steps skipped; do
+        [ ! -s "$scratch/$list" ] || { echo "== $list"; sed 's/^/  /' "$scratch/$list"; }
+    done
+    [ ! -s "$scratch/skipped" ] || outcome="passed, apart from what was skipped"
+    echo "$script: $outcome ($1), $SECONDS s"
+}
