@@ -29,7 +29,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 pub(crate) use self::listener::Listener;
 pub(crate) use self::observer::Observer;
-use crate::reachability::port_check::source;
+use crate::reachability::socket::source;
 
 /// Sent first, so that an observer sends nothing to another program that has the port.
 const BANNER: [u8; 16] = *b"convoke-hints/1\n";

@@ -90,7 +90,7 @@ impl Driver {
         campaigns: Arc<Campaigns>,
         options: &Options,
     ) -> Self {
-        let checker = Arc::new(PeerChecker::new(shared.clone(), options.network.clone()));
+        let checker = Arc::new(PeerChecker::new(shared.clone()));
         let ports = options.port_map.clone();
         let now = shared.now();
         let beat = Beat::new(now, now, engine.config().suspicion_min);

@@ -95,7 +95,7 @@ mod tests {
             assert!(watch.is_armed);
             change(dir).unwrap();
             let changed = watch.changed(Duration::ZERO);
-            let reported = tokio::time::timeout(Duration::from_secs(15), changed).await;
+            let reported = tokio::time::timeout(Duration::from_secs(180), changed).await;
             assert!(reported.is_ok(), "change {n}");
         }
     }

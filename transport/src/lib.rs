@@ -66,12 +66,14 @@
 //! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
 //! | [`measure`] | How fast updates spread in a running cluster |
 //! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
+//! | `testing` | Whole clusters in memory and in virtual time, for an application's tests |
 //!
 //! # Cargo features
 //!
 //! None is enabled by default. `dns`, `etcd`, `k8s` and `mcast` each add a strategy to
 //! [`discovery`], and `epmd` adds a client and server for the Erlang port mapper. `tower` adds
-//! `Node::endpoints`, a `tower::discover::Discover` of the members with given tags.
+//! `Node::endpoints`, a `tower::discover::Discover` of the members with given tags. `testing` adds
+//! the module of that name.
 
 mod absent;
 mod address;
@@ -110,6 +112,8 @@ pub mod seeds;
 pub mod services;
 pub mod stats;
 mod storage;
+#[cfg(feature = "testing")]
+pub mod testing;
 pub mod view;
 pub mod why;
 
@@ -170,6 +174,10 @@ struct EmbeddingGuide;
 #[cfg(all(doctest, feature = "tower"))]
 #[doc = include_str!("../docs/balancing.md")]
 struct BalancingGuide;
+
+#[cfg(all(doctest, feature = "testing"))]
+#[doc = include_str!("../docs/testing.md")]
+struct TestingGuide;
 
 #[cfg(doctest)]
 #[doc = include_str!("../docs/services.md")]

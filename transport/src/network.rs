@@ -4,9 +4,11 @@ pub(crate) mod metered;
 
 use std::fmt;
 use std::io;
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::sync::Arc;
+use std::time::SystemTime;
 
+use quinn::udp::Transmit;
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::SockRef;
 
@@ -40,6 +42,36 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// [crash hints](convoke_core::Config::crash_hints) because they would bypass this network.
     fn carries_tcp(&self) -> bool {
         false
+    }
+
+    /// Binds a socket to a free port of `ip`, for one port check or reset probe. When a host refuses
+    /// a datagram of that socket, receiving must fail with [`io::ErrorKind::ConnectionRefused`].
+    ///
+    /// Default `None`, which selects a socket of the operating system. Override it if the sockets
+    /// from [`Network::bind`] are not the system's.
+    ///
+    /// # Errors
+    /// If the address cannot be bound. The probe then counts as unanswered.
+    fn bind_probe(&self, _ip: IpAddr) -> io::Result<Option<Arc<dyn AsyncUdpSocket>>> {
+        Ok(None)
+    }
+
+    /// The time of day on the node's host. Default: the system clock. A network that runs in
+    /// virtual time overrides it, because incarnations, fencing tokens and the order of writes
+    /// derive from this clock. Certificates are always checked against the system clock.
+    fn wall_clock(&self) -> SystemTime {
+        SystemTime::now()
+    }
+}
+
+/// A single datagram, without ECN.
+pub(crate) fn datagram(destination: SocketAddr, contents: &[u8]) -> Transmit<'_> {
+    Transmit {
+        destination,
+        ecn: None,
+        contents,
+        segment_size: None,
+        src_ip: None,
     }
 }
 

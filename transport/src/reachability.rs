@@ -6,3 +6,4 @@
 pub(crate) mod port_check;
 pub(crate) mod reset_probe;
 pub(crate) mod route;
+pub(crate) mod socket;

@@ -41,6 +41,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["services"],
             &["fuzzing", "node"],
             &["discovery", "metrics"],
+            &["testing"],
         ],
     ),
     (

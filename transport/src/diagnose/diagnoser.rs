@@ -1,11 +1,11 @@
 //! Runs the connectivity checks to a node, in order.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use convoke_core::NodeName;
 use quinn::{ConnectionError, Endpoint, VarInt};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::advertised::name_conflict;
 use super::comparison::other_version;
@@ -13,6 +13,7 @@ use super::findings::Findings;
 use super::handshake::{Handshake, try_handshake};
 use super::{Check, Diagnosis, Outcome, hints, path};
 use crate::identity::{self, Identity};
+use crate::network::Network;
 use crate::peer::Peer;
 use crate::port_map::PortMap;
 use crate::quic::errors::{self, Refused};
@@ -38,6 +39,7 @@ pub(super) struct Diagnoser<'a> {
     pub(super) view: Option<&'a View>,
     pub(super) endpoint: &'a Endpoint,
     pub(super) rpc_endpoint: &'a Endpoint,
+    pub(super) network: &'a dyn Network,
     pub(super) ports: &'a dyn PortMap,
     /// Whether the local node uses crash hints.
     pub(super) crash_hints: bool,
@@ -118,7 +120,7 @@ impl Diagnoser<'_> {
             HANDSHAKE_TIMEOUT,
             try_handshake(self.identity, self.endpoint, to),
         );
-        let probing = path::probe(local, to, self.identity, meant);
+        let probing = path::probe(self.network, local, to, self.identity, meant);
         tokio::pin!(handshake, probing);
         let mut path = None;
         let result = loop {

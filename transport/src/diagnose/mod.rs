@@ -181,6 +181,7 @@ pub async fn diagnose(options: &Options, peer: &Peer) -> Result<Diagnosis, Strin
         view: None,
         endpoint: &endpoint,
         rpc_endpoint: &endpoint,
+        network: &*options.network,
         ports: &*options.port_map,
         crash_hints: options.engine.crash_hints && options.network.carries_tcp(),
     };
@@ -224,6 +225,7 @@ pub(crate) async fn from_node(
         view: Some(view),
         endpoint: &endpoints.gossip,
         rpc_endpoint: &endpoints.rpc,
+        network: &*shared.network,
         crash_hints,
         ports,
     };

@@ -11,8 +11,10 @@ use tokio::time::timeout;
 use super::Outcome;
 use crate::address::Interfaces;
 use crate::identity::Identity;
+use crate::network::Network;
 use crate::reachability::port_check::{self, PortState};
 use crate::reachability::reset_probe::ResetProbe;
+use crate::reachability::socket::ProbeSocket;
 
 /// How long to wait for the host to accept or refuse a TCP connection. Either shows that it is up.
 const TCP_TIMEOUT: Duration = Duration::from_millis(1100);
@@ -57,13 +59,15 @@ enum Host {
 
 /// Runs the three tests concurrently. Reset probes need `meant`, the name of the expected node.
 pub(super) async fn probe(
+    network: &dyn Network,
     local: SocketAddr,
     to: SocketAddr,
     identity: &Identity,
     meant: Option<&NodeName>,
 ) -> Path {
     let probe = async {
-        let (Some(name), Ok(socket)) = (meant, port_check::connected(local.ip(), to).await) else {
+        let socket = ProbeSocket::connect(network, local.ip(), to).await;
+        let (Some(name), Ok(socket)) = (meant, socket) else {
             return ProbeReply::Nothing;
         };
         if !ResetProbe::new(identity, name)
@@ -80,7 +84,7 @@ pub(super) async fn probe(
         }
     };
     let (state, probe_reply, host) =
-        tokio::join!(port_check::check(local.ip(), to), probe, host(to));
+        tokio::join!(port_check::check(network, local.ip(), to), probe, host(to));
     Path {
         local,
         to,

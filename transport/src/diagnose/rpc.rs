@@ -1,11 +1,10 @@
 //! Checks the RPC port. Membership works without it, but keys, events, queries and calls need it.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::Instant;
 
 use convoke_core::NodeName;
 use quinn::VarInt;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::diagnoser::{Diagnoser, HANDSHAKE_TIMEOUT};
 use super::findings::Findings;

@@ -1,11 +1,12 @@
 //! A [`Network`] that counts the UDP payload of its sockets.
 
 use std::io::{self, IoSliceMut};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, ready};
+use std::time::SystemTime;
 
 use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
@@ -50,6 +51,14 @@ impl Network for Metered<dyn Network> {
 
     fn carries_tcp(&self) -> bool {
         self.inner.carries_tcp()
+    }
+
+    fn bind_probe(&self, ip: IpAddr) -> io::Result<Option<Arc<dyn AsyncUdpSocket>>> {
+        self.inner.bind_probe(ip)
+    }
+
+    fn wall_clock(&self) -> SystemTime {
+        self.inner.wall_clock()
     }
 }
 

@@ -1,6 +1,6 @@
 //! A node's health and counters, and checks of its peers. Nothing here changes the membership.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use convoke_core::{Fingerprint, NodeName};
 
@@ -62,7 +62,7 @@ impl Node {
         let told = why::tell(&findings(), about, started.shared.now());
         let own = Witness {
             node: self.name().clone(),
-            answer: Ok(why::read(&told, SystemTime::now())),
+            answer: Ok(why::read(&told, started.shared.network.wall_clock())),
         };
         std::iter::once(own).chain(others).collect()
     }

@@ -171,11 +171,14 @@ mod tests {
     use crate::quic::{accept, attempt};
     use crate::{Options, Secret};
 
-    async fn start(name: &str, secret: &Secret) -> Node {
-        let any_port = Some(SocketAddr::from(([127, 0, 0, 1], 0)));
+    /// Starts a node on an address of this process. With a port below the ephemeral range, no other
+    /// test can take that address when the node ends.
+    async fn start(name: &str, port: u16, secret: &Secret) -> Node {
+        let [.., high, low] = std::process::id().to_be_bytes();
+        let at = |port| Some(SocketAddr::from(([127, 127, high, low], port)));
         let options = Options {
-            listen: any_port,
-            rpc_listen: any_port,
+            listen: at(port),
+            rpc_listen: at(0),
             ..Options::new(name.parse().unwrap(), secret.clone())
         };
         Node::start(options).await.unwrap()
@@ -185,8 +188,8 @@ mod tests {
     #[tokio::test]
     async fn a_handshake_that_completes_during_an_abort_does_not_keep_the_port() {
         let secret = Secret::generate();
-        let node = start("a@127.0.0.1", &secret).await;
-        let peer = start("b@127.0.0.1", &secret).await;
+        let node = start("a@127.0.0.1", 14_370, &secret).await;
+        let peer = start("b@127.0.0.1", 14_371, &secret).await;
         let (name, address) = (peer.name().clone(), peer.gossip_address());
         let (shared, contact) = (&node.0.started.shared, Contact { name, address });
         let config = shared.identity.client_config(GOSSIP_ALPN);

@@ -15,7 +15,6 @@ use crate::command::Command;
 use crate::crash_hints::Listener;
 use crate::error::StartError;
 use crate::identity::{self, GOSSIP_ALPN};
-use crate::network::Network;
 use crate::quic::attempt::connect;
 use crate::quic::input::Input;
 use crate::quic::node_state::Shared;
@@ -31,7 +30,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(750);
 
 pub(super) struct Monitor {
     shared: Arc<Shared>,
-    network: Arc<dyn Network>,
     policy: Policy,
     choice: Choice,
     advertised: SocketAddr,
@@ -45,18 +43,12 @@ pub(super) struct Monitor {
 
 impl Monitor {
     /// Starts the task, unless the node is configured for loopback.
-    pub(super) fn spawn(
-        shared: &Arc<Shared>,
-        network: Arc<dyn Network>,
-        ports: &Ports,
-        hints: Option<Listener>,
-    ) {
+    pub(super) fn spawn(shared: &Arc<Shared>, ports: &Ports, hints: Option<Listener>) {
         if ports.choice.listen.is_loopback() {
             return;
         }
         let monitor = Self {
             shared: shared.clone(),
-            network,
             policy: ports.policy.clone(),
             choice: ports.choice,
             advertised: ports.advertised,
@@ -128,7 +120,9 @@ impl Monitor {
     fn rebind(&mut self, choice: Choice) -> Result<(), StartError> {
         let sockets = match &self.previous {
             Some(previous) if previous.bound.gossip.ip() == choice.listen => previous.clone(),
-            _ => self.sockets.moved_to(&*self.network, choice.listen)?,
+            _ => self
+                .sockets
+                .moved_to(&*self.shared.network, choice.listen)?,
         };
         if let Some(endpoints) = self.shared.endpoints() {
             // These fail only for a socket without a local address, which binding has ruled out.

@@ -101,6 +101,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let shared = Arc::new(Shared::new(
         credential_store,
         options.limits,
+        options.network.clone(),
         ports.sockets.bound,
         sender,
         tasks,
@@ -133,8 +134,13 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     engine.set_discovery_wait(shared.now(), ATTACH_WAIT);
     checkpointer.store_votes(&mut engine, shared.now());
     let cluster_name = options.cluster_name.as_str().into();
-    let (publisher, published) =
-        Publisher::new(&engine, shared.clock, cluster_name, options.name.clone());
+    let (publisher, published) = Publisher::new(
+        &engine,
+        shared.clock,
+        options.network.clone(),
+        cluster_name,
+        options.name.clone(),
+    );
     let notices = published.subscriptions.subscribe();
     shared
         .tasks
@@ -165,7 +171,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         .spawn(absent::follow(shared.clone(), published.clone()));
     shared.tasks.spawn(credentials::maintain(shared.clone()));
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
-    Monitor::spawn(&shared, options.network, &ports, hints.clone());
+    Monitor::spawn(&shared, &ports, hints.clone());
     shared.tasks.spawn(Box::new(driver).run(inputs));
     unwind.0 = None;
     warnings.extend(ports.warnings);

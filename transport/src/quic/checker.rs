@@ -1,6 +1,6 @@
 //! Runs port checks and reset probes for a node.
 //!
-//! They bypass the node's sockets, so each first asks the [`Network`] whether it may be sent.
+//! They bypass the node's sockets, so each first asks the [`Network`](crate::Network) whether it may be sent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,11 +8,11 @@ use std::time::Duration;
 use convoke_core::Contact;
 use tokio::sync::Semaphore;
 
-use crate::network::Network;
 use crate::quic::input::Input;
 use crate::quic::node_state::Shared;
-use crate::reachability::port_check::{connected, is_refused};
+use crate::reachability::port_check::is_refused;
 use crate::reachability::reset_probe::ResetProbe;
+use crate::reachability::socket::ProbeSocket;
 
 /// Maximum number of concurrent port checks. Further checks are dropped and counted, so the failure of
 /// their targets is detected only by timeouts.
@@ -22,15 +22,13 @@ const SOCKETS_MAX: usize = 128;
 #[derive(Debug)]
 pub(crate) struct PeerChecker {
     shared: Arc<Shared>,
-    network: Arc<dyn Network>,
     sockets: Arc<Semaphore>,
 }
 
 impl PeerChecker {
-    pub(crate) fn new(shared: Arc<Shared>, network: Arc<dyn Network>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
         Self {
             shared,
-            network,
             sockets: Arc::new(Semaphore::new(SOCKETS_MAX)),
         }
     }
@@ -38,7 +36,7 @@ impl PeerChecker {
     /// Starts a port check. A closed port is reported as [`Input::PortClosed`].
     pub(crate) fn check_port(&self, at: Contact) {
         let local = self.shared.bound().gossip;
-        if !self.network.carries_knock(local, at.address) {
+        if !self.shared.network.carries_knock(local, at.address) {
             return;
         }
         let Ok(socket) = self.sockets.clone().try_acquire_owned() else {
@@ -46,7 +44,7 @@ impl PeerChecker {
         };
         let (shared, local) = (self.shared.clone(), local.ip());
         self.shared.tasks.spawn(async move {
-            if is_refused(local, at.address).await {
+            if is_refused(&*shared.network, local, at.address).await {
                 shared.submit(Input::PortClosed(at)).await;
             }
             drop(socket);
@@ -56,12 +54,12 @@ impl PeerChecker {
     /// Whether the node answers a reset probe before the timeout.
     pub(crate) async fn answers_reset_probe(&self, at: &Contact, timeout: Duration) -> bool {
         let local = self.shared.bound().gossip;
-        if !self.network.carries_knock(local, at.address) {
+        if !self.shared.network.carries_knock(local, at.address) {
             tokio::time::sleep(timeout).await;
             return false;
         }
         let probe = ResetProbe::new(&self.shared.identity, &at.name);
-        match connected(local.ip(), at.address).await {
+        match ProbeSocket::connect(&*self.shared.network, local.ip(), at.address).await {
             Ok(socket) => probe.is_answered(&socket, timeout).await,
             Err(_) => false,
         }

@@ -15,8 +15,8 @@ use tokio::time::timeout;
 use crate::identity::{self, GOSSIP_ALPN, HELLO_ALPN};
 use crate::quic::canonical;
 use crate::quic::node_state::Shared;
-use crate::reachability::port_check;
 use crate::reachability::reset_probe::ResetProbe;
+use crate::reachability::socket::ProbeSocket;
 use crate::view::publish::Published;
 
 /// Size limit of a received hello. Later versions may append fields.
@@ -119,7 +119,7 @@ async fn is_reached(shared: &Shared, probe: ResetProbe, at: SocketAddr) -> bool 
     let Some(local) = local else {
         return false;
     };
-    match port_check::connected(local.ip(), at).await {
+    match ProbeSocket::connect(&*shared.network, local.ip(), at).await {
         Ok(socket) => probe.is_answered(&socket, PROBE_TIMEOUT).await,
         Err(_) => false,
     }

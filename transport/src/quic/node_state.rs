@@ -20,6 +20,7 @@ use crate::command::{Command, Reply};
 use crate::credentials::store::CredentialStore;
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
+use crate::network::Network;
 use crate::quic::errors::LogLimit;
 use crate::quic::input::Input;
 use crate::quic::peers::Peers;
@@ -45,6 +46,7 @@ pub(crate) struct Shared {
     pub(crate) identity: Identity,
     pub(crate) credential_store: Arc<CredentialStore>,
     pub(crate) peers: Arc<Peers>,
+    pub(crate) network: Arc<dyn Network>,
     pub(crate) clock: Clock,
     pub(crate) inputs: mpsc::Sender<Input>,
     pub(crate) pool: Pool,
@@ -84,6 +86,7 @@ impl Shared {
     pub(crate) fn new(
         credential_store: CredentialStore,
         limits: Limits,
+        network: Arc<dyn Network>,
         bound: Bound,
         inputs: mpsc::Sender<Input>,
         tasks: Tasks,
@@ -94,7 +97,8 @@ impl Shared {
             peers: Arc::new(Peers::new(identity.clone(), limits)),
             credential_store: Arc::new(credential_store),
             identity,
-            clock: Clock::start(),
+            clock: Clock::start(network.wall_clock()),
+            network,
             inputs,
             counters: Counters::default(),
             tasks,

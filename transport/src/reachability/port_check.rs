@@ -7,7 +7,7 @@
 //! so an off-path attacker cannot get a member declared failed. An on-path attacker can.
 
 use std::io::{self, ErrorKind};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 #[cfg(target_os = "linux")]
 use std::os::fd::AsRawFd;
 use std::time::Duration;
@@ -17,6 +17,8 @@ use convoke_core::dial_policy::port_check::PACKET_BYTES;
 use nix::sys::socket::{MsgFlags, recv, setsockopt, sockopt};
 use tokio::net::UdpSocket;
 
+use crate::network::Network;
+use crate::reachability::socket::ProbeSocket;
 use crate::runtime::random;
 
 /// Time limit of a port check, which may outlast the probe that started it. Linux limits its ICMP errors to
@@ -43,9 +45,10 @@ pub(crate) enum PortState {
 }
 
 /// Runs a port check.
-pub(crate) async fn check(local: IpAddr, to: SocketAddr) -> PortState {
+pub(crate) async fn check(network: &dyn Network, local: IpAddr, to: SocketAddr) -> PortState {
     let mut last_error = None;
-    match tokio::time::timeout(TIMEOUT, send_and_wait(local, to, &mut last_error)).await {
+    let checking = send_and_wait(network, local, to, &mut last_error);
+    match tokio::time::timeout(TIMEOUT, checking).await {
         Ok(Ok(state)) => state,
         Ok(Err(error)) => PortState::Failed(error),
         Err(_) => match last_error {
@@ -57,19 +60,25 @@ pub(crate) async fn check(local: IpAddr, to: SocketAddr) -> PortState {
 }
 
 /// Whether a port check proves that the port is closed.
-pub(crate) async fn is_refused(local: IpAddr, to: SocketAddr) -> bool {
-    matches!(check(local, to).await, PortState::Refused { proven: true })
+pub(crate) async fn is_refused(network: &dyn Network, local: IpAddr, to: SocketAddr) -> bool {
+    matches!(
+        check(network, local, to).await,
+        PortState::Refused { proven: true }
+    )
 }
 
 /// Repeats the packet until there is a reply or a proven refusal. Any other error may be forged, so
 /// it is stored in `last_error` and the check continues.
 async fn send_and_wait(
+    network: &dyn Network,
     local: IpAddr,
     to: SocketAddr,
     last_error: &mut Option<io::Error>,
 ) -> io::Result<PortState> {
-    let socket = connected(local, to).await?;
-    enable_error_queue(&socket, to)?;
+    let socket = ProbeSocket::connect(network, local, to).await?;
+    if let ProbeSocket::System(socket) = &socket {
+        enable_error_queue(socket, to)?;
+    }
     let mut packet = [0; PACKET_BYTES];
     packet[1..].copy_from_slice(&random::<{ PACKET_BYTES - 1 }>());
     let mut answer = [0];
@@ -77,13 +86,13 @@ async fn send_and_wait(
     loop {
         // Either call can return the error that an earlier packet caused.
         let outcome = tokio::select! {
-            _ = repeat.tick() => socket.send(&packet).await.map(|_| None),
+            _ = repeat.tick() => socket.send(&packet).await.map(|()| None),
             received = socket.recv(&mut answer) => received.map(|_| Some(PortState::Answered)),
         };
         match outcome {
             Ok(None) => {}
             Ok(Some(answered)) => return Ok(answered),
-            Err(error) if is_refusal(&error) && is_quoted(&socket, &packet) => {
+            Err(error) if is_refusal(&error) && is_proven(&socket, &packet) => {
                 return Ok(PortState::Refused { proven: true });
             }
             Err(error) => *last_error = Some(error),
@@ -93,6 +102,14 @@ async fn send_and_wait(
 
 fn is_refusal(error: &io::Error) -> bool {
     error.kind() == ErrorKind::ConnectionRefused
+}
+
+/// Whether a refusal is the response to this packet. A custom network is trusted.
+fn is_proven(socket: &ProbeSocket, packet: &[u8; PACKET_BYTES]) -> bool {
+    match socket {
+        ProbeSocket::System(socket) => is_quoted(socket, packet),
+        ProbeSocket::Custom(..) => true,
+    }
 }
 
 /// Makes the kernel queue ICMP errors with the packets that they quote.
@@ -129,26 +146,26 @@ fn is_quoted(_: &UdpSocket, _: &[u8; PACKET_BYTES]) -> bool {
     true
 }
 
-/// A new socket that is connected to `to`.
-pub(crate) async fn connected(local: IpAddr, to: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = UdpSocket::bind((source(local, to), 0)).await?;
-    socket.connect(to).await?;
-    Ok(socket)
-}
-
-/// The source address for `to`: the gossip address if it is in the same family, or else the
-/// wildcard.
-pub(crate) fn source(local: IpAddr, to: SocketAddr) -> IpAddr {
-    match (local, to) {
-        (IpAddr::V4(_), SocketAddr::V4(_)) | (IpAddr::V6(_), SocketAddr::V6(_)) => local,
-        (_, SocketAddr::V4(_)) => Ipv4Addr::UNSPECIFIED.into(),
-        (_, SocketAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::net::Ipv4Addr;
+
     use super::*;
+    use crate::network::Udp;
+    use crate::reachability::socket::source;
+
+    /// Makes the host refuse packets to this socket. Unlike a drop, it leaves the port to no other test.
+    async fn close(held: &UdpSocket) {
+        held.connect(held.local_addr().unwrap()).await.unwrap();
+    }
+
+    /// Like `check`, without the time limit that a busy machine could reach.
+    async fn response(local: IpAddr, to: SocketAddr) -> PortState {
+        let mut last_error = None;
+        let checking = send_and_wait(&Udp, local, to, &mut last_error);
+        let ended = tokio::time::timeout(Duration::from_secs(180), checking).await;
+        ended.unwrap().unwrap()
+    }
 
     #[tokio::test]
     async fn only_a_closed_port_refuses() {
@@ -161,13 +178,15 @@ mod tests {
             };
             let at = held.local_addr().unwrap();
             let unspecified = source("0.0.0.0".parse().unwrap(), at);
-            assert!(!is_refused(local, at).await, "{at} is held");
-            drop(held);
-            assert!(is_refused(local, at).await, "{at} is free");
-            assert!(
-                is_refused(unspecified, at).await,
-                "{at}, from the wildcard address"
-            );
+            assert!(!is_refused(&Udp, local, at).await, "{at} is held");
+            close(&held).await;
+            for from in [local, unspecified] {
+                let state = response(from, at).await;
+                assert!(
+                    matches!(state, PortState::Refused { proven: true }),
+                    "{at} from {from}: {state:?}"
+                );
+            }
         }
     }
 
@@ -176,14 +195,12 @@ mod tests {
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
         let held = UdpSocket::bind((local, 0)).await.unwrap();
         let at = held.local_addr().unwrap();
-        // Calls `send_and_wait` directly, because a busy machine could reach the time limit of `check`.
-        let asked = tokio::spawn(async move { send_and_wait(local, at, &mut None).await });
+        let asked = tokio::spawn(response(local, at));
         for _ in 0..3 {
             held.recv_from(&mut [0; 8]).await.unwrap();
         }
-        drop(held);
-        let ended = tokio::time::timeout(Duration::from_secs(60), asked).await;
-        let state = ended.unwrap().unwrap().unwrap();
+        close(&held).await;
+        let state = asked.await.unwrap();
         assert!(
             matches!(state, PortState::Refused { proven: true }),
             "{state:?}"
@@ -195,10 +212,10 @@ mod tests {
         let local = IpAddr::from(Ipv4Addr::LOCALHOST);
         let held = UdpSocket::bind((local, 0)).await.unwrap();
         let at = held.local_addr().unwrap();
-        let asked = tokio::spawn(is_refused(local, at));
+        let asked = tokio::spawn(response(local, at));
         let (bytes, from) = held.recv_from(&mut [0; 8]).await.unwrap();
         assert_eq!(bytes, 8, "the packet fills the 8-byte buffer");
         held.send_to(&[1, 2, 3], from).await.unwrap();
-        assert!(!asked.await.unwrap());
+        assert!(matches!(asked.await.unwrap(), PortState::Answered));
     }
 }

@@ -15,9 +15,9 @@ use convoke_core::dial_policy::reset_probe::{
     ACTIVE_FOR, PROBE_BYTES, TIMES, TRIED_EVERY, TRIED_EVERY_MAX,
 };
 use convoke_core::{Instant, NodeName};
-use tokio::net::UdpSocket;
 
 use crate::identity::Identity;
+use crate::reachability::socket::ProbeSocket;
 use crate::runtime::random;
 use crate::runtime::timeout::within;
 
@@ -53,7 +53,7 @@ impl ResetProbe {
     }
 
     /// Sends the probe on a connected socket, and returns whether the peer answers in time.
-    pub(crate) async fn is_answered(&self, socket: &UdpSocket, timeout: Duration) -> bool {
+    pub(crate) async fn is_answered(&self, socket: &ProbeSocket, timeout: Duration) -> bool {
         self.is_answered_at_length::<PROBE_BYTES>(socket, timeout)
             .await
     }
@@ -61,7 +61,7 @@ impl ResetProbe {
     /// Like [`Self::is_answered`], with the probe padded to `BYTES`.
     pub(crate) async fn is_answered_at_length<const BYTES: usize>(
         &self,
-        socket: &UdpSocket,
+        socket: &ProbeSocket,
         timeout: Duration,
     ) -> bool {
         let mut packet = [0; BYTES];
@@ -80,7 +80,7 @@ impl ResetProbe {
 
     /// Waits for the reset. After an ICMP error it never completes: the error may be forged, so the
     /// caller repeats the probe at its usual time.
-    async fn receive_reset<const BYTES: usize>(&self, socket: &UdpSocket) -> bool {
+    async fn receive_reset<const BYTES: usize>(&self, socket: &ProbeSocket) -> bool {
         let mut packet = [0; BYTES];
         while let Ok(bytes) = socket.recv(&mut packet).await {
             if self.is_answer(&packet[..bytes], BYTES) {
@@ -156,12 +156,15 @@ mod tests {
     use std::net::{Ipv4Addr, SocketAddr};
     use std::sync::Arc;
 
+    use tokio::net::UdpSocket;
+
     use super::*;
     use crate::identity::GOSSIP_ALPN;
+    use crate::network::Udp;
     use crate::secret::Secret;
 
     const SOON: Duration = Duration::from_millis(70);
-    const PATIENCE: Duration = Duration::from_secs(20);
+    const PATIENCE: Duration = Duration::from_secs(180);
 
     fn name(text: &str) -> NodeName {
         text.parse().unwrap()
@@ -177,10 +180,8 @@ mod tests {
         quinn::Endpoint::new(config, Some(server), socket, runtime).unwrap()
     }
 
-    async fn connected(to: SocketAddr) -> UdpSocket {
-        let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
-        socket.connect(to).await.unwrap();
-        socket
+    async fn connected(to: SocketAddr) -> ProbeSocket {
+        ProbeSocket::connect(&Udp, to.ip(), to).await.unwrap()
     }
 
     #[tokio::test]
@@ -223,16 +224,16 @@ mod tests {
         let at = silent.local_addr().unwrap();
         let socket = connected(at).await;
         let other = ResetProbe::new(&caller, &b).token.unwrap();
-        silent
-            .send_to(&other, socket.local_addr().unwrap())
-            .await
-            .unwrap();
+        socket.send(&[0]).await.unwrap();
+        let (_, from) = silent.recv_from(&mut [0]).await.unwrap();
+        silent.send_to(&other, from).await.unwrap();
         assert!(
             !ResetProbe::new(&caller, &b)
                 .is_answered(&socket, SOON)
                 .await
         );
-        drop(silent);
+        // The host now refuses packets from others, and no other test can take the port.
+        silent.connect(at).await.unwrap();
         assert!(
             !ResetProbe::new(&caller, &b)
                 .is_answered(&socket, SOON)

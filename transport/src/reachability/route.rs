@@ -59,7 +59,7 @@ impl RouteProblem {
 fn route_mtu(listen: IpAddr, to: SocketAddr) -> Option<i32> {
     use nix::sys::socket::{getsockopt, sockopt};
 
-    let socket = std::net::UdpSocket::bind((super::port_check::source(listen, to), 0)).ok()?;
+    let socket = std::net::UdpSocket::bind((super::socket::source(listen, to), 0)).ok()?;
     socket.connect(to).ok()?;
     getsockopt(&socket, sockopt::IpMtu).ok()
 }

@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use convoke_core::{Fingerprint, NodeId, NodeName};
 use dashmap::DashMap;
@@ -106,7 +106,9 @@ impl RpcClient {
     ) -> Result<Vec<Testimony>, RpcError> {
         let request = Request::Why(about.clone());
         match self.ask(view, member, &request, limit).await? {
-            Response::Why { findings, .. } => Ok(why::read(&findings, SystemTime::now())),
+            Response::Why { findings, .. } => {
+                Ok(why::read(&findings, self.shared.network.wall_clock()))
+            }
             _ => Err(malformed(member)),
         }
     }

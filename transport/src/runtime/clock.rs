@@ -24,8 +24,9 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    pub(crate) fn start() -> Self {
-        let wall = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+    /// Starts a clock. `wall` is the wall clock's current reading.
+    pub(crate) fn start(wall: SystemTime) -> Self {
+        let wall = wall.duration_since(SystemTime::UNIX_EPOCH);
         Self {
             started: tokio::time::Instant::now(),
             shown: Instant::ORIGIN + PAST + wall.unwrap_or(Duration::ZERO),
@@ -112,7 +113,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_step_moves_displayed_times_but_not_engine_time() {
-        let mut clock = Clock::start();
+        let mut clock = Clock::start(SystemTime::now());
         let now = clock.now();
         let wall = clock.wall(now);
         assert!(!clock.follow(now, wall + STEP_MIN));
@@ -126,7 +127,7 @@ mod tests {
 
     #[test]
     fn engine_time_starts_at_the_wall_clock() {
-        let clock = Clock::start();
+        let clock = Clock::start(SystemTime::now());
         let shown = clock.now() - (Instant::ORIGIN + PAST);
         let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         assert!(shown.abs_diff(wall) < Duration::from_secs(60));

@@ -21,7 +21,13 @@ pub(super) struct Conflicts {
 }
 
 impl Conflicts {
-    pub(super) fn push(&mut self, node: &NodeName, now: Instant, conflict: Conflict) {
+    pub(super) fn push(
+        &mut self,
+        node: &NodeName,
+        now: Instant,
+        wall: SystemTime,
+        conflict: Conflict,
+    ) {
         if now >= self.interval_end {
             (self.interval_end, self.logged) = (now + LOG_INTERVAL, 0);
         }
@@ -31,7 +37,7 @@ impl Conflicts {
             tracing::warn!(%node, key = %lost.key(), lost = %lost.writer(), kept = %kept.writer(), "a concurrent write overwrote a value");
         }
         self.bytes += bytes(&conflict);
-        self.kept.push_back((SystemTime::now(), conflict));
+        self.kept.push_back((wall, conflict));
         while (self.kept.len() > KEPT_MAX || self.bytes > KEPT_BYTES_MAX)
             && let Some((_, oldest)) = self.kept.pop_front()
         {

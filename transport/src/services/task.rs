@@ -27,6 +27,7 @@ use super::lock;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use crate::command::Command;
 use crate::quic::input::Input as DriverInput;
+use crate::quic::node_state::Shared;
 use crate::view::{MemberState, View};
 
 /// Inputs that are handled between two yields.
@@ -102,7 +103,7 @@ impl Task {
     }
 
     pub(super) fn now(&self) -> Now {
-        now(self.links.shared.now())
+        now(&self.links.shared)
     }
 
     /// Runs until the node ends. `self` is boxed, so that the future does not reserve space for it twice.
@@ -353,8 +354,9 @@ impl Task {
             KvChange::Conflict(conflict) => {
                 lock(&self.links.stats).kv_conflicts += 1;
                 let shared = &self.links.shared;
+                let (now, wall) = (shared.now(), shared.network.wall_clock());
                 self.conflicts
-                    .push(shared.name(), shared.now(), conflict.clone());
+                    .push(shared.name(), now, wall, conflict.clone());
                 conflicts::bytes(conflict)
             }
             _ => ITEM_BYTES,
@@ -414,8 +416,11 @@ fn log_change(node: &NodeName, before: &Lifecycle, after: &Lifecycle) {
     }
 }
 
-pub(super) fn now(instant: Instant) -> Now {
-    let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+pub(super) fn now(shared: &Shared) -> Now {
+    let (instant, wall) = (shared.now(), shared.network.wall_clock());
+    let wall = wall
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .unwrap_or_default();
     let wall_ms = u64::try_from(wall.as_millis()).unwrap_or(u64::MAX);
     Now { instant, wall_ms }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use convoke_core::{Engine, NodeId};
 
+use crate::network::{Network, Udp};
 use crate::runtime::clock::Clock;
 use crate::view::View;
 use crate::view::publish::{Published, Publisher};
@@ -19,8 +20,12 @@ pub struct LonePublisher {
 impl LonePublisher {
     /// Publishes the first view, with all of the engine's members.
     pub fn new(engine: &Engine) -> Self {
-        let (clock, local) = (Clock::start(), engine.profile().name.clone());
-        let (publisher, published) = Publisher::new(engine, clock, "convoke".into(), local);
+        let (clock, local) = (
+            Clock::start(Udp.wall_clock()),
+            engine.profile().name.clone(),
+        );
+        let (publisher, published) =
+            Publisher::new(engine, clock, Arc::new(Udp), "convoke".into(), local);
         Self {
             publisher,
             published,

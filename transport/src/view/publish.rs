@@ -5,7 +5,6 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::SystemTime;
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
@@ -14,6 +13,7 @@ use dashmap::DashMap;
 use tokio::sync::Notify;
 
 use crate::events::{Notice, Notices, Subscriptions};
+use crate::network::Network;
 use crate::runtime::clock::Clock;
 use crate::stats::{EventCounts, NodeStats};
 use crate::view::members::Members;
@@ -60,6 +60,8 @@ pub(crate) struct Publisher {
     published: Arc<Published>,
     notices: Notices,
     clock: Clock,
+    /// The source of the wall clock that `clock` follows.
+    network: Arc<dyn Network>,
     cluster_name: Arc<str>,
     local: NodeName,
     members: Members,
@@ -81,6 +83,7 @@ impl Publisher {
     pub(crate) fn new(
         engine: &Engine,
         clock: Clock,
+        network: Arc<dyn Network>,
         cluster_name: Arc<str>,
         local: NodeName,
     ) -> (Self, Arc<Published>) {
@@ -113,6 +116,7 @@ impl Publisher {
             published: published.clone(),
             notices,
             clock,
+            network,
             cluster_name,
             local,
             members: Members::new(),
@@ -189,7 +193,7 @@ impl Publisher {
     /// receives an event finds its effect in the view.
     pub(crate) fn publish(&mut self, engine: &Engine, now: Instant) {
         let is_due = now - self.stats_at >= STATS_INTERVAL;
-        if is_due && self.clock.follow(now, SystemTime::now()) {
+        if is_due && self.clock.follow(now, self.network.wall_clock()) {
             self.refresh_members(engine);
         }
         if std::mem::take(&mut self.changed) {
