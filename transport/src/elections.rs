@@ -1,4 +1,4 @@
-//! Leader election with fencing tokens: run something on exactly one node.
+//! Leader election with fencing tokens: run something on at most one node at a time.
 //!
 //! ```no_run
 //! use convoke::elections::{ElectionName, LEASE_DEFAULT};

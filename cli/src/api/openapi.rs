@@ -28,7 +28,7 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
 #[openapi(
     info(
         title = "Convoke",
-        description = "The HTTP API of a Convoke node. GET requests from loopback, and all requests on the control socket, need no token."
+        description = "The HTTP API of a Convoke node. Requests on the control socket need no token. Nor do GET requests from loopback, unless http.trust_loopback is false."
     ),
     paths(
         cluster::diagnose,
