@@ -12,6 +12,11 @@ const START_FLAGS: &str = "--node-name a@192.0.2.1 --discovery static --seed b@1
     --set cluster.autoheal=false --interface eth0 --http-listen off --handler user=a \
     --handler query:load=b";
 
+/// The flags that `run` and `lead` share.
+const CHECK_FLAGS: &str = "--check-http https://192.0.2.1/health --check-tcp 192.0.2.1:80 \
+    --check-command true --check-interval 50ms --check-timeout 1h --check-passes 1 \
+    --check-failures 100 --check-name web --check-ca-file ca.pem";
+
 /// The last word of each command lists alternatives, separated by `|`.
 const COMMANDS: &[&str] = &[
     "start|members|monitor|demo|man",
@@ -87,6 +92,14 @@ const COMMANDS: &[&str] = &[
     "leader job --json --watch",
     "monitor --filter leader_elected,leader_ended",
     "config import serf.json",
+    // Since 0.1.3.
+    "measure",
+    "measure --json --plot a.svg --timeout 5s --sample 2048 --markers 1|100",
+    "leader --stale --json --watch",
+    "leader job --stale|--step-down",
+    "leader --json --raise-floor 0|8000000000000000",
+    "owner key --prefer-local-zone --stale",
+    "secret generate --token --out read.token",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {
@@ -113,8 +126,16 @@ fn released_command_lines_parse() {
 }
 
 #[test]
-fn the_released_forms_of_lead_parse() {
-    for line in ["lead job -- true", "lead job --lease 5s -- sleep --help"] {
+fn the_released_forms_of_lead_and_run_parse() {
+    for line in [
+        "lead job -- true",
+        "lead job --lease 5s -- sleep --help",
+        "lead job --wait 0 --wait-exit-code 0 -- true",
+        &format!("lead job --wait 5s {CHECK_FLAGS} -- true"),
+        "run --tag a=1 -- sleep --help",
+        "run --tag a=1 --tag b=2 --stop-delay 0s --ttl 1s -- true",
+        &format!("run --tag a=1 --ttl 1h {CHECK_FLAGS} -- true"),
+    ] {
         assert_eq!(error(line), None, "convoke {line}");
     }
 }

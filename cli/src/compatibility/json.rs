@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use convoke::{
-    Downed, Event, MemberEvent, Notice, PartitionKind, SplitBrain, Testimony, Way, What, Witness,
+    Downed, Event, MemberEvent, Notice, PartitionKind, SplitBrain, Testimony, Uncertainty, Way,
+    What, Witness,
 };
 use convoke_core::output::Partition;
 use convoke_core::{Admission, Incarnation, Instance, Instant, Life, NodeName, Profile};
@@ -12,6 +13,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::model::holds::{CheckReport, HoldEvent};
+use crate::model::measure::MeasureEvent;
 use crate::model::services::{KvEvent, QueryEvent, USER_EVENTS_MISSED};
 use crate::model::why::Account;
 use crate::model::{
@@ -76,6 +79,31 @@ fn the_services_keep_the_names_and_fields_of_their_rare_objects() {
     assert_round_trip::<QueryEvent>(&answer);
     assert_round_trip::<EventObject>(&gap);
     assert_eq!(USER_EVENTS_MISSED, "user_events_missed");
+}
+
+#[test]
+fn holds_checks_and_measurements_keep_the_names_and_fields_of_their_rare_objects() {
+    assert_round_trip::<HoldEvent>(&json!({"event": "ended", "reason": "a"}));
+    assert_round_trip::<MeasureEvent>(&json!({"event": "progress", "share": 0.5}));
+    assert_round_trip::<MeasureEvent>(&json!({"event": "failed", "reason": "a"}));
+    for state in ["starting", "passing", "failing", "damped", "blocked"] {
+        let report = json!({"name": "web", "state": state, "output": "a"});
+        assert_round_trip::<CheckReport>(&report);
+        let report: CheckReport = serde_json::from_value(report).unwrap();
+        assert_eq!(report.state.as_str(), state);
+    }
+}
+
+#[test]
+fn uncertainties_keep_their_names() {
+    for (uncertainty, word) in [
+        (Uncertainty::NotReached, "not_reached"),
+        (Uncertainty::Isolated, "isolated"),
+        (Uncertainty::Down, "down"),
+        (Uncertainty::Stalled, "stalled"),
+    ] {
+        assert_eq!(uncertainty.as_str(), word);
+    }
 }
 
 #[test]

@@ -3,7 +3,8 @@
 //! `golden.txt` holds that commit's output for the samples in these tests. A failure means that
 //! this build and a released node would misread each other: fix the code and keep the fixture.
 //!
-//! What release 0.1.1 added is pinned in `voting::golden` and `tests/services/released.rs`.
+//! The sample `marker` is from release 0.1.3 (801713c). What else later releases added is pinned in
+//! `voting::golden` and `tests/services/released.rs`.
 
 pub(crate) mod golden;
 mod hashes;

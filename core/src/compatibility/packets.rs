@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use super::golden::{assert_golden, golden};
 use super::samples::{messages, packet};
-use crate::codec::{HEADER_BYTES, decode, encode};
+use crate::codec::{HEADER_BYTES, decode, decode_marker, encode, encode_marker};
+use crate::marker::{Marker, MarkerPacket, is_supported_by};
+use crate::message::ClusterTag;
 
 #[test]
 fn messages_encode_to_the_released_bytes() {
@@ -41,4 +43,19 @@ fn an_unknown_kind_is_skipped() {
     let (header, message) = ping.split_at(HEADER_BYTES);
     let extended = [header, &[255, 2, 0xaa, 0xbb], message].concat();
     assert_eq!(decode(&extended).unwrap(), decode(&ping).unwrap());
+}
+
+#[test]
+fn a_marker_matches_release_0_1_3() {
+    let packet = MarkerPacket {
+        cluster: ClusterTag(0xc1c2_c3c4),
+        marker: Marker {
+            run: 0x1112_1314_1516_1718,
+            index: 300,
+        },
+    };
+    assert_golden("marker", &encode_marker(&packet));
+    assert_eq!(decode_marker(&golden("marker")), Ok(Some(packet)));
+    let versions = ["0.1.2", "0.1.2+keys", "0.1.3", "0.1.3+keys"];
+    assert_eq!(versions.map(is_supported_by), [false, false, true, true]);
 }

@@ -3,6 +3,7 @@
 //! Other releases read both. Add fixtures to `golden/`, but never change an existing one.
 
 mod stored;
+mod trailers;
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use convoke_core::ClusterId;
 
 use super::golden::{assert_golden, golden};
 use crate::identity::{GOSSIP_ALPN, HELLO_ALPN, RPC_ALPN, SERVICES_ALPN};
-use crate::quic::hello::Hello;
+use crate::quic::hello::{Hello, RpcHello};
 use crate::quic::link::Close;
 
 #[test]
@@ -45,5 +45,20 @@ fn introductions_match_the_release() {
         };
         assert_golden(name, &postcard::to_stdvec(&introduction).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(introduction));
+    }
+}
+
+#[test]
+fn the_rpc_port_follows_the_introduction_since_0_1_3() {
+    let hello: Hello = postcard::from_bytes(&golden("introduction")).unwrap();
+    let blocked = "192.0.2.1:5372".parse().unwrap();
+    for (name, unreached) in [
+        ("introduction.rpc", None),
+        ("introduction.rpc.unreached", Some(blocked)),
+    ] {
+        let port = 5371;
+        let message = (hello.clone(), Some(RpcHello { port, unreached }));
+        assert_golden(name, &postcard::to_stdvec(&message).unwrap());
+        assert_eq!(postcard::from_bytes(&golden(name)), Ok(message));
     }
 }

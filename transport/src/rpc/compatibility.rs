@@ -1,8 +1,9 @@
-//! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 and 0.1.1.
+//! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 to 0.1.3.
 
-use convoke_core::{ClusterId, Fingerprint};
+use convoke_core::{Admission, ClusterId, Fingerprint, NodeName};
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
+use crate::absent::{Absentee, Absentees};
 use crate::compatibility::golden::{assert_golden, golden};
 use crate::credentials::store::{Step, StepError};
 use crate::security::{CertificateStatus, CredentialStatus, Mode};
@@ -21,6 +22,10 @@ fn requests_match_the_release() {
         secret: SECRET.parse().unwrap(),
         in_use: vec!["old".into()],
     };
+    let absent = Request::Absent {
+        known: 70_001,
+        after: Some("convoke@127.0.0.1".parse::<NodeName>().unwrap().id()),
+    };
     for (name, request) in [
         ("request.fingerprint", Request::Fingerprint),
         ("request.why", Request::Why(about)),
@@ -29,6 +34,9 @@ fn requests_match_the_release() {
         ("request.rotate.install", rotate(install)),
         ("request.rotate.switch", rotate(Step::Switch("new".into()))),
         ("request.rotate.retire", rotate(Step::Retire("new".into()))),
+        ("request.draining", Request::Draining),
+        ("request.absent", absent),
+        ("request.markers", Request::Markers { run: 70_001 }),
     ] {
         assert_golden(name, &postcard::to_stdvec(&request).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(request));
@@ -46,6 +54,11 @@ fn responses_match_the_release() {
     let findings = vec![golden("finding.accused"), golden("finding.refuted")];
     let address = Some("192.0.2.1:18083".parse().unwrap());
     let rotate = |result| Response::Rotate { cluster, result };
+    let draining = Response::Draining {
+        cluster,
+        connections: 300,
+    };
+    let ages = vec![(0, 70_001), (300, 5)];
     for (name, response) in [
         ("response.unknown", Response::Unknown),
         ("response.fingerprint", fingerprint),
@@ -66,6 +79,9 @@ fn responses_match_the_release() {
             "response.rotate.failed",
             rotate(Err(StepError::Failed("full".into()))),
         ),
+        ("response.draining", draining),
+        ("response.absent", absent()),
+        ("response.markers", Response::Markers { cluster, ages }),
     ] {
         assert_golden(name, &postcard::to_stdvec(&response).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(response));
@@ -96,5 +112,20 @@ fn credentials() -> Response {
         cluster: CLUSTER,
         running: 70_001,
         status: Box::new(status),
+    }
+}
+
+fn absent() -> Response {
+    let mut page = Absentees::default();
+    page.insert(Absentee {
+        name: "a@192.0.2.1".parse().unwrap(),
+        admission: Admission(2),
+        listed: 300,
+    });
+    page.overflow = Some("old".into());
+    Response::Absent {
+        cluster: CLUSTER,
+        page: Some(page),
+        has_more: true,
     }
 }

@@ -8,7 +8,7 @@ use super::{HIGHER_BALLOT, STARTED_MS, ill_formed_sets, proposal, set_of};
 use crate::member::Incarnation;
 use crate::voting::lease::{Lease, Ledger};
 use crate::voting::message::Body;
-use crate::voting::record::{Basis, VoteRecord};
+use crate::voting::record::{Basis, Origin, VoteRecord};
 
 const RECORDS: &str = include_str!("records.json");
 
@@ -72,6 +72,21 @@ fn a_merged_history_adds_keys_to_the_ledger() {
     });
     assert_eq!(json!(ledger), expected);
     assert_eq!(serde_json::from_value::<Ledger>(expected).unwrap(), ledger);
+}
+
+#[test]
+fn an_origin_adds_one_key_to_the_record() {
+    for (origin, word) in [(Origin::Founded, "founded"), (Origin::Joined, "joined")] {
+        let mut record = VoteRecord::new(Incarnation(STARTED_MS), Basis::Joined);
+        let mut expected = json!(record);
+        expected["origin"] = json!(word);
+        record.set_origin(origin);
+        assert_eq!(json!(record), expected);
+        assert_eq!(
+            serde_json::from_value::<VoteRecord>(expected).unwrap(),
+            record
+        );
+    }
 }
 
 #[test]

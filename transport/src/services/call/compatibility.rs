@@ -1,4 +1,4 @@
-//! Pins the requests and responses of calls to release 0.1.1.
+//! Pins the requests and responses of calls to releases 0.1.1 and later.
 
 use std::time::Duration;
 
@@ -26,6 +26,7 @@ fn responses_match_the_release() {
         ("call.busy", Response::Busy),
         ("call.refused", Response::Refused),
         ("call.timeout", Response::Timeout),
+        ("call.draining", Response::Draining),
     ] {
         assert_golden(name, &postcard::to_stdvec(&response).unwrap());
         let decoded: Response = postcard::from_bytes(&golden(name)).unwrap();

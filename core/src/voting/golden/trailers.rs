@@ -1,0 +1,56 @@
+//! Pins the fields that release 0.1.3 appends to a vote, after the disk reports.
+
+use super::{BALLOT, body_of, confirmed, fixture, fixture_name, packet, voter};
+use crate::codec::{decode_vote, encode_vote};
+use crate::config::{Config, QuorumRule, SplitBrain};
+use crate::voting::disputes::Rules;
+use crate::voting::message::{Body, VotePacket};
+
+/// An empty list of disk reports.
+const NO_DISKS: &[u8] = &[0];
+
+#[track_caller]
+fn assert_trailer(packet: VotePacket, trailer: &[u8]) {
+    let (plain, bytes) = (
+        fixture(fixture_name(&packet.vote.body)),
+        encode_vote(&packet),
+    );
+    assert_eq!(
+        body_of(&bytes),
+        [body_of(&plain), NO_DISKS, trailer].concat()
+    );
+    assert_eq!(decode_vote(&bytes), Ok(Some(packet)));
+}
+
+#[test]
+fn the_rules_follow_a_query_and_a_status() {
+    for (quorum, split_brain, trailer) in [
+        (QuorumRule::Majority, SplitBrain::Off, [0, 0]),
+        (QuorumRule::Majority, SplitBrain::KeepMajority, [0, 1]),
+        (QuorumRule::Majority, SplitBrain::KeepOldest, [0, 2]),
+        (QuorumRule::None, SplitBrain::DownAll, [1, 3]),
+        (QuorumRule::Static(3), SplitBrain::StaticQuorum(5), [5, 9]),
+    ] {
+        let rules = Some(Rules::of(&Config {
+            quorum,
+            split_brain,
+            ..Config::lan()
+        }));
+        for body in [Body::Query(300), Body::Status(Some(300))] {
+            let plain = packet(confirmed(), body);
+            assert_trailer(VotePacket { rules, ..plain }, &trailer);
+        }
+    }
+}
+
+#[test]
+fn the_known_members_follow_a_prepare() {
+    let prepare = VotePacket {
+        known: Some(vec![voter(1).id()]),
+        ..packet(confirmed(), Body::Prepare(BALLOT))
+    };
+    assert_trailer(
+        prepare,
+        &[1, 0x08, 0x9d, 0xfb, 0x01, 0xf9, 0x24, 0x38, 0x61],
+    );
+}
