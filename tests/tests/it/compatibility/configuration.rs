@@ -15,6 +15,7 @@ const CHOICES: &[(&str, &str)] = &[
     ("node.port_mapping", "conventional epmd"),
     ("cluster.discovery", "manual static mcast dns etcd k8s"),
     ("cluster.autoclean", "never 10m"),
+    ("cluster.founder", "any none"),
     ("cluster.quorum", "majority static:2 none"),
     ("cluster.quorum_tie", "none oldest"),
     (
@@ -34,7 +35,7 @@ const CHOICES: &[(&str, &str)] = &[
 #[test]
 fn every_released_key_is_read_from_every_source() {
     assert_keys_are_read(FILE);
-    for release in ["0.1.1", "0.1.2"] {
+    for release in ["0.1.1", "0.1.2", "0.1.3"] {
         assert_keys_are_read(&FILE.replace("compatibility/", &format!("compatibility/{release}/")));
     }
 }
@@ -56,6 +57,25 @@ fn assert_keys_are_read(path: &str) {
     for source in &mut sources {
         let shown = show(source);
         for (key, value) in &released {
+            assert_eq!(shown.get(key), Some(value), "{key} in {source:?}");
+        }
+    }
+}
+
+#[test]
+fn every_released_field_of_a_check_is_read_from_every_source() {
+    let path = FILE.replace("configuration.toml", "0.1.3/checks.toml");
+    let text = std::fs::read_to_string(&path).unwrap();
+    let inline = text.parse::<Table>().unwrap()["node"]["checks"].to_string();
+    let fleet = Fleet::new();
+    let mut sources = [(); 3].map(|()| fleet.command(&["config", "show"]));
+    let [file, variable, flag] = &mut sources;
+    file.args(["--config", &path]);
+    variable.env("CONVOKE_NODE_CHECKS", &inline);
+    flag.args(["--set", &format!("node.checks={inline}")]);
+    for source in &mut sources {
+        let shown = show(source);
+        for (key, value) in &parse(&text) {
             assert_eq!(shown.get(key), Some(value), "{key} in {source:?}");
         }
     }

@@ -1,4 +1,5 @@
-//! The variables and the standard input that release 0.1.1 gives a handler.
+//! The variables and the standard input that release 0.1.1 gives a handler, and the variables
+//! that later releases give the commands of `lead` and `run`.
 
 use convoke_tests::{Fleet, eventually};
 
@@ -32,4 +33,18 @@ fn handlers_keep_their_variables_and_input() {
     wait_for(format!("user_event|e|{sender}|1|{local}|1\n"));
     wait_for(format!("query|q|{sender}||{local}|2\n"));
     wait_for(format!("call|c|{sender}||{local}|3\n"));
+}
+
+#[test]
+fn the_commands_of_lead_and_run_keep_their_variables() {
+    let launch = Fleet::new().launch(1);
+    let node = launch.env("CONVOKE_CLUSTER_EXPECT", "1").start();
+    let print = |command: &str, variable: &str| {
+        let line = format!("{command} -- printenv {variable}");
+        let run = node.convoke(&Vec::from_iter(line.split(' ')));
+        run.expect_code(0).stdout.trim_end().to_owned()
+    };
+    assert_eq!(print("run --tag a=1", "CONVOKE_NODE_NAME"), node.name);
+    assert_eq!(print("lead job", "CONVOKE_NODE_NAME"), node.name);
+    assert_eq!(print("lead job", "CONVOKE_ELECTION"), "job");
 }

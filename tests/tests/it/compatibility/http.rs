@@ -1,5 +1,6 @@
 //! Replays the `http.json` files on the control socket of a real node. They record sessions with the
 //! released binaries. In those files, `$1` to `$3` stand for node names; only the first two nodes run.
+//! `$id` stands for the `id` of the latest hold.
 
 use std::io::{BufRead, read_to_string};
 use std::time::Instant;
@@ -21,8 +22,10 @@ struct Exchange {
     meanwhile: Option<String>,
     /// A CLI command whose output must also match `response`.
     command: Option<String>,
+    /// The output of `command`, if it differs from `response`.
+    printed: Option<Value>,
     status: u16,
-    content_type: String,
+    content_type: Option<String>,
     /// For an event stream, an array of events.
     response: Value,
 }
@@ -42,11 +45,23 @@ fn the_routes_of_0_1_2_keep_their_status_codes_and_fields() {
     replay_session(include_str!("0.1.2/http.json"));
 }
 
+#[test]
+fn the_routes_of_0_1_3_keep_their_status_codes_and_fields() {
+    replay_session(include_str!("0.1.3/http.json"));
+    let fleet = Fleet::new();
+    let launch = fleet.launch(1).env("CONVOKE_CLUSTER_EXPECT", "3");
+    replay_on(
+        &fleet,
+        &launch.start(),
+        include_str!("0.1.3/http-unreached.json"),
+    );
+}
+
 fn replay_session(session: &str) {
     let fleet = Fleet::new();
     let seed = fleet
         .launch(2)
-        .args(&["--handler", "call:upper=tr a-z A-Z"])
+        .args(&["--tag", "zone=b", "--handler", "call:upper=tr a-z A-Z"])
         .start();
     let args = ["--tag", "zone=a", "--seed", &seed.name];
     let node = fleet
@@ -55,22 +70,35 @@ fn replay_session(session: &str) {
         .args(&["--handler", "query:bad=false"])
         .start();
     Node::wait_until_one(&[&node, &seed]);
+    replay_on(&fleet, &node, session);
+}
 
+fn replay_on(fleet: &Fleet, node: &Node, session: &str) {
     let mut session = session.to_owned();
     for n in 1..=3 {
         session = session.replace(&format!("${n}"), &fleet.name(n));
     }
-    let mut campaigns = Vec::new();
-    for exchange in serde_json::from_str::<Vec<Exchange>>(&session).expect("valid JSON") {
+    let (mut open, mut id) = (Vec::new(), String::new());
+    for mut exchange in serde_json::from_str::<Vec<Exchange>>(&session).expect("valid JSON") {
+        exchange.request = exchange.request.replace("$id", &id);
         // Some fields, such as the round-trip time, are null at first.
-        let stream = eventually(&exchange.request, || replay(&node, &exchange));
-        // Keep the streams of campaigns open, because closing one ends its campaign.
-        campaigns.extend(exchange.request.contains("/campaign").then_some(stream));
+        let (stream, response) = eventually(&exchange.request, || replay(node, &exchange));
+        // Keep the streams of campaigns and holds open, because they end with their streams.
+        if exchange.request.contains("/campaign") || exchange.request.ends_with("/holds") {
+            response[0]["id"]
+                .as_str()
+                .unwrap_or_default()
+                .clone_into(&mut id);
+            open.push(stream);
+        }
         if let Some(command) = &exchange.command {
             eventually(command, || {
                 let run = node.convoke(&command.split(' ').collect::<Vec<_>>());
                 let printed = serde_json::from_str(&run.stdout).map_err(|_| format!("{run:?}"))?;
-                shape::check(&printed, &exchange.response)
+                shape::check(
+                    &printed,
+                    exchange.printed.as_ref().unwrap_or(&exchange.response),
+                )
             });
         }
     }
@@ -91,7 +119,8 @@ fn the_event_stream_keeps_its_framing_and_fields() {
     assert_eq!(shape::check(&event, &expected), Ok(()));
 }
 
-fn replay(node: &Node, exchange: &Exchange) -> Result<impl BufRead + use<>, String> {
+/// Returns the open stream and the response.
+fn replay(node: &Node, exchange: &Exchange) -> Result<(impl BufRead + use<>, Value), String> {
     let body = exchange
         .body
         .as_ref()
@@ -102,25 +131,26 @@ fn replay(node: &Node, exchange: &Exchange) -> Result<impl BufRead + use<>, Stri
     let (name, value) = header.split_once(": ").expect("a name and a value");
     let request = Request::new(&exchange.request, body).header(name, value);
     let (head, mut stream) = node.api().open(&request)?;
-    let expected = (exchange.status, Some(exchange.content_type.as_str()));
+    let expected = (exchange.status, exchange.content_type.as_deref());
     if (head.status, head.header("content-type")) != expected {
         return Err(format!("expected {expected:?}: {head:?}"));
     }
     if let Some(command) = &exchange.meanwhile {
         node.convoke(&command.split(' ').collect::<Vec<_>>());
     }
-    if exchange.content_type == "text/event-stream" {
-        return check_events(&mut stream, &exchange.response).map(|()| stream);
+    if expected.1 == Some("text/event-stream") {
+        return check_events(&mut stream, &exchange.response).map(|events| (stream, events));
     }
     let body = read_to_string(&mut stream).map_err(|error| error.to_string())?;
     let parsed = serde_json::from_str(&body).ok();
-    let parsed = parsed.filter(|_| exchange.content_type.ends_with("json"));
-    shape::check(&parsed.unwrap_or_else(|| json!(body)), &exchange.response).map(|()| stream)
+    let parsed = parsed.filter(|_| expected.1.is_some_and(|it| it.ends_with("json")));
+    let response = parsed.unwrap_or_else(|| json!(body));
+    shape::check(&response, &exchange.response).map(|()| (stream, response))
 }
 
 /// Reads until the expected events have arrived or `TIMEOUT` has passed. A read timeout is not
 /// enough, because each keep-alive line resets it.
-fn check_events(stream: impl BufRead, expected: &Value) -> Result<(), String> {
+fn check_events(stream: impl BufRead, expected: &Value) -> Result<Value, String> {
     let (began, mut events) = (Instant::now(), Vec::new());
     for line in stream.lines().map_while(Result::ok) {
         let event = line.strip_prefix("data:").map(str::parse::<Value>);
@@ -129,5 +159,5 @@ fn check_events(stream: impl BufRead, expected: &Value) -> Result<(), String> {
             break;
         }
     }
-    shape::check(&json!(events), expected)
+    shape::check(&json!(events), expected).map(|()| json!(events))
 }

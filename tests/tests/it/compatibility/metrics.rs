@@ -1,4 +1,4 @@
-//! The names, types and labels of the metrics of releases 0.1.1 and 0.1.2.
+//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.3.
 //!
 //! Each line of `metrics.txt` has a metric's name, type and labels. A label with a fixed set of
 //! values also lists them.
@@ -10,11 +10,14 @@ use convoke_tests::http::Request;
 fn released_metrics_keep_their_names_types_and_labels() {
     let fleet = Fleet::new();
     let dns = fleet.address(1).to_string();
-    let node = fleet.launch(1).env("CONVOKE_DNS_LISTEN", dns).start();
+    let launch = fleet.launch(1).env("CONVOKE_DNS_LISTEN", dns);
+    let checks = r#"{web = {command = "true"}}"#;
+    let node = launch.env("CONVOKE_NODE_CHECKS", checks).start();
     let page = Request::get("/metrics").send(node.http_address()).body;
     let released = [
         include_str!("0.1.1/metrics.txt"),
         include_str!("0.1.2/metrics.txt"),
+        include_str!("0.1.3/metrics.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let words: Vec<_> = line.split(' ').collect();

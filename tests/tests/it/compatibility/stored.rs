@@ -4,6 +4,8 @@
 //! the middle of a rotation, and a CA that issued three certificates and revoked one.
 //! `0.1.2/stored` has the data directory of a sole voter that had reaped a member and was killed
 //! while it led an election.
+//! `0.1.3/stored` has that of a node that had founded its cluster, and was killed while it held a tag
+//! and led an election above a raised floor.
 
 use std::fs;
 use std::process::Command;
@@ -142,5 +144,29 @@ fn the_released_lease_ledger_and_record_of_reaped_members_open_whole() {
     let absent: Value = read(node.data_dir().join("absent.json")).parse().unwrap();
     let reaped = json!({"absent": {"members": [{"name": "c@127.0.0.3", "admission": 1}]}});
     assert_eq!(shape::check(&absent, &reaped), Ok(()));
+    assert_nothing_is_set_aside(&node);
+}
+
+#[test]
+fn the_released_record_of_a_founder_opens_with_its_raised_floor() {
+    const TOKEN: u64 = 6_000_000_000_000_001;
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.3").env("CONVOKE_CLUSTER_EXPECT", "1");
+    let launch = launch.args(&["--discovery", "static", "--seed", NAME]);
+    let node = launch.args(&["--secret-file", "secret"]).start();
+    wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
+    let view = node.view();
+    assert!(view.cluster.voting.epoch >= Some(4_192_839_582));
+    assert_eq!(
+        json!(view.member(NAME).unwrap().tags),
+        json!({"plain": "1"})
+    );
+
+    // The floor also applies to an election that has had no leader.
+    for (name, least) in [("job", TOKEN + 1), ("other", TOKEN)] {
+        let led = node.convoke(&["lead", name, "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
+        let token: u64 = led.expect_code(0).stdout.trim().parse().unwrap();
+        assert!(token >= least, "{name}: {token}");
+    }
     assert_nothing_is_set_aside(&node);
 }

@@ -1,0 +1,48 @@
+//! Pins what `helm upgrade` and `helm template` need from the chart to replace a released one.
+//!
+//! `released/` has the default values of each release, and the parts of its objects that an upgrade
+//! must keep: their names, the keys of the Secret, and the immutable fields of the StatefulSet.
+
+use serde_json::{Value, json};
+
+use super::{find, render};
+
+/// The default values of each release, and what its chart rendered from them.
+const RELEASES: [(&str, &str); 2] = [
+    (
+        include_str!("released/0.1.2-values.yaml"),
+        include_str!("released/0.1.2.json"),
+    ),
+    (
+        include_str!("released/0.1.3-values.yaml"),
+        include_str!("released/0.1.3.json"),
+    ),
+];
+
+#[test]
+fn released_values_give_objects_that_can_replace_the_released_ones() {
+    for (values, released) in RELEASES {
+        assert_can_replace(&serde_saphyr::from_str(values).unwrap(), released);
+    }
+}
+
+/// Without access to the cluster, the chart cannot look up the size of the existing volumes.
+#[test]
+fn the_default_values_give_objects_that_can_replace_those_of_0_1_3() {
+    assert_can_replace(&json!({}), RELEASES[1].1);
+}
+
+fn assert_can_replace(values: &Value, released: &str) {
+    let released: Value = released.parse().expect("it is JSON");
+    let objects = render("shop", values);
+    for (kind, name) in released["names"].as_object().expect("names by kind") {
+        assert_eq!(find(&objects, kind)["metadata"]["name"], *name, "{kind}");
+    }
+    for key in super::list(&released["secret_keys"]).filter_map(Value::as_str) {
+        assert!(find(&objects, "Secret")["data"][key].is_string(), "{key}");
+    }
+    let spec = &find(&objects, "StatefulSet")["spec"];
+    for (field, value) in released["immutable"].as_object().expect("fields") {
+        assert_eq!(spec[field], *value, "{field}");
+    }
+}
