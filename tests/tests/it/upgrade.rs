@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks between a release and the current build.
 //!
 //! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints for a release. Without
-//! it, the tests use 0.1.2. The tests in this file work with any release.
+//! it, the tests use 0.1.3. The tests in this file work with any release.
 
 mod elections;
 mod services;
@@ -17,6 +17,8 @@ use convoke_tests::{
     without_package_variables,
 };
 use serde_json::Value;
+
+use crate::elections::Process;
 
 const BUILD_LIMIT: Duration = Duration::from_secs(1800);
 /// Long enough for an unanswered probe to become a failure with the default timers.
@@ -55,14 +57,20 @@ fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
 }
 
 #[test]
-fn measure_names_the_members_that_are_too_old_and_does_not_disturb_them() {
+fn measure_times_the_members_that_support_markers_and_names_the_others() {
     let released = released_binary();
     let (old, new) = (Some(&*released), None);
     let nodes = start_cluster(&Fleet::new(), &[new, old, old, new, old, new]);
-    let report = json(&nodes[0].convoke(&["measure", "--markers", "3", "--json"]));
-    let too_old = [1, 2, 4].map(|n| &nodes[n].name);
-    assert_eq!(report["too_old"], serde_json::json!(too_old));
-    assert_eq!(report["all"]["time_ms"]["samples"], 6);
+    let (origins, too_old) = match is_at_least(&released, [0, 1, 3]) {
+        true => (&nodes[..2], Vec::new()),
+        false => (&nodes[..1], [1, 2, 4].map(|n| &nodes[n].name).into()),
+    };
+    for origin in origins {
+        let report = json(&origin.convoke(&["measure", "--markers", "3", "--json"]));
+        assert_eq!(report["too_old"], serde_json::json!(too_old));
+        let reached = nodes.len() - 1 - too_old.len();
+        assert_eq!(report["all"]["time_ms"]["samples"], 3 * reached);
+    }
     wait_until_healthy(&nodes);
     for node in &nodes {
         assert_no_failure(node);
@@ -97,6 +105,17 @@ fn each_command_line_operates_a_node_of_the_other_version() {
         let fleet = Fleet::new();
         let nodes = start_cluster(&fleet, &[server, client, client]);
         let peer = nodes[1].name.as_str();
+        let command = |binary| launch(&fleet, 1, binary).command(&["--node", &nodes[0].name]);
+        if is_at_least(&released, [0, 1, 3]) {
+            assert_held_tag_spreads(command(client), &nodes);
+            let diagnosis = json(&run(command(client).args(["diagnose", peer, "--json"])));
+            let steps = diagnosis["steps"].as_array().unwrap();
+            let rpc = steps.iter().find(|step| step["step"] == "rpc").unwrap();
+            assert_eq!(rpc["outcome"], "ok", "{diagnosis}");
+        } else if server.is_none() {
+            // The release cannot hold tags, but follows those of other members.
+            assert_held_tag_spreads(command(server), &nodes);
+        }
         for args in [
             &["cluster", "status", "--wait-converged"][..],
             &["members"],
@@ -106,8 +125,7 @@ fn each_command_line_operates_a_node_of_the_other_version() {
             &["cluster", "leave"],
             &["cluster", "join", peer],
         ] {
-            let mut command = launch(&fleet, 1, client).command(&["--node", &nodes[0].name]);
-            run(command.args(args)).expect_code(0);
+            run(command(client).args(args)).expect_code(0);
         }
         wait_until_healthy(&nodes[..2]);
     }
@@ -133,6 +151,16 @@ pub(crate) fn released_binary() -> PathBuf {
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/released-binary"));
     let built = run_within(without_package_variables(&mut script), BUILD_LIMIT);
     built.expect_code(0).stdout.trim_end().into()
+}
+
+/// Whether `binary` has this version or a later one.
+fn is_at_least(binary: &Path, version: [u32; 3]) -> bool {
+    let printed = run(Command::new(binary).arg("--version")).stdout;
+    let numbers = printed.split_whitespace().nth(1).expect("a version");
+    let numbers = numbers
+        .split('.')
+        .map(|it| it.parse::<u32>().expect("a number"));
+    numbers.ge(version)
 }
 
 fn launch(fleet: &Fleet, n: u8, binary: Option<&Path>) -> Launch {
@@ -185,6 +213,26 @@ fn assert_profile_spread(restarted: &Node, nodes: &[Node]) {
         assert_eq!(printed.split_whitespace().nth(1), Some(&*member.version));
         assert_eq!(member.tags["owner"], restarted.name);
     }
+}
+
+/// Holds a tag on the first node with `convoke run`, whose check passes, and then kills that process.
+fn assert_held_tag_spreads(mut convoke: Command, nodes: &[Node]) {
+    let wait_for_tag = |expected: Option<&str>| {
+        eventually(&format!("every node has the tag {expected:?}"), || {
+            nodes.iter().try_for_each(|node| {
+                let view = node.status()?;
+                let tags = &view.member(&nodes[0].name).expect("it has joined").tags;
+                (tags.get("role").map(String::as_str) == expected)
+                    .then_some(())
+                    .ok_or_else(|| format!("{}: {tags:?}", node.name))
+            })
+        });
+    };
+    let line = "run --tag role=web --check-command true --check-passes 1 -- sleep 600";
+    let holder = Process::start(convoke.args(line.split(' ')));
+    wait_for_tag(Some("web"));
+    drop(holder);
+    wait_for_tag(None);
 }
 
 /// Sends RPCs from the first and the last node, which run different versions while the cluster is mixed.

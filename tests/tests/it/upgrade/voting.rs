@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use convoke_tests::{Cut, Disk, Fleet, Network, Node};
 
-use super::{launch, released_binary, start_joined};
+use super::{is_at_least, launch, released_binary, start_joined};
 use crate::voting::support::{
     all, expect_no_lapse, keep_majority, lacks_quorum, observe, serves, wait, wait_until_settled,
     with_seeds,
@@ -64,7 +64,14 @@ fn a_stale_host_of_the_release_joins_a_rebuilt_cluster() {
     }
     let mut nodes = start(&[4, 5, 6], None);
     let mut stale = old.remove(0);
-    stale.restart_as(|launch| with_seeds(launch, &fleet, &[4]));
+    stale.restart_as(|with_old_seeds| {
+        // Since 0.1.3, a node that still has seeds in its old cluster stays in that cluster.
+        let launch = match is_at_least(&released, [0, 1, 3]) {
+            true => keep_majority(launch(&fleet, 1, Some(&released))),
+            false => with_old_seeds,
+        };
+        with_seeds(launch, &fleet, &[4])
+    });
     nodes.push(stale);
     wait("all four vote", &nodes, |status| {
         serves(status) && status.cluster.voting.voters == 4
