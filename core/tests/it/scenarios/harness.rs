@@ -1,7 +1,10 @@
-//! Checks that the seed offset and `tests/without-rule` cover what they claim to.
+//! Checks that the seeds and `tests/without-rule` cover what they claim to.
 
 use std::path::PathBuf;
 use std::process::Command;
+
+use proptest::prelude::ProptestConfig;
+use proptest::test_runner::RngSeed;
 
 #[test]
 fn every_rule_can_be_turned_off_and_has_a_scenario() {
@@ -11,6 +14,12 @@ fn every_rule_can_be_turned_off_and_has_a_scenario() {
         .unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{errors}");
+}
+
+/// The seed comes from `.cargo/config.toml`.
+#[test]
+fn property_tests_have_a_fixed_seed() {
+    assert_ne!(ProptestConfig::default().rng_seed, RngSeed::Random);
 }
 
 #[test]
