@@ -289,12 +289,16 @@ fn a_vote_among_127_finishes_on_a_saturated_host() {
         let mut world = fleet(seed, 127, 8);
         set_other_processes(&mut world, 20);
         world.run_for(s(20));
-        world.shut_down(1);
-        let is_voted_out = |world: &World| {
+        let voters = |world: &World| -> Vec<_> {
             let status = world.nodes[0].engine().quorum_status();
-            status.voters().all(|voter| *voter != world.nodes[1].name)
+            status.voters().cloned().collect()
         };
+        let (before, leaver) = (voters(&world), world.nodes[1].name.clone());
+        assert_eq!((before.len(), before.contains(&leaver)), (127, true));
+        world.shut_down(1);
+        let is_voted_out = |world: &World| !voters(world).contains(&leaver);
         assert!(run_until(&mut world, s(120), is_voted_out), "seed {seed}");
+        assert_eq!(voters(&world).len(), 126, "seed {seed}");
     }
 }
 

@@ -81,7 +81,8 @@ fn under_loss_updates_do_not_wait_for_anti_entropy() {
     let slow = limit("updates of 24 above 0.1 s", 0.8, With(0.0), Without(4.0));
     assert_means(4, [slow], |seed| {
         let mut world = settled(seed, SIZE, Config::lan());
-        world.network.loss = [0.005, 0.02, 0.05, 0.1][seed as usize];
+        let loss = [0.005, 0.02, 0.05, 0.1][seed as usize];
+        world.network.loss = loss;
         world.run_for(s(60));
         let mut slow = 0;
         for leaver in 1..=12 {
@@ -89,6 +90,9 @@ fn under_loss_updates_do_not_wait_for_anti_entropy() {
             slow += times.into_iter().filter(|&time| time > ms(100)).count();
             world.run_for(s(2));
         }
+        // One run in twenty has one slow update. Without the rule, there are 5 at a loss of 5%, and 10
+        // at 10%.
+        assert!(slow <= 1, "{slow} slow updates at a loss of {loss}");
         [slow as f64]
     });
 }

@@ -1,5 +1,7 @@
 //! A node's requirements for CPU time and socket buffers.
 
+use std::time::Duration;
+
 use convoke_core::Config;
 use convoke_core::config::ProbeTargets;
 use convoke_core::sim::{Health, Machine};
@@ -8,14 +10,20 @@ use super::World;
 use super::limits::{With, Without, assert_means, limit};
 use super::{false_failures_by_subject, group, ms, reset_packet_counters, s, settled, sum};
 
+/// The simulator charges a fixed cost for each packet and handshake, so this limits their number. It
+/// does not show code that has become slower; the benchmarks do.
 #[test]
 fn an_idle_member_needs_less_than_a_ten_thousandth_of_a_core() {
-    let cpu = limit("ms of CPU in two minutes", 12.0, With(5.5), Without(50.0));
+    const SPAN: Duration = s(120);
+    let max = SPAN.as_secs_f64() * 1000.0 / 10_000.0;
+    let cpu = limit("simulated ms of CPU", max, With(5.5), Without(50.0));
     assert_means(3, [cpu], |seed| {
         let mut world = settled(seed, 64, Config::lan());
         world.machine = Machine::MEASURED;
         reset_packet_counters(&mut world);
-        world.run_for(s(120));
+        world.run_for(SPAN);
+        assert!(world.is_converged(), "{}", world.describe());
+        assert!(world.nodes.iter().all(|node| !node.sent.cpu.is_zero()));
         let most = world.nodes.iter().map(|node| node.sent.cpu).max();
         [most.unwrap().as_secs_f64() * 1000.0]
     });

@@ -82,7 +82,10 @@ fn a_mass_failure_of_128_opens_few_connections() {
         Without(0.74),
     );
     let dials = limit("dials per node", 2.8, With(2.17), Without(3.44));
-    assert_means(6, [tail, dials], |seed| {
+    // This catches slower detection from any cause. It is 3.5 standard errors above its mean; `tail`
+    // is the limit that also has that margin without the rule.
+    let total = limit("seconds in all", 6.8, With(6.31), Without(6.99));
+    assert_means(6, [tail, dials, total], |seed| {
         let mut world = cluster_on(seed, 128, measured_cpu);
         let victims = stop_some(&mut world, seed, 51, World::crash);
         let (time, survivors) = (world.now, world.running());
@@ -93,8 +96,9 @@ fn a_mass_failure_of_128_opens_few_connections() {
             victims.iter().all(is_declared)
         });
         let tail = await_failures(&mut world, &victims);
-        assert!(world.now.since(time) < s(10), "seed {seed}");
-        [tail, per_node(&world, |sent| sent.dials)]
+        let total = world.now.since(time).as_secs_f64();
+        assert!(total < 10.0, "seed {seed}");
+        [tail, per_node(&world, |sent| sent.dials), total]
     });
 }
 
