@@ -1,11 +1,15 @@
 //! The twelve-node cluster of the network tests and the soak, and assertions on its events.
 
+mod lateness;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use convoke_core::Config;
+use convoke_core::voting::NoQuorum;
 
 use crate::{Event, Hosts, Launch, Network, Node, Status, eventually, long, throughout};
+use lateness::Lateness;
 
 /// Number of hosts.
 pub const HOSTS: u8 = 12;
@@ -22,6 +26,11 @@ pub fn names(hosts: impl IntoIterator<Item = u8>) -> Vec<String> {
     names
 }
 
+/// Whether these hosts are more than half of all.
+pub fn is_majority(side: &Hosts) -> bool {
+    side.len() * 2 > usize::from(HOSTS)
+}
+
 /// A cluster of twelve nodes, with its network.
 #[derive(Debug)]
 pub struct Testbed {
@@ -29,6 +38,7 @@ pub struct Testbed {
     pub nodes: Vec<Node>,
     /// The hosts and their bridge.
     pub network: Network,
+    lateness: Lateness,
 }
 
 impl Testbed {
@@ -40,9 +50,13 @@ impl Testbed {
 
     /// Starts the cluster, with `change` applied to each node's launch.
     pub fn start_as(change: impl Fn(Launch) -> Launch) -> Self {
-        let network = Network::new(HOSTS);
+        let (network, lateness) = (Network::new(HOSTS), Lateness::measure());
         let nodes = network.start_cluster_as(change);
-        Self { nodes, network }
+        Self {
+            nodes,
+            network,
+            lateness,
+        }
     }
 
     /// The node on host `n`.
@@ -75,12 +89,14 @@ impl Testbed {
 
     /// Waits until no node has been slowed by overload for `quorum_overlap_max`. Until then, a node
     /// that was overloaded reports no quorum when several members fail. A boot or a merge can overload
-    /// a small machine.
+    /// a small machine. On a machine that stays overloaded, the wait ends after twice that time, and
+    /// [`Testbed::excusing_overload`] applies.
     #[track_caller]
     pub fn wait_until_not_overloaded(&self) {
         let window = Config::lan().quorum_overlap_max();
         let episodes = |node: &Node| node.log().matches("overload detected").count();
         let (mut counted, mut since) = (0, None);
+        let end = Instant::now() + window * 2;
         eventually("no node was overloaded recently", || {
             let began: usize = self.nodes.iter().map(episodes).sum();
             let slowdown = |node: &Node| node.metric("convoke_overload_slowdown");
@@ -88,10 +104,22 @@ impl Testbed {
                 (counted, since) = (began, Some(Instant::now()));
             }
             match since.map(|since| since.elapsed()) {
-                Some(calm) if calm < window => Err(format!("a node was overloaded {calm:?} ago")),
+                Some(calm) if calm < window && Instant::now() < end => {
+                    Err(format!("a node was overloaded {calm:?} ago"))
+                }
                 _ => Ok(()),
             }
         });
+        self.lateness.forget_older_than(window);
+    }
+
+    /// The status of a node of the majority, with quorum if the node has cause to withhold it: it
+    /// gives overload as the reason, and the machine has been late since `quorum_overlap_max` before
+    /// [`Testbed::wait_until_not_overloaded`] returned. Any other loss of quorum remains visible.
+    pub fn excusing_overload(&self, mut seen: Status) -> Status {
+        let withholds = seen.cluster.voting.reason == Some(NoQuorum::Overloaded.to_string());
+        seen.cluster.quorum |= withholds && self.lateness.was_late();
+        seen
     }
 
     /// Waits until `check` has passed for every node of each side. Returns the time from `since` until the
@@ -129,7 +157,8 @@ impl Testbed {
         (last.unwrap_or_default(), spread.unwrap_or_default())
     }
 
-    /// Asserts `check` on every node of each side for `span`, and at least five seconds.
+    /// Asserts `check` on every node of each side for `span`, and at least five seconds. A majority
+    /// may withhold quorum as [`Testbed::excusing_overload`] describes.
     #[track_caller]
     pub fn watch_verdicts(
         &self,
@@ -141,7 +170,10 @@ impl Testbed {
         throughout("the check holds during the partition", span, || {
             sides.iter().try_for_each(|side| {
                 let mut nodes = self.on(side);
-                nodes.try_for_each(|node| check(&node.status()?, side))
+                nodes.try_for_each(|node| match is_majority(side) {
+                    true => check(&self.excusing_overload(node.status()?), side),
+                    false => check(&node.status()?, side),
+                })
             })
         });
     }
@@ -185,6 +217,9 @@ impl Testbed {
             let node = &self.nodes[usize::from(n) - 1];
             node.wait_for_log(&["partition detected"]);
             node.wait_for_log(&["partition healed"]);
+            // Events give no reason for a loss of quorum; `watch_verdicts` checks that.
+            let may_withhold =
+                self.lateness.was_late() && events.iter().any(|event| event.event == "quorum_lost");
             events.retain(|event| event.event.starts_with("partition_"));
             let of = |event: &str| {
                 let event = event.to_owned();
@@ -204,7 +239,8 @@ impl Testbed {
                         && detected
                             .share
                             .is_some_and(|found| (found - share).abs() < 0.01)
-                        && detected.quorum == Some(hosts.len() > lost)
+                        && (detected.quorum == Some(is_majority(hosts))
+                            || (may_withhold && detected.quorum == Some(false)))
                         && began < moment(Some(&detected.at))
                         && (-100..publish_ms_max).contains(&(stood - lasted))
                         && healed.sides == Some(sides)

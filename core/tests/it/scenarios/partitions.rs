@@ -219,3 +219,35 @@ fn halves_merge_as_soon_as_a_one_way_partition_ends() {
         assert!(one.is_some(), "{seed}: {}", world.describe());
     }
 }
+
+/// The tests of real nodes excuse a majority that withholds quorum on a late machine. Here no timer is
+/// late.
+#[test]
+fn a_majority_of_twelve_keeps_quorum_at_every_moment() {
+    let faults: [fn(&mut World, usize); 4] = [
+        |world, size| world.network.cut_into(&[group(0, size), group(size, 12)]),
+        |world, size| cut_one_way(world, &group(0, size), &group(size, 12)),
+        |world, size| cut_one_way(world, &group(size, 12), &group(0, size)),
+        |world, size| (size..12).for_each(|node| world.kill(node)),
+    ];
+    for (kind, fault) in faults.into_iter().enumerate() {
+        for size in 8..12 {
+            let mut world = settled((kind * 12 + size) as u64, 12, Config::lan());
+            fault(&mut world, size);
+            let has_lost = |world: &World| {
+                let mut majority = world.nodes[..size].iter();
+                majority.any(|node| !node.engine().has_quorum())
+            };
+            let lost = world.run_until(s(40), has_lost);
+            assert_eq!(lost, None, "fault {kind}, majority of {size}");
+        }
+    }
+}
+
+fn cut_one_way(world: &mut World, senders: &[usize], receivers: &[usize]) {
+    for &from in senders {
+        for &to in receivers {
+            world.network.cut_one_way(from, to);
+        }
+    }
+}

@@ -31,16 +31,19 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
         let killed = Instant::now();
         let (living, dead) = (names(1..=8), names(9..=12));
         let never_a_partition = |seen: &Status| {
+            let seen = testbed.excusing_overload(seen.clone());
             assert!(
                 seen.cluster.partition.is_none() && seen.cluster.quorum,
                 "{seen:#?}"
             );
         };
-        eventually("the four are failed everywhere", || {
+        eventually("the four are failed, and the rest have quorum", || {
             testbed.nodes[..8].iter().try_for_each(|node| {
                 let seen = node.status()?;
                 never_a_partition(&seen);
-                let known = seen.stopped_nodes == dead && seen.running_nodes == living;
+                let known = seen.stopped_nodes == dead
+                    && seen.running_nodes == living
+                    && seen.cluster.quorum;
                 known.then_some(()).ok_or_else(|| format!("{seen:#?}"))
             })
         });

@@ -2,10 +2,8 @@
 
 use std::time::Instant;
 
-use convoke_tests::cluster::{HOSTS, Testbed, names, rounds};
+use convoke_tests::cluster::{HOSTS, Testbed, is_majority, names, rounds};
 use convoke_tests::{Cut, Hosts, Status, figures, lasting};
-
-use super::splits::is_majority;
 
 const LAST: u8 = HOSTS;
 

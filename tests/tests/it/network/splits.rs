@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use convoke_tests::cluster::{HOSTS, Marks, Testbed, names};
+use convoke_tests::cluster::{HOSTS, Marks, Testbed, is_majority, names};
 use convoke_tests::{Cut, Hosts, Status, figures, long};
 
 /// Checks the status of a node on `side` once it has detected the partition.
@@ -23,10 +23,6 @@ pub(crate) fn check(seen: &Status, side: &Hosts) -> Result<(), String> {
     } else {
         Err(format!("{} of {side:?} shows {seen:#?}", seen.local))
     }
-}
-
-pub(crate) fn is_majority(side: &Hosts) -> bool {
-    side.len() * 2 > usize::from(HOSTS)
 }
 
 /// Whether this side reports a partition, which takes more than one lost member.
