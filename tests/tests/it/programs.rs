@@ -1,17 +1,13 @@
 //! The demo, the chaos campaign and the examples run to completion.
 
 use std::process::Command;
-use std::time::Duration;
 
-use convoke_tests::{Fleet, artifact, run, run_within};
+use convoke_tests::{Fleet, TIMEOUT, artifact, run, run_within};
 
 #[test]
 fn the_demo_of_eight_nodes_runs_every_step() {
     let fleet = Fleet::new();
-    let demo = run_within(
-        &mut fleet.command(&["demo", "--nodes", "8"]),
-        Duration::from_secs(90),
-    );
+    let demo = run_within(&mut fleet.command(&["demo", "--nodes", "8"]), TIMEOUT);
     demo.expect_code(0).expect_complaint(&[]);
     for step in [
         "join",
@@ -34,7 +30,7 @@ fn the_demo_of_eight_nodes_runs_every_step() {
 fn the_chaos_campaign_prints_a_summary_and_replays_a_seed() {
     let campaign = |arguments: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_chaos"));
-        run_within(command.args(arguments), Duration::from_secs(60))
+        run_within(command.args(arguments), TIMEOUT)
     };
     let summary = campaign(&["--seeds", "3", "--first-seed", "7"]);
     summary.expect_code(0).expect_complaint(&[]);

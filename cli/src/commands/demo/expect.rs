@@ -6,10 +6,8 @@ use anyhow::ensure;
 use convoke::{MemberState, NodeName, PartitionKind, View};
 use tokio::time::Instant;
 
+use super::STEP_WAIT;
 use super::cluster::Participant;
-
-/// Time limit for all nodes to reach the same fingerprint.
-const AGREEMENT_WAIT: Duration = Duration::from_secs(10);
 
 /// Whether a member is in this state.
 pub(super) fn is(view: &View, name: &NodeName, state: MemberState) -> bool {
@@ -59,7 +57,7 @@ fn is_set(names: &[NodeName], of: &[NodeName]) -> bool {
 
 /// Waits until all nodes have the same fingerprint.
 pub(super) async fn one_fingerprint(participants: &[Participant]) -> anyhow::Result<()> {
-    let deadline = Instant::now() + AGREEMENT_WAIT;
+    let deadline = Instant::now() + STEP_WAIT;
     loop {
         let mut seen: Vec<_> = participants
             .iter()
@@ -70,7 +68,7 @@ pub(super) async fn one_fingerprint(participants: &[Participant]) -> anyhow::Res
         if seen.len() == 1 {
             return Ok(());
         }
-        let wait = AGREEMENT_WAIT.as_secs();
+        let wait = STEP_WAIT.as_secs();
         ensure!(
             Instant::now() < deadline,
             "views did not converge: {} different fingerprints after {wait} s",

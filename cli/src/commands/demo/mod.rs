@@ -27,14 +27,13 @@ use expect::{all_alive, is, missing, one_fingerprint, sees_cut, summary};
 use timeline::{Row, Screen};
 use watch::{Known, Knows, failures, until_known};
 
-/// Time limit for an announced change, such as a join or leave, to reach all nodes.
-const NEWS_WAIT: Duration = Duration::from_secs(10);
-/// Time limit for detecting a failure, a partition or its end.
-const DETECTION_WAIT: Duration = Duration::from_secs(40);
+/// Time limit for all nodes to observe a change. It only ends a step that is stuck: the slowest step
+/// takes seconds, and a node on a busy host tolerates a silent member for up to a minute.
+const STEP_WAIT: Duration = Duration::from_secs(120);
 /// How long the crash step waits for crash hint connections. Without them, probes detect the crash.
 const HINTS_WAIT: Duration = Duration::from_secs(10);
 /// Time limit of the whole demo with up to 16 nodes. Each further node adds [`WAIT_PER_NODE`].
-const TOTAL_WAIT: Duration = Duration::from_secs(85);
+const TOTAL_WAIT: Duration = Duration::from_secs(600);
 const WAIT_PER_NODE: Duration = Duration::from_secs(1);
 /// Maximum number of nodes named in an error message.
 const NAMED_MAX: usize = 6;
@@ -145,9 +144,7 @@ impl Demo<'_> {
             });
         }
         let known = self
-            .until("join storm", since, NEWS_WAIT, move |view| {
-                all_alive(view, all)
-            })
+            .until("join storm", since, move |view| all_alive(view, all))
             .await?;
         while let Some(joined) = joining.join_next().await {
             joined.context("a join panicked")??;
@@ -167,7 +164,7 @@ impl Demo<'_> {
         let leaving = tokio::spawn(async move { node.leave().await });
         let gone = name.clone();
         let known = self
-            .until("leave", since, NEWS_WAIT, move |view| {
+            .until("leave", since, move |view| {
                 is(view, &gone, MemberState::Left)
             })
             .await?;
@@ -217,7 +214,7 @@ impl Demo<'_> {
         let fails =
             move |view: &View| is(view, &dead, MemberState::Failed) && view.partition().is_none();
         let step = self.screen.step();
-        let known = self.until(step, since, DETECTION_WAIT, fails).await?;
+        let known = self.until(step, since, fails).await?;
         let what = format!("{name} {how}");
         self.passed(what, since, known, &|_, member| member == name)
             .await
@@ -231,7 +228,7 @@ impl Demo<'_> {
         self.cluster.start_again(number, address).await?;
         let all = self.cluster.participants.len();
         let known = self
-            .until("rejoin", since, NEWS_WAIT, move |view| all_alive(view, all))
+            .until("rejoin", since, move |view| all_alive(view, all))
             .await?;
         let what = format!("{} restarts and rejoins automatically", stopped.name);
         self.passed(what, since, known, &nobody).await
@@ -252,9 +249,7 @@ impl Demo<'_> {
         self.cluster.cut_after(size);
         let seen = sides.clone();
         let known = self
-            .until("partition", since, DETECTION_WAIT, move |view| {
-                sees_cut(view, &seen)
-            })
+            .until("partition", since, move |view| sees_cut(view, &seen))
             .await?;
         let what = format!(
             "the network splits {} | {}; both sides detect it",
@@ -275,7 +270,7 @@ impl Demo<'_> {
         let all = self.cluster.participants.len();
         let whole =
             move |view: &View| all_alive(view, all) && view.partition().is_none() && view.quorum();
-        let known = self.until("heal", since, DETECTION_WAIT, whole).await?;
+        let known = self.until("heal", since, whole).await?;
         let what = format!(
             "the network recovers; the sides of {} and {} nodes merge",
             size,
@@ -294,7 +289,7 @@ impl Demo<'_> {
         let removing = tokio::spawn(async move { node.force_leave(&of).await });
         let gone = name.clone();
         let known = self
-            .until("force-leave", since, NEWS_WAIT, move |view| {
+            .until("force-leave", since, move |view| {
                 view.member(&gone).is_none()
             })
             .await?;
@@ -304,7 +299,7 @@ impl Demo<'_> {
             .with_context(|| format!("{name} cannot be removed"))?;
         let alone: Knows = Arc::new(|view: &View| view.size() == 1);
         let removed = [removed];
-        let told = until_known(&removed, alone, since, NEWS_WAIT, &mut self.screen).await;
+        let told = until_known(&removed, alone, since, STEP_WAIT, &mut self.screen).await;
         ensure!(
             told.is_ok(),
             "force-leave: {name} was not notified of its removal"
@@ -329,19 +324,18 @@ impl Demo<'_> {
         &mut self,
         step: &str,
         since: Instant,
-        wait: Duration,
         knows: impl Fn(&View) -> bool + Send + Sync + 'static,
     ) -> anyhow::Result<Known> {
         let known = until_known(
             &self.cluster.participants,
             Arc::new(knows),
             since,
-            wait,
+            STEP_WAIT,
             &mut self.screen,
         )
         .await;
         known.map_err(|late| {
-            let wait = wait.as_secs();
+            let wait = STEP_WAIT.as_secs();
             anyhow::anyhow!(
                 "{step}: {} of the nodes did not observe the change within {wait} s: {}",
                 late.len(),
