@@ -1,7 +1,9 @@
 //! Controls and inspects a node's process.
 
+use std::fmt::Debug;
 use std::fs::File;
 use std::io::Write;
+use std::ops::RangeBounds;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -107,12 +109,7 @@ impl Node {
     #[track_caller]
     pub fn wait_for_log(&self, words: &[&str]) -> String {
         eventually(&format!("{} logs {words:?}", self.name), || {
-            let log = self.log();
-            let has_words = |line: &str| words.iter().all(|word| line.contains(word));
-            match log.lines().any(has_words) {
-                true => Ok(log),
-                false => Err(log),
-            }
+            with_line(self.log(), words)
         })
     }
 
@@ -185,6 +182,29 @@ impl Node {
         body.lines()
             .find_map(value)
             .ok_or_else(|| format!("no {name} in {body}"))
+    }
+
+    /// Waits until a metric is in this range. Some metrics are published only once a second, so they
+    /// lag behind the log and the status.
+    #[track_caller]
+    pub fn wait_for_metric(&self, name: &str, range: impl RangeBounds<u64> + Debug) {
+        eventually(&format!("{name} of {} is in {range:?}", self.name), || {
+            let value = self.metric(name)?;
+            range
+                .contains(&value)
+                .then_some(())
+                .ok_or(format!("it is {value}"))
+        });
+    }
+
+    /// Waits until `convoke cluster status` prints a line with all of these words, and returns its
+    /// output. A log line can appear earlier than the state that it describes.
+    #[track_caller]
+    pub fn wait_for_status_line(&self, words: &[&str]) -> String {
+        eventually(&format!("{} shows {words:?}", self.name), || {
+            let run = self.convoke(&["cluster", "status"]);
+            with_line(run.expect_code(0).stdout.clone(), words)
+        })
     }
 
     /// Like [`Node::status`], but panics if the node does not answer.
@@ -375,6 +395,15 @@ impl Node {
             "{} is not alone: {seen:#?}",
             self.name
         );
+    }
+}
+
+/// `text`, as an error unless one of its lines has all of these words.
+fn with_line(text: String, words: &[&str]) -> Result<String, String> {
+    let has_words = |line: &str| words.iter().all(|word| line.contains(word));
+    match text.lines().any(has_words) {
+        true => Ok(text),
+        false => Err(text),
     }
 }
 

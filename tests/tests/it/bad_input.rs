@@ -204,11 +204,7 @@ fn a_taken_port_is_refused() {
     expect_refusal(&fleet.launch(2).args(&listen).run_to_end(), &["is in use"]);
     let gave_way = fleet.start(2);
     gave_way.wait_for_log(&["5372"]);
-    let shown = gave_way.convoke(&["cluster", "status"]);
-    assert!(
-        shown.expect_code(0).stdout.contains("5372"),
-        "the status mentions the taken port: {shown:#?}"
-    );
+    gave_way.wait_for_status_line(&["5372"]);
     drop(taken);
 }
 

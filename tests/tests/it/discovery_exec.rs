@@ -49,13 +49,13 @@ fn failures_show_in_the_status_until_the_program_works() {
             status.contains("FAILING") && !status.contains("hunter2"),
             "{status}"
         );
-        assert_eq!(node.metric("convoke_discovery_failing"), Ok(1));
+        node.wait_for_metric("convoke_discovery_failing", 1..=1);
         node
     });
     let nodes: Vec<_> = nodes.collect();
     fs::write(fleet.folder().join("seeds"), fleet.name(1)).unwrap();
     Node::wait_until_one(&[&nodes[0], &nodes[4]]);
-    assert_eq!(nodes[4].metric("convoke_discovery_failing"), Ok(0));
+    nodes[4].wait_for_metric("convoke_discovery_failing", 0..=0);
 
     let unset = launch(&fleet, 9, "").run_to_end();
     unset

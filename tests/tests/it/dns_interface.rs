@@ -31,6 +31,7 @@ pub(crate) fn server(fleet: &Fleet) -> Launch {
 }
 
 fn dig(fleet: &Fleet, arguments: &str) -> String {
+    convoke_tests::require("dig");
     let mut dig = Command::new("dig");
     dig.args([
         "-r",
@@ -237,10 +238,7 @@ fn dig_accepts_every_kind_of_response() {
     ] {
         wait_for_output(&fleet, arguments, parts);
     }
-    assert_eq!(
-        node.metric(r#"convoke_dns_responses_total{rcode="BADVERS"}"#),
-        Ok(1)
-    );
+    node.wait_for_metric(r#"convoke_dns_responses_total{rcode="BADVERS"}"#, 1..=1);
 }
 
 #[test]
@@ -273,7 +271,7 @@ fn dig_gets_a_truncated_answer_whole_over_tcp() {
         &[" tc ", "ANSWER: 2"],
     );
     wait_for_output(&fleet, "_x._tcp.convoke SRV", &["ANSWER: 3", "(UDP)"]);
-    assert!(nodes[0].metric("convoke_dns_truncated_total").unwrap() >= 2);
+    nodes[0].wait_for_metric("convoke_dns_truncated_total", 2..);
 }
 
 #[test]
@@ -299,12 +297,8 @@ fn dig_is_served_beside_idle_connections_and_stray_datagrams() {
     wait_for_records(&fleet, "members.convoke", &[1], |n| {
         fleet.address(n).to_string()
     });
-    assert!(
-        node.metric("convoke_dns_connections_evicted_total")
-            .unwrap()
-            > 0
-    );
-    assert_eq!(node.metric("convoke_dns_dropped_total"), Ok(1));
+    node.wait_for_metric("convoke_dns_connections_evicted_total", 1..);
+    node.wait_for_metric("convoke_dns_dropped_total", 1..=1);
     for mut connection in idle {
         connection.set_read_timeout(Some(WAIT)).unwrap();
         assert_eq!(connection.read(&mut [0]).unwrap(), 0, "the agent closes it");

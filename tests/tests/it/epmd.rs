@@ -238,8 +238,7 @@ fn a_node_without_an_epmd_says_so_and_is_registered_when_there_is_one() {
     let node = setup.launch(&setup.fleet.name(1)).start();
     for word in ["epmd -daemon", "node.epmd_embedded"] {
         node.wait_for_log(&[word]);
-        let status = node.convoke(&["cluster", "status"]);
-        assert!(status.stdout.contains(word), "{status:?}");
+        node.wait_for_status_line(&[word]);
     }
     let other = setup.launch(&setup.fleet.name(2)).start();
     let joined = other.convoke(&["cluster", "join", &node.name]);
@@ -345,6 +344,7 @@ fn an_erlang_node_registers_with_the_embedded_epmd_and_finds_a_convoke_node() {
     let port = "{port, Port, _} = erl_epmd:port_please(\"convoke1\", {127,0,0,1})";
     let print = "io:format(\"~p ~p\", [lists:sort([Name || {Name, _} <- Names]), Port])";
     let erl = |name: &str, code: &str| {
+        convoke_tests::require("epmd");
         let mut command = Command::new("erl");
         command.args([
             "-noshell",

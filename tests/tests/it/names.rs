@@ -163,12 +163,9 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
 
     wait_until_apart(&twin, &cluster);
     let place = format!("{}:4373", fleet.address(3));
-    assert!(
-        twin.log().contains(&place) && twin.log().contains("an older process"),
-        "the log explains the name conflict: {}",
-        twin.log()
-    );
-    assert!(!twin.log().contains("force-leave"), "{}", twin.log());
+    twin.wait_for_log(&[&place]);
+    let log = twin.wait_for_log(&["an older process"]);
+    assert!(!log.contains("force-leave"), "{log}");
     let merged = [&one[0], &one[1], &four, &five];
     Node::wait_until_one(&merged);
     wait_until_found_at(&merged, &one[1].name, &place);
@@ -195,11 +192,7 @@ fn a_paused_node_gets_its_name_back_after_a_takeover() {
 
     members[3].thaw();
     wait_until_apart(&newcomer, &cluster);
-    assert!(
-        newcomer.log().contains("an older process"),
-        "the log explains the name conflict: {}",
-        newcomer.log()
-    );
+    newcomer.wait_for_log(&["an older process"]);
     let all: Vec<&Node> = members.iter().collect();
     Node::wait_until_one(&all);
     wait_until_found_at(&all, &name, &format!("{}:4374", fleet.address(4)));

@@ -57,15 +57,9 @@ fn another_member_shows_the_leader_and_its_end() {
         let run = observer.convoke(args);
         assert!(run.expect_code(0).stdout.contains(&expected), "{run:?}");
     }
-    assert_eq!(observer.metric("convoke_leaders"), Ok(1));
-    assert_eq!(
-        observer.metric(r#"convoke_election_token{election="job"}"#),
-        Ok(token)
-    );
-    assert_eq!(
-        holder.metric(r#"convoke_election_leading{election="job"}"#),
-        Ok(1)
-    );
+    observer.wait_for_metric("convoke_leaders", 1..=1);
+    observer.wait_for_metric(r#"convoke_election_token{election="job"}"#, token..=token);
+    holder.wait_for_metric(r#"convoke_election_leading{election="job"}"#, 1..=1);
     observer.wait_for_log(&["leader elected", name, &token.to_string()]);
 
     lead.signal(Signal::TERM);

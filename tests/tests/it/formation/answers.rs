@@ -15,6 +15,7 @@ fn with_dns(launch: Launch) -> Launch {
 /// Waits until host 1 responds with this code for a tag that no member has.
 fn wait_for_dns(network: &Network, code: &str) {
     eventually(&format!("DNS responds with {code}"), || {
+        convoke_tests::require("dig");
         let mut dig = Command::new("dig");
         dig.args(["-r", "@127.0.0.1", "-p", "8600", "db.role.tag.convoke"]);
         let output = run(&mut network.host(1).wrap(&dig)).stdout;
@@ -30,7 +31,7 @@ fn expect_no_owner(node: &Node, reason: &str) {
             .expect_complaint(&[reason, "--stale"]);
         node.convoke(&[owner, &["--stale"]].concat()).expect_code(0);
     }
-    assert_eq!(node.metric("convoke_uncertain"), Ok(1));
+    node.wait_for_metric("convoke_uncertain", 1..=1);
 }
 
 #[test]

@@ -81,7 +81,10 @@ fn a_replacement_without_a_quorum_rule_is_not_ready_before_it_has_the_keys() {
     assert!(status.contains("Waiting:     waiting to join"), "{status}");
     network.mend();
     eventually("the replacement is ready", || nodes[2].ready());
-    assert_eq!(nodes[2].metric("convoke_kv_keys"), Ok(1));
+    // No wait: the key must be there from the moment that the node is ready.
+    let stored = nodes[2].convoke(&["kv", "get", "k", "--stale"]);
+    assert_eq!(stored.expect_code(0).stdout.trim(), "v");
+    nodes[2].wait_for_metric("convoke_kv_keys", 1..=1);
 }
 
 #[test]

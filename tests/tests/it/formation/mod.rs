@@ -60,11 +60,9 @@ fn expect_unreached(nodes: &[Node]) {
 /// Waits until the log, the status and the metrics report a hazard, with these words.
 fn wait_for_hazard(node: &Node, kind: &str, words: &str) {
     node.wait_for_log(&["WARN", kind, words]);
-    let status = node.convoke(&["cluster", "status"]).stdout;
-    let is_shown = |line: &str| line.starts_with("Warning:") && line.contains(words);
-    assert!(status.lines().any(is_shown), "{status}");
+    node.wait_for_status_line(&["Warning:", words]);
     let metric = format!("convoke_hazard{{kind=\"{kind}\"}}");
-    assert_eq!(node.metric(&metric), Ok(1));
+    node.wait_for_metric(&metric, 1..=1);
 }
 
 fn expect_no_hazard(nodes: &[Node]) {

@@ -68,11 +68,8 @@ fn each_kind_of_check_holds_its_tags_while_it_passes_and_hung_ones_delay_nothing
     drop(listener);
     wait_for_tags(&node, &node, "http=1");
     wait_for_check(&node, "tcp", "failing", "refused");
-    assert_eq!(node.metric(r#"convoke_check_passing{check="tcp"}"#), Ok(0));
-    assert_eq!(
-        node.metric(r#"convoke_check_falls_total{check="tcp"}"#),
-        Ok(1)
-    );
+    node.wait_for_metric(r#"convoke_check_passing{check="tcp"}"#, 0..=0);
+    node.wait_for_metric(r#"convoke_check_falls_total{check="tcp"}"#, 1..=1);
     fs::write(&file, "").unwrap();
     wait_for_tags(&node, &node, "command=1 http=1");
 }

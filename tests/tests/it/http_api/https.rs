@@ -116,6 +116,7 @@ fn a_self_signed_certificate_from_openssl_is_trusted_by_naming_it() {
     let [own, other] = ["own", "other"].map(|name| {
         let [certificate, key] = ["pem", "key"].map(|it| fleet.folder().join(format!("{name}.{it}")));
         let line = "req -x509 -newkey rsa:2048 -nodes -subj /CN=convoke -addext subjectAltName=IP:127.0.0.1";
+        convoke_tests::require("openssl");
         let mut openssl = Command::new("openssl");
         openssl.args(line.split(' ')).args(["-out", text(&certificate), "-keyout", text(&key)]);
         run(&mut openssl).expect_code(0);
@@ -146,7 +147,7 @@ fn a_renewed_certificate_is_served_and_unusable_files_are_not() {
 
     replace(&served.certificate, read(&renewed.certificate));
     node.wait_for_log(&["keeping the current one", "is not the key of"]);
-    assert_eq!(node.metric(RELOAD_FAILING), Ok(1));
+    node.wait_for_metric(RELOAD_FAILING, 1..=1);
     assert!(trusts(&first));
     fs::remove_file(&served.key).unwrap();
     node.wait_for_log(&["keeping the current one", "No such file"]);
@@ -154,7 +155,7 @@ fn a_renewed_certificate_is_served_and_unusable_files_are_not() {
 
     replace(&served.key, read(&renewed.key));
     wait_for(&Ok(4_102_444_800), || node.metric(EXPIRY));
-    assert_eq!(node.metric(RELOAD_FAILING), Ok(0));
+    node.wait_for_metric(RELOAD_FAILING, 0..=0);
     assert!(trusts(&second) && !trusts(&first));
 
     // Some tools write the key and the certificate to one file, with a byte order mark and no line

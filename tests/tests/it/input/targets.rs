@@ -44,8 +44,11 @@ fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
         });
         if seeds.contains("gone") {
             first.wait_for_log(&["cannot resolve gone.invalid"]);
-            let reason = first.ready().unwrap_err();
-            assert!(reason.contains("cannot resolve gone.invalid"), "{reason}");
+            eventually("readiness names the seed", || {
+                let reason = first.ready().unwrap_err();
+                let names_it = reason.contains("cannot resolve gone.invalid");
+                names_it.then_some(()).ok_or(reason)
+            });
         }
         Node::wait_until_voters(&[first, start(b)]);
     }

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use convoke_tests::Fleet;
 
-use super::{convoke, credentials, in_pki_mode, metric, read, replace, wait_for_credentials};
+use super::{convoke, credentials, in_pki_mode, read, replace, wait_for_credentials};
 
 #[test]
 fn each_unusable_file_is_named_with_its_fix_and_never_quoted() {
@@ -96,7 +96,7 @@ fn a_symlink_swap_is_followed_and_a_broken_update_changes_nothing() {
     wait_for_credentials(&node, |found| {
         found["reload_error"].is_string() && found["expires"] == first
     });
-    assert_eq!(metric(&node, "credentials_reload_failing"), 1.0);
+    node.wait_for_metric("convoke_credentials_reload_failing", 1..=1);
     mount("v3");
     wait_for_credentials(&node, |found| {
         found["reload_error"].is_null() && found["expires"] != first

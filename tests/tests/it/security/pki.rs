@@ -32,7 +32,7 @@ fn a_revoked_member_loses_its_connections_and_returns_with_a_new_certificate() {
     revoked.wait_for_log(&["refused this node's certificate, which is revoked"]);
     member.convoke(&call).expect_code(1);
     member.wait_for_state(&revoked.name, "failed");
-    assert!(metric(member, "connections_revoked_total") >= 1.0);
+    member.wait_for_metric("convoke_connections_revoked_total", 1..);
     for (from, to) in [(member, revoked), (revoked, member)] {
         let diagnosis = from.convoke(&["diagnose", &to.name]);
         assert!(
@@ -66,7 +66,7 @@ fn an_expiring_certificate_is_announced_and_then_cut_off() {
         ),
     );
     expiring.wait_for_log(&["expires in", "renew it"]);
-    assert_eq!(metric(&expiring, "certificate_expiring"), 1.0);
+    expiring.wait_for_metric("convoke_certificate_expiring", 1..=1);
     assert!(metric(&expiring, "certificate_expiry_timestamp_seconds") < before);
     member.wait_for_log(&[&expiring.name, "its certificate has expired"]);
     expiring.wait_for_log(&["refused this node's certificate, which has expired"]);

@@ -2,7 +2,6 @@
 
 use std::fs;
 
-use convoke_tests::http::Request;
 use convoke_tests::{Disk, Fleet, Node, eventually};
 
 use super::{cluster, json, output, wait_for_output};
@@ -26,9 +25,8 @@ fn wait_for_problem(node: &Node, file: Option<&str>) {
             .then_some(())
             .ok_or(format!("{ready:?} {status:?}"))
     });
-    let metrics = Request::get("/metrics").send(node.http_address()).body;
-    let gauge = format!("convoke_storage_failing {}", u8::from(file.is_some()));
-    assert!(metrics.contains(&gauge), "{metrics}");
+    let failing = u64::from(file.is_some());
+    node.wait_for_metric("convoke_storage_failing", failing..=failing);
     output(node, &["health", "--live"]);
 }
 

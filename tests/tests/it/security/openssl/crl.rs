@@ -1,7 +1,7 @@
 //! Either a revocation list takes effect, or its problem is reported by `config check`, the log and
 //! a metric.
 
-use convoke_tests::{Fleet, Launch, Node, eventually};
+use convoke_tests::{Fleet, Launch, Node};
 
 use super::shell;
 use crate::security::{check, credentials, expect_clean, in_pki_mode, metric};
@@ -89,7 +89,7 @@ fn an_outdated_list_applies_with_a_warning() {
     let dates = "-crl_lastupdate 20200101000000Z -crl_nextupdate 20200102000000Z";
     let (fleet, member) = expect_cut_off("middle", &format!("revoke $peer middle '' '{dates}'"));
     member.wait_for_log(&["WARN", "past its next update"]);
-    assert_eq!(metric(&member, "crls_outdated"), 1.0);
+    member.wait_for_metric("convoke_crls_outdated", 1..=1);
     check(&in_pki_mode(&fleet, 1, "ca")).expect_complaint(&["warning", "past its next update"]);
 }
 
@@ -99,12 +99,6 @@ fn a_list_that_cannot_take_effect_is_reported_until_it_is_corrected() {
     let launch = in_pki_mode(&fleet, 1, "ca");
     let (member, peer) = (launch.clone().start(), without_crl(&fleet, 2).start());
     peer.join(&member.name);
-    let wait_for_metric = |wanted| {
-        eventually("the metric follows the files", || {
-            let found = metric(&member, "crls_ineffective");
-            (found == wanted).then_some(()).ok_or(member.log())
-        });
-    };
     change(&fleet, "cp ca/ca.pem roots");
     for (script, cause) in [
         (
@@ -124,9 +118,9 @@ fn a_list_that_cannot_take_effect_is_reported_until_it_is_corrected() {
         change(&fleet, script);
         check(&launch).expect_code(78).expect_complaint(&[cause]);
         member.wait_for_log(&["WARN", cause]);
-        wait_for_metric(1.0);
+        member.wait_for_metric("convoke_crls_ineffective", 1..=1);
         change(&fleet, "cp roots new; mv new ca/ca.pem; revoke '' middle");
-        wait_for_metric(0.0);
+        member.wait_for_metric("convoke_crls_ineffective", 0..=0);
         expect_clean(&launch);
     }
     assert_eq!(metric(&member, "connections_revoked_total"), 0.0);
