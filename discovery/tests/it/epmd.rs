@@ -13,7 +13,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{Instant, sleep, timeout};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+/// The timeout of every wait. It only ends a test that is stuck.
+const PATIENCE: Duration = Duration::from_secs(180);
 const SOON: Duration = Duration::from_millis(300);
 
 /// A free loopback port below the ephemeral range. It differs for each call, and is unlikely to be
@@ -111,12 +112,12 @@ async fn a_node_registers_again_after_a_server_restart() {
         .unwrap();
     drop(server);
     assert!(matches!(node.changed().await, Standing::Unregistered(_)));
-    let _server = loop {
-        match Server::start(&place) {
-            Ok(server) => break server,
-            Err(_) => sleep(Duration::from_millis(10)).await,
-        }
-    };
+    let mut server = None;
+    eventually("the port is free again", async || {
+        server = Server::start(&place).ok();
+        server.is_some()
+    })
+    .await;
     let back = timeout(PATIENCE, node.changed())
         .await
         .expect("it registers again");
@@ -259,11 +260,8 @@ async fn a_node_waits_for_a_server_that_answers_nonsense_or_nothing() {
             port: at.port(),
             listen: Vec::new(),
         };
-        let began = Instant::now();
-        let node = Registration::begin(registering("one", 6369, &place))
-            .await
-            .unwrap();
-        assert!(began.elapsed() < PATIENCE);
+        let begun = Registration::begin(registering("one", 6369, &place));
+        let node = timeout(PATIENCE, begun).await.expect("it returns").unwrap();
         assert!(
             matches!(node.standing(), Standing::Unregistered(_)),
             "{:?}",

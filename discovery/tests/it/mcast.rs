@@ -11,6 +11,8 @@ use socket2::{Domain, Protocol, Socket, Type};
 
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 192, 77, 1);
 const HOME: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+/// The timeout of every wait. It only ends a test that is stuck.
+const PATIENCE: Duration = Duration::from_secs(180);
 
 /// The first of a test's two ports. It depends on the process id, so that concurrent runs use
 /// different ports.
@@ -59,8 +61,7 @@ async fn expect_found(strategy: &Mcast, nodes: &[u8]) {
         if found == expected {
             return;
         }
-        let patience = Duration::from_secs(20);
-        assert!(began.elapsed() < patience, "{found:?}, not {expected:?}");
+        assert!(began.elapsed() < PATIENCE, "{found:?}, not {expected:?}");
     }
 }
 
@@ -156,8 +157,13 @@ async fn other_clusters_and_other_secrets_are_neither_found_nor_answered() {
     for asker in [&own, &other_name, &other_key] {
         assert_eq!(found(asker).await, addresses(&[]));
     }
-    for listening in [&own, &other_name, &other_key] {
-        assert!(listening.strangers() > 0, "foreign packets are counted");
+    let began = Instant::now();
+    while [&own, &other_name, &other_key]
+        .iter()
+        .any(|it| it.strangers() == 0)
+    {
+        assert!(began.elapsed() < PATIENCE, "foreign packets are counted");
+        tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 

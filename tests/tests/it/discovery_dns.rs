@@ -12,7 +12,7 @@ use convoke_tests::discovering::{
     start_at_once, start_in_rounds, stay_whole, wait_for_trouble,
 };
 use convoke_tests::server::Dnsmasq;
-use convoke_tests::{Fleet, Launch, Network, eventually, lasting, rounds};
+use convoke_tests::{Fleet, Launch, Network, TIMEOUT, eventually, lasting, rounds};
 
 const PORT: u16 = 15_353;
 const NAME: &str = "nodes.fleet.test";
@@ -333,7 +333,7 @@ mod answers {
         server.restart(&lines);
         let again = asked.discover().await.unwrap().len();
         assert!(again == 1 || began.elapsed() > Duration::from_secs(7));
-        let changed = tokio::time::timeout(Duration::from_secs(30), asked.changed());
+        let changed = tokio::time::timeout(TIMEOUT, asked.changed());
         changed.await.expect("the records live for seven seconds");
         assert!(began.elapsed() >= Duration::from_secs(7));
         assert_eq!(asked.discover().await.unwrap().len(), 2);

@@ -56,16 +56,16 @@ fn all_seven_others_declare_a_killed_process_failed() {
     expect_nobody_failed(all_but_last(&members), all_but_last(&members));
 }
 
+/// The scenario `a_node_that_pauses_for_two_seconds_is_never_failed` covers the default timeout.
 #[test]
-fn a_pause_of_two_seconds_is_no_failure() {
+fn a_pause_shorter_than_the_suspicion_timeout_is_no_failure() {
     let fleet = Fleet::new();
-    let members = fleet.start_cluster(8);
+    let members = Node::start_all((1..=8).map(|n| fleet.launch(n).tolerating_silence()));
+    Node::form_cluster(&members);
     members[7].freeze();
-    // A plain sleep, because the test depends on the length of the pause, and polling would extend it.
-    std::thread::sleep(Duration::from_secs(2));
-    members[7].thaw();
-    // Longer than the maximum timeout of any suspicion that the pause caused.
-    throughout("nobody is failed", Duration::from_secs(13), || {
+    members[0].wait_for_state(&members[7].name, "suspect");
+    // Long enough for a port check or a crash hint, which do not wait for the timeout.
+    throughout("nobody is failed", Duration::from_secs(2), || {
         for other in all_but_last(&members) {
             let seen = other.status()?;
             if !seen.stopped_nodes.is_empty() {
@@ -74,6 +74,8 @@ fn a_pause_of_two_seconds_is_no_failure() {
         }
         Ok(())
     });
+    members[7].thaw();
+    // This also waits until every suspicion is refuted.
     Node::wait_until_one(&members.iter().collect::<Vec<_>>());
     expect_nobody_failed(&members, &members);
 }

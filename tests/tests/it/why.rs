@@ -113,7 +113,8 @@ fn a_killed_node_is_explained_from_the_suspicion_to_the_declaration() {
 #[test]
 fn a_suspected_node_reports_its_own_refutation() {
     let fleet = Fleet::new();
-    let members = fleet.start_cluster(4);
+    let members = Node::start_all((1..=4).map(|n| fleet.launch(n).tolerating_silence()));
+    Node::form_cluster(&members);
     let name = &members[3].name;
     members[3].freeze();
     members[0].wait_for_state(name, "suspect");

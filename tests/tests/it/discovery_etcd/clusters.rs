@@ -9,7 +9,8 @@ use convoke_tests::discovering::{
 use convoke_tests::server::Etcd;
 use convoke_tests::{Fleet, Launch, Node, eventually, lasting, rounds};
 
-const TTL: Duration = Duration::from_secs(3);
+/// A renewal may be late by two thirds of this.
+const TTL: Duration = Duration::from_secs(8);
 
 /// Configures etcd discovery, with a pass every second in addition to the watch.
 fn by(etcd: &Etcd, launch: Launch) -> Launch {

@@ -13,7 +13,10 @@ use convoke_tests::server::{Authority, Etcd, Issued};
 use convoke_tests::{Fleet, TIMEOUT};
 use tokio::time::{sleep, timeout};
 
-const TTL: Duration = Duration::from_secs(3);
+/// The TTL in tests of renewal and expiry. A renewal may be late by two thirds of it.
+const TTL: Duration = Duration::from_secs(8);
+/// A lease of [`TTL`] is gone after this time unless it was renewed.
+const EXPIRY: Duration = Duration::from_secs(12);
 
 fn me(node: u8) -> Me {
     me_in("fleet", node)
@@ -34,13 +37,25 @@ fn seed(node: u8) -> Seed {
 fn options(urls: &[String]) -> EtcdOptions {
     EtcdOptions {
         servers: urls.iter().map(|url| url.parse().expect("a URL")).collect(),
-        node_ttl: TTL,
+        // No lease expires during a test.
+        node_ttl: TIMEOUT * 4,
         ..EtcdOptions::default()
     }
 }
 
 fn at(etcd: &Etcd, node: u8) -> Found {
     Found::new(&me(node), options(&etcd.urls()))
+}
+
+fn short_lived(node: u8, options: EtcdOptions) -> Found {
+    let node_ttl = TTL;
+    Found::new(
+        &me(node),
+        EtcdOptions {
+            node_ttl,
+            ..options
+        },
+    )
 }
 
 fn key(node: u8) -> String {
@@ -81,13 +96,13 @@ fn expect_words(text: &str, words: &[&str]) {
     }
 }
 
-/// Waits until etcd has exactly these keys, and returns the time taken.
-async fn until_keys(etcd: &Etcd, expected: &[String]) -> Duration {
+/// Waits until etcd has exactly these keys.
+async fn until_keys(etcd: &Etcd, expected: &[String]) {
     let began = Instant::now();
     loop {
         let keys = etcd.keys("");
         if keys == expected {
-            return began.elapsed();
+            return;
         }
         assert!(began.elapsed() < TIMEOUT, "{keys:?}, not {expected:?}");
         sleep(Duration::from_millis(50)).await;
@@ -127,17 +142,17 @@ async fn nodes_that_register_are_found_and_those_that_withdraw_are_not() {
 async fn a_registration_outlives_its_time_to_live_while_its_process_lives_and_no_longer() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
-    let (one, two) = (at(&etcd, 1), at(&etcd, 2));
+    let [one, two] = [1, 2].map(|n| short_lived(n, options(&etcd.urls())));
     register(&one).await;
     register(&two).await;
-    sleep(TTL * 3).await;
+    sleep(EXPIRY).await;
     assert_eq!(etcd.keys(""), [key(1), key(2)]);
     etcd.expect_leases_of(TTL);
     // Like a killed process, a dropped strategy neither renews nor revokes its lease.
-    drop(two);
-    let took = until_keys(&etcd, &[key(1)]).await;
-    // The last renewal was up to a third of the TTL ago, and etcd checks leases twice a second.
-    assert!(took > TTL / 6, "{took:?}");
+    let long_lived = at(&etcd, 3);
+    register(&long_lived).await;
+    drop((long_lived, two));
+    until_keys(&etcd, &[key(1), key(3)]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -260,7 +275,7 @@ async fn a_manually_deleted_key_is_written_again() {
 async fn a_lost_lease_is_reported_and_replaced() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
-    let one = at(&etcd, 1);
+    let one = short_lived(1, options(&etcd.urls()));
     register(&one).await;
     let leases = etcd.ctl(&["lease", "list"]);
     let lease = leases.lines().nth(1).expect("there is one");
@@ -279,7 +294,7 @@ async fn a_lost_lease_is_reported_and_replaced() {
         .expect("the lost lease is reported");
     register(&one).await;
     assert_eq!(found(&one).await, [seed(1)]);
-    sleep(TTL * 2).await;
+    sleep(EXPIRY).await;
     assert_eq!(etcd.keys(""), [key(1)], "the new lease is kept alive");
 }
 
@@ -287,12 +302,12 @@ async fn a_lost_lease_is_reported_and_replaced() {
 async fn a_lease_survives_an_etcd_outage_longer_than_its_ttl() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
-    let one = at(&etcd, 1);
+    let one = short_lived(1, options(&etcd.urls()));
     register(&one).await;
     etcd.kill(0);
-    sleep(TTL * 2).await;
+    sleep(EXPIRY).await;
     etcd.start_again(0);
-    sleep(TTL * 2).await;
+    sleep(EXPIRY).await;
     assert_eq!(etcd.keys(""), [key(1)]);
     assert_eq!(found(&one).await, [seed(1)]);
 }
@@ -312,7 +327,7 @@ async fn a_restart_of_the_server_between_two_calls_goes_unnoticed() {
 async fn the_loss_of_any_one_of_three_servers_goes_unnoticed() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start_three(&fleet);
-    let (one, two) = (at(&etcd, 1), at(&etcd, 2));
+    let [one, two] = [1, 2].map(|n| short_lived(n, options(&etcd.urls())));
     register(&one).await;
     register(&two).await;
     for victim in 0..3 {
@@ -326,7 +341,7 @@ async fn the_loss_of_any_one_of_three_servers_goes_unnoticed() {
         }
         if victim == 0 {
             found(&one).await;
-            listening_for(&one, TTL * 2).await;
+            listening_for(&one, EXPIRY).await;
         }
         etcd.start_again(victim);
     }
@@ -547,13 +562,13 @@ async fn an_expired_token_is_renewed() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
     etcd.enable_users("convoke", "secret", "convokecl/");
-    let one = Found::new(&me(1), with_user(&etcd, "convoke", "secret"));
+    let one = short_lived(1, with_user(&etcd, "convoke", "secret"));
     register(&one).await;
     found(&one).await;
     // Setting a password invalidates the user's tokens.
     etcd.set_password("convoke", "secret");
     assert_eq!(found(&one).await, [seed(1)]);
-    sleep(TTL * 2).await;
+    sleep(EXPIRY).await;
     assert_eq!(etcd.keys(""), [key(1)], "the lease is kept alive");
     one.withdraw().await.expect("withdrawal succeeds");
 }

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use convoke_tests::{Cut, Disk, Fleet, Network, Node, eventually, throughout};
+use convoke_tests::{Cut, Disk, Fleet, Launch, Network, Node, eventually, throughout};
 
 use super::{HOLD, Process, is_running, single};
 
@@ -81,48 +81,70 @@ fn a_join_waits_for_the_command_of_a_leader_and_a_refused_one_leaves_it_running(
     assert!(after > before, "{before}, then {after}");
 }
 
+/// The link breaks before the election, so the far node can learn of the leader only through the
+/// third node. The scenarios in `elections::continuity` follow it through many renewals.
 #[test]
 fn a_node_behind_a_broken_link_names_the_leader_and_writes_nothing() {
     let network = Network::new(3);
-    let nodes = network.start_cluster();
-    let leader = Process::lead(&nodes[0], "3s", HOLD);
-    let token = leader.number("token", 0).to_string();
+    let nodes = network.start_cluster_as(Launch::tolerating_silence);
     network.cut(&Cut::between(&(1..=1), &(3..=3)));
-    let candidate = Process::lead(&nodes[2], "3s", HOLD);
-    let leads = format!("{} leads", nodes[0].name);
-    candidate.wait_for(&leads);
+    let leader = Process::lead(&nodes[0], "60s", HOLD);
+    let token = leader.number("token", 0);
+    let knows = || {
+        let known = nodes[2].convoke(&["leader", "job"]);
+        let expected = format!("{} {token}\n", nodes[0].name);
+        (known.stdout == expected)
+            .then_some(())
+            .ok_or(format!("{known:?}"))
+    };
+    eventually("the far node learns of the leader", knows);
+    let candidate = Process::lead(&nodes[2], "60s", HOLD);
+    candidate.wait_for(&format!("{} leads", nodes[0].name));
     let tokens = || {
         let state = fs::read_to_string(nodes[2].data_dir().join("state.json")).unwrap();
         let state: serde_json::Value = serde_json::from_str(&state).unwrap();
         state["state"]["votes"]["ledger"]["tokens"]["job"].as_u64()
     };
     throughout(
-        "the far node knows the leader",
+        "it claims nothing",
         Duration::from_secs(5),
-        || {
-            let known = nodes[2].convoke(&["leader", "job"]);
-            let has_claimed = tokens().is_some_and(|it| it.to_string() > token);
-            (known.stdout.contains(&token) && !has_claimed)
-                .then_some(())
-                .ok_or(format!("{known:?}"))
+        || match tokens().filter(|&stored| stored > token) {
+            Some(stored) => Err(format!("it stored {stored} after {token}")),
+            None => knows(),
         },
     );
 }
 
+/// The disk hangs for longer than the lease, so the result does not depend on a flush racing a renewal.
+/// The scenarios in `elections::continuity` cover the shortest lease.
 #[test]
 fn a_command_outlives_a_join_and_a_leave_on_slow_disks() {
+    const LEASE: Duration = Duration::from_secs(12);
+    const FLUSH: Duration = Duration::from_millis(400);
     let (fleet, disk) = (Fleet::new(), Disk::new());
-    let launch = |n| fleet.launch(n).on_disk(&disk).unhurried();
+    let launch = |n| {
+        fleet
+            .launch(n)
+            .on_disk(&disk)
+            .unhurried()
+            .tolerating_silence()
+    };
     let mut nodes = vec![single(launch(1)).start(), launch(2).start()];
-    let lead = Process::lead(&nodes[0], "2s", HOLD);
+    let lead = Process::lead(&nodes[0], &format!("{LEASE:?}"), HOLD);
     let pid = lead.number("pid", 0);
-    disk.slow(Duration::from_millis(400));
+    let outlives_a_lease = || {
+        throughout("the command runs", LEASE, || {
+            is_running(pid).then_some(()).ok_or_else(|| lead.output())
+        });
+    };
+    disk.slow(FLUSH);
     Node::form_cluster(&nodes);
-    nodes
-        .pop()
-        .unwrap()
-        .convoke(&["cluster", "leave"])
-        .expect_code(0);
+    disk.hang();
+    let _write = Process::start(&mut nodes[0].command(&["kv", "put", "k", "v"]));
+    outlives_a_lease();
+    disk.slow(FLUSH);
+    let leaver = nodes.pop().unwrap();
+    leaver.convoke(&["cluster", "leave"]).expect_code(0);
     Node::wait_until_voters(&nodes);
-    assert!(is_running(pid), "{}", lead.output());
+    outlives_a_lease();
 }

@@ -7,7 +7,7 @@ use convoke_tests::{Launch, rounds, throughout};
 
 use super::loss::fails_nobody;
 
-/// Shorter than the tolerated pause of 3 s, but long enough for real refusals to fail a member.
+/// How long a member stays paused once it is suspected: enough for real refusals to fail it.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// Zeroes the payload that the refusal quotes. This models an attacker who knows only the addresses.
@@ -49,15 +49,17 @@ fn forged_refusals_fail_nobody() {
     expect_forged(&testbed);
 }
 
-/// A paused member cannot refute, so only the invalid payload of the refusals protects it.
+/// A paused member cannot refute, so only the invalid payload of the refusals protects it. Silence
+/// alone fails nobody here, but a valid refusal would.
 #[test]
 fn forged_refusals_do_not_fail_a_paused_node() {
-    let testbed = Testbed::new();
+    let testbed = Testbed::start_as(Launch::tolerating_silence);
     forge(&testbed, UNREAD);
     let marks = testbed.mark();
     for round in 0..rounds(3, 10) {
         let (still, others) = testbed.nodes.split_last().expect("there are twelve");
         still.freeze();
+        others[0].wait_for_state(&still.name, "suspect");
         throughout("nobody is failed", PAUSE, || {
             others.iter().try_for_each(|node| {
                 let seen = node.status()?;

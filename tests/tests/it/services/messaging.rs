@@ -41,7 +41,7 @@ fn a_query_names_exactly_the_two_paused_nodes() {
     let nodes = cluster(&fleet, 5, |n, launch| {
         let role = if n <= 2 { "role=db" } else { "role=web" };
         // The paused nodes must still be members when the query starts.
-        launch.args(&["--tag", role, "--set", "detector.tolerate_pause=60s"])
+        launch.tolerating_silence().args(&["--tag", role])
     });
     let all = output(&nodes[0], &["query", "ping", "--timeout", "40s"]);
     assert!(
@@ -54,7 +54,8 @@ fn a_query_names_exactly_the_two_paused_nodes() {
     );
 
     nodes[3..].iter().for_each(|node| node.freeze());
-    let run = nodes[0].convoke(&["query", "ping", "--timeout", "4s", "--json"]);
+    // The query lasts for its whole timeout, within which the three running nodes must answer.
+    let run = nodes[0].convoke(&["query", "ping", "--timeout", "20s", "--json"]);
     run.expect_code(1).expect_complaint(&["2 of 5"]);
     let summary: Value = serde_json::from_str(run.stdout.lines().last().unwrap()).unwrap();
     assert_eq!(summary["missing"], json!([nodes[3].name, nodes[4].name]));
