@@ -5,18 +5,37 @@ use std::time::Duration;
 
 use convoke::file_watch::FileWatch;
 use convoke_tests::discovering::start_at_once;
-use convoke_tests::{Fleet, Launch, TIMEOUT, eventually, run};
+use convoke_tests::{Fleet, Launch, Node, TIMEOUT, eventually, run};
 
-const QUIET: Duration = Duration::from_secs(4);
+/// A node whose threads have slept for this long has finished the work that follows a change.
+const SETTLING: Duration = Duration::from_secs(4);
+/// Shows periodic wake-ups up to this far apart.
+const IDLE: Duration = Duration::from_secs(16);
 const LOOKUPS: &str = "convoke_discovery_lookups_total";
 
 fn launch(fleet: &Fleet, n: u8) -> Launch {
     let seeds = format!("{},{}:4372", fleet.name(1), fleet.address(2));
     fleet
         .launch(n)
+        .unhurried()
         .env("CONVOKE_CLUSTER_DISCOVERY", "static")
         .env("CONVOKE_CLUSTER_STATIC_SEEDS", seeds)
         .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "100ms")
+}
+
+/// Checks that no thread but the protocol's wakes or starts within `span`. A thread may end, and
+/// the log's thread may report that the machine is overloaded.
+fn sleeps(node: &Node, span: Duration) -> Result<(), String> {
+    let (logged, before) = (node.log().len(), node.wakeups());
+    std::thread::sleep(span);
+    let mut woken = node.wakeups();
+    let log = node.log().split_off(logged);
+    let may_wake = |name: &str| name == "node" || (name == "output" && log.contains("overload"));
+    woken.retain(|thread| !may_wake(&thread.0) && !before.contains(thread));
+    match woken.is_empty() {
+        true => Ok(()),
+        false => Err(format!("{woken:?} after {before:?}\n{log}")),
+    }
 }
 
 #[test]
@@ -24,20 +43,14 @@ fn only_the_protocol_thread_wakes_until_a_seed_is_gone() {
     let fleet = Fleet::new();
     let mut nodes = start_at_once((1..=3).map(|n| launch(&fleet, n)).collect());
     let observer = nodes.pop().unwrap();
-    let wakeups = || {
-        let mut threads = observer.wakeups();
-        threads.retain(|(name, _)| name != "node");
-        threads
-    };
-    for seed in &mut nodes {
-        eventually("the other threads sleep", || {
-            let before = wakeups();
-            std::thread::sleep(QUIET);
-            let after = wakeups();
-            (before == after)
-                .then_some(())
-                .ok_or(format!("{before:?} {after:?}"))
+    for (round, seed) in nodes.iter_mut().enumerate() {
+        eventually("the work of the last change ends", || {
+            sleeps(&observer, SETTLING)
         });
+        // The second round also shows any timer that the start or the first round left running.
+        if round == 1 {
+            sleeps(&observer, IDLE).expect("an idle node stays asleep");
+        }
         let before = observer.metric(LOOKUPS).unwrap();
         seed.kill();
         eventually("discovery resumes", || {
@@ -55,6 +68,7 @@ async fn a_mount_over_a_watched_file_is_reported() {
     let key = folder.path().join("key");
     std::fs::write(&key, "old").unwrap();
     let mut watch = FileWatch::arm([&*key]);
+    convoke_tests::require("namespaces");
     run(Command::new("mount")
         .args(["-t", "tmpfs", "new"])
         .arg(folder.path()))

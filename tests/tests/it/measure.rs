@@ -1,6 +1,6 @@
 //! `convoke measure` on running clusters.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use convoke_tests::http::Request;
 use convoke_tests::{Cut, Fleet, Launch, Network, Node, eventually};
@@ -17,13 +17,14 @@ fn number(value: &Value) -> f64 {
     value.as_f64().unwrap_or_else(|| panic!("{value}"))
 }
 
-/// Node 2 has no added delay. Node 3 has 100 ms in each direction, and node 4 has 100 ms only for
-/// the packets that it receives.
+/// Node 2 has no added delay. Node 3 has 200 ms in each direction, and node 4 has 200 ms only for
+/// the packets that it receives. The scenarios in `markers` assert how fast a marker spreads.
 #[test]
 fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
-    const DELAY: f64 = 100.0;
-    /// The longest batching delay of an idle node. A marker takes one or two hops.
-    const BATCHING: f64 = 4.5;
+    const DELAY: f64 = 200.0;
+    const MARKERS: usize = 20;
+    /// Far less than the error of taking a round trip for one way, or the reverse.
+    const TOLERANCE: f64 = DELAY / 5.0;
     let network = Network::new(4);
     let delay = Duration::from_secs_f64(DELAY / 1000.0);
     let _delays = [
@@ -32,35 +33,47 @@ fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
     ];
     let places = [(0, "near"), (7, "near"), (YEAR, "far"), (-YEAR, "one-way")];
     let nodes = Node::start_all((1..).zip(places).map(|(n, (offset, zone))| {
-        let launch = network.launch(n).unhurried().with_clock(offset);
-        launch.args(&["--tag", &format!("zone={zone}")])
+        let launch = network.launch(n).unhurried().tolerating_silence();
+        launch
+            .with_clock(offset)
+            .args(&["--tag", &format!("zone={zone}")])
     }));
     Node::form_cluster(&nodes);
-    // A busy machine adds to the true delay, so the upper bounds may take several attempts. The
-    // lower bounds must hold in every attempt.
-    eventually("the delay is measured", || {
-        let report = measure(&nodes[0], &["--markers", "5"], 0);
-        for member in [1, 2].map(|place| &report["members"][place]) {
-            for time in member["times_ms"].as_array().unwrap() {
-                let latest = number(time) + number(&member["error_ms"]);
-                assert!(latest >= DELAY, "{report:#}");
-            }
-        }
-        let [far, near, one_way] = [0, 1, 2].map(|place| {
-            let zone = &report["zones"][place];
-            (number(&zone["time_ms"]["p50"]), number(&zone["error_ms"]))
-        });
-        let is_within = |(time, error): (f64, f64), truth: f64| {
-            time + error >= truth && time - error <= truth + 2.0 * BATCHING
-        };
-        let holds = is_within(near, 0.0) && is_within(far, DELAY) && is_within(one_way, DELAY)
-            // The error is half a round trip, and on a symmetric path the estimate is much better.
-            && near.1 < 0.1 * DELAY
-            && far.1 < 1.1 * DELAY
-            && one_way.1 < 0.6 * DELAY
-            && (far.0 - DELAY).abs() < 0.2 * DELAY;
-        holds.then_some(()).ok_or(format!("{report:#}"))
-    });
+    let began = Instant::now();
+    let report = measure(&nodes[0], &["--markers", &MARKERS.to_string()], 0);
+    let took = began.elapsed().as_secs_f64() * 1000.0;
+    // Each member, its zone, its true delay, and half of its round trip.
+    let paths = [
+        (0, 1, 0.0, 0.0),
+        (1, 0, DELAY, DELAY),
+        (2, 2, DELAY, DELAY / 2.0),
+    ];
+    for (member, zone, delay, half_trip) in paths {
+        let (member, zone) = (&report["members"][member], &report["zones"][zone]);
+        let times = member["times_ms"].as_array().unwrap();
+        let mut times = Vec::from_iter(times.iter().map(number));
+        times.sort_by(f64::total_cmp);
+        assert_eq!(times.len(), MARKERS, "{report:#}");
+        let (fastest, slowest) = (times[0], times[MARKERS - 1]);
+        let error = number(&member["error_ms"]);
+        // A busy machine adds to the true delay, so only these bounds hold for every marker.
+        assert!(
+            fastest + error >= delay && slowest - error <= took,
+            "{report:#}"
+        );
+        // The error comes from the fastest round trip, and the estimate assumes a symmetric path.
+        assert!((error - half_trip).abs() < TOLERANCE, "{report:#}");
+        assert!((fastest - half_trip).abs() < TOLERANCE, "{report:#}");
+        let middle = times[MARKERS / 2 - 1] - 1.0..=times[MARKERS / 2] + 1.0;
+        assert!(
+            middle.contains(&number(&zone["time_ms"]["p50"])),
+            "{report:#}"
+        );
+        assert!(
+            (number(&zone["error_ms"]) - error).abs() < 1.0,
+            "{report:#}"
+        );
+    }
 }
 
 #[test]
@@ -69,14 +82,14 @@ fn members_that_are_frozen_isolated_or_leaving_are_named_with_the_reason() {
     let mut nodes = network.start_cluster_as(Launch::tolerating_silence);
     nodes[2].freeze();
     network.cut(&Cut::between(&(4..=4), &(1..=5)));
-    let request = Request::post("/v1/cluster/measure?markers=8&timeout=1s", "");
+    let request = Request::post("/v1/cluster/measure?markers=8&timeout=10m", "");
     let (response, stream) = nodes[0].api().open(&request).unwrap();
     assert_eq!(response.status, 200);
     let second = nodes[0].convoke(&["measure"]);
     second.expect_code(1).expect_complaint(&["already"]);
     drop(stream);
 
-    let args = ["measure", "--markers", "1", "--timeout", "5s"];
+    let args = ["measure", "--markers", "1", "--timeout", "15s"];
     let run = eventually("closing the stream has ended its measurement", || {
         let run = nodes[0].convoke(&args);
         (!run.stdout.is_empty()).then_some(run).ok_or(String::new())

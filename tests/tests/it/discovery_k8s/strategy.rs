@@ -84,7 +84,7 @@ fn count(strategy: &K8s) -> usize {
 fn only_an_explicit_run_lists_beside_the_watch(api: &Kubernetes) {
     let watch = discover(options(api.kubeconfig(), "watched"), OFTEN);
     let (lists, mut n) = (|| api.requests("list", "watched"), 0);
-    eventually("a change arrives without a list", || {
+    let mut change_arrives_without_a_list = || {
         let before = lists();
         n += 1;
         api.set_slices("watched", &[vec![pod(n)]]);
@@ -92,7 +92,11 @@ fn only_an_explicit_run_lists_beside_the_watch(api: &Kubernetes) {
         (lists() == before)
             .then_some(())
             .ok_or(format!("{} lists", lists()))
-    });
+    };
+    eventually("the watch has started", &mut change_arrives_without_a_list);
+    for _ in 0..2 {
+        change_arrives_without_a_list().expect("the watch continues");
+    }
     let before = lists();
     eventually("a run succeeds", || {
         Handle::current()

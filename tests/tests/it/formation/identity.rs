@@ -1,8 +1,8 @@
 //! A repeated name, a changed name, and seeds in two clusters.
 
-use convoke_tests::{Fleet, Launch, Network, Node, eventually};
+use convoke_tests::{Fleet, Launch, Network, Node, eventually, throughout};
 
-use super::{expect_unreached, form, wait_for_hazard, wait_for_value};
+use super::{OBSERVATION, expect_unreached, form, wait_for_hazard, wait_for_value};
 use crate::voting::support::{short_timers, wait_until_settled, with_seeds};
 
 #[test]
@@ -61,7 +61,11 @@ fn a_renamed_host_names_its_old_data_and_a_way_to_recover_the_keys() {
     let mut old = fleet.start(1);
     old.convoke(&["kv", "put", "k", "v"]).expect_code(0);
     let beside = fleet.start(2);
-    assert!(!beside.log().contains("holds the data"), "{}", beside.log());
+    let status = beside.convoke(&["cluster", "status"]);
+    assert!(
+        !status.expect_code(0).stdout.contains("holds the data"),
+        "{status:?}"
+    );
     old.terminate();
 
     let mut renamed = fleet.start(3);
@@ -83,6 +87,7 @@ fn a_renamed_host_names_its_old_data_and_a_way_to_recover_the_keys() {
         .convoke(&["kv", "import", "keys.json"])
         .expect_code(0);
     wait_for_value(&[renamed], "v");
+    assert!(!beside.log().contains("holds the data"), "{}", beside.log());
 }
 
 #[test]
@@ -105,16 +110,41 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
         });
         let mut node = with_seeds(short_timers(fleet.launch(5)), &fleet, &[1, 3]).start();
         wait_for_hazard(&node, "foreign_seed", "cluster join");
-        let members = node.view().running_nodes;
+        let (own, value) = eventually("the node is in one of the clusters", || {
+            let is_with = |nodes: &[Node]| Node::check_one(&[&nodes[0], &nodes[1], &node]).is_ok();
+            let found = clusters.iter().find(|(nodes, _)| is_with(nodes));
+            found.ok_or_else(|| format!("{:#?}", node.status()))
+        });
         node.kill();
         node.restart();
-        eventually("the restarted node reports it too", || {
-            let reported = node.metric("convoke_hazard{kind=\"foreign_seed\"}")?;
-            (reported == 1).then_some(()).ok_or(node.log())
-        });
-        assert_eq!((members.len(), &node.view().running_nodes), (3, &members));
+        node.wait_for_metric("convoke_hazard{kind=\"foreign_seed\"}", 1..=1);
+        Node::wait_until_one(&[&own[0], &own[1], &node]);
+        wait_for_value(std::slice::from_ref(&node), value);
+        // A write now would reach the other cluster at once if the node connected them.
+        let key = |value: &str| format!("only-{value}");
         for (nodes, value) in &clusters {
             wait_for_value(nodes, value);
+            nodes[0]
+                .convoke(&["kv", "put", &key(value), value])
+                .expect_code(0);
         }
+        let has_only = |node: &Node, value: &str, size: usize| {
+            let listed = node.api().json("/v1/kv")?;
+            let keys = listed.as_array().ok_or(listed.to_string())?.iter();
+            let keys = Vec::from_iter(keys.filter_map(|entry| entry["key"].as_str()));
+            let (found, members) = (node.api().get("/v1/kv/k")?, node.status()?.members);
+            (keys == ["k", &key(value)] && found == value && members.len() == size)
+                .then_some(())
+                .ok_or(format!("{}: {listed} {members:#?}", node.name))
+        };
+        let are_apart = || {
+            for (nodes, theirs) in &clusters {
+                let size = if theirs == value { 3 } else { 2 };
+                nodes.iter().try_for_each(|it| has_only(it, theirs, size))?;
+            }
+            has_only(&node, value, 3)
+        };
+        eventually("each write has reached its cluster", are_apart);
+        throughout("the clusters stay apart", OBSERVATION, are_apart);
     }
 }

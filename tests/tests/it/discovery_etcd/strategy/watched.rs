@@ -50,7 +50,7 @@ async fn the_watch_replaces_polling_and_follows_a_new_address_and_a_new_etcd() {
         Box::pin(async {})
     });
     expect_seeds(&watch, 1001, &seed(1));
-    eventually("changes arrive without a list", || {
+    let changes_arrive_without_a_list = || {
         let (before, key) = (relay.bytes(), format!("{FOLDER}/new@10.2.0.1"));
         etcd.ctl(&["put", &key, r#"{"address":"10.0.0.2:4370"}"#]);
         expect_seeds(&watch, 1002, &seed(2));
@@ -62,7 +62,11 @@ async fn the_watch_replaces_polling_and_follows_a_new_address_and_a_new_etcd() {
         (bytes < LIST_BYTES)
             .then_some(())
             .ok_or(format!("{bytes} bytes"))
-    });
+    };
+    eventually("the watch has started", changes_arrive_without_a_list);
+    for _ in 0..2 {
+        changes_arrive_without_a_list().expect("the watch continues");
+    }
     let before = relay.bytes();
     watch.run_once().await.expect("etcd answers");
     assert!(
