@@ -13,7 +13,7 @@ use super::{false_failures_by_subject, group, ms, reset_packet_counters, s, sett
 /// The simulator charges a fixed cost for each packet and handshake, so this limits their number. It
 /// does not show code that has become slower; the benchmarks do.
 #[test]
-fn an_idle_member_needs_less_than_a_ten_thousandth_of_a_core() {
+fn an_idle_member_needs_less_than_a_ten_thousandth_of_a_simulated_core() {
     const SPAN: Duration = s(120);
     let max = SPAN.as_secs_f64() * 1000.0 / 10_000.0;
     let cpu = limit("simulated ms of CPU", max, With(5.5), Without(50.0));

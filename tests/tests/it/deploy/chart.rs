@@ -1,5 +1,6 @@
 //! The Helm chart, rendered by Helm in each of its modes.
 
+mod compatibility;
 mod installation;
 mod kubelet;
 mod pod;
@@ -54,6 +55,7 @@ fn monitored() -> Value {
 fn helm(args: &[&str], values: &Value) -> Run {
     let home = tempfile::tempdir().expect("the temporary folder is writable");
     fs::write(home.path().join("values.json"), values.to_string()).expect("a writable folder");
+    convoke_tests::require("helm");
     run(Command::new("helm")
         .args(args)
         .arg(file("helm"))
@@ -97,6 +99,7 @@ fn the_chart_has_the_version_of_the_program() {
 
 #[test]
 fn the_plain_manifest_is_current_and_applies_over_earlier_ones() {
+    convoke_tests::require("helm");
     let rendered = run(&mut Command::new(file("render-manifest")));
     assert!(
         rendered.expect_code(0).stdout == text("kubernetes.yaml"),
@@ -257,6 +260,7 @@ fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
     for (name, content) in [("rules.json", rules), ("cases.json", &cases)] {
         fs::write(folder.path().join(name), content.to_string()).unwrap();
     }
+    convoke_tests::require("prometheus");
     let mut promtool = Command::new("promtool");
     promtool.args(["test", "rules", "cases.json"]);
     let limit = Duration::from_secs(240);
