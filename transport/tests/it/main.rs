@@ -1,21 +1,12 @@
-//! Integration tests of the embeddable node, over real sockets.
+//! Tests of the embeddable node that need real sockets, threads or the system clock, and one test of
+//! each basic operation on them. All others are in `virtual_time`.
 
-mod absent;
-mod acknowledging;
-mod commands;
 mod common;
-mod credentials;
 mod elections;
 mod health;
-mod hello;
-mod limits;
 mod membership;
-mod metrics;
 mod port_check;
-mod port_map;
-mod refusal;
 mod restart;
 mod services;
 mod stall;
 mod start;
-mod voting;

@@ -5,8 +5,9 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::{address, all_hold, converged, options, until};
-use convoke::{EngineConfig, Event, MemberState, Node, NodeName, Options, Peer, Received, Secret};
+use convoke::{EngineConfig, MemberState, Node, Options, Peer, Secret};
+
+use crate::common::*;
 
 /// A node on its own thread, which a test can block.
 struct Stallable {
@@ -50,79 +51,71 @@ impl Stallable {
     }
 }
 
-async fn fleet(engine: EngineConfig) -> (Vec<Node>, Stallable) {
+/// Six nodes on the test's thread, where a busy machine delays them all alike, and one on its own.
+async fn fleet_with_stallable(engine: EngineConfig) -> (Vec<Node>, Stallable) {
     let secret = Secret::generate();
-    let start = |text: &str| Options {
-        engine: engine.clone(),
-        ..options(text, &secret)
-    };
-    let mut nodes = Vec::new();
-    for at in 0..6 {
-        nodes.push(
-            Node::start(start(&format!("n{at}@127.0.0.1")))
-                .await
-                .unwrap(),
-        );
-    }
-    for node in &nodes[1..] {
-        node.join(&address(&nodes[0])).await.unwrap();
-    }
-    let (options, seed) = (start("slow@127.0.0.1"), address(&nodes[0]));
+    let change =
+        |options: &mut Options| (options.secret, options.engine) = (secret.clone(), engine.clone());
+    let nodes = fleet(6, change).await;
+    let (mut options, seed) = (options("slow", &secret), address(&nodes[0]));
+    change(&mut options);
     let slow = tokio::task::spawn_blocking(move || Stallable::start(options, seed));
     let slow = slow.await.unwrap();
     let all: Vec<_> = nodes.iter().chain([&slow.node]).cloned().collect();
-    converged(&all).await;
+    converged(PATIENCE, &all).await;
     (nodes, slow)
 }
 
-fn failures(events: &mut convoke::Subscription) -> Vec<NodeName> {
-    let mut failed = Vec::new();
-    while let Some(Some(received)) = futures_util::FutureExt::now_or_never(events.next()) {
-        if let Received::Notice(notice) = received
-            && let Event::MemberFailed { member, .. } = &notice.event
-        {
-            failed.push(member.name.clone());
-        }
-    }
-    failed
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// No suspicion can time out here, so a failure means that a probe took the stall for a crash. The node
+/// must also count each stall as its own, which is what extends its deadlines.
+#[tokio::test]
 async fn a_two_second_stall_causes_no_failure_on_either_side() {
-    let (nodes, slow) = fleet(EngineConfig::lan()).await;
-    let mut events: Vec<_> = nodes
-        .iter()
-        .chain([&slow.node])
-        .map(Node::subscribe)
-        .collect();
+    let (mut nodes, slow) = fleet_with_stallable(patient()).await;
+    nodes.push(slow.node.clone());
+    let mut events: Vec<_> = nodes.iter().map(Node::subscribe).collect();
     for _ in 0..3 {
-        slow.stall(|| thread::sleep(Duration::from_secs(2)));
-        tokio::time::sleep(Duration::from_millis(4500)).await;
+        let (node, (ended, end)) = (slow.node.clone(), tokio::sync::oneshot::channel());
+        slow.stall(move || {
+            thread::sleep(Duration::from_secs(2));
+            ended.send(node.stats().engine.stalls).unwrap();
+        });
+        let before = within(PATIENCE, end).await.unwrap();
+        until(PATIENCE, "the node has counted its stall", || {
+            (slow.node.stats().engine.stalls == before).then(String::new)
+        })
+        .await;
+        for node in &nodes {
+            all_hold(PATIENCE, &nodes, node.name(), Some(MemberState::Alive)).await;
+        }
     }
     for events in &mut events {
         assert_eq!(failures(events), []);
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_node_that_failed_during_a_stall_rejoins_by_itself() {
-    let (nodes, slow) = fleet(EngineConfig::lan()).await;
+    let (nodes, slow) = fleet_with_stallable(EngineConfig {
+        join_timeout: PATIENCE,
+        ..EngineConfig::lan()
+    })
+    .await;
     let name = slow.node.name().clone();
     let mut events = slow.node.subscribe();
     // The stall lasts for 10 s, or until the others have declared the failure if that takes longer.
     let (resume, resumed) = mpsc::channel();
     slow.stall(move || resumed.recv().unwrap());
     let resumes = Instant::now() + Duration::from_secs(10);
-    all_hold(&nodes, &name, Some(MemberState::Failed)).await;
+    all_hold(PATIENCE, &nodes, &name, Some(MemberState::Failed)).await;
     tokio::time::sleep_until(resumes.into()).await;
     resume.send(()).unwrap();
     let all: Vec<_> = nodes.iter().chain([&slow.node]).cloned().collect();
-    until("the stalled node has rejoined", || {
+    until(PATIENCE, "the stalled node has rejoined", || {
         let view = nodes.iter().find(|node| node.view().size() != all.len());
         view.map(|node| format!("{node:?}"))
     })
     .await;
-    converged(&all).await;
+    converged(PATIENCE, &all).await;
     assert_eq!(
         failures(&mut events),
         [],

@@ -1,75 +1,52 @@
-//! Options and data directories that a node must refuse or leave unchanged.
+//! Ports and addresses that the operating system refuses.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::{PermissionsExt, symlink};
-use std::path::Path;
+use std::net::{SocketAddr, UdpSocket};
 
-use crate::common::options;
-use convoke::{Node, Options, Secret, StartError};
+use convoke::{Node, Options, Secret};
 
-async fn start(change: impl FnOnce(&mut Options)) -> Result<(), StartError> {
-    let mut options = options("a@127.0.0.1", &Secret::generate());
-    change(&mut options);
-    Node::start(options).await?.halt().await;
-    Ok(())
-}
-
-/// Whether a node starts in a directory of this mode, and the mode afterwards.
-async fn start_in(dir: &Path, mode: u32) -> (bool, u32) {
-    fs::set_permissions(dir, Permissions::from_mode(mode)).unwrap();
-    let started = start(|options| options.data_dir = Some(dir.to_owned())).await;
-    (
-        started.is_ok(),
-        fs::metadata(dir).unwrap().permissions().mode() & 0o777,
-    )
-}
+use crate::common::*;
 
 #[tokio::test]
-async fn options_that_cannot_work_are_refused() {
-    let error = start(|options| options.engine.probe_timeout_min *= 10).await;
-    assert!(error.unwrap_err().to_string().contains("probe_timeout_min"));
-    let error = start(|options| options.cluster_name = "c".repeat(256)).await;
-    assert!(error.unwrap_err().to_string().contains("255 bytes"));
-}
+async fn a_taken_port_is_an_error_but_a_default_rpc_port_gives_way() {
+    let secret = Secret::generate();
+    let ip = own_ip();
+    let at = |port| SocketAddr::new(ip, port);
+    let defaults = |text: &str| Options::new(name(&format!("{text}@{ip}")), secret.clone());
+    let taken = |text: &str, listen, rpc_listen| {
+        Node::start(Options {
+            listen,
+            rpc_listen,
+            ..defaults(text)
+        })
+    };
+    let socket = UdpSocket::bind(at(0)).unwrap();
+    let holder = socket.local_addr().unwrap();
+    let error = taken("a", Some(holder), None)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        error.contains(&holder.to_string()) && error.contains("node.listen"),
+        "{error}"
+    );
+    let error = taken("a", Some(at(0)), Some(holder))
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(error.contains("node.rpc_listen"), "{error}");
 
-#[tokio::test]
-async fn another_programs_directory_keeps_its_mode() {
-    for (file, text) in [
-        ("lock/entry", ""),
-        ("lock", ""),
-        ("lock", "1234\n"),
-        ("lock", "text"),
-        ("state.json", "{}"),
-    ] {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join(file);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(&path, text).unwrap();
-        fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        fs::write(dir.path().join("notes"), "").unwrap();
-        assert_eq!(start_in(dir.path(), 0o755).await, (false, 0o755), "{file}");
-        assert_eq!(fs::read_to_string(path).unwrap(), text);
-    }
-}
-
-#[tokio::test]
-async fn a_nodes_own_directory_is_made_private_again() {
-    let dir = tempfile::tempdir().unwrap();
-    assert_eq!(start_in(dir.path(), 0o755).await, (true, 0o700));
-    fs::write(dir.path().join("notes"), "").unwrap();
-    for removed in ["lock", "state.json"] {
-        fs::remove_file(dir.path().join(removed)).unwrap();
-        assert_eq!(start_in(dir.path(), 0o755).await, (true, 0o700));
-    }
-}
-
-#[tokio::test]
-async fn another_programs_lock_file_is_not_overwritten() {
-    let dir = tempfile::tempdir().unwrap();
-    let notes = dir.path().join("notes");
-    fs::write(&notes, "text").unwrap();
-    symlink(&notes, dir.path().join("lock")).unwrap();
-    assert_eq!(start_in(dir.path(), 0o700).await, (true, 0o700));
-    assert_eq!(fs::read_to_string(notes).unwrap(), "text");
+    let _default = UdpSocket::bind(at(5375)).unwrap();
+    let node = taken("a5", None, None).await.unwrap();
+    assert_eq!(node.gossip_address(), at(4375));
+    assert_ne!(node.rpc_address().port(), 5375);
+    assert!(node.warnings()[0].contains("5375"), "{:?}", node.warnings());
+    let error = Node::start(defaults("a1000")).await;
+    assert!(error.unwrap_err().to_string().contains("node.listen"));
+    let foreign = Options::new(name("a@192.0.2.1"), secret.clone());
+    let error = Node::start(foreign).await.unwrap_err().to_string();
+    assert!(
+        error.contains("192.0.2.1:4370") && error.contains("node.listen"),
+        "{error}"
+    );
 }

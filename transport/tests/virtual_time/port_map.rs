@@ -4,18 +4,14 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use crate::common::*;
 use convoke::port_map::PortFuture;
-use convoke::{
-    JoinError, Node, NodeName, Options, PortError, PortMap, ResolveError, Secret, StartError,
-};
+use convoke::testing::Host;
+use convoke::{JoinError, Node, NodeName, Options, PortError, PortMap, ResolveError, StartError};
 use convoke_core::name::OffsetError;
 
-/// Maximum number of ports in a `PortTable`.
-const BLOCK: u16 = 16;
+use crate::common::*;
 
 /// An in-memory port map for one host.
 #[derive(Debug)]
@@ -25,21 +21,9 @@ struct PortTable {
 }
 
 impl PortTable {
-    /// Uses `size` consecutive ports that are free now, at most [`BLOCK`].
-    fn new(size: u16) -> Arc<Self> {
-        static TAKEN: AtomicU32 = AtomicU32::new(0);
-        let free = |port: u16| std::net::UdpSocket::bind(("127.0.0.1", port)).is_ok();
-        // Each test and process gets different ports, below the ephemeral range.
-        let blocks = (0..).map(|_| {
-            let nth = std::process::id() * 7 + TAKEN.fetch_add(1, Ordering::Relaxed);
-            12_000 + (nth % 1200) as u16 * BLOCK
-        });
-        let first = blocks
-            .take(1200)
-            .find(|first| (*first..first + size).all(free));
-        let first = first.expect("ports are free");
+    fn new(ports: RangeInclusive<u16>) -> Arc<Self> {
         Arc::new(Self {
-            ports: first..=first + size - 1,
+            ports,
             taken: Mutex::default(),
         })
     }
@@ -48,11 +32,12 @@ impl PortTable {
         self.taken.lock().expect("no test panics under the lock")
     }
 
-    fn options(self: &Arc<Self>, text: &str, secret: &Secret) -> Options {
+    fn options(self: &Arc<Self>, text: &str, host: &Host) -> Options {
         Options {
-            listen: None,
+            name: name(text),
+            data_dir: None,
             port_map: self.clone(),
-            ..options(text, secret)
+            ..host.options()
         }
     }
 }
@@ -94,12 +79,12 @@ impl PortMap for PortTable {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nodes_take_the_first_free_port_and_are_joined_by_name() {
-    let (secret, table) = (Secret::generate(), PortTable::new(3));
+    let (cluster, table) = (hosts(1), PortTable::new(9000..=9002));
     let mut nodes = Vec::new();
     for text in ["a5000@127.0.0.1", "b5000@127.0.0.1", "c@127.0.0.1"] {
-        nodes.push(Node::start(table.options(text, &secret)).await.unwrap());
+        nodes.push(Node::start(table.options(text, &cluster[0])).await.unwrap());
     }
     let ports: Vec<u16> = nodes
         .iter()
@@ -109,9 +94,9 @@ async fn nodes_take_the_first_free_port_and_are_joined_by_name() {
     for node in &nodes[1..] {
         node.join(&nodes[0].name().clone().into()).await.unwrap();
     }
-    converged(&nodes).await;
+    converged(ms(100), &nodes).await;
 
-    let full = Node::start(table.options("d@127.0.0.1", &secret)).await;
+    let full = Node::start(table.options("d@127.0.0.1", &cluster[0])).await;
     assert!(
         matches!(full, Err(StartError::PortsTaken { .. })),
         "{full:?}"
@@ -123,36 +108,31 @@ async fn nodes_take_the_first_free_port_and_are_joined_by_name() {
     assert_eq!(unknown, expected);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_the_map_refuses_does_not_start() {
-    let (secret, table) = (Secret::generate(), PortTable::new(1));
-    let refused = Node::start(table.options("unwanted@127.0.0.1", &secret)).await;
+    let (cluster, table) = (hosts(1), PortTable::new(9000..=9000));
+    let refused = Node::start(table.options("unwanted@127.0.0.1", &cluster[0])).await;
     assert!(
         matches!(refused, Err(StartError::PortMap(_))),
         "{refused:?}"
     );
     // The refused node has released its port.
-    Node::start(table.options("wanted@127.0.0.1", &secret))
+    Node::start(table.options("wanted@127.0.0.1", &cluster[0]))
         .await
         .unwrap();
 }
 
 /// All nodes stop, and restart on ports that differ from the stored ones.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stored_peers_are_looked_up_again_at_a_start() {
-    let secret = Secret::generate();
+    let cluster = hosts(1);
     let folder = tempfile::tempdir().unwrap();
-    let before = PortTable::new(16);
-    let (first, last) = (*before.ports.start(), *before.ports.end());
-    let moved = Arc::new(PortTable {
-        ports: first + 8..=last,
-        taken: Mutex::default(),
-    });
+    let [before, moved] = [9000..=9015, 9008..=9015].map(PortTable::new);
     let start = async |table: &Arc<PortTable>| {
         let mut nodes = Vec::new();
         for text in ["a@127.0.0.1", "b@127.0.0.1", "c@127.0.0.1"] {
             let data_dir = Some(folder.path().join(text));
-            let options = table.options(text, &secret);
+            let options = table.options(text, &cluster[0]);
             nodes.push(
                 Node::start(Options {
                     data_dir,
@@ -168,10 +148,10 @@ async fn stored_peers_are_looked_up_again_at_a_start() {
     for node in &nodes[1..] {
         node.join(&nodes[0].name().clone().into()).await.unwrap();
     }
-    converged(&nodes).await;
+    converged(ms(100), &nodes).await;
     for node in &nodes {
         node.shutdown().await;
     }
     let nodes = start(&moved).await;
-    converged(&nodes).await;
+    converged(secs(1), &nodes).await;
 }

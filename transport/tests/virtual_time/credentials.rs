@@ -8,14 +8,12 @@ use convoke::ca::Authority;
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, server_name};
 use convoke::secret::Keyring;
 use convoke::security::{PkiFiles, RotationError, Secrets, Security, Stage};
+use convoke::testing::Cluster;
 use convoke::{CallError, Identity, MemberState, Node, Options, Payload, Secret};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
 
-use crate::common::{
-    PATIENCE, address, all_hold, converged, fleet, name, options, state, until, voted,
-};
+use crate::common::*;
 
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -41,33 +39,28 @@ fn certified(directory: &Path, node: &str) -> Security {
 }
 
 /// Nodes that each have their own secret file.
-async fn fleet_with_files(size: usize, directory: &Path) -> Vec<Node> {
+async fn fleet_with_files(size: usize, directory: &Path) -> (Cluster, Vec<Node>) {
     let original = directory.join("original");
     Secret::load_or_create(&original).unwrap();
-    let nodes = fleet(size, |options| {
+    let (cluster, nodes) = fleet(size, |options| {
         let file = directory.join(options.name.as_str());
         std::fs::copy(&original, &file).unwrap();
         options.security = with_secrets(Secrets::File(file));
-        options.engine = convoke::EngineConfig::lan();
     })
     .await;
-    voted(&nodes).await;
-    nodes
+    voted(ms(100), &nodes).await;
+    (cluster, nodes)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
     let [old, new] = [(); 2].map(|()| Secret::generate());
     let both = Keyring::new(old.clone(), [new.clone()]).unwrap();
     let security = with_secrets(Secrets::Fixed(both));
-    let node = Node::start(Options {
-        security,
-        ..options("a@127.0.0.1", &old)
-    })
-    .await
-    .unwrap();
+    let (cluster, nodes) = fleet(1, |options| options.security = security.clone()).await;
+    let node = &nodes[0];
     let peer = Identity::new(&name("b@127.0.0.1"), &old).unwrap();
-    let endpoint = quinn::Endpoint::client(([127, 0, 0, 1], 0).into()).unwrap();
+    let endpoint = client(&cluster[0]);
     let ports = [
         (GOSSIP_ALPN, node.gossip_address()),
         (RPC_ALPN, node.rpc_address()),
@@ -92,10 +85,7 @@ async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
         .await
         .unwrap();
     for connection in open {
-        let reason = timeout(PATIENCE, connection.closed())
-            .await
-            .unwrap()
-            .to_string();
+        let reason = within(ms(100), connection.closed()).await.to_string();
         assert!(reason.contains("retired secret"), "{reason}");
     }
     // A resumed session would succeed without looking at any certificate.
@@ -104,29 +94,29 @@ async fn a_retired_secret_loses_its_connections_and_cannot_resume_them() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_retired_secret_also_loses_its_connections_to_the_services() {
     let [old, new] = [(); 2].map(|()| Secret::generate());
     let both = Keyring::new(old.clone(), [new.clone()]).unwrap();
-    let nodes = fleet(2, |options| {
+    let (cluster, nodes) = fleet(2, |options| {
         options.security = with_secrets(Secrets::Fixed(both.clone()));
     })
     .await;
     // The name is a running member's, so only the certificate can end this connection.
     let peer = Identity::new(nodes[1].name(), &old).unwrap();
     let config = peer.client_config(b"convoke-services/1");
-    let endpoint = quinn::Endpoint::client(([127, 0, 0, 1], 0).into()).unwrap();
+    let endpoint = client(&cluster[0]);
     let server = server_name(nodes[0].name().id());
     let connecting = endpoint.connect_with(config, nodes[0].rpc_address(), &server);
     let connection = connecting.unwrap().await.unwrap();
-    until("the connection is served", || {
+    until(ms(100), "the connection is served", || {
         (nodes[0].stats().services.connections == 0).then(String::new)
     })
     .await;
 
     let only_new = with_secrets(Secrets::Fixed(new.into()));
     nodes[0].set_security(only_new).await.unwrap();
-    let reason = timeout(PATIENCE, connection.closed()).await.unwrap();
+    let reason = within(ms(100), connection.closed()).await;
     assert!(reason.to_string().contains("retired secret"), "{reason}");
 }
 
@@ -148,9 +138,9 @@ impl HeldCalls {
             server.handle_calls("held", handler).unwrap();
             let name = server.name().clone();
             calls.push(tokio::spawn(async move {
-                caller.call(&name, "held", "", 10 * PATIENCE).await
+                caller.call(&name, "held", "", NEVER).await
             }));
-            until("the handler runs", || {
+            until(ms(100), "the handler runs", || {
                 (release.receiver_count() < calls.len()).then(String::new)
             })
             .await;
@@ -166,17 +156,21 @@ impl HeldCalls {
     async fn finish(self) {
         self.release.send_replace(true);
         for call in self.calls {
-            let response = timeout(PATIENCE, call).await.unwrap().unwrap();
+            let response = within(ms(100), call).await.unwrap();
             assert!(response.unwrap() == Self::response());
         }
     }
 }
 
 async fn until_connections(node: &Node, wanted: impl Fn(u64) -> bool) {
-    until("the service connection count is as expected", || {
-        let open = node.stats().services.connections;
-        (!wanted(open)).then(|| open.to_string())
-    })
+    until(
+        secs(3),
+        "the service connection count is as expected",
+        || {
+            let open = node.stats().services.connections;
+            (!wanted(open)).then(|| open.to_string())
+        },
+    )
     .await;
 }
 
@@ -185,9 +179,9 @@ async fn keep_busy(nodes: &[Node]) {
     let began = tokio::time::Instant::now();
     while began.elapsed() < Duration::from_secs(5) {
         for (from, to) in [(0, 1), (1, 0)] {
-            let call = nodes[from].call(nodes[to].name(), "ping", "", PATIENCE);
+            let call = nodes[from].call(nodes[to].name(), "ping", "", TIMEOUT);
             call.await.unwrap();
-            for (_, answer) in nodes[from].fingerprints(PATIENCE).await {
+            for (_, answer) in nodes[from].fingerprints(TIMEOUT).await {
                 answer.unwrap();
             }
         }
@@ -195,12 +189,11 @@ async fn keep_busy(nodes: &[Node]) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renewal_lets_calls_finish_and_then_closes_their_connection() {
     let directory = tempfile::tempdir().unwrap();
-    let nodes = fleet(2, |options| {
+    let (_cluster, nodes) = fleet(2, |options| {
         options.security = certified(directory.path(), options.name.as_str());
-        options.engine = convoke::EngineConfig::lan();
     })
     .await;
     let held = HeldCalls::start(&nodes).await;
@@ -216,14 +209,14 @@ async fn a_renewal_lets_calls_finish_and_then_closes_their_connection() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rotation_waits_for_calls_in_progress() {
     let directory = tempfile::tempdir().unwrap();
-    let nodes = fleet_with_files(3, directory.path()).await;
+    let (_cluster, nodes) = fleet_with_files(3, directory.path()).await;
     let held = HeldCalls::start(&nodes).await;
     let former = nodes[0].credentials().secrets;
     let work = async {
-        until("the secret is switched", || {
+        until(ms(100), "the secret is switched", || {
             (nodes[0].credentials().secrets[0] == former[0]).then(String::new)
         })
         .await;
@@ -242,7 +235,7 @@ async fn a_rotation_waits_for_calls_in_progress() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn retiring_a_secret_cuts_a_connection_that_is_draining() {
     let [old, new] = [(); 2].map(|()| Secret::generate());
     let keyring = |first: &Secret, second: &Secret| {
@@ -250,9 +243,8 @@ async fn retiring_a_secret_cuts_a_connection_that_is_draining() {
             Keyring::new(first.clone(), [second.clone()]).unwrap(),
         ))
     };
-    let nodes = fleet(2, |options| {
+    let (_cluster, nodes) = fleet(2, |options| {
         options.security = keyring(&old, &new);
-        options.engine = convoke::EngineConfig::lan();
     })
     .await;
     let held = HeldCalls::start(&nodes).await;
@@ -263,7 +255,7 @@ async fn retiring_a_secret_cuts_a_connection_that_is_draining() {
         .await
         .unwrap();
     for call in held.calls {
-        let ended = timeout(PATIENCE, call).await.unwrap().unwrap();
+        let ended = within(ms(100), call).await.unwrap();
         assert!(
             matches!(ended, Err(CallError::Disconnected(_))),
             "{ended:?}"
@@ -271,10 +263,10 @@ async fn retiring_a_secret_cuts_a_connection_that_is_draining() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_and_abandoned_rotations_never_split_the_cluster() {
     let directory = tempfile::tempdir().unwrap();
-    let nodes = fleet_with_files(3, directory.path()).await;
+    let (_cluster, nodes) = fleet_with_files(3, directory.path()).await;
     let _ = tokio::join!(
         nodes[0].rotate_secret(false, drop),
         nodes[1].rotate_secret(false, drop)
@@ -286,15 +278,15 @@ async fn concurrent_and_abandoned_rotations_never_split_the_cluster() {
     }
     let rotated = nodes[2].rotate_secret(false, drop).await.unwrap();
     assert!(rotated.resumed && rotated.members == 3, "{rotated:?}");
-    for (_, status) in nodes[0].member_credentials(PATIENCE).await {
+    for (_, status) in nodes[0].member_credentials(TIMEOUT).await {
         assert_eq!(status.unwrap().secrets, [rotated.fingerprint.as_str()]);
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_without_a_writable_file_is_named_before_anything_changes() {
     let directory = tempfile::tempdir().unwrap();
-    let nodes = fleet_with_files(2, directory.path()).await;
+    let (_cluster, nodes) = fleet_with_files(2, directory.path()).await;
     let fixed = Keyring::load(&directory.path().join("original")).unwrap();
     nodes[1]
         .set_security(with_secrets(Secrets::Fixed(fixed)))
@@ -315,19 +307,18 @@ async fn a_member_without_a_writable_file_is_named_before_anything_changes() {
     assert!(
         error
             .to_string()
-            .contains("n1@127.0.0.1 has no writable secret file"),
+            .contains("n1@127.0.0.2 has no writable secret file"),
         "{error}"
     );
     assert_eq!(nodes[0].credentials(), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list() {
     let directory = tempfile::tempdir().unwrap();
-    let nodes = fleet(5, |options| {
+    let (_cluster, nodes) = fleet(5, |options| {
         options.security = certified(directory.path(), options.name.as_str());
-        options.engine = convoke::EngineConfig::lan();
-        if options.name.as_str() != "n4@127.0.0.1" {
+        if options.name.as_str() != "n4@127.0.0.5" {
             options.security.force_leave_by = vec!["n0@*".into()];
         }
     })
@@ -337,7 +328,7 @@ async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list()
     assert!(nodes[1].force_leave(nodes[2].name()).await.is_err());
 
     nodes[4].force_leave(nodes[2].name()).await.unwrap();
-    until("the victim has ignored the removal", || {
+    until(ms(100), "the victim has ignored the removal", || {
         (nodes[2].stats().removals_unconfirmed == 0).then(String::new)
     })
     .await;
@@ -350,29 +341,26 @@ async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list()
     nodes[4].abort();
     for removed in [4, 3] {
         nodes[0].force_leave(nodes[removed].name()).await.unwrap();
-        all_hold(&nodes[..3], nodes[removed].name(), None).await;
+        all_hold(ms(100), &nodes[..3], nodes[removed].name(), None).await;
     }
-    converged(&nodes[..3]).await;
+    converged(ms(100), &nodes[..3]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn in_pki_mode_reset_probes_are_answered_and_a_clone_is_not_the_node_itself() {
     let directory = tempfile::tempdir().unwrap();
-    let start = async |node: &str, security: &Security| {
-        let options = options(node, &Secret::generate());
-        Node::start(Options {
-            security: security.clone(),
-            ..options
-        })
-        .await
-        .unwrap()
+    let cluster = hosts(2);
+    cluster.configure(|options| {
+        options.security = certified(directory.path(), options.name.as_str());
+        (options.secret, options.data_dir) = (Secret::generate(), None);
+    });
+    cluster.start().await.unwrap();
+    let (node, peer) = (cluster[0].node(), cluster[1].node());
+    let clone = Options {
+        listen: Some(cluster[0].address()),
+        ..cluster[0].options()
     };
-    let [a, b] = ["a@127.0.0.1", "b@127.0.0.1"].map(|node| certified(directory.path(), node));
-    let (node, clone) = (
-        start("a@127.0.0.1", &a).await,
-        start("a@127.0.0.1", &a).await,
-    );
-    let peer = start("b@127.0.0.1", &b).await;
+    let clone = Node::start(clone).await.unwrap();
     // The last check of a diagnosis is a reset probe from the peer.
     let diagnosis = node.diagnose(&address(&peer)).await;
     let last = diagnosis.steps.last().unwrap();

@@ -1,39 +1,32 @@
 //! Peers with the wrong secret, protocol or cluster name are refused, and both sides report why.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
-use crate::common::{Log, address, name, options};
 use convoke::identity::{GOSSIP_ALPN, server_name};
-use convoke::{Identity, Node, Options, Peer, Secret};
-use quinn::{ConnectionError, Endpoint};
+use convoke::testing::Host;
+use convoke::{Identity, Node, Peer, Secret};
+use quinn::{ConnectionError, EndpointConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, SignatureScheme};
 
-/// A plain QUIC client endpoint.
-fn dialer() -> Endpoint {
-    Endpoint::client(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap()
+use crate::common::*;
+
+/// Connects to the host's node with this identity and protocol, and returns why the connection ended.
+async fn end_of(identity: &Identity, alpn: &[u8], host: &Host) -> ConnectionError {
+    end_with(identity.client_config(alpn), host).await
 }
 
-/// Connects to a node with this identity and protocol, and returns why the connection ended.
-async fn end_of(identity: &Identity, alpn: &[u8], node: &Node) -> ConnectionError {
-    end_with(identity.client_config(alpn), node).await
-}
-
-async fn end_with(config: quinn::ClientConfig, node: &Node) -> ConnectionError {
+async fn end_with(config: quinn::ClientConfig, host: &Host) -> ConnectionError {
+    let node = host.node();
     let name = server_name(node.name().id());
-    let connecting = dialer()
+    let connecting = client(host)
         .connect_with(config, node.gossip_address(), &name)
         .unwrap();
     match connecting.await {
-        Ok(connection) => {
-            let closed = tokio::time::timeout(Duration::from_secs(5), connection.closed());
-            closed.await.expect("the node closes what it refuses")
-        }
+        Ok(connection) => within(ms(100), connection.closed()).await,
         Err(error) => error,
     }
 }
@@ -47,15 +40,11 @@ fn assert_alone(node: &Node) {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_secret_is_refused_and_both_sides_say_so() {
     let log = Log::capture();
-    let here = Node::start(options("here@127.0.0.1", &Secret::generate()))
-        .await
-        .unwrap();
-    let stranger = Node::start(options("stranger@127.0.0.1", &Secret::generate()))
-        .await
-        .unwrap();
+    let (_cluster, nodes) = apart(2, |options| options.secret = Secret::generate()).await;
+    let [here, stranger] = [0, 1].map(|n| nodes[n].clone());
     let refused = stranger
         .join(&address(&here))
         .await
@@ -68,27 +57,26 @@ async fn another_secret_is_refused_and_both_sides_say_so() {
     );
     let (dialer, listener) = (stranger.gossip_address(), here.gossip_address());
     log.says(&[
-        "stranger@",
+        "n1@",
         &listener.to_string(),
         "is not signed by this cluster's secret",
     ])
     .await;
-    log.says(&["here@", &dialer.to_string(), "uses a different secret"])
+    log.says(&["n0@", &dialer.to_string(), "uses a different secret"])
         .await;
     assert_alone(&here);
     assert_alone(&stranger);
     assert!(here.stats().handshakes_refused >= 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
     let log = Log::capture();
-    let here = Node::start(options("here@127.0.0.1", &Secret::generate()))
-        .await
-        .unwrap();
+    let cluster = hosts(2);
+    let here = cluster[0].start().await.unwrap();
     // The client skips verifying the node, and presents a certificate from another secret.
-    let intruder = Identity::new(&name("here@127.0.0.1"), &Secret::generate()).unwrap();
-    let error = end_without_verifying(&intruder, &here).await;
+    let intruder = Identity::new(here.name(), &Secret::generate()).unwrap();
+    let error = end_without_verifying(&intruder, &cluster[0]).await;
     let ConnectionError::ConnectionClosed(close) = &error else {
         panic!("{error:?}")
     };
@@ -96,13 +84,13 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
         (0x100..0x200).contains(&u64::from(close.error_code)),
         "a TLS alert: {close:?}"
     );
-    log.says(&["here@", "is not signed by this cluster's secret"])
+    log.says(&["n0@", "is not signed by this cluster's secret"])
         .await;
     assert_alone(&here);
 }
 
 /// Like [`end_of`], but the client accepts any server certificate.
-async fn end_without_verifying(identity: &Identity, node: &Node) -> ConnectionError {
+async fn end_without_verifying(identity: &Identity, host: &Host) -> ConnectionError {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&rustls::version::TLS13])
@@ -116,7 +104,7 @@ async fn end_without_verifying(identity: &Identity, node: &Node) -> ConnectionEr
         .unwrap();
     tls.alpn_protocols = vec![GOSSIP_ALPN.to_vec()];
     let tls = quinn::crypto::rustls::QuicClientConfig::try_from(tls).unwrap();
-    end_with(quinn::ClientConfig::new(Arc::new(tls)), node).await
+    end_with(quinn::ClientConfig::new(Arc::new(tls)), host).await
 }
 
 /// Accepts every certificate.
@@ -158,15 +146,13 @@ impl ServerCertVerifier for AcceptAny {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_protocol_version_is_refused_and_reported() {
     let log = Log::capture();
-    let secret = Secret::generate();
-    let here = Node::start(options("here@127.0.0.1", &secret))
-        .await
-        .unwrap();
-    let newer = Identity::new(&name("newer@127.0.0.1"), &secret).unwrap();
-    let error = end_of(&newer, b"convoke/2", &here).await;
+    let cluster = hosts(2);
+    let here = cluster[0].start().await.unwrap();
+    let newer = identity(&cluster[0], "newer@127.0.0.1");
+    let error = end_of(&newer, b"convoke/2", &cluster[0]).await;
     let ConnectionError::ConnectionClosed(close) = &error else {
         panic!("{error:?}")
     };
@@ -175,10 +161,10 @@ async fn another_protocol_version_is_refused_and_reported() {
         0x100 + 120,
         "no_application_protocol: {close:?}"
     );
-    log.says(&["here@", "incompatible protocol version"]).await;
+    log.says(&["n0@", "incompatible protocol version"]).await;
 
     let config = newer.server_config(b"convoke/2");
-    let server = Endpoint::server(config, SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+    let server = endpoint(&cluster[1], EndpointConfig::default(), Some(config));
     let there = server.local_addr().unwrap();
     let accepting = tokio::spawn(async move {
         while let Some(incoming) = server.accept().await {
@@ -194,48 +180,40 @@ async fn another_protocol_version_is_refused_and_reported() {
         refused.contains("incompatible protocol version"),
         "{refused}"
     );
-    log.says(&["here@", &there.to_string(), "incompatible protocol version"])
+    log.says(&["n0@", &there.to_string(), "incompatible protocol version"])
         .await;
     accepting.abort();
     assert_alone(&here);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_cluster_name_is_refused_and_both_sides_say_so() {
     let log = Log::capture();
-    let secret = Secret::generate();
-    let here = Node::start(options("here@127.0.0.1", &secret))
-        .await
-        .unwrap();
-    let cluster_name = "elsewhere".to_owned();
-    let other = Options {
-        cluster_name,
-        ..options("other@127.0.0.1", &secret)
-    };
-    let other = Node::start(other).await.unwrap();
+    let cluster = hosts(2);
+    let here = cluster[0].start().await.unwrap();
+    cluster[1].configure(|options| options.cluster_name = "elsewhere".to_owned());
+    let other = cluster[1].start().await.unwrap();
     let refused = other.join(&address(&here)).await.unwrap_err().to_string();
     assert!(
         refused.contains("convoke") && refused.contains("elsewhere"),
         "{refused}"
     );
-    log.says(&["here@", "(other@127.0.0.1) was refused", "elsewhere"])
+    log.says(&["n0@", "(n1@127.0.0.2) was refused", "elsewhere"])
         .await;
-    log.says(&["other@", "(here@127.0.0.1) refused this node", "elsewhere"])
+    log.says(&["n1@", "(n0@127.0.0.1) refused this node", "elsewhere"])
         .await;
     assert_alone(&here);
     assert_alone(&other);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn malformed_packets_are_counted_and_harm_nothing() {
-    let secret = Secret::generate();
-    let here = Node::start(options("here@127.0.0.1", &secret))
-        .await
-        .unwrap();
-    let babbler = Identity::new(&name("babbler@127.0.0.1"), &secret).unwrap();
+    let cluster = hosts(2);
+    let here = cluster[0].start().await.unwrap();
+    let babbler = identity(&cluster[0], "babbler@127.0.0.1");
     let config = babbler.client_config(GOSSIP_ALPN);
     let server = server_name(here.name().id());
-    let endpoint = dialer();
+    let endpoint = client(&cluster[0]);
     let connecting = endpoint
         .connect_with(config, here.gossip_address(), &server)
         .unwrap();
@@ -251,15 +229,13 @@ async fn malformed_packets_are_counted_and_harm_nothing() {
     while sent < 3 << 20 && stream.write_all(&[7; 1 << 16]).await.is_ok() {
         sent += 1 << 16;
     }
-    crate::common::until("the malformed packets are counted", || {
+    until(ms(100), "the malformed packets are counted", || {
         let malformed = here.stats().malformed;
         (malformed < 90).then(|| format!("{malformed}"))
     })
     .await;
     assert_eq!(connection.close_reason(), None);
-    let joiner = Node::start(options("joiner@127.0.0.1", &secret))
-        .await
-        .unwrap();
+    let joiner = cluster[1].start().await.unwrap();
     joiner.join(&address(&here)).await.unwrap();
     assert_eq!(here.view().size(), 2);
 }

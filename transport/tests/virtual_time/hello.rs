@@ -2,12 +2,11 @@
 //! is unaffected.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
-use std::net::SocketAddr;
+use convoke::identity::server_name;
+use convoke::{Identity, Node};
+use quinn::{Connection, ConnectionError, Endpoint};
 
 use crate::common::*;
-use convoke::identity::server_name;
-use convoke::{Identity, Node, Secret};
-use quinn::{Connection, ConnectionError, Endpoint};
 
 const PROTOCOL: &[u8] = b"convoke-hello/1";
 /// Far more than are served at a time.
@@ -25,22 +24,17 @@ fn is_refused(connection: &Connection) -> bool {
     reason.is_some_and(|end| matches!(end, ConnectionError::ApplicationClosed(close) if close.reason == "too many ask"))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hello_requests_beyond_the_limit_are_refused() {
-    let secret = Secret::generate();
-    let nodes = [
-        Node::start(options("a@127.0.0.1", &secret)).await.unwrap(),
-        Node::start(options("b@127.0.0.1", &secret)).await.unwrap(),
-    ];
-    nodes[1].join(&address(&nodes[0])).await.unwrap();
-    let endpoint = Endpoint::client(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
-    let identity = Identity::new(&name("asker@127.0.0.1"), &secret).unwrap();
+    let (cluster, nodes) = fleet(2, |_| ()).await;
+    let endpoint = client(&cluster[1]);
+    let identity = identity(&cluster[1], "asker@127.0.0.2");
     // The clients never read, so each hello holds its slot until the node closes the connection.
     let mut asking = Vec::new();
     for _ in 0..CLIENTS {
         asking.push(ask(&endpoint, &identity, &nodes[0]).await);
     }
-    until("most requests were refused or timed out", || {
+    until(ms(100), "most requests were refused or timed out", || {
         let open = asking.iter().filter(|of| of.close_reason().is_none());
         let open = open.count();
         (open > 16).then(|| format!("{open} are open"))
@@ -48,7 +42,7 @@ async fn hello_requests_beyond_the_limit_are_refused() {
     .await;
     assert!(asking.iter().any(is_refused), "the limit was reached");
 
-    until("the slots are free again", || {
+    until(secs(2), "the slots are free again", || {
         let open = asking.iter().filter(|of| of.close_reason().is_none());
         let open = open.count();
         (open > 0).then(|| format!("{open} are open"))
@@ -57,7 +51,7 @@ async fn hello_requests_beyond_the_limit_are_refused() {
     let last = ask(&endpoint, &identity, &nodes[0]).await;
     let mut said = last.accept_uni().await.unwrap();
     assert!(!said.read_to_end(4096).await.unwrap().is_empty());
-    converged(&nodes).await;
+    converged(ms(100), &nodes).await;
     let view = nodes[0].view();
     assert_eq!(
         view.members().count(),

@@ -1,4 +1,4 @@
-//! The limits on handshakes, connections and messages, on loopback.
+//! The limits on handshakes, connections and messages.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::net::SocketAddr;
@@ -7,33 +7,13 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN};
-use convoke::security::Limits;
-use convoke::{EngineConfig, Identity, Node, Options, Secret};
-use quinn::{Connection, Endpoint};
+use convoke::testing::Host;
+use convoke::{Identity, Node, Secret};
+use quinn::Connection;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::common::{PATIENCE, address, converged, name, options, until};
-
-fn client() -> Endpoint {
-    Endpoint::client(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap()
-}
-
-async fn start(text: &str, secret: &Secret, limits: Limits) -> Node {
-    // Long enough that a busy test machine causes no suspicion.
-    let engine = EngineConfig {
-        probe_timeout_min: Duration::from_secs(1),
-        probe_timeout_max: Duration::from_secs(1),
-        ..EngineConfig::lan()
-    };
-    Node::start(Options {
-        limits,
-        engine,
-        ..options(text, secret)
-    })
-    .await
-    .unwrap()
-}
+use crate::common::*;
 
 fn ports(node: &Node) -> [(&'static [u8], SocketAddr); 2] {
     [
@@ -42,33 +22,28 @@ fn ports(node: &Node) -> [(&'static [u8], SocketAddr); 2] {
     ]
 }
 
-async fn connect(secret: &Secret, as_name: &str, (alpn, to): (&[u8], SocketAddr)) -> Connection {
-    let config = Identity::new(&name(as_name), secret)
-        .unwrap()
-        .client_config(alpn);
-    client()
+async fn connect(host: &Host, as_name: &str, (alpn, to): (&[u8], SocketAddr)) -> Connection {
+    let config = identity(host, as_name).client_config(alpn);
+    client(host)
         .connect_with(config, to, "any")
         .unwrap()
         .await
         .unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn handshakes_without_credentials_cause_no_suspicion_and_a_member_still_joins() {
     const HANDSHAKES: u64 = 400;
-    let secret = Secret::generate();
-    let limits = Limits {
-        handshakes: 32,
-        ..Limits::default()
-    };
-    let mut nodes = vec![start("a@127.0.0.1", &secret, limits).await];
-    nodes.push(start("b@127.0.0.1", &secret, limits).await);
-    nodes[1].join(&address(&nodes[0])).await.unwrap();
+    let (cluster, nodes) = apart(3, |options| options.limits.handshakes = 32).await;
+    join_to_first(&nodes[..2]).await;
+    // Handshakes take no virtual CPU time, so only the round trip bounds their rate.
+    cluster.faults().set_delay(ms(20));
 
     let stranger = Identity::new(&name("x@127.0.0.1"), &Secret::generate()).unwrap();
     let (attempts, mut flood) = (Arc::new(AtomicU64::new(0)), JoinSet::new());
     for (alpn, to) in ports(&nodes[0]) {
-        let endpoint = client();
+        // The flood shares its source address with the node that will join.
+        let endpoint = client(&cluster[2]);
         for _ in 0..48 {
             let (endpoint, config, attempts) = (
                 endpoint.clone(),
@@ -84,7 +59,7 @@ async fn handshakes_without_credentials_cause_no_suspicion_and_a_member_still_jo
             });
         }
     }
-    until("both ports have applied their limits", || {
+    until(secs(3), "both ports have applied their limits", || {
         let stats = nodes[0].stats();
         let ports = [&stats.gossip_limits, &stats.rpc_limits];
         assert!(
@@ -97,10 +72,12 @@ async fn handshakes_without_credentials_cause_no_suspicion_and_a_member_still_jo
         (!applied || attempts.load(Relaxed) < HANDSHAKES).then(|| format!("{stats:?}"))
     })
     .await;
-    nodes.push(start("c@127.0.0.1", &secret, limits).await);
-    nodes[2].join(&address(&nodes[0])).await.unwrap();
-    converged(&nodes).await;
-    let answers = nodes[2].fingerprints(PATIENCE).await;
+
+    within(ms(500), nodes[2].join(&address(&nodes[0])))
+        .await
+        .unwrap();
+    converged(ms(100), &nodes).await;
+    let answers = nodes[2].fingerprints(secs(10)).await;
     assert!(
         answers.iter().all(|(_, answer)| answer.is_ok()),
         "{answers:?}"
@@ -111,7 +88,7 @@ async fn handshakes_without_credentials_cause_no_suspicion_and_a_member_still_jo
     );
     flood.shutdown().await;
 
-    until("no handshake is left", || {
+    until(ms(100), "no handshake is left", || {
         let stats = nodes[0].stats();
         let open = stats.gossip_limits.handshakes_open + stats.rpc_limits.handshakes_open;
         (open > 0).then(|| format!("{stats:?}"))
@@ -128,25 +105,17 @@ async fn handshakes_without_credentials_cause_no_suspicion_and_a_member_still_jo
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn connections_beyond_the_share_of_a_source_are_closed_and_counted() {
-    let secret = Secret::generate();
-    let limits = Limits {
-        connections_per_source: 2,
-        ..Limits::default()
-    };
-    let node = start("a@127.0.0.1", &secret, limits).await;
-    for port in ports(&node) {
+    let (cluster, nodes) = fleet(1, |options| options.limits.connections_per_source = 2).await;
+    let node = &nodes[0];
+    for port in ports(node) {
         let mut closing = JoinSet::new();
         for peer in ["p@h", "q@h", "r@h"] {
-            let connection = connect(&secret, peer, port).await;
+            let connection = connect(&cluster[0], peer, port).await;
             closing.spawn(async move { connection.closed().await.to_string() });
         }
-        let reason = timeout(PATIENCE, closing.join_next())
-            .await
-            .unwrap()
-            .unwrap()
-            .unwrap();
+        let reason = within(ms(100), closing.join_next()).await.unwrap().unwrap();
         assert!(reason.contains("limits.connections_per_source"), "{reason}");
     }
     let stats = node.stats();
@@ -156,25 +125,25 @@ async fn connections_beyond_the_share_of_a_source_are_closed_and_counted() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn excess_gossip_is_dropped_and_excess_requests_are_delayed() {
-    let secret = Secret::generate();
-    let limits = Limits {
-        messages_per_peer: 5,
-        ..Limits::default()
-    };
-    let node = start("a@127.0.0.1", &secret, limits).await;
-    let [gossip, rpc] = ports(&node);
+    let (cluster, nodes) = fleet(1, |options| options.limits.messages_per_peer = 5).await;
+    let node = &nodes[0];
+    let [gossip, rpc] = ports(node);
 
-    let connection = connect(&secret, "p@h", gossip).await;
-    until("packets are dropped before they are decoded", || {
-        (0..20).for_each(|_| connection.send_datagram(vec![9].into()).unwrap());
-        let stats = node.stats();
-        (stats.gossip_limits.messages_limited <= stats.malformed).then(|| format!("{stats:?}"))
-    })
+    let connection = connect(&cluster[0], "p@h", gossip).await;
+    until(
+        ms(100),
+        "packets are dropped before they are decoded",
+        || {
+            (0..20).for_each(|_| connection.send_datagram(vec![9].into()).unwrap());
+            let stats = node.stats();
+            (stats.gossip_limits.messages_limited <= stats.malformed).then(|| format!("{stats:?}"))
+        },
+    )
     .await;
 
-    let (connection, mut answers) = (connect(&secret, "p@h", rpc).await, Vec::new());
+    let (connection, mut answers) = (connect(&cluster[0], "p@h", rpc).await, Vec::new());
     for _ in 0..12 {
         let (mut send, receive) = connection.open_bi().await.unwrap();
         send.write_all(&[0]).await.unwrap();

@@ -5,22 +5,20 @@ use std::time::Duration;
 
 use convoke::services::{Abandoned, Rejected, Unreplicated};
 use convoke::{
-    Bootstrap, Call, CallError, Node, Phase, QueryOptions, QueryUpdate, Secret, ServiceError,
-    StreamExt as _,
+    Bootstrap, Call, CallError, Phase, QueryOptions, QueryUpdate, ServiceError, StreamExt as _,
 };
 use tokio::sync::Notify;
 
-use super::in_time;
-use crate::common::{Log, PATIENCE, address, converged, fleet, options, until};
+use crate::common::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_waits_until_the_node_has_the_keys() {
-    let secret = Secret::generate();
-    let holder = Node::start(options("a@127.0.0.1", &secret)).await.unwrap();
+    let cluster = hosts(2);
+    let holder = cluster[0].start().await.unwrap();
     holder.kv().put("key", "value").await.unwrap();
-    let mut waiting = options("b@127.0.0.1", &secret);
-    (waiting.discovery, waiting.bootstrap) = (true, Bootstrap::Expect(3));
-    let node = Node::start(waiting).await.unwrap();
+    cluster[1]
+        .configure(|options| (options.discovery, options.bootstrap) = (true, Bootstrap::Expect(3)));
+    let node = cluster[1].start().await.unwrap();
     assert_eq!(node.lifecycle().phase, Phase::Starting);
     assert_eq!(node.kv().stale().get("key").await, Ok(None));
 
@@ -28,7 +26,7 @@ async fn a_read_waits_until_the_node_has_the_keys() {
     let (found, joined) = tokio::join!(node.kv().get("key"), node.join(&seed));
     joined.unwrap();
     assert_eq!(found.unwrap().unwrap().value(), b"value");
-    assert!(in_time(node.ready()).await);
+    assert!(within(ms(100), node.ready()).await);
     assert_eq!(node.kv().get("absent").await, Ok(None));
     let release = node.view().member(holder.name()).unwrap().version.clone();
     assert_eq!(&*release, env!("CARGO_PKG_VERSION"));
@@ -37,9 +35,9 @@ async fn a_read_waits_until_the_node_has_the_keys() {
     assert!(!node.ready().await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_shutdown_refuses_new_work_and_finishes_the_accepted() {
-    let nodes = fleet(2, |options| options.services.drain_timeout = PATIENCE).await;
+    let (_cluster, nodes) = fleet(2, |_| ()).await;
     let (stays, stops) = (&nodes[0], &nodes[1]);
     let (began, release) = (Arc::new(Notify::new()), Arc::new(Notify::new()));
     let gates = (began.clone(), release.clone());
@@ -53,9 +51,9 @@ async fn a_shutdown_refuses_new_work_and_finishes_the_accepted() {
     };
     stops.handle_calls("slow", slow).unwrap();
     let (mut events, mut queries) = (stays.user_events(), stops.queries());
-    let options = QueryOptions::default().with_timeout(PATIENCE);
+    let options = QueryOptions::default().with_timeout(TIMEOUT);
     let updates = stays.query("slow", "", options).await.unwrap();
-    let query = in_time(queries.next()).await.unwrap().unwrap();
+    let query = within(ms(100), queries.next()).await.unwrap().unwrap();
 
     let stop = async {
         began.notified().await;
@@ -65,37 +63,37 @@ async fn a_shutdown_refuses_new_work_and_finishes_the_accepted() {
     };
     let meanwhile = async {
         let phase = || stops.lifecycle().phase;
-        until("it drains", || {
+        until(ms(100), "it drains", || {
             (phase() != Phase::Draining).then(String::new)
         })
         .await;
         let refused = Err(ServiceError::Rejected(Rejected::Draining));
         assert_eq!(stops.kv().put("late", "").await, refused);
         assert_eq!(stops.send_event("late", "").await.map(drop), refused);
-        let outbound = stops.call(stays.name(), "ping", "", PATIENCE).await;
+        let outbound = stops.call(stays.name(), "ping", "", TIMEOUT).await;
         assert_eq!(outbound, Err(Rejected::Draining.into()));
-        let inbound = stays.call(stops.name(), "ping", "", PATIENCE).await;
+        let inbound = stays.call(stops.name(), "ping", "", TIMEOUT).await;
         assert_eq!(inbound, Err(CallError::Draining(stops.name().clone())));
         release.notify_one();
         query.answer("done");
     };
-    let call = stays.call(stops.name(), "slow", "", PATIENCE);
+    let call = stays.call(stops.name(), "slow", "", TIMEOUT);
     let (response, (), ()) = tokio::join!(call, stop, meanwhile);
     assert_eq!(response, Ok("done".into()));
-    let updates: Vec<_> = in_time(updates.collect()).await;
+    let updates: Vec<_> = within(ms(100), updates.collect()).await;
     assert!(updates.contains(&QueryUpdate::Answered(stops.name().clone(), "done".into())));
     assert!(stays.kv().get("last").await.unwrap().is_some());
     assert_eq!(
-        &*in_time(events.next()).await.unwrap().unwrap().name,
+        &*within(ms(100), events.next()).await.unwrap().unwrap().name,
         "last"
     );
     assert_eq!(stops.drain().await, Abandoned::default());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_drain_logs_and_counts_what_it_abandons() {
     let log = Log::capture();
-    let nodes = fleet(2, |options| {
+    let (_cluster, nodes) = fleet(2, |options| {
         options.services.drain_timeout = Duration::from_millis(200);
         // Nothing listens there.
         options.rpc_advertise_port = Some(9.try_into().unwrap());
@@ -105,7 +103,7 @@ async fn a_drain_logs_and_counts_what_it_abandons() {
     node.kv().put("key", "").await.unwrap();
     node.send_event("event", "").await.unwrap();
     let _updates = node
-        .query("ping", "", QueryOptions::default().with_timeout(PATIENCE))
+        .query("ping", "", QueryOptions::default().with_timeout(secs(20)))
         .await;
     let limit = Duration::from_millis(100);
     let confirmed = node.confirm_replicated(limit).await;
@@ -116,18 +114,18 @@ async fn a_drain_logs_and_counts_what_it_abandons() {
     assert_eq!(node.stats().services.abandoned, 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leave_hands_off_and_the_last_member_reports_that_it_has_the_only_copy() {
-    let nodes = fleet(2, |_| ()).await;
+    let (_cluster, nodes) = fleet(2, |_| ()).await;
     for n in 0..50 {
         let value = vec![n; 64 << 10];
         nodes[1].kv().put(format!("k{n}"), value).await.unwrap();
     }
     nodes[1].leave().await.unwrap();
     assert_eq!(nodes[0].kv().list("").await.unwrap().len(), 50);
-    converged(&nodes[..1]).await;
+    converged(ms(100), &nodes[..1]).await;
     nodes[0].kv().put("alone", "").await.unwrap();
-    let confirmed = nodes[0].confirm_replicated(PATIENCE).await;
+    let confirmed = nodes[0].confirm_replicated(TIMEOUT).await;
     assert_eq!(confirmed, Err(Unreplicated::NoMember));
     let abandoned = nodes[0].drain().await;
     assert!(abandoned.is_copy_unconfirmed && abandoned.writes == 0);

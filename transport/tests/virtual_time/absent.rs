@@ -4,21 +4,22 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use convoke::security::Secrets;
+use convoke::testing::{Cluster, Host};
 use convoke::{Node, NodeName, Secret};
 use serde_json::json;
-use tempfile::TempDir;
+use tokio::time::{Instant, sleep};
 
-use crate::common::{PATIENCE, address, all_hold, converged, name, options, until, voted};
+use crate::common::*;
 
 const RECORDED_MAX: usize = 4096;
+/// Enough for the longest history.
+const HOSTS: usize = 14;
 
 /// A cluster, and the names that a rotation has to report.
 struct World {
-    directory: TempDir,
-    secret: Secret,
+    cluster: Cluster,
     running: Vec<Node>,
     absent: BTreeSet<NodeName>,
     created: usize,
@@ -27,8 +28,7 @@ struct World {
 impl World {
     async fn new(size: usize) -> Self {
         let mut world = Self {
-            directory: tempfile::tempdir().unwrap(),
-            secret: Secret::generate(),
+            cluster: hosts(HOSTS),
             running: Vec::new(),
             absent: BTreeSet::new(),
             created: 0,
@@ -39,68 +39,70 @@ impl World {
         world
     }
 
+    fn host(&self, name: &NodeName) -> &Host {
+        let mut hosts = self.cluster.hosts().iter();
+        hosts.find(|host| host.name() == *name).unwrap()
+    }
+
     fn data_dir(&self, name: &NodeName) -> PathBuf {
-        self.directory.path().join(name.as_str())
+        data_dir(self.host(name))
     }
 
     async fn add(&mut self) {
         self.created += 1;
-        self.start(&name(&format!("n{}@127.0.0.1", self.created)))
-            .await;
+        self.start(&self.cluster[self.created - 1].name()).await;
     }
 
     async fn start(&mut self, name: &NodeName) {
-        let file_of = |name: &NodeName| self.directory.path().join(format!("{name}.secret"));
-        let file = file_of(name);
+        let file_of = |name| self.data_dir(name).with_file_name("secret");
+        let (host, file) = (self.host(name), file_of(name));
         if !file.exists() {
             Secret::load_or_create(&file).unwrap();
-            fs::write(&file, self.secret.to_text()).unwrap();
         }
         if let Some(member) = self.running.first() {
             fs::copy(file_of(member.name()), &file).unwrap();
         }
-        let mut options = options(name.as_str(), &self.secret);
-        options.security.secrets = Secrets::File(file);
-        options.data_dir = Some(self.data_dir(name));
-        // A busy machine must not make a running node fail.
-        options.engine = convoke::EngineConfig::lan();
-        options.engine.autoclean = Some(Duration::from_secs(1));
-        let node = Node::start(options).await.unwrap();
-        let deadline = Instant::now() + PATIENCE;
+        host.configure(|options| {
+            options.security.secrets = Secrets::File(file);
+            options.engine.autoclean = Some(secs(1));
+            // Each start is on new ports.
+            (options.listen, options.rpc_listen) = (Some(host.address()), Some(host.address()));
+        });
+        let node = host.start().await.unwrap();
         // A node that kept its disk may rejoin by itself, and then refuses this join.
-        while let Some(seed) = self.running.first().filter(|_| node.view().size() == 1) {
-            let joined = node.join(&address(seed)).await;
-            assert!(Instant::now() < deadline, "{joined:?}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        within(secs(3), async {
+            while let Some(seed) = self.running.first().filter(|_| node.view().size() == 1) {
+                let _ = node.join(&address(seed)).await;
+                sleep(ms(20)).await;
+            }
+        })
+        .await;
         self.absent.remove(name);
         self.running.push(node);
-        converged(&self.running).await;
+        converged(ms(100), &self.running).await;
         if self.running.len() > 1 {
-            voted(&self.running).await;
+            voted(ms(100), &self.running).await;
         }
     }
 
     async fn stop(&mut self, index: usize, is_graceful: bool) -> NodeName {
         let node = self.running.remove(index);
-        if is_graceful {
-            node.shutdown().await;
-        } else {
-            node.abort();
-            node.closed().await;
+        match is_graceful {
+            true => self.host(node.name()).stop().await,
+            false => self.host(node.name()).kill().await,
         }
         self.absent.insert(node.name().clone());
         node.name().clone()
     }
 
     async fn reap(&self, name: &NodeName) {
-        all_hold(&self.running, name, None).await;
-        voted(&self.running).await;
+        all_hold(secs(12), &self.running, name, None).await;
+        voted(ms(100), &self.running).await;
     }
 
     /// Waits until every node's own record lists exactly the absent members.
     async fn settle(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let (began, limit) = (Instant::now(), ms(500));
         for node in &self.running {
             loop {
                 let found = BTreeSet::from_iter(node.absent_members().await);
@@ -108,25 +110,25 @@ impl World {
                     break;
                 }
                 assert!(
-                    Instant::now() < deadline,
+                    began.elapsed() < limit,
                     "{node:?} has {found:?}, not {:?}",
                     self.absent
                 );
-                tokio::time::sleep(Duration::from_millis(20)).await;
+                sleep(ms(20)).await;
             }
         }
     }
 
     /// Rotates the secret, and returns the members that are reported as locked out.
     async fn named_by(&self, leader: &Node) -> BTreeSet<NodeName> {
-        let deadline = Instant::now() + PATIENCE;
+        let (began, limit) = (Instant::now(), secs(1));
         loop {
             match leader.rotate_secret(false, drop).await {
                 Ok(rotated) => return rotated.skipped.into_iter().map(|it| it.node).collect(),
                 // A restarted node may still list a member that the others have reaped.
-                Err(error) => assert!(Instant::now() < deadline, "{leader:?}: {error}"),
+                Err(error) => assert!(began.elapsed() < limit, "{leader:?}: {error}"),
             }
-            tokio::time::sleep(Duration::from_millis(100)).await;
+            sleep(ms(100)).await;
         }
     }
 }
@@ -151,11 +153,11 @@ async fn history(seed: u64) {
                 let before = world.running.iter().map(epoch).max().flatten();
                 let name = world.stop(index, rng.bool()).await;
                 if action == 3 {
-                    fs::remove_dir_all(world.data_dir(&name)).unwrap();
+                    world.host(&name).erase();
                 }
                 world.start(&name).await;
                 // Until it is voted in again, a voter without its record counts as crashed.
-                until("the wiped voter is voted in again", || {
+                until(ms(100), "the wiped voter is voted in again", || {
                     let mut nodes = world.running.iter().filter(|_| action == 3);
                     let behind = nodes.find(|node| epoch(node) <= before);
                     behind.map(|node| format!("{node:?} is at {:?}", epoch(node)))
@@ -180,19 +182,19 @@ async fn history(seed: u64) {
     assert_eq!(world.named_by(leader).await, world.absent, "seed {seed}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_absent_members_are_named_exactly_in_random_histories() {
     let count = if std::env::var_os("TESTS_LONG").is_some() {
         24
     } else {
         4
     };
-    for first in (0..count).step_by(4) {
-        futures_util::future::join_all((first..first + 4).map(history)).await;
+    for seed in 0..count {
+        history(seed).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_record_outlives_every_node_that_saw_the_member() {
     let mut world = World::new(3).await;
     let reaped = world.stop(2, true).await;
@@ -209,7 +211,7 @@ async fn the_record_outlives_every_node_that_saw_the_member() {
     // Only `absent.json` has the name now.
     for node in &world.running {
         let file = world.data_dir(node.name()).join("absent.json");
-        until("the record is stored", || {
+        until(ms(100), "the record is stored", || {
             let text = fs::read_to_string(&file).unwrap_or_default();
             (!text.contains(reaped.as_str())).then_some(text)
         })
@@ -221,7 +223,7 @@ async fn the_record_outlives_every_node_that_saw_the_member() {
     assert!(world.running[0].absent_members().await.contains(&reaped));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_leaves_its_cluster_drops_the_record() {
     let mut world = World::new(3).await;
     let reaped = world.stop(2, true).await;
@@ -230,7 +232,7 @@ async fn a_node_that_leaves_its_cluster_drops_the_record() {
     assert_eq!(world.running[1].absent_members().await, []);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
     let mut world = World::new(2).await;
     let cluster_id = world.running[0].view().cluster_id().to_string();
@@ -246,15 +248,14 @@ async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
     )
     .unwrap();
     world.start(&holder).await;
-    let deadline = Instant::now() + PATIENCE;
-    while world.running[1].absent_members().await.len() != RECORDED_MAX {
-        assert!(Instant::now() < deadline, "the record is not trimmed");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    within(ms(100), async {
+        while world.running[1].absent_members().await.len() != RECORDED_MAX {
+            sleep(ms(100)).await;
+        }
+    })
+    .await;
 
     for warnings in [1, 0] {
-        // A record of this size can stall a node, which then needs a round trip to regain quorum.
-        voted(&world.running).await;
         let rotated = world.running[0].rotate_secret(false, drop).await.unwrap();
         assert_eq!(rotated.skipped.len(), RECORDED_MAX);
         assert!(rotated.skipped.iter().all(|it| it.node != names[0]));
@@ -262,7 +263,7 @@ async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_record_is_set_aside_and_fetched_again() {
     let mut world = World::new(3).await;
     let reaped = world.stop(2, true).await;
@@ -276,14 +277,14 @@ async fn a_damaged_record_is_set_aside_and_fetched_again() {
     world.settle().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_record_survives_the_quick_replacement_of_every_disk() {
     let mut world = World::new(4).await;
     let reaped = world.stop(3, true).await;
     world.reap(&reaped).await;
     for _ in 0..3 {
         let name = world.stop(0, true).await;
-        fs::remove_dir_all(world.data_dir(&name)).unwrap();
+        world.host(&name).erase();
         world.start(&name).await;
     }
     world.settle().await;

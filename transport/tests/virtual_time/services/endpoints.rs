@@ -1,18 +1,20 @@
 //! The stream of services for tower's load balancers.
 
-use convoke::{ServiceError, StreamExt as _};
+use convoke::{Node, ServiceError, StreamExt as _};
 use tower::discover::Change::{Insert, Remove};
 
-use super::in_time;
-use crate::common::fleet;
+use crate::common::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn endpoints_follow_a_member_and_end_with_their_node() {
-    let mut nodes = fleet(2, |_| ()).await;
-    let (server, client) = (nodes.pop().unwrap(), nodes.pop().unwrap());
+    let cluster = hosts(2);
+    let server = cluster[0].start().await.unwrap();
+    // Not through its host, which would keep a handle.
+    let client = Node::start(cluster[1].options()).await.unwrap();
+    join_to_first(&[client.clone(), server.clone()]).await;
     let tags = [("role".into(), "web".into())].into();
     let mut endpoints = client.endpoints(tags, |it| it.tags().get("port")?.parse::<u16>().ok());
-    let mut next = async || in_time(endpoints.next()).await;
+    let mut next = async || within(ms(500), endpoints.next()).await;
     let set = async |tag, value| drop(server.update_tags([(tag, Some(value))]).await.unwrap());
     set("role", "web").await;
     set("port", "80").await;

@@ -2,15 +2,15 @@
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::collections::BTreeMap;
-use std::net::UdpSocket;
 use std::ops::RangeBounds;
+use std::time::Duration;
 
-use convoke::Node;
 use convoke::metrics::prometheus_client::encoding::text;
 use convoke::metrics::prometheus_client::registry::Registry;
 use convoke::metrics::{NodeCollector, render};
+use convoke::{Node, Secret};
 
-use crate::common::{address, fleet, until, voted};
+use crate::common::*;
 
 /// Values by series, without the prefix and the quotes.
 fn scrape(node: &Node) -> BTreeMap<String, f64> {
@@ -21,31 +21,31 @@ fn scrape(node: &Node) -> BTreeMap<String, f64> {
         .collect()
 }
 
-async fn reaches(node: &Node, series: &str, expected: impl RangeBounds<f64>) {
-    until(series, || {
+async fn reaches(limit: Duration, node: &Node, series: &str, expected: impl RangeBounds<f64>) {
+    until(limit, series, || {
         let value = scrape(node)[series];
         (!expected.contains(&value)).then(|| value.to_string())
     })
     .await;
 }
 
-async fn equals(node: &Node, series: &str, expected: f64) {
-    reaches(node, series, expected..=expected).await;
+async fn equals(limit: Duration, node: &Node, series: &str, expected: f64) {
+    reaches(limit, node, series, expected..=expected).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn metrics_follow_a_leave_a_crash_and_a_removal() {
-    let nodes = fleet(3, |_| {}).await;
-    voted(&nodes).await;
+    let (_cluster, nodes) = fleet(3, |_| {}).await;
+    voted(ms(100), &nodes).await;
     let (node, series_count) = (&nodes[0], scrape(&nodes[0]).len());
-    equals(node, "members{state=alive}", 3.0).await;
-    equals(node, "voters", 3.0).await;
-    equals(node, "quorum", 1.0).await;
-    reaches(node, "handshakes_total{direction=inbound}", 1.0..).await;
-    reaches(node, "sent_bytes_total", 1200.0..).await;
+    equals(ms(100), node, "members{state=alive}", 3.0).await;
+    equals(ms(100), node, "voters", 3.0).await;
+    equals(ms(100), node, "quorum", 1.0).await;
+    reaches(ms(100), node, "handshakes_total{direction=inbound}", 1.0..).await;
+    reaches(ms(100), node, "sent_bytes_total", 1200.0..).await;
     // Of two neighbors, either may be the one that sends the probes.
     let has_rtt = |node: &&Node| scrape(node)["probe_rtt_seconds_sum"] > 0.0;
-    until("an RTT is measured", || {
+    until(secs(5), "an RTT is measured", || {
         nodes.iter().find(has_rtt).is_none().then(String::new)
     })
     .await;
@@ -58,21 +58,21 @@ async fn metrics_follow_a_leave_a_crash_and_a_removal() {
     );
 
     nodes[2].shutdown().await;
-    equals(node, "members{state=left}", 1.0).await;
-    equals(node, "events_total{kind=member_left}", 1.0).await;
+    equals(ms(100), node, "members{state=left}", 1.0).await;
+    equals(secs(3), node, "events_total{kind=member_left}", 1.0).await;
 
     nodes[1].abort();
     assert_eq!(scrape(&nodes[1])["engine_up"], 0.0);
-    equals(node, "members{state=failed}", 1.0).await;
-    equals(node, "quorum", 0.0).await;
-    equals(node, "quorum_margin", 0.0).await;
+    equals(secs(5), node, "members{state=failed}", 1.0).await;
+    equals(ms(100), node, "quorum", 0.0).await;
+    equals(ms(100), node, "quorum_margin", 0.0).await;
     for series in [
         "probe_failures_total",
         "suspicions_total",
         "voters_unreachable",
         "events_total{kind=member_failed}",
     ] {
-        reaches(node, series, 1.0..).await;
+        reaches(secs(2), node, series, 1.0..).await;
     }
 
     node.force_leave(nodes[1].name()).await.unwrap();
@@ -83,22 +83,30 @@ async fn metrics_follow_a_leave_a_crash_and_a_removal() {
     assert_eq!(sample.len(), series_count);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn stray_bytes_a_wrong_secret_and_a_lost_disk_are_reported() {
-    let dir = tempfile::tempdir().unwrap();
-    let (data, moved) = (dir.path().join("data"), dir.path().join("moved"));
-    let node = &fleet(1, |options| options.data_dir = Some(data.clone())).await[0];
+    let cluster = hosts(2);
+    let data = data_dir(&cluster[0]);
+    let moved = data.with_file_name("moved");
+    let node = &cluster[0].start().await.unwrap();
 
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.send_to(&[0; 100], node.gossip_address()).unwrap();
-    socket.send_to(&[0; 23], node.rpc_address()).unwrap();
-    reaches(node, "received_bytes_total", 123.0..).await;
+    let socket = socket(&cluster[1]);
+    send(&*socket, node.gossip_address(), &[0; 100]);
+    send(&*socket, node.rpc_address(), &[0; 23]);
+    reaches(ms(100), node, "received_bytes_total", 123.0..).await;
 
-    // Each fleet has its own secret.
-    let stranger = &fleet(1, |_| {}).await[0];
+    cluster[1].configure(|options| options.secret = Secret::generate());
+    let stranger = &cluster[1].start().await.unwrap();
     stranger.join(&address(node)).await.unwrap_err();
-    reaches(node, "handshake_failures_total{direction=inbound}", 1.0..).await;
     reaches(
+        ms(100),
+        node,
+        "handshake_failures_total{direction=inbound}",
+        1.0..,
+    )
+    .await;
+    reaches(
+        ms(100),
         stranger,
         "handshake_failures_total{direction=outbound}",
         1.0..,
@@ -107,14 +115,14 @@ async fn stray_bytes_a_wrong_secret_and_a_lost_disk_are_reported() {
 
     std::fs::rename(&data, &moved).unwrap();
     node.flush().await.unwrap_err();
-    equals(node, "storage_failing", 1.0).await;
+    equals(ms(100), node, "storage_failing", 1.0).await;
     std::fs::rename(&moved, &data).unwrap();
-    equals(node, "storage_failing", 0.0).await;
+    equals(secs(10), node, "storage_failing", 0.0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_application_registry_gets_escaped_labels_beside_its_own() {
-    let nodes = fleet(1, |options| options.cluster_name = "a\"}\\\nb\x1b".into()).await;
+    let (_cluster, nodes) = fleet(1, |options| options.cluster_name = "a\"}\\\nb\x1b".into()).await;
     let mut registry = Registry::with_labels([("app".into(), "shop".into())].into_iter());
     registry.register_collector(Box::new(NodeCollector::new(&nodes[0])));
     let mut page = String::new();

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 
 use convoke::discovery::{Seed, Static};
 use convoke::services::Rejected;
-use convoke::{Event, MemberView, Node, Options, Received, Secret, ServiceError, StreamExt as _};
+use convoke::{Event, MemberView, Node, Received, ServiceError, StreamExt as _};
 
-use super::in_time;
-use crate::common::{address, converged, fleet, options, until};
+use crate::common::*;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_line_attaches_discovery_which_merges_data_and_obeys_a_leave() {
-    let secret = Secret::generate();
-    let a = Node::start(options("a@127.0.0.1", &secret)).await.unwrap();
-    let b = Node::start(options("b@127.0.0.1", &secret)).await.unwrap();
+    let (_cluster, nodes) = apart(2, |options| options.data_dir = None).await;
+    let [a, b] = [0, 1].map(|n| nodes[n].clone());
     a.kv().put("of a", "").await.unwrap();
     b.kv().put("of b", "").await.unwrap();
     let mut joins = a.subscribe().filter(|received| {
@@ -22,36 +20,45 @@ async fn one_line_attaches_discovery_which_merges_data_and_obeys_a_leave() {
     });
     a.discover(Static::new(vec![Seed::Address(b.gossip_address())]));
     let discovery = b.discover(Static::new(vec![Seed::Address(a.gossip_address())]));
-    assert!(in_time(joins.next()).await.is_some());
-    assert!(in_time(b.wait_for(|view| view.size() == 2)).await.is_some());
-    until("both hold both keys", || {
+    assert!(within(ms(100), joins.next()).await.is_some());
+    assert!(
+        within(ms(100), b.wait_for(|view| view.size() == 2))
+            .await
+            .is_some()
+    );
+    until(ms(100), "both hold both keys", || {
         let keys = [&a, &b].map(|node| node.stats().services.kv_keys);
         (keys != [2, 2]).then(|| format!("{keys:?}"))
     })
     .await;
 
-    in_time(async { while b.leave().await.is_err() {} }).await;
-    until("discovery is off", || {
+    within(ms(200), async {
+        while b.leave().await.is_err() {
+            tokio::time::sleep(ms(1)).await;
+        }
+    })
+    .await;
+    until(ms(100), "discovery is off", || {
         discovery.watch().status().enabled.then(String::new)
     })
     .await;
     b.abort();
-    assert!(in_time(b.wait_for(|view| view.size() == 3)).await.is_none());
+    assert!(
+        within(ms(100), b.wait_for(|view| view.size() == 3))
+            .await
+            .is_none()
+    );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn updated_tags_override_the_configured_ones_after_a_restart() {
-    let (secret, dir) = (Secret::generate(), tempfile::tempdir().unwrap());
+    let cluster = hosts(1);
     let tags = |pairs: &[(&str, &str)]| -> BTreeMap<String, String> {
         pairs.iter().map(|&(k, v)| (k.into(), v.into())).collect()
     };
     let start = async |configured| {
-        let options = Options {
-            data_dir: Some(dir.path().into()),
-            tags: tags(configured),
-            ..options("a@127.0.0.1", &secret)
-        };
-        Node::start(options).await.unwrap()
+        cluster[0].configure(|options| options.tags = tags(configured));
+        restart(&cluster[0]).await
     };
     let node = start(&[("gone", "1"), ("kept", "1")]).await;
     let updated = node.update_tags([("gone", None), ("new", Some("2"))]).await;
@@ -65,19 +72,18 @@ async fn updated_tags_override_the_configured_ones_after_a_restart() {
             .await
             .is_err()
     );
-    node.abort();
-    node.closed().await;
+
     let node = start(&[("gone", "1"), ("kept", "3")]).await;
     assert_eq!(node.tags(), tags(&[("kept", "3"), ("new", "2")]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn equal_views_give_equal_owners() {
-    let nodes = fleet(4, |_| ()).await;
+    let (_cluster, nodes) = fleet(4, |_| ()).await;
     for (node, zone) in nodes.iter().zip(["a", "a", "a", "b"]) {
         node.update_tags([("zone", Some(zone))]).await.unwrap();
     }
-    converged(&nodes).await;
+    converged(ms(100), &nodes).await;
     for key in (0..50).map(|n| n.to_string()) {
         let owners = |node: &Node| -> Vec<_> {
             node.view()
@@ -94,20 +100,14 @@ async fn equal_views_give_equal_owners() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn held_tags_end_with_their_guard_or_a_drain_and_are_never_stored() {
-    let (secret, dir) = (Secret::generate(), tempfile::tempdir().unwrap());
-    let stored = || Options {
-        data_dir: Some(dir.path().into()),
-        ..options("a@127.0.0.1", &secret)
-    };
-    let node = Node::start(stored()).await.unwrap();
-    let peer = Node::start(options("b@127.0.0.1", &secret)).await.unwrap();
-    peer.join(&address(&node)).await.unwrap();
+    let (cluster, nodes) = stored_fleet(2).await;
+    let (node, peer) = (&nodes[0], &nodes[1]);
     let peer_sees = async |keys: &[&str]| {
         let has_keys = |it: &MemberView| it.tags().keys().eq(keys);
         let seen = peer.wait_for(|view| view.member(node.name()).is_some_and(has_keys));
-        in_time(seen).await.unwrap();
+        within(ms(100), seen).await.unwrap();
     };
     let first = node.hold_tags([("role", "web"), ("x", "1")]).await.unwrap();
     let second = node.hold_tags([("role", "web")]).await.unwrap();
@@ -124,17 +124,17 @@ async fn held_tags_end_with_their_guard_or_a_drain_and_are_never_stored() {
     let deleted = node.update_tags([("role", None::<&str>)]).await;
     assert_eq!(deleted, Err(is_held));
 
-    std::thread::spawn(|| drop(first));
+    std::thread::spawn(|| drop(first)).join().unwrap();
     peer_sees(&["role", "zone"]).await;
     second.set_active(false);
     peer_sees(&["zone"]).await;
     second.set_active(true);
     peer_sees(&["role", "zone"]).await;
     node.drain().await;
-    in_time(second.revoked()).await;
+    within(ms(100), second.revoked()).await;
     peer_sees(&["zone"]).await;
     assert_eq!(refusal("y", ""), Rejected::Draining.into());
     node.shutdown().await;
-    let restarted = Node::start(stored()).await.unwrap();
+    let restarted = restart(&cluster[0]).await;
     assert!(restarted.tags().keys().eq(["zone"]));
 }

@@ -1,0 +1,22 @@
+//! Tests of the embeddable node on `convoke::testing`: in memory and in virtual time.
+
+mod absent;
+mod acknowledging;
+mod commands;
+mod common;
+mod credentials;
+mod elections;
+mod health;
+mod hello;
+mod limits;
+mod membership;
+mod metrics;
+mod port_check;
+mod port_map;
+mod refusal;
+mod restart;
+mod services;
+mod stall;
+mod start;
+mod testing;
+mod voting;

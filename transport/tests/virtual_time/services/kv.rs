@@ -1,0 +1,99 @@
+//! The key-value state: replication, storage and changes of cluster.
+
+use convoke::{Node, ServiceError};
+
+use crate::common::*;
+
+async fn keys(node: &Node) -> Vec<String> {
+    let entries = node.kv().list("").await.unwrap();
+    entries
+        .iter()
+        .map(|entry| entry.key().name.to_string())
+        .collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn unused_services_send_nothing_and_write_no_file() {
+    let cluster = hosts(1);
+    let (node, dir) = (cluster[0].start().await.unwrap(), data_dir(&cluster[0]));
+    assert_eq!(node.kv().get("key").await, Ok(None));
+    node.shutdown().await;
+    assert_eq!(node.stats().services, Default::default());
+    assert!(!dir.join("kv.log").exists());
+    assert_eq!(node.kv().put("key", "").await, Err(ServiceError::Stopped));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_joiner_fetches_a_state_of_many_pages() {
+    let (_cluster, nodes) = fleet(2, |_| ()).await;
+    nodes[1].leave().await.unwrap();
+    for n in 0..100 {
+        nodes[0]
+            .kv()
+            .put(format!("k{n}"), vec![n; 64 << 10])
+            .await
+            .unwrap();
+    }
+    nodes[1].join(&address(&nodes[0])).await.unwrap();
+    until(ms(100), "the state has arrived", || {
+        let keys = nodes[1].stats().services.kv_keys;
+        (keys != 100).then(|| keys.to_string())
+    })
+    .await;
+    let entry = nodes[1].kv().get("k99").await.unwrap().unwrap();
+    assert_eq!(entry.value(), vec![99; 64 << 10]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leave_keeps_the_data_and_a_foreign_log_is_only_backed_up() {
+    let (cluster, nodes) = stored_fleet(2).await;
+    let (node, dir) = (&nodes[1], data_dir(&cluster[1]));
+    node.kv().put("shared", "1").await.unwrap();
+    let log_of_the_cluster = std::fs::read(dir.join("kv.log")).unwrap();
+    node.leave().await.unwrap();
+
+    let node = restart(&cluster[1]).await;
+    assert_eq!(keys(&node).await, ["shared"]);
+    node.shutdown().await;
+
+    std::fs::write(dir.join("kv.log"), log_of_the_cluster).unwrap();
+    let node = restart(&cluster[1]).await;
+    assert!(keys(&node).await.is_empty());
+    node.shutdown().await;
+    let backup = std::fs::read_to_string(dir.join("kv-backup-1.json"));
+    assert!(backup.unwrap().contains("shared"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_manual_join_replaces_the_data_even_if_the_cluster_id_stays() {
+    let (_cluster, nodes) = apart(2, |options| options.discovery = true).await;
+    for (node, key) in nodes.iter().zip(["seed", "joiner"]) {
+        node.kv().put(key, "1").await.unwrap();
+    }
+    assert_eq!(nodes[0].view().cluster_id(), nodes[1].view().cluster_id());
+    nodes[1].join(&address(&nodes[0])).await.unwrap();
+    let mut watch = nodes[1].kv().watch("seed").await.unwrap();
+    within(ms(100), watch.next()).await.unwrap().unwrap();
+    for node in &nodes {
+        assert_eq!(keys(node).await, ["seed"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_disk_is_reported_and_the_write_is_stored_later() {
+    let cluster = hosts(1);
+    let (node, dir) = (cluster[0].start().await.unwrap(), data_dir(&cluster[0]));
+    let obstacle = dir.join("kv.log.new");
+    std::fs::create_dir(&obstacle).unwrap();
+    let written = node.kv().put("key", "value").await;
+    assert!(
+        matches!(written, Err(ServiceError::NotDurable(_))),
+        "{written:?}"
+    );
+    let is_failing = |wanted| (node.stats().storage_failing != wanted).then(String::new);
+    until(ms(100), "the failure is counted", || is_failing(true)).await;
+    std::fs::remove_dir(&obstacle).unwrap();
+    until(secs(2), "the retry succeeds", || is_failing(false)).await;
+
+    assert_eq!(keys(&restart(&cluster[0]).await).await, ["key"]);
+}
