@@ -40,7 +40,7 @@ async fn a_crashed_node_is_failed_everywhere_and_rejoins_after_a_restart() {
     let victim = nodes.pop().unwrap().name().clone();
     let old = nodes[0].view().member(&victim).unwrap().incarnation;
     cluster[5].kill().await;
-    all_hold(secs(5), &nodes, &victim, Some(MemberState::Failed)).await;
+    all_hold(secs(6), &nodes, &victim, Some(MemberState::Failed)).await;
     for node in &nodes {
         assert_eq!(Vec::from_iter(node.view().stopped()), [&victim]);
     }

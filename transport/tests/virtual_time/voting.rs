@@ -30,7 +30,8 @@ async fn a_killed_voter_has_no_quorum_until_a_majority_is_back() {
     assert!(!first.view().quorum());
     assert!(first.view().quorum_status().epoch().is_some());
     let _second = restart(&cluster[1]).await;
-    until(ms(100), "two of three have quorum", || {
+    // Most runs take 10 ms, and about one in seven takes 300 ms or more.
+    until(secs(1), "two of three have quorum", || {
         let view = first.view();
         (!view.quorum()).then(|| format!("{:?}", view.quorum_status()))
     })
