@@ -1,6 +1,6 @@
 //! Markers reach every member that supports them, as fast as updates do, and change nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use convoke_core::marker::{Marker, MarkerPacket};
@@ -11,12 +11,12 @@ use super::{World, ms, s, seeded, settled};
 const STEP: Duration = Duration::from_micros(500);
 
 /// Sends a marker from node 0 and delivers its packets for `time`, except when `is_lost` returns
-/// true. Returns the recipient of each packet.
+/// true for the recipient. Returns the recipient of each packet.
 fn spread(
     world: &mut World,
     run: u64,
     time: Duration,
-    mut is_lost: impl FnMut() -> bool,
+    mut is_lost: impl FnMut(usize) -> bool,
 ) -> Vec<usize> {
     // Retransmissions of an earlier marker may still be queued.
     for node in world.running() {
@@ -40,7 +40,7 @@ fn spread(
                     world.nodes[from].contact(),
                 );
                 recipients.push(to);
-                if !is_lost() {
+                if !is_lost(to) {
                     world.tell(to, |engine, now| engine.handle_marker(now, &from, packet));
                 }
             }
@@ -71,7 +71,10 @@ fn a_marker_reaches_exactly_the_members_that_support_it_and_changes_nothing() {
         }
         world.run_for(s(5));
         let (since, fingerprint) = (world.now, world.nodes[0].engine().fingerprint());
-        let recipients = spread(&mut world, seed, ms(900), || rng.f64() < 0.03);
+        // Nothing repairs the loss of all copies, so each member loses at most one.
+        let mut losers = BTreeSet::new();
+        let is_lost = |to| rng.f64() < 0.03 && losers.insert(to);
+        let recipients = spread(&mut world, seed, ms(900), is_lost);
         assert!(recipients.iter().all(|&to| !is_old[to]), "seed {seed}");
         assert!(recipients.len() <= size * 8, "seed {seed}");
         for (node, is_old) in is_old.into_iter().enumerate() {
@@ -89,7 +92,7 @@ fn a_marker_spreads_like_a_change_of_tags() {
     let (mut markers, mut tags) = (Duration::ZERO, Duration::ZERO);
     for run in 0..6 {
         let since = world.now;
-        let copies = spread(&mut world, run, ms(100), || false).len();
+        let copies = spread(&mut world, run, ms(100), |_| false).len();
         assert!(copies <= 4 + 2 * 47, "{copies} copies");
         let seen = (world.nodes.iter()).flat_map(|node| node.engine().markers_seen(run));
         markers += seen.map(|(_, at)| at - since).sum();
