@@ -88,6 +88,7 @@ impl Fleet {
             hosts: None,
             home: self.folder().to_owned(),
             files: None,
+            has_own_mounts: false,
         }
     }
 
@@ -185,6 +186,7 @@ pub struct Launch {
     hosts: Option<PathBuf>,
     home: PathBuf,
     files: Option<(String, PathBuf)>,
+    has_own_mounts: bool,
 }
 
 impl Launch {
@@ -281,6 +283,12 @@ impl Launch {
         self.env("RESOLV_MULTI", "on")
     }
 
+    /// Runs the node in a mount namespace of its own, so that other tests' mounts do not wake it.
+    pub fn with_own_mounts(mut self) -> Self {
+        self.has_own_mounts = true;
+        self
+    }
+
     /// Adds arguments to `convoke start`.
     pub fn args(mut self, args: &[&str]) -> Self {
         self.args.extend(args.iter().map(ToString::to_string));
@@ -347,6 +355,9 @@ impl Launch {
         command.args(&self.args);
         if let Some((path, folder)) = &self.files {
             command = with_files_at(&command, path, folder);
+        }
+        if self.has_own_mounts {
+            command = after_mount("true", &command);
         }
         if let Some(file) = &self.resolver {
             command = with_resolver(&command, file);

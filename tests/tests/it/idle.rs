@@ -18,6 +18,7 @@ fn launch(fleet: &Fleet, n: u8) -> Launch {
     fleet
         .launch(n)
         .unhurried()
+        .with_own_mounts()
         .env("CONVOKE_CLUSTER_DISCOVERY", "static")
         .env("CONVOKE_CLUSTER_STATIC_SEEDS", seeds)
         .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "100ms")
