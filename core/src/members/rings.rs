@@ -74,32 +74,32 @@ impl Rings {
 
     /// The distinct live members that follow the local node, ring by ring.
     pub(crate) fn successors(&self) -> &[NodeId] {
-        debug_assert!(!self.stale, "refreshed before use");
+        assert!(!self.stale, "refreshed before use");
         &self.successors
     }
 
     /// The live members that precede the local node on the first two rings.
     pub(crate) fn predecessors(&self) -> &[NodeId] {
-        debug_assert!(!self.stale, "refreshed before use");
+        assert!(!self.stale, "refreshed before use");
         &self.predecessors
     }
 
     /// The nearest live member in each direction on each ring. The relation is symmetric.
     pub(crate) fn adjacent(&self) -> &[NodeId] {
-        debug_assert!(!self.stale, "refreshed before use");
+        assert!(!self.stale, "refreshed before use");
         &self.adjacent
     }
 
     /// The members that the local node observes.
     pub(crate) fn subjects(&self) -> &[NodeId] {
-        debug_assert!(!self.stale, "refreshed before use");
+        assert!(!self.stale, "refreshed before use");
         &self.subjects
     }
 
     /// The live members of which the local node is a primary observer while nobody is suspected.
     /// The relation is symmetric, and a suspicion does not change it.
     pub(crate) fn nearest(&self) -> &[NodeId] {
-        debug_assert!(!self.stale, "refreshed before use");
+        assert!(!self.stale, "refreshed before use");
         &self.nearest
     }
 

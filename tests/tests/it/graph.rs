@@ -336,6 +336,27 @@ fn no_package_may_hold_unsafe_code() {
 }
 
 #[test]
+fn crates_that_are_tested_without_debug_assertions_have_none() {
+    let profiles = &manifest("")["profile"]["dev"]["package"];
+    for (folder, name, _) in MAY_USE {
+        if profiles
+            .get(name)
+            .is_some_and(|profile| profile.get("debug-assertions").is_some())
+        {
+            for path in rust_files(&root().join(folder)) {
+                let source = std::fs::read_to_string(&path).expect("a source");
+                let macros = ["debug_assert!", "debug_assert_eq!", "debug_assert_ne!"];
+                let has_one = macros.iter().any(|name| source.contains(name));
+                assert!(
+                    !has_one,
+                    "no test would run the debug assertions in {path:?}: use assert!"
+                );
+            }
+        }
+    }
+}
+
+#[test]
 fn every_dependency_says_why_it_is_there_and_has_one_version() {
     let manifest =
         std::fs::read_to_string(root().join("Cargo.toml")).expect("the workspace's manifest");
