@@ -19,4 +19,5 @@ mod services;
 mod stall;
 mod start;
 mod testing;
+mod twins;
 mod voting;

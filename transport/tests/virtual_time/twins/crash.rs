@@ -1,0 +1,33 @@
+//! Processes that crash while their hosts keep running.
+
+use convoke::{Event, View};
+
+use super::events::is_about_partition;
+use super::testbed::{HOSTS, Testbed};
+use super::views::lists;
+use crate::common::secs;
+
+#[tokio::test(start_paused = true)]
+async fn four_killed_at_once_are_a_crash_and_no_partition() {
+    let testbed = Testbed::formed(HOSTS, |_| ()).await;
+    let (living, dead) = (testbed.names(0..8), testbed.names(8..12));
+    testbed.kill(8..12).await;
+    let knows = |_, view: &View| lists(view, &living, &dead) && view.quorum();
+    testbed.wait(secs(5), 0..8, knows).await;
+    testbed.keep(secs(5), 0..8, knows).await;
+    testbed.start(8..12).await;
+    testbed.wait_until_whole(secs(2), 0..HOSTS).await;
+
+    let events = testbed.take_events();
+    events.expect_none(0..8, is_about_partition);
+    events.expect_quorum_kept(0..8);
+    events.expect_none_failed_among(0..8);
+    // A closed port distinguishes a crash from a partition.
+    events.expect_none(0..8, |event| {
+        matches!(event, Event::MemberFailed { refused: false, .. })
+    });
+    for n in 0..8 {
+        let failures = events.of(n, |event| matches!(event, Event::MemberFailed { .. }));
+        assert_eq!(failures.len(), dead.len(), "{failures:#?}");
+    }
+}

@@ -1,0 +1,21 @@
+//! Twins of the slow tests of real processes in `tests/tests/it`.
+//!
+//! A twin has the name, the cluster size, the fault and the settings of its original, and adds a time
+//! limit to each step. Hosts count from 0 here, and from 1 there.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
+
+mod apart;
+mod autoclean;
+mod crash;
+mod events;
+mod formation;
+mod links;
+mod loss;
+mod one_way;
+mod replacement;
+mod settings;
+mod split_brain;
+mod splits;
+mod testbed;
+mod views;
+mod voting;
