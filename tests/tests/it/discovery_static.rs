@@ -27,6 +27,7 @@ fn five_nodes_that_start_at_once_form_one_cluster_and_a_sixth_joins() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::formation::ten_nodes_that_start_at_once_are_one_cluster_every_time"]
 fn ten_nodes_that_start_at_once_are_one_cluster_every_time() {
     start_in_rounds("ten with static", rounds(3, 20), || {
         let fleet = Fleet::new();

@@ -112,6 +112,7 @@ fn a_paused_node_does_not_resurrect_a_reaped_member_after_all_others_restarted()
 }
 
 #[test]
+#[ignore = "long: twin is twins::autoclean::a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members"]
 fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     let fleet = Fleet::new();
     let mut nodes: Vec<Node> = (1..=5).map(|n| launch(&fleet, n, "1s").start()).collect();

@@ -45,6 +45,7 @@ mod services;
 mod stuck;
 mod top;
 mod tour;
+mod twins;
 mod upgrade;
 mod voting;
 mod why;

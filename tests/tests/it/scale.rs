@@ -145,6 +145,7 @@ async fn sixty_four_nodes_join_one_seed_at_once_and_all_learn_of_a_leave() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: twin is twins::loss::ten_percent_loss_for_thirty_seconds_fails_nobody"]
 async fn ten_percent_loss_for_thirty_seconds_fails_nobody() {
     let _turn = TURN.lock().await;
     let swarm = Swarm::start(NODES).await;

@@ -40,6 +40,7 @@ fn new_nodes_that_meet_first_wait_for_the_seeds_that_answer_late() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::formation::nodes_that_may_only_join_wait_through_a_complete_partition"]
 fn nodes_that_may_only_join_wait_through_a_complete_partition() {
     let network = Network::new(5);
     let founder = Network::name(2);
@@ -59,6 +60,7 @@ fn nodes_that_may_only_join_wait_through_a_complete_partition() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::formation::a_cluster_that_formed_behind_a_partition_is_reported_when_it_merges"]
 fn a_cluster_that_formed_behind_a_partition_is_reported_when_it_merges() {
     let network = Network::new(5);
     let nodes = form(&network, |launch| launch);

@@ -91,6 +91,7 @@ fn a_renamed_host_names_its_old_data_and_a_way_to_recover_the_keys() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::formation::a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys"]
 fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
     for by_discovery in [false, true] {
         let fleet = Fleet::new();

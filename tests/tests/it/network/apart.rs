@@ -24,6 +24,7 @@ fn check(seen: &Status, side: &Hosts, lost: &Hosts, quorum: bool) -> Result<(), 
 }
 
 #[test]
+#[ignore = "long: twin is twins::apart::without_autoheal_sides_wait_for_a_join_and_one_join_merges_them"]
 fn without_autoheal_sides_wait_for_a_join_and_one_join_merges_them() {
     let network = Network::new(6);
     let mut nodes =
@@ -89,6 +90,7 @@ fn without_autoheal_a_single_node_waits_as_well() {
 
 /// Discovery joins a new node to one of the sides, and does not merge the sides.
 #[test]
+#[ignore = "long: twin is twins::apart::without_autoheal_a_new_node_that_discovers_both_sides_joins_only_one"]
 fn without_autoheal_a_new_node_that_discovers_both_sides_joins_only_one() {
     let by_hand = |launch: Launch| launch.env("CONVOKE_CLUSTER_AUTOHEAL", "false");
     let network = Network::new(7);

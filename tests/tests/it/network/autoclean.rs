@@ -38,6 +38,7 @@ fn return_as(testbed: &mut Testbed, what: &str, change: impl FnOnce(Launch) -> L
 }
 
 #[test]
+#[ignore = "long: twin is twins::autoclean::reaped_members_return_with_any_clock"]
 fn reaped_members_return_with_any_clock() {
     let mut testbed = Testbed::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "10s"));
     let mut took = vec![kill_until_forgotten(&mut testbed)];
@@ -62,6 +63,7 @@ fn reaped_members_return_with_any_clock() {
 
 /// The other nodes no longer contact a reaped node, so that node must contact them.
 #[test]
+#[ignore = "long: twin is twins::autoclean::a_node_that_was_cut_off_until_it_was_reaped_returns"]
 fn a_node_that_was_cut_off_until_it_was_reaped_returns() {
     let testbed = Testbed::start_as(|launch| launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "2s"));
     let (lost, others) = testbed.nodes.split_last().expect("twelve nodes");

@@ -33,6 +33,7 @@ fn suspects_nobody(testbed: &Testbed, cut: &Cut) {
 }
 
 #[test]
+#[ignore = "long: twin is twins::links::a_failed_link_between_a_single_pair_causes_no_suspicion"]
 fn a_failed_link_between_a_single_pair_causes_no_suspicion() {
     let testbed = Testbed::start_as(Launch::unhurried);
     suspects_nobody(&testbed, &Cut::between(&(1..=1), &(2..=2)));
@@ -49,6 +50,7 @@ fn a_failed_link_between_a_single_pair_causes_no_suspicion() {
 /// nodes, but every report must be correct. All nodes must report the final, lasting partition,
 /// although members that flapped have longer suspicion timeouts.
 #[test]
+#[ignore = "long: twin is twins::links::a_partition_that_flaps_every_five_seconds_ends_in_one_cluster"]
 fn a_partition_that_flaps_every_five_seconds_ends_in_one_cluster() {
     const PERIOD: Duration = Duration::from_secs(5);
     /// Covers the 0.5 s during which a node collects failures, even on a busy machine.

@@ -32,6 +32,7 @@ fn twenty_percent_loss_fails_nobody() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::loss::thirty_percent_loss_fails_nobody"]
 fn thirty_percent_loss_fails_nobody() {
     fails_nobody(&Testbed::new(), 30);
 }

@@ -67,6 +67,7 @@ fn one_node_receives_nothing() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::one_way::one_node_reaches_nobody"]
 fn one_node_reaches_nobody() {
     play_single(
         "nobody hears one",
@@ -119,11 +120,13 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
 }
 
 #[test]
+#[ignore = "long: twin is twins::one_way::a_half_receives_nothing_from_the_other"]
 fn a_half_receives_nothing_from_the_other() {
     play_sides("one half deaf to the other", &[1..=6, 7..=12]);
 }
 
 #[test]
+#[ignore = "long: twin is twins::one_way::nine_nodes_receive_nothing_from_three"]
 fn nine_nodes_receive_nothing_from_three() {
     play_sides("nine deaf to three", &[10..=12, 1..=9]);
 }

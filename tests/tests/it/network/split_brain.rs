@@ -91,6 +91,7 @@ fn a_downed_side_can_exit_with_its_own_code_and_rejoins_after_a_restart() {
 
 /// Policies are set per node, so one partition tests them all.
 #[test]
+#[ignore = "long: twin is twins::split_brain::each_policy_downs_the_side_that_it_says"]
 fn each_policy_downs_the_side_that_it_says() {
     const POLICIES: [&str; 5] = [
         "keep-majority",
@@ -139,6 +140,7 @@ fn each_policy_downs_the_side_that_it_says() {
 /// The larger side lacks the oldest member, and restarts while it is down. Having a majority must
 /// not bring that side back up.
 #[test]
+#[ignore = "long: twin is twins::split_brain::a_downed_side_stays_down_after_a_restart"]
 fn a_downed_side_stays_down_after_a_restart() {
     let network = Network::new(5);
     let launches = (1..=5).map(|n| {

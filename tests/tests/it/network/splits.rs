@@ -80,11 +80,13 @@ fn spans(last: u64) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "long: twin is twins::splits::two_halves"]
 fn two_halves() {
     play("two halves", &[1..=6, 7..=12], &spans(600));
 }
 
 #[test]
+#[ignore = "long: twin is twins::splits::eleven_and_one"]
 fn eleven_and_one() {
     play("eleven and one", &[1..=11, 12..=12], &spans(60));
 }
@@ -95,6 +97,7 @@ fn ten_and_two() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::splits::a_half_and_two_quarters"]
 fn a_half_and_two_quarters() {
     play(
         "a half and two quarters",
@@ -104,11 +107,13 @@ fn a_half_and_two_quarters() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::splits::ten_and_two_single_ones"]
 fn ten_and_two_single_ones() {
     play("ten, one and one", &[1..=10, 11..=11, 12..=12], &spans(60));
 }
 
 #[test]
+#[ignore = "long: twin is twins::splits::three_thirds"]
 fn three_thirds() {
     play("three thirds", &[1..=4, 5..=8, 9..=12], &spans(60));
 }

@@ -57,6 +57,7 @@ fn force_leave_accepts_a_voter_that_is_not_in_the_member_list() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::voting::force_leave_on_a_node_that_has_not_noticed_a_cut_is_not_confirmed"]
 fn force_leave_on_a_node_that_has_not_noticed_a_cut_is_not_confirmed() {
     let network = Network::new(5);
     // The node must still have quorum when the commands reach it.

@@ -24,6 +24,7 @@ fn expect_one_side(winners: &[Node], losers: &[Node]) {
 }
 
 #[test]
+#[ignore = "long: twin is twins::voting::a_partition_that_grows_slower_than_autoclean_leaves_one_quorum"]
 fn a_partition_that_grows_slower_than_autoclean_leaves_one_quorum() {
     let (network, nodes) = start(5, reaping);
     for last in [4, 3, 2] {
@@ -60,6 +61,7 @@ fn a_firewall_that_rejects_downs_the_minority() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::voting::a_minority_that_crashes_just_after_the_joins_restarts_without_quorum"]
 fn a_minority_that_crashes_just_after_the_joins_restarts_without_quorum() {
     let (network, mut nodes) = start(5, keep_majority);
     let (minority, majority) = nodes.split_at_mut(2);
@@ -74,6 +76,7 @@ fn a_minority_that_crashes_just_after_the_joins_restarts_without_quorum() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::voting::restarting_the_oldest_node_does_not_down_the_side_that_won"]
 fn restarting_the_oldest_node_does_not_down_the_side_that_won() {
     let network = Network::new(5);
     let start = |host| {

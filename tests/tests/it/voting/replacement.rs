@@ -26,6 +26,7 @@ fn wait_until_whole(nodes: &[Node]) {
 }
 
 #[test]
+#[ignore = "long: twin is twins::replacement::new_names_at_old_addresses_leave_no_partition"]
 fn new_names_at_old_addresses_leave_no_partition() {
     let network = Network::new(5);
     let mut nodes = start_five(&network);
@@ -40,6 +41,7 @@ fn new_names_at_old_addresses_leave_no_partition() {
 }
 
 #[test]
+#[ignore = "long: twin is twins::replacement::autoscaling_in_pairs_replaces_every_original_node"]
 fn autoscaling_in_pairs_replaces_every_original_node() {
     let network = Network::new(11);
     let mut nodes = start_five(&network);
