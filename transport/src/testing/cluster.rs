@@ -26,6 +26,7 @@ use crate::services::Phase;
 pub const HOSTS_MAX: usize = 100;
 /// How many hosts are seeds by default.
 const SEEDS: usize = 3;
+const STOP_INTERVAL: Duration = Duration::from_millis(1);
 /// How often a wait checks its condition, and so the resolution of the time that it returns.
 const POLL: Duration = Duration::from_millis(10);
 
@@ -115,9 +116,16 @@ impl Cluster {
         starts.into_iter().try_for_each(|start| start.map(drop))
     }
 
-    /// [Stops](Host::stop) all nodes at the same time. Not cancel safe.
+    /// [Stops](Host::stop) all nodes together. Not cancel safe.
+    ///
+    /// The stops begin 1 ms apart, because real hosts never stop at the same instant, and a node
+    /// behaves differently once it has seen another one begin to leave.
     pub async fn stop(&self) {
-        join_all(self.hosts.iter().map(Host::stop)).await;
+        let stop = async |(host, place): (&Host, u32)| {
+            sleep(STOP_INTERVAL * place).await;
+            host.stop().await;
+        };
+        join_all(self.hosts.iter().zip(0..).map(stop)).await;
     }
 
     /// Cuts these hosts off from all others, in both directions. Replaces any earlier partition.

@@ -2,16 +2,19 @@
 
 use std::fmt;
 use std::net::SocketAddr;
+use std::panic::{AssertUnwindSafe, resume_unwind};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::NodeName;
+use futures_util::FutureExt as _;
 use tempfile::TempDir;
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::network::HostNetwork;
 use super::seeds::SeedSource;
-use crate::discovery::{Seed, WatchOptions};
+use crate::discovery::{Seed, Strategy, WatchOptions};
 use crate::error::StartError;
 use crate::network::Network;
 use crate::node::Node;
@@ -28,6 +31,9 @@ pub struct Host {
     options: Mutex<Options>,
     node: Mutex<Option<Node>>,
     tasks: Mutex<Vec<AbortHandle>>,
+    /// Counts stops and kills, so that a start in progress notices one.
+    kills: AtomicU64,
+    has_panicked: Arc<AtomicBool>,
     /// Contains the data directory.
     disk: TempDir,
 }
@@ -51,6 +57,8 @@ impl Host {
             options: Mutex::new(options),
             node: Mutex::default(),
             tasks: Mutex::default(),
+            kills: AtomicU64::default(),
+            has_panicked: Arc::default(),
             disk,
         }
     }
@@ -72,7 +80,7 @@ impl Host {
     }
 
     /// Changes the options of all later starts. Keep [`Options::network`], and the host part of
-    /// [`Options::name`].
+    /// [`Options::name`]. After changing a seed's name or port, set the seeds again.
     pub fn configure(&self, change: impl FnOnce(&mut Options)) {
         let mut options = self.options();
         change(&mut options);
@@ -82,6 +90,8 @@ impl Host {
     /// Powers the host on and starts its node, on the data that the previous node left. If
     /// [`Options::discovery`] is set, the node discovers the cluster's seeds.
     ///
+    /// If the host is stopped, killed or powered off during the start, the returned node has ended.
+    ///
     /// # Errors
     /// The same as for [`Node::start`]. Its port and its data directory are in use while the previous node runs.
     pub async fn start(&self) -> Result<Node, StartError> {
@@ -89,7 +99,7 @@ impl Host {
             let discovers = options.discovery;
             let node = Node::start(options).await?;
             if discovers {
-                node.discover_with(self.seeds.clone(), WatchOptions::default());
+                node.discover_with(self.discovery(), WatchOptions::default());
             }
             Ok(node)
         })
@@ -97,7 +107,7 @@ impl Host {
     }
 
     /// Like [`Host::start`], for an application that starts its node itself from the given
-    /// options. The application also attaches its own discovery strategy.
+    /// options. The application also attaches a strategy, such as [`Host::discovery`].
     ///
     /// # Errors
     /// Those of `start`.
@@ -105,10 +115,23 @@ impl Host {
         &self,
         start: impl AsyncFnOnce(Options) -> Result<Node, E>,
     ) -> Result<Node, E> {
+        // The application's tasks of a node that ended by itself must not run beside the new ones.
+        if self.running().is_none() && lock(&self.node).is_some() {
+            self.kill().await;
+        }
         self.network.set_power(true);
+        let kills = self.kills.load(Relaxed);
         let node = start(self.options()).await?;
         *lock(&self.node) = Some(node.clone());
+        if self.kills.load(Relaxed) != kills {
+            self.kill().await;
+        }
         Ok(node)
+    }
+
+    /// The strategy that finds this host's seeds, for [`Node::discover_with`].
+    pub fn discovery(&self) -> Arc<dyn Strategy> {
+        self.seeds.clone()
     }
 
     /// The host's node.
@@ -130,12 +153,21 @@ impl Host {
     }
 
     /// Runs a task of the application on this host. It is aborted when the node is stopped, killed
-    /// or powered off through this host, as if both were one process.
+    /// or powered off through this host, as if both were one process. If the node ends in another
+    /// way, the task runs until the next start.
+    ///
+    /// A panic in the task fails the test, at the latest when the cluster is dropped.
     pub fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> JoinHandle<T> {
-        let task = tokio::spawn(task);
+        let has_panicked = self.has_panicked.clone();
+        let task = tokio::spawn(AssertUnwindSafe(task).catch_unwind().map(move |outcome| {
+            outcome.unwrap_or_else(|panic| {
+                has_panicked.store(true, Relaxed);
+                resume_unwind(panic)
+            })
+        }));
         let mut tasks = lock(&self.tasks);
         tasks.retain(|task| !task.is_finished());
         tasks.push(task.abort_handle());
@@ -212,6 +244,7 @@ impl Host {
 
     /// Aborts the node first, so that a leadership guard in an aborted task cannot resign.
     fn abort(&self) -> Option<Node> {
+        self.kills.fetch_add(1, Relaxed);
         let node = lock(&self.node).take();
         node.iter().for_each(Node::abort);
         lock(&self.tasks).drain(..).for_each(|task| task.abort());
@@ -222,6 +255,9 @@ impl Host {
 impl Drop for Host {
     fn drop(&mut self) {
         self.abort();
+        if self.has_panicked.load(Relaxed) && !std::thread::panicking() {
+            panic!("a task on {} panicked: see the message above", self.name());
+        }
     }
 }
 

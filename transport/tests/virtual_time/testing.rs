@@ -2,11 +2,13 @@
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::future::pending;
+use std::panic::resume_unwind;
 use std::time::{Duration, SystemTime};
 
+use convoke::discovery::WatchOptions;
 use convoke::elections::{LEASE_MAX, Leadership};
 use convoke::testing::Cluster;
-use convoke::{MemberState, Node, Peer, StartError};
+use convoke::{Health, MemberState, Node, Peer, StartError};
 use tokio::time::{Instant, sleep};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -95,6 +97,43 @@ async fn a_killed_application_does_not_resign() {
     assert!(task.await.unwrap_err().is_cancelled());
     let _successor = lead(&cluster[1].node()).await;
     assert!(Instant::now() >= promised);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_kill_during_a_start_ends_the_node() {
+    let cluster = Cluster::new(1);
+    let (node, ()) = tokio::join!(biased; cluster[0].start(), cluster[0].kill());
+    assert_eq!(node.unwrap().health(), Health::Stopped);
+    assert_eq!(cluster[0].start().await.unwrap().health(), Health::Running);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_ends_the_tasks_of_a_node_that_ended_by_itself() {
+    let cluster = formed(1).await;
+    let task = cluster[0].spawn(pending::<()>());
+    cluster[0].node().shutdown().await;
+    cluster[0].start().await.unwrap();
+    assert!(task.is_finished());
+}
+
+#[tokio::test(start_paused = true)]
+#[should_panic(expected = "a task on n0@127.0.0.1 panicked")]
+async fn a_panic_in_a_task_fails_the_test() {
+    let cluster = Cluster::new(1);
+    cluster[0].spawn(async { resume_unwind(Box::new("a deliberate panic")) });
+    sleep(SECOND).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_application_can_start_its_own_nodes_with_any_clock() {
+    let cluster = Cluster::new(3);
+    cluster[1].set_wall_clock(SystemTime::UNIX_EPOCH);
+    cluster[2].set_wall_clock(SystemTime::UNIX_EPOCH + Duration::from_secs(1 << 35));
+    for host in cluster.hosts() {
+        let node = host.start_with(Node::start).await.unwrap();
+        node.discover_with(host.discovery(), WatchOptions::default());
+    }
+    cluster.converged(5 * SECOND).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
