@@ -28,6 +28,7 @@ probe() {
         tun) tests/isolated ip tuntap add dev probe mode tap ;;
         release-*) tests/released-binary --check "${1#release-}" ;;
         libfaketime) compgen -G '/usr/lib/*/faketime/libfaketime.so.1' ;;
+        npm-packages) [ tests/browser/node_modules/.package-lock.json -nt tests/browser/package-lock.json ] ;;
         memberlist) [ -d /usr/share/gocode/src/github.com/hashicorp/memberlist ] ;;
         kube-apiserver) command -v kube-apiserver && command -v kubectl ;;
         prometheus) command -v prometheus && command -v promtool ;;
@@ -57,7 +58,7 @@ install_missing() {
 }
 
 install_javascript() {
-    [ ! tests/browser/node_modules/.package-lock.json -nt tests/browser/package-lock.json ] || return 0
+    ! have npm-packages || return 0
     echo "Installing the npm packages of tests/browser/package-lock.json into tests/browser/node_modules."
     (cd tests/browser && npm ci --no-audit --no-fund --ignore-scripts)
 }
@@ -71,6 +72,7 @@ can_run() {
             root | micromamba) needed=$requirement ;;
             namespaces) needed="iproute2 and permission to create namespaces" ;;
             tun) needed="access to /dev/net/tun" ;;
+            npm-packages) needed="'npm ci' to succeed in tests/browser" ;;
             git) needed="a Git clone" ;;
             release-*) needed="a Git clone with the commit of ${requirement/-/ }: git fetch --unshallow" ;;
             kube-apiserver) needed="micromamba, or kube-apiserver and kubectl on PATH" ;;

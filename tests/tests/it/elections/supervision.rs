@@ -218,7 +218,8 @@ fn assert_jobs_end_when_killed(shells: &[&str]) {
             let mut second = successor(&node, &first);
             match kills_lead {
                 true => first.signal(Signal::KILL),
-                false => kill_process(pid(first.number("supervisor", 0)), Signal::KILL).unwrap(),
+                false => kill_process(pid(first.number("supervisor", 0)), Signal::KILL)
+                    .expect("the supervisor runs"),
             }
             let running = without_expiry(|| second.number("running", 0));
             assert_eq!(running, 0, "{shell}: {}", first.output());
