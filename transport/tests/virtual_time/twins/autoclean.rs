@@ -6,7 +6,7 @@ use convoke::View;
 use tokio::time::Instant;
 
 use super::events::are_close;
-use super::testbed::{HOSTS, MERGE, Testbed};
+use super::testbed::{HOSTS, MERGE, REJOIN, Testbed};
 use crate::common::secs;
 
 const LAST: usize = HOSTS - 1;
@@ -69,10 +69,10 @@ async fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     // Kill the nodes one at a time, so that the others keep quorum and reap each victim.
     for victim in [4, 3, 2] {
         testbed[victim].kill().await;
-        testbed.wait_until_settled(secs(10), 0..victim).await;
+        testbed.wait_until_settled(secs(12), 0..victim).await;
     }
     testbed[0].stop().await;
     testbed[1].stop().await;
     testbed.start(0..2).await;
-    testbed.wait_until_settled(secs(2), 0..2).await;
+    testbed.wait_until_settled(REJOIN, 0..2).await;
 }

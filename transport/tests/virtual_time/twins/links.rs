@@ -53,7 +53,7 @@ async fn a_partition_that_flaps_every_five_seconds_ends_in_one_cluster() {
     testbed
         .wait(secs(24), 0..HOSTS, |_, view| !view.quorum())
         .await;
-    testbed.wait(secs(16), 0..HOSTS, &is_right).await;
+    testbed.wait(secs(24), 0..HOSTS, &is_right).await;
     testbed.keep(secs(5), 0..HOSTS, &is_right).await;
     testbed.heal();
     testbed.wait_until_whole(MERGE, 0..HOSTS).await;

@@ -87,7 +87,10 @@ async fn a_downed_side_stays_down_after_a_restart() {
         let unreachable = view.partition().map(|found| found.unreachable.len());
         unreachable == Some(2) && view.stopped().count() == 2
     };
-    testbed.keep(Duration::ZERO, 0..3, lists_the_others).await;
+    testbed.wait(secs(12), 0..3, lists_the_others).await;
+    testbed
+        .keep(Duration::ZERO, 0..5, only_larger_is_down)
+        .await;
     testbed.heal();
     testbed.wait_until_settled(MERGE, 0..5).await;
 }

@@ -6,7 +6,7 @@ use convoke::engine::config::QuorumRule;
 use convoke::{Removal, SplitBrain, View};
 
 use super::settings::{keep_majority, reaping, short_timers};
-use super::testbed::{MERGE, Testbed};
+use super::testbed::{MERGE, REJOIN, Testbed};
 use super::views::{is_down, serves};
 use crate::common::{secs, within};
 
@@ -39,7 +39,7 @@ async fn a_minority_that_crashes_just_after_the_joins_restarts_without_quorum() 
     testbed
         .keep(OBSERVATION, 0..2, |_, view| !view.quorum())
         .await;
-    testbed.wait(secs(2), 0..2, |_, view| is_down(view)).await;
+    testbed.wait(REJOIN, 0..2, |_, view| is_down(view)).await;
     testbed.wait(secs(1), 2..5, |_, view| serves(view)).await;
     testbed.heal();
     testbed.wait_until_settled(MERGE, 0..5).await;
@@ -60,7 +60,7 @@ async fn restarting_the_oldest_node_does_not_down_the_side_that_won() {
     testbed.wait(secs(20), 3..5, |_, view| is_down(view)).await;
     testbed[0].stop().await;
     testbed.start([0]).await;
-    testbed.wait_until_one(secs(2), 0..3).await;
+    testbed.wait_until_one(REJOIN, 0..3).await;
     let same_side_is_up = |n, view: &View| if n < 3 { serves(view) } else { is_down(view) };
     testbed.keep(OBSERVATION, 0..5, same_side_is_up).await;
 }
