@@ -21,6 +21,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let second = Node::start(options).await?;
     let mut events = first.subscribe();
     second.join(&Peer::Address(first.gossip_address())).await?;
+    // The seed learns of the join by gossip, and reports no member that has left before then.
+    first.wait_for(|view| view.size() == 2).await;
     for member in second.view().members() {
         println!("{} at {} is {}", member.name, member.address, member.state);
     }
