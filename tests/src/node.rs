@@ -333,6 +333,16 @@ impl Node {
         });
     }
 
+    /// Waits until one of `others` suspects this node. Only its observers are sure to learn of that soon.
+    #[track_caller]
+    pub fn wait_until_suspected(&self, others: &[Self]) {
+        eventually(&format!("{} is suspected", self.name), || {
+            let mut views = others.iter().filter_map(|other| other.status().ok());
+            let found = views.any(|seen| seen.state_of(&self.name) == "suspect");
+            found.then_some(()).ok_or_else(|| self.log())
+        });
+    }
+
     /// Waits until each of these nodes lists exactly all of them as alive in one cluster.
     #[track_caller]
     pub fn wait_until_one(nodes: &[&Self]) {

@@ -63,7 +63,7 @@ fn a_pause_shorter_than_the_suspicion_timeout_is_no_failure() {
     let members = Node::start_all((1..=8).map(|n| fleet.launch(n).tolerating_silence()));
     Node::form_cluster(&members);
     members[7].freeze();
-    members[0].wait_for_state(&members[7].name, "suspect");
+    members[7].wait_until_suspected(all_but_last(&members));
     // Long enough for a port check or a crash hint, which do not wait for the timeout.
     throughout("nobody is failed", Duration::from_secs(2), || {
         for other in all_but_last(&members) {

@@ -59,7 +59,7 @@ fn forged_refusals_do_not_fail_a_paused_node() {
     for round in 0..rounds(3, 10) {
         let (still, others) = testbed.nodes.split_last().expect("there are twelve");
         still.freeze();
-        others[0].wait_for_state(&still.name, "suspect");
+        still.wait_until_suspected(others);
         throughout("nobody is failed", PAUSE, || {
             others.iter().try_for_each(|node| {
                 let seen = node.status()?;
