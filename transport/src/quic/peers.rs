@@ -278,7 +278,8 @@ impl Drop for Entry {
 fn spend(whole_at: &AtomicU64, rate: u32, now: Instant) -> bool {
     let now = now.as_micros().saturating_mul(1000);
     let cost = NANOS_PER_SECOND / u64::from(rate.max(1));
-    let spent = |at: u64| Some(at.max(now).saturating_add(cost)).filter(|at| at - now <= NANOS_PER_SECOND);
+    let spent =
+        |at: u64| Some(at.max(now).saturating_add(cost)).filter(|at| at - now <= NANOS_PER_SECOND);
     whole_at.fetch_update(Relaxed, Relaxed, spent).is_ok()
 }
 

@@ -9,7 +9,7 @@ use convoke::discovery::WatchOptions;
 use convoke::elections::{LEASE_MAX, Leadership};
 use convoke::testing::Cluster;
 use convoke::{Health, MemberState, Node, Peer, StartError};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -113,7 +113,13 @@ async fn a_restart_ends_the_tasks_of_a_node_that_ended_by_itself() {
     let task = cluster[0].spawn(pending::<()>());
     cluster[0].node().shutdown().await;
     cluster[0].start().await.unwrap();
-    assert!(task.is_finished());
+    assert!(
+        timeout(SECOND, task)
+            .await
+            .unwrap()
+            .unwrap_err()
+            .is_cancelled()
+    );
 }
 
 #[tokio::test(start_paused = true)]
