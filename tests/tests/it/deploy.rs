@@ -345,8 +345,7 @@ fn systemd_accepts_the_unit() {
     assert_eq!(complaints(&accepted), [""; 0], "{accepted:?}");
     accepted.expect_code(0);
     let lead = folder.path().join("lead-convoke.service");
-    let unit = unit_of_lead().replace("/usr/bin/convoke", "/bin/true");
-    std::fs::write(&lead, unit).expect("a fresh folder is writable");
+    std::fs::write(&lead, unit_of_lead()).expect("a fresh folder is writable");
     assert_eq!(complaints(verify(&lead).expect_code(0)), [""; 0]);
     // Control case: the tool does report a misspelled setting.
     let wrong = text("convoke.service")
