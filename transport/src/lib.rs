@@ -58,6 +58,7 @@
 //! | [`node`], [`options`] | Starting, configuring and controlling a node |
 //! | [`view`], [`events`] | Membership snapshots and events |
 //! | [`services`] | Key-value state, user events, queries and calls |
+//! | [`ports`] | Tags that declare the ports of a member's services |
 //! | [`discovery`], [`seeds`] | Strategies that find other nodes, and the forms of a seed |
 //! | [`stats`], [`metrics`] | Counters, and their Prometheus form |
 //! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
@@ -104,6 +105,7 @@ pub mod node;
 pub mod options;
 pub mod peer;
 pub mod port_map;
+pub mod ports;
 mod quic;
 mod reachability;
 mod rpc;
@@ -144,7 +146,7 @@ pub use health::Health;
 pub use network::{Network, Udp};
 #[cfg(feature = "tower")]
 pub use node::Endpoints;
-pub use node::{HeldTags, Node};
+pub use node::{HeldTags, Maintenance, Node};
 pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};

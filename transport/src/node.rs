@@ -12,6 +12,7 @@ mod elections;
 mod endpoints;
 mod inspect;
 mod lifecycle;
+mod maintenance;
 mod measure;
 mod membership;
 mod messaging;
@@ -41,6 +42,7 @@ use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
 use crate::rpc::RpcClient;
+pub use crate::storage::maintenance::Maintenance;
 use crate::view::View;
 
 #[cfg(feature = "tower")]
@@ -61,6 +63,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// | Share data | [`kv`](Node::kv), [`update_tags`](Node::update_tags), [`send_event`](Node::send_event), [`query`](Node::query), [`call`](Node::call) |
 /// | Advertise a service while it works | [`hold_tags`](Node::hold_tags), [`reserve_tags`](Node::reserve_tags) |
 /// | Run something on one node | [`campaign`](Node::campaign), [`leader`](Node::leader), [`observe_elections`](Node::observe_elections) |
+/// | Take the node out of service | [`enable_maintenance`](Node::enable_maintenance), [`disable_maintenance`](Node::disable_maintenance) |
 /// | Check the node | [`ready`](Node::ready), [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
 /// | Benchmark the cluster | [`measure`](Node::measure) |
 /// | Investigate a failure | [`why`](Node::why), [`diagnose`](Node::diagnose), [`seed_failures`](Node::seed_failures) |
@@ -116,15 +119,14 @@ impl Node {
         let (started, notices) = start(options).await?;
         let rpc = RpcClient::new(started.shared.clone());
         let watches = Mutex::default();
-        Ok((
-            Self(Arc::new(Inner {
-                started,
-                rpc,
-                watches,
-                measuring: Arc::new(Semaphore::new(1)),
-            })),
-            notices,
-        ))
+        let node = Self(Arc::new(Inner {
+            started,
+            rpc,
+            watches,
+            measuring: Arc::new(Semaphore::new(1)),
+        }));
+        node.apply_maintenance();
+        Ok((node, notices))
     }
 
     /// The node's name.

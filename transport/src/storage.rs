@@ -12,6 +12,7 @@ pub(crate) mod file;
 pub(crate) mod health;
 pub(crate) mod kv_backup;
 pub(crate) mod kv_log;
+pub(crate) mod maintenance;
 pub(crate) mod tags;
 mod whole_file;
 pub(crate) mod writer;

@@ -14,7 +14,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["excerpt", "filesystem"],
+            &["excerpt", "filesystem", "ports"],
             &[
                 "runtime",
                 "network",

@@ -41,6 +41,8 @@ pub(crate) struct Campaigns {
     overdue: watch::Sender<bool>,
     /// The node is about to join another cluster. Leaders must hand over, and candidates wait.
     moving: watch::Sender<bool>,
+    /// The node is in maintenance. Leaders must hand over, and candidates withdraw and wait.
+    paused: watch::Sender<bool>,
     /// Each task that leads holds a read lock.
     leading: RwLock<()>,
 }
@@ -63,6 +65,7 @@ impl Campaigns {
             recall_timeout,
             overdue: watch::Sender::new(false),
             moving: watch::Sender::new(false),
+            paused: watch::Sender::new(false),
             leading: RwLock::new(()),
         })
     }
@@ -128,6 +131,19 @@ impl Campaigns {
         self.moving.send_replace(false);
     }
 
+    pub(crate) fn set_paused(&self, is_paused: bool) {
+        (self.paused).send_if_modified(|it| std::mem::replace(it, is_paused) != is_paused);
+    }
+
+    /// Waits until the pause has ended every leadership, or is itself over.
+    pub(crate) async fn handed_over(&self) {
+        let mut paused = self.paused.subscribe();
+        tokio::select! {
+            _ = timeout(self.recall_timeout + ABANDON_TIMEOUT, self.leading.write()) => {}
+            _ = paused.wait_for(|&paused| !paused) => {}
+        }
+    }
+
     fn turn(&self, name: &ElectionName) -> Arc<Turn> {
         let mut turns = self.turns.lock().unwrap_or_else(PoisonError::into_inner);
         turns.retain(|_, turn| turn.strong_count() > 0);
@@ -173,7 +189,9 @@ impl Task {
         campaigns: &'a Campaigns,
     ) -> Result<(Grant, Instant, Awake, RwLockReadGuard<'a, ()>), ElectionError> {
         let mut moving = campaigns.moving.subscribe();
+        let mut paused = campaigns.paused.subscribe();
         loop {
+            drop(paused.wait_for(|&paused| !paused).await);
             drop(moving.wait_for(|&moving| !moving).await);
             let awake = Awake::now();
             let begun = self
@@ -187,12 +205,15 @@ impl Task {
                     Some(CandidacyState::Waiting(_))
                 )
             };
-            drop(self.elections.wait_for(has_waited).await);
+            tokio::select! {
+                _ = self.elections.wait_for(has_waited) => {}
+                _ = paused.wait_for(|&paused| paused) => {}
+            }
             let leading = campaigns
                 .leading
                 .try_read()
                 .ok()
-                .filter(|_| !*moving.borrow());
+                .filter(|_| !*moving.borrow() && !*paused.borrow());
             match self.grant().zip(leading) {
                 Some(((grant, until), leading)) if Instant::now() < until && !awake.has_slept() => {
                     return Ok((grant, until, awake, leading));
@@ -212,9 +233,14 @@ impl Task {
         let (node, name) = (self.campaigns.shared.name().clone(), self.name.clone());
         let mut overdue = self.campaigns.overdue.subscribe();
         let mut moving = self.campaigns.moving.subscribe();
+        let (mut paused, mut hand_over_by) = (self.campaigns.paused.subscribe(), None);
         loop {
             let before = *term.borrow();
+            if *paused.borrow_and_update() {
+                hand_over_by.get_or_insert(Instant::now() + self.campaigns.recall_timeout);
+            }
             let moves = moving.borrow_and_update().then_some(Loss::Leaving);
+            let moves = moves.or(hand_over_by.map(|_| Loss::Maintenance));
             let (now, loss) = (
                 Instant::now(),
                 before.loss.or(*self.recall.borrow_and_update()).or(moves),
@@ -225,16 +251,23 @@ impl Task {
                 Some((_, until)) => {
                     let after = Term { until, loss };
                     term.send_if_modified(|term| std::mem::replace(term, after) != after);
+                    let is_late = async {
+                        tokio::select! {
+                            _ = overdue.wait_for(|&overdue| overdue) => {}
+                            () = sleep_until(hand_over_by.unwrap_or(now)), if hand_over_by.is_some() => {}
+                        }
+                    };
                     tokio::select! {
                         biased;
                         abandoned = &mut abandoned => return abandoned.is_err(),
-                        _ = overdue.wait_for(|&overdue| overdue) => {
+                        () = is_late => {
                             tracing::warn!(%node, "the leader of {name} did not hand over in time, so its successor waits for the lease to expire");
                             return false;
                         }
                         _ = self.elections.changed() => continue,
                         _ = self.recall.changed() => continue,
                         _ = moving.changed() => continue,
+                        _ = paused.changed() => continue,
                         () = sleep_until(until.min(now + SUSPEND_CHECK)) => continue,
                     }
                 }

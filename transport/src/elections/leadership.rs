@@ -55,6 +55,9 @@ pub enum Loss {
     ClusterChanged,
     /// The node has stopped. No other node leads before [`Leadership::remaining`] has passed.
     Stopped,
+    /// The node is in [maintenance](crate::Node::enable_maintenance), and waits as it does in a drain.
+    /// A new campaign waits until the maintenance ends.
+    Maintenance,
 }
 
 impl Leadership {
@@ -164,6 +167,7 @@ impl fmt::Display for Loss {
             Self::Draining => "this node is draining",
             Self::Leaving => "this node is leaving its cluster",
             Self::ClusterChanged => "this node's cluster has changed",
+            Self::Maintenance => "this node is in maintenance",
             Self::Stopped => "this node has stopped",
         })
     }

@@ -41,6 +41,11 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
         out,
     )?;
     lifecycle(&node.lifecycle(), out)?;
+    out.gauge(
+        "maintenance",
+        "1 while the node is in maintenance",
+        node.maintenance().is_some().into(),
+    )?;
     membership(&view, &stats, out)?;
     quorum(&view, out)?;
     hazards(&view, out)?;

@@ -27,7 +27,8 @@ impl Node {
     /// `lease` is from 1 s to 60 s, and usually [`LEASE_DEFAULT`](crate::elections::LEASE_DEFAULT).
     /// With a shorter lease, a crashed leader is replaced sooner, but a shorter pause also ends a
     /// leadership. Several campaigns of one node for the same name run one after another.
-    /// [`Node::elections`] tells why a campaign waits.
+    /// [`Node::elections`] tells why a campaign waits. During [maintenance](Node::enable_maintenance),
+    /// it waits without being listed there.
     ///
     /// Cancel safe: dropping the future ends the campaign.
     ///

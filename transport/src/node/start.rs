@@ -23,6 +23,7 @@ use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
 use crate::node::discovery::ATTACH_WAIT;
+use crate::node::maintenance::LocalMaintenance;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::node::tags::LocalTags;
 use crate::node::{absent, credentials};
@@ -67,6 +68,7 @@ pub(crate) struct Started {
     pub(crate) services: services::Handle,
     pub(crate) campaigns: Arc<Campaigns>,
     pub(crate) tags: LocalTags,
+    pub(crate) maintenance: LocalMaintenance,
     /// Whether attaching a strategy turns discovery on. True if discovery is off only because
     /// `Options::discovery` was not set.
     pub(crate) may_enable_discovery: AtomicBool,
@@ -81,6 +83,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let (tags, kv, reaped, mut warnings) = open_other_files(&options).await?;
     warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
     options.tags = tags.tags();
+    let maintenance = LocalMaintenance::open(options.data_dir.clone()).await?;
     options.engine.crash_hints &= options.network.carries_tcp();
     let traffic = Arc::<Traffic>::default();
     options.network = Arc::new(Metered {
@@ -188,6 +191,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         writer,
         services,
         tags: LocalTags::new(tags),
+        maintenance,
         may_enable_discovery: may_enable_discovery.into(),
     };
     Ok((started, notices))

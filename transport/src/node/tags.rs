@@ -114,13 +114,41 @@ impl Node {
         self.publish_tags().await.ok_or(ServiceError::Stopped)
     }
 
+    /// Runs `changes`, and gossips what it does to this node's tags as one update. So a tag that
+    /// moves between [`Options::tags`] and a [`HeldTags`], or between two guards, is never missing.
+    ///
+    /// Until `changes` completes or is dropped, the node keeps its earlier tags. That also delays
+    /// withdrawals from elsewhere, except those of a drain or of maintenance, so keep it short.
+    ///
+    /// [`Options::tags`]: crate::Options::tags
+    pub async fn batch_tag_changes<T>(&self, changes: impl Future<Output = T>) -> T {
+        struct Batch<'a>(&'a Node);
+        impl Drop for Batch<'_> {
+            fn drop(&mut self) {
+                self.0.tag_table().end_batch();
+                self.0.publish_tags_soon();
+            }
+        }
+        self.tag_table().begin_batch();
+        let batch = Batch(self);
+        let output = changes.await;
+        drop(batch);
+        self.publish_tags().await;
+        output
+    }
+
+    /// Withdraws the held tags, or lets them return. The caller publishes the change.
+    pub(super) fn suspend_held_tags(&self, is_suspended: bool) {
+        self.tag_table().suspend(is_suspended);
+    }
+
     fn tag_table(&self) -> MutexGuard<'_, Table> {
         lock(&self.0.started.tags.table)
     }
 
     /// Hands the current tags to the engine, which gossips them if they have changed. Returns them,
     /// or `None` if the node has stopped.
-    async fn publish_tags(&self) -> Option<Tags> {
+    pub(super) async fn publish_tags(&self) -> Option<Tags> {
         let _order = self.0.started.tags.publishing.lock().await;
         let tags = self.tag_table().published();
         let set = self.command(|reply| Command::SetTags(tags.clone(), reply));
@@ -129,7 +157,7 @@ impl Node {
     }
 
     /// Publishes in a task of the node, so that it happens even if the caller or its runtime goes away.
-    fn publish_tags_soon(&self) {
+    pub(super) fn publish_tags_soon(&self) {
         let node = self.downgrade();
         self.0.started.shared.tasks.spawn(async move {
             if let Some(node) = node.upgrade() {

@@ -11,7 +11,7 @@ pub enum ServiceError {
     #[error(transparent)]
     Rejected(#[from] Rejected),
     /// The write took effect and is being replicated, but is not on this node's disk. The node keeps
-    /// trying to store it.
+    /// trying to store a key. Repeat a change of [maintenance](crate::Node::enable_maintenance) yourself.
     #[error("the write took effect, but may not survive a restart: {0}")]
     NotDurable(String),
     /// A tag's key is empty or contains `=`. Nothing has changed.

@@ -5,6 +5,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use super::maintenance;
 use crate::error::{StoreError, failed};
 use crate::filesystem;
 
@@ -15,7 +16,7 @@ const SET_GROUP_ID: u32 = 0o2000;
 /// The only entry of a new ext4 volume.
 const LOST_AND_FOUND: &str = "lost+found";
 /// Name prefixes of a node's files, other than the lock file.
-const OWN_PREFIXES: [&str; 8] = [
+const OWN_PREFIXES: [&str; 10] = [
     "state.json",
     "absent.json",
     "kv.log",
@@ -23,6 +24,8 @@ const OWN_PREFIXES: [&str; 8] = [
     "tags.json",
     "http.token",
     "http.read-token",
+    "http.service-token",
+    maintenance::FILE,
     "control.sock",
 ];
 
@@ -78,7 +81,9 @@ pub(crate) fn needs_private_mode(
 fn is_unshared(dir: &Path) -> io::Result<bool> {
     let (mut entries, path) = (fs::read_dir(dir)?, dir.join(LOCK));
     if !is_pid_file(&path) {
-        return Ok(entries.all(|entry| entry.is_ok_and(|it| it.file_name() == LOST_AND_FOUND)));
+        // Maintenance can be set before the first start.
+        let is_expected = |name| name == LOST_AND_FOUND || name == maintenance::FILE;
+        return Ok(entries.all(|entry| entry.is_ok_and(|it| is_expected(it.file_name()))));
     }
     let is_own = |entry: fs::DirEntry| {
         let name = entry.file_name();
@@ -98,7 +103,7 @@ fn is_pid_file(path: &Path) -> bool {
         && fs::read(path).is_ok_and(|text| text.trim_ascii_end().iter().all(is_expected))
 }
 
-/// Whether the directory has a lock file. A node creates it before any other file.
+/// Whether the directory has a lock file. A node creates it before any other file of its own.
 pub(crate) fn has_lock(dir: &Path) -> bool {
     dir.join(LOCK).is_file()
 }

@@ -9,6 +9,7 @@ mod elections;
 mod health;
 mod hello;
 mod limits;
+mod maintenance;
 mod membership;
 mod metrics;
 mod port_check;

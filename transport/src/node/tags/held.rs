@@ -14,7 +14,10 @@ const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 /// Holds tags of the local node. Dropping it withdraws them, and so does a [drain](Node::drain).
 /// They are never stored. The guard does not keep its node running.
 ///
-/// Several guards may hold the same tag, which then lasts while any of them is active.
+/// Several guards may hold the same tag, which then lasts while any of them is active. They may also
+/// hold different [ports](crate::ports) under one key `NAME_port`: the oldest active guard has that
+/// key, and the others get keys of their own. During [maintenance](Node::enable_maintenance), the
+/// node has no held tags.
 ///
 /// ```no_run
 /// # async fn example(node: &convoke::Node) -> Result<(), convoke::ServiceError> {
@@ -50,8 +53,9 @@ impl Node {
     /// of the 512 bytes, so that [`HeldTags::set_active`] cannot fail.
     ///
     /// # Errors
-    /// If a key is empty or contains `=`, is set as a plain tag, or is held with another value; if all
-    /// plain and reserved tags would exceed 512 bytes; or if the node is draining or has stopped.
+    /// If a key is empty or contains `=`, is set as a plain tag, or is held with another value that
+    /// is not a port; if all plain and reserved tags would exceed 512 bytes; or if the node is draining
+    /// or has stopped.
     pub fn reserve_tags<K: Into<String>, V: Into<String>>(
         &self,
         tags: impl IntoIterator<Item = (K, V)>,

@@ -1,14 +1,16 @@
 //! The local node's tags, by source: the plain ones, and those of each holder.
 //!
 //! Three invariants hold. The plain tags and the tags of all holders, active or not, together fit the size
-//! limit. No key is both plain and held. Holders that share a key agree on its value. So activating or
-//! dropping a holder cannot fail, and withdrawing a held tag never uncovers another value for its key.
+//! limit. No key is both plain and held. Holders that share a key agree on its value, unless the values
+//! are [ports](crate::ports), each of which then reserves a key of its own. So activating or dropping a
+//! holder cannot fail.
 
 use std::collections::BTreeMap;
 
 use convoke_core::member::TAGS_BYTES_MAX;
 use convoke_core::services::Rejected;
 
+use crate::ports::instance_key;
 use crate::services::ServiceError;
 use crate::storage::tags::{Changes, apply};
 
@@ -26,6 +28,19 @@ pub(super) struct Table {
     holders: BTreeMap<HolderId, Holder>,
     last_id: HolderId,
     is_draining: bool,
+    /// The node is in maintenance.
+    is_suspended: bool,
+    /// Set while changes are batched.
+    batch: Option<Batch>,
+}
+
+/// The tags from before a batch, which stay published until it ends.
+#[derive(Clone, Debug)]
+struct Batch {
+    plain: Tags,
+    held: Tags,
+    /// Number of overlapping batches.
+    count: usize,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -44,14 +59,33 @@ impl Table {
 
     /// The tags to gossip.
     pub(super) fn published(&self) -> Tags {
-        self.plain.clone().into_iter().chain(self.held()).collect()
+        let plain = self.batch.as_ref().map_or(&self.plain, |it| &it.plain);
+        plain.clone().into_iter().chain(self.held()).collect()
     }
 
     /// The tags of the active holders.
     pub(super) fn held(&self) -> Tags {
-        let holders = self.holders.values();
-        let active = holders.filter(|holder| holder.is_active && !self.is_draining);
-        active.flat_map(|holder| holder.tags.clone()).collect()
+        match &self.batch {
+            _ if self.is_draining || self.is_suspended => Tags::new(),
+            Some(batch) => batch.held.clone(),
+            None => self.active(),
+        }
+    }
+
+    pub(super) fn begin_batch(&mut self) {
+        let (plain, held, count) = (self.plain.clone(), self.active(), 0);
+        self.batch.get_or_insert(Batch { plain, held, count }).count += 1;
+    }
+
+    pub(super) fn end_batch(&mut self) {
+        self.batch.take_if(|batch| {
+            batch.count -= 1;
+            batch.count == 0
+        });
+    }
+
+    pub(super) fn suspend(&mut self, is_suspended: bool) {
+        self.is_suspended = is_suspended;
     }
 
     /// Replaces the plain tags. Held keys are skipped, so that a caller who edits a copy of all tags
@@ -107,8 +141,33 @@ impl Table {
         self.is_draining = true;
     }
 
+    /// Of several ports under one key, that of the oldest active holder keeps the key.
+    fn active(&self) -> Tags {
+        let mut tags = Tags::new();
+        let active = self.holders.values().filter(|holder| holder.is_active);
+        for (key, value) in active.flat_map(|holder| &holder.tags) {
+            if tags.entry(key.clone()).or_insert_with(|| value.clone()) != value {
+                tags.extend(instance_key(key, value).map(|key| (key, value.clone())));
+            }
+        }
+        tags
+    }
+
+    /// The tags of all holders, each with the key that it has at most: that of a further instance if
+    /// the holders have several ports under its key.
+    fn reserved(&self) -> impl Iterator<Item = (&String, String, &String)> {
+        let all = || self.holders.values().flat_map(|holder| &holder.tags);
+        all().map(move |(key, value)| {
+            let others = || all().filter(|it| it.0 == key && it.1 != value);
+            let is_port = |(key, value): (&String, &String)| instance_key(key, value).is_some();
+            let own = instance_key(key, value);
+            let own = own.filter(|_| others().next().is_some() && others().all(is_port));
+            (key, own.unwrap_or_else(|| key.clone()), value)
+        })
+    }
+
     fn is_held(&self, key: &str) -> bool {
-        (self.holders.values()).any(|holder| holder.tags.contains_key(key))
+        self.reserved().any(|it| it.0 == key || it.1 == key)
     }
 
     fn edit(&mut self, edit: impl FnOnce(&mut Self)) -> Result<(), ServiceError> {
@@ -122,12 +181,12 @@ impl Table {
 
     fn check_with(&self, mut plain: Tags) -> Result<(), ServiceError> {
         let mut held = Tags::new();
-        for (key, value) in self.holders.values().flat_map(|holder| &holder.tags) {
-            if plain.contains_key(key) {
-                return Err(ServiceError::TagSet(key.clone()));
+        for (key, own, value) in self.reserved() {
+            if let Some(set) = [key, &own].into_iter().find(|it| plain.contains_key(*it)) {
+                return Err(ServiceError::TagSet(set.clone()));
             }
-            if held.entry(key.clone()).or_insert_with(|| value.clone()) != value {
-                return Err(ServiceError::TagHeld(key.clone()));
+            if held.entry(own.clone()).or_insert_with(|| value.clone()) != value {
+                return Err(ServiceError::TagHeld(own));
             }
         }
         plain.extend(held);
@@ -156,6 +215,52 @@ pub(super) fn check_size(tags: &Tags) -> Result<(), Rejected> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn every_port_under_one_key_is_published_and_reserves_its_size() {
+        let port = |value: &str| Tags::from([("a_port".into(), value.into())]);
+        let shown = |table: &Table| {
+            let tags = table.published().into_iter();
+            Vec::from_iter(tags.map(|(key, value)| format!("{key}={value}"))).join(" ")
+        };
+        let mut table = Table::default();
+        let ids = ["1", "22", "22"].map(|it| table.reserve(port(it)).unwrap());
+        for (index, is_active, expected) in [
+            (1, true, "a_port=22"),
+            (0, true, "a_port=1 a_port.22=22"),
+            (2, true, "a_port=1 a_port.22=22"),
+            (0, false, "a_port=22"),
+            (0, true, "a_port=1 a_port.22=22"),
+        ] {
+            table.set_active(ids[index], is_active);
+            assert_eq!(shown(&table), expected);
+        }
+        let is_held = ServiceError::TagHeld("a_port".into());
+        assert_eq!(table.reserve(port("none")), Err(is_held));
+        table.set_plain(table.published()).unwrap();
+        assert_eq!(table.plain, Tags::new());
+        // Both ports count with their longer keys: 11 and 13 bytes.
+        let filler = |bytes| Tags::from([("x".into(), "x".repeat(bytes))]);
+        assert!(table.set_plain(filler(486)).is_err());
+        table.set_plain(filler(485)).unwrap();
+        assert!(table.reserve(port("3")).is_err());
+    }
+
+    #[test]
+    fn a_batch_publishes_nothing_before_its_end_except_a_suspension() {
+        let tags = |key: &str| Tags::from([(key.into(), "1".into())]);
+        let mut table = Table::new(tags("a"));
+        table.begin_batch();
+        table.set_plain(Tags::new()).unwrap();
+        assert_eq!(table.published(), tags("a"));
+        let id = table.reserve(tags("b")).unwrap();
+        table.set_active(id, true);
+        table.end_batch();
+        assert_eq!(table.published(), tags("b"));
+        table.begin_batch();
+        table.suspend(true);
+        assert_eq!(table.published(), Tags::new());
+    }
 
     #[test]
     fn in_seeded_histories_the_tags_fit_and_are_those_of_their_holders() {
