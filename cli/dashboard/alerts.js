@@ -42,7 +42,7 @@ export function renderConnection({ connection, reason, status, updatedAt }) {
 }
 
 /** @param {Status} status @param {NodeDetails} node @param {Member[]} members In display order. */
-export function renderAlerts({ cluster, health, lifecycle }, { discovery }, members) {
+export function renderAlerts({ cluster, health, lifecycle, maintenance }, { discovery }, members) {
   const { down, partition, quorum, voting } = cluster;
   render(
     "alerts",
@@ -52,6 +52,11 @@ export function renderAlerts({ cluster, health, lifecycle }, { discovery }, memb
     lifecycle?.reason &&
       !["starting", "ready"].includes(lifecycle.phase) &&
       banner(`This node is ${lifecycle.phase}`, lifecycle.reason),
+    maintenance &&
+      banner(
+        `This node is in maintenance since ${clock(maintenance.since)}`,
+        maintenance.reason || "It holds no tags and leads no election.",
+      ),
     quorum && voting.reason && banner("This node has not reached its cluster", voting.reason),
     ...(cluster.hazards ?? []).map(({ detail }) => banner("An operator is needed", detail)),
     down &&

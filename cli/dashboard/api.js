@@ -36,6 +36,7 @@
  * @property {{phase: string, reason: string | null}} [lifecycle]
  * @property {Leader[]} [leaders]
  * @property {Check[]} [checks]
+ * @property {{reason: string, since: string}} [maintenance]
  *
  * @typedef {object} NodeDetails
  * @property {string} version

@@ -272,22 +272,24 @@ impl Agent {
     }
 
     /// A reload may move a tag from `node.tags` to a check, or the other way. So `node.tags` is
-    /// applied before the checks are reloaded and, if that fails, again afterwards.
+    /// applied before the checks are reloaded and, if that fails, again afterwards. Other members see
+    /// only the result.
     async fn reload_tags_and_checks(&mut self, reloaded: &Settings) {
         let (before, configured) = (self.node.tags(), reloaded.tags());
-        let mut applied = self.node.set_configured_tags(configured.clone()).await;
-        if self.checks.reload(&reloaded.checks.0) {
-            info!("applied the changed node.checks");
-        }
-        if applied.is_err() {
-            applied = self.node.set_configured_tags(configured.clone()).await;
-        }
-        let tags = match applied {
-            Ok(tags) => tags,
-            Err(error) => {
-                return error!("cannot apply node.tags, keeping the current ones: {error}");
+        let changes = async {
+            let applied = self.node.set_configured_tags(configured.clone()).await;
+            if self.checks.reload(&reloaded.checks.0, &before) {
+                info!("applied the changed node.checks");
+            }
+            match applied {
+                Err(_) => self.node.set_configured_tags(configured.clone()).await,
+                applied => applied,
             }
         };
+        if let Err(error) = self.node.batch_tag_changes(changes).await {
+            return error!("cannot apply node.tags, keeping the current ones: {error}");
+        }
+        let tags = self.node.tags();
         if tags != before {
             info!("the node's tags are now [{}]", show_tags(&tags));
         }

@@ -3,6 +3,7 @@
 mod demo;
 mod elections;
 mod hints;
+mod maintenance;
 mod measure;
 mod operate;
 mod run;
@@ -22,6 +23,7 @@ use crate::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use hints::{print_usage_error, suggest_command};
+pub(crate) use maintenance::{MaintenanceCommand, StoppedNodeArgs};
 pub(crate) use measure::MeasureArgs;
 use operate::hidden_selectors;
 pub(crate) use operate::{HealthArgs, LocalArgs, RemoteArgs, StopArgs};
@@ -96,9 +98,13 @@ pub(crate) enum Command {
     /// Run a command, and give this node tags while it runs and its checks pass
     ///
     /// The tags are withdrawn when the command ends or a check fails, and are never stored. On SIGTERM
-    /// they are withdrawn first, and the command gets the signal after --stop-delay. The command keeps
-    /// running while the node restarts. Exits with the command's code.
+    /// or SIGQUIT they are withdrawn first, and the command is stopped after --stop-delay. SIGHUP, SIGUSR1,
+    /// SIGUSR2 and SIGWINCH go only to its own process. The command keeps running while the node
+    /// restarts. Exits with the command's code.
     Run(Box<RunArgs>),
+    /// Take the node out of service or put it back; it stays a member, and the state survives a restart
+    #[command(subcommand)]
+    Maintenance(MaintenanceCommand),
     /// Run a command on one member at a time, while this node leads an election
     ///
     /// Waits until this node leads, and runs COMMAND with CONVOKE_FENCING_TOKEN set. If the lease cannot

@@ -36,6 +36,7 @@ pub(crate) struct Exit {
     /// What failed, why, and what to do.
     pub(crate) message: String,
     /// If this error is an API response, the last part of its RFC 9457 problem type, such as `malformed`.
+    /// `permission-denied` is for a local node that this user may not reach.
     pub(crate) problem: Option<String>,
 }
 

@@ -4,22 +4,26 @@
 //! runs a client's check, so the API cannot make it start a program or open a connection.
 
 use std::collections::BTreeMap;
-use std::future::pending;
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use convoke::{HeldTags, Node, ServiceError};
-use tokio::sync::Notify;
-use tokio::time::timeout;
+use futures_util::future::{FutureExt as _, OptionFuture};
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use crate::model::holds::{CheckReport, CheckState, CheckStatus, HoldUpdate, bounded, show_tags};
+use crate::model::holds::{
+    CheckReport, CheckState, CheckStatus, EXPIRY_GRACE, HoldUpdate, bounded, show_tags,
+};
 use crate::model::rfc3339;
 
-/// Extra wait after a hold's time to live has run out. If the agent was paused, this lets it read
-/// the pending updates before the hold expires.
-const EXPIRY_GRACE: Duration = Duration::from_millis(250);
+/// How long after its start the node's readiness waits for the first results of its checks.
+const FIRST_RESULTS_WAIT: Duration = Duration::from_secs(60);
+/// The time after the node's start in which the clients of its previous process open their holds
+/// again. `run` tries ten times a second.
+const CLIENTS_WAIT: Duration = Duration::from_secs(1);
 
 type Tags = BTreeMap<String, String>;
 
@@ -30,6 +34,9 @@ pub(crate) struct Holders {
     node: Node,
     /// Never locked by the protocol task.
     entries: Arc<Mutex<BTreeMap<String, Entry>>>,
+    started: Instant,
+    /// Has a receiver for each check whose first result the readiness waits for.
+    first_results: watch::Sender<()>,
 }
 
 /// A handle to one holder. Dropping it withdraws the holder's tags, and removes its checks from the status.
@@ -44,6 +51,8 @@ struct Entry {
     /// The reserved tags, or why they could not be reserved. A failed reservation is retried at
     /// each update.
     held: Result<HeldTags, ServiceError>,
+    /// Tags from before a reload, which are held while the holder's check is starting.
+    inherited: Option<HeldTags>,
     is_active: bool,
     checks: Vec<CheckStatus>,
     updated: Arc<Notify>,
@@ -51,8 +60,28 @@ struct Entry {
 
 impl Holders {
     pub(crate) fn new(node: &Node) -> Self {
-        let (node, entries) = (node.clone(), Arc::default());
-        Self { node, entries }
+        Self {
+            node: node.clone(),
+            entries: Arc::default(),
+            started: Instant::now(),
+            first_results: watch::Sender::new(()),
+        }
+    }
+
+    /// Makes [`Self::awaited`] wait for a check, until the result is dropped.
+    pub(crate) fn expect_first_result(&self) -> watch::Receiver<()> {
+        self.first_results.subscribe()
+    }
+
+    /// Why a node that has just started may lack tags that it had before. `with_clients` also allows
+    /// for the clients of the API, of which the node cannot know.
+    pub(crate) fn awaited(&self, with_clients: bool) -> Option<&'static str> {
+        let age = self.started.elapsed();
+        if age < FIRST_RESULTS_WAIT && !self.first_results.is_closed() {
+            return Some("its health checks have no result yet");
+        }
+        (with_clients && age < CLIENTS_WAIT)
+            .then_some("it has just started, and held tags may still return")
     }
 
     /// Adds an inactive holder, or fails if the tags cannot be held.
@@ -86,6 +115,9 @@ impl Holders {
         entry.is_active = update.active.unwrap_or(was_active);
         let held = entry.held.as_ref().ok();
         held.inspect(|held| held.set_active(entry.is_active));
+        if !entry.is_starting() {
+            entry.inherited = None;
+        }
         let applied = held.filter(|_| entry.is_active != was_active);
         let applied = applied.map(HeldTags::applied);
         Some(async {
@@ -93,6 +125,14 @@ impl Holders {
                 applied.await;
             }
         })
+    }
+
+    /// Ends a holder. Otherwise like [`Self::update`].
+    pub(crate) fn end(&self, id: &str) -> Option<impl Future<Output = ()> + use<>> {
+        let entry = self.lock().remove(id)?;
+        entry.updated.notify_one();
+        let applied = OptionFuture::from(entry.held.ok().map(|held| held.applied()));
+        Some(applied.map(drop))
     }
 
     /// All checks, sorted by name.
@@ -109,6 +149,7 @@ impl Holders {
         let entry = Entry {
             tags,
             held,
+            inherited: None,
             is_active: false,
             checks: Vec::new(),
             updated: updated.clone(),
@@ -131,8 +172,12 @@ impl Holder {
     /// if possible. Otherwise releases those of its tags that are not in `tags`, to make room for
     /// the other holders. Call [`Self::replace`] once all of them are prepared.
     pub(crate) fn prepare(&self, tags: &Tags) {
-        if let Some(entry) = self.holders.lock().get(&self.id)
-            && let Ok(held) = &entry.held
+        let mut entries = self.holders.lock();
+        let Some(entry) = entries.get_mut(&self.id) else {
+            return;
+        };
+        entry.inherited = None;
+        if let Ok(held) = &entry.held
             && held.replace(tags.clone()).is_err()
         {
             let mut kept = entry.tags.clone();
@@ -152,30 +197,41 @@ impl Holder {
         }
     }
 
-    /// Waits until the node drains or `ttl` passes without an update, and returns the reason.
+    /// Holds `tags` for as long as the holder's check is starting, if there is room for them.
+    pub(crate) fn inherit(&self, tags: Tags) {
+        if let Some(entry) = self.holders.lock().get_mut(&self.id)
+            && entry.is_starting()
+        {
+            let held = self.holders.node.reserve_tags(tags).ok();
+            entry.inherited = held.inspect(|held| held.set_active(true));
+        }
+    }
+
+    /// Waits until the node drains, the client ends the hold or `ttl` passes without an update, and
+    /// returns the reason.
     pub(crate) async fn ended(self, ttl: Option<Duration>) -> String {
-        let (revoked, tags) = {
-            let entry = &self.holders.lock()[&self.id];
-            (
-                entry.held.as_ref().ok().map(HeldTags::revoked),
-                show_tags(&entry.tags),
-            )
-        };
+        let held = |entry: &Entry| entry.held.as_ref().ok().map(HeldTags::revoked);
+        let revoked = self.holders.lock().get(&self.id).and_then(held);
         let expired = async {
-            let Some(ttl) = ttl else {
-                return pending().await;
-            };
+            let ttl = ttl.unwrap_or(Duration::MAX);
             let is_updated = async |limit| timeout(limit, self.updated.notified()).await.is_ok();
-            while is_updated(ttl).await || is_updated(EXPIRY_GRACE).await {}
-            warn!(
-                tags,
-                "a hold expired: its client sent no update for {ttl:?}"
-            );
-            format!("the node received no update for {ttl:?}")
+            loop {
+                let tags = (self.holders.lock().get(&self.id)).map(|it| show_tags(&it.tags));
+                let Some(tags) = tags else {
+                    return "the client ended the hold".into();
+                };
+                if !is_updated(ttl).await && !is_updated(EXPIRY_GRACE).await {
+                    warn!(
+                        tags,
+                        "a hold expired: its client sent no update for {ttl:?}"
+                    );
+                    return format!("the node received no update for {ttl:?}");
+                }
+            }
         };
         tokio::select! {
             reason = expired => reason,
-            Some(()) = futures_util::future::OptionFuture::from(revoked) => "the node is stopping".into(),
+            Some(()) = OptionFuture::from(revoked) => "the node is stopping".into(),
         }
     }
 }
@@ -187,6 +243,10 @@ impl Drop for Holder {
 }
 
 impl Entry {
+    fn is_starting(&self) -> bool {
+        (self.checks.iter()).any(|it| it.state == CheckState::Starting.as_str())
+    }
+
     /// Turns a report into a status, carrying over `since` and `falls` from the previous status of
     /// the same check. Logs a change of state.
     fn status(&self, mut report: CheckReport) -> CheckStatus {

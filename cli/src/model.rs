@@ -7,6 +7,7 @@ pub(crate) mod elections;
 pub(crate) mod health;
 pub(crate) mod holds;
 pub(crate) mod lifecycle;
+pub(crate) mod maintenance;
 pub(crate) mod measure;
 pub(crate) mod problem;
 pub(crate) mod services;
@@ -32,6 +33,7 @@ use self::elections::Leader;
 use self::health::Health;
 use self::holds::CheckStatus;
 use self::lifecycle::Lifecycle;
+use self::maintenance::Maintenance;
 use self::services::PayloadFields;
 use self::voting::{Hazard, SeedFailure, Voting};
 
@@ -61,6 +63,9 @@ pub(crate) struct Status {
     /// This node's health checks, sorted by name. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) checks: Vec<CheckStatus>,
+    /// Absent while this node is in service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) maintenance: Option<Maintenance>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -373,6 +378,7 @@ impl Status {
             leaders: Leader::all(&node.elections().leaders),
             held_tags: node.held_tags(),
             checks,
+            maintenance: Maintenance::of(node),
         }
     }
 }

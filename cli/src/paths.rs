@@ -7,7 +7,7 @@ use convoke_core::NodeName;
 use crate::environment::Environment;
 
 /// The run directory of root and of system services.
-const SYSTEM_RUN_DIR: &str = "/run/convoke";
+pub(crate) const SYSTEM_RUN_DIR: &str = "/run/convoke";
 /// The run directory of root in a login session, which sets `XDG_RUNTIME_DIR`.
 const LOGIN_RUN_DIR: &str = "/run/user/0/convoke";
 /// The longest path of a Unix socket in bytes: the size of `sun_path` minus the terminating zero.

@@ -96,8 +96,9 @@ fn report(node: &Node) -> String {
         Phase::Synchronizing => ", fetching keys",
         _ => "",
     };
+    let maintenance = node.maintenance().map_or("", |_| ", in maintenance");
     let size = view.size();
-    format!("WATCHDOG=1\nSTATUS=Cluster of {size}, {state}{phase}\n")
+    format!("WATCHDOG=1\nSTATUS=Cluster of {size}, {state}{phase}{maintenance}\n")
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use anyhow::{anyhow, ensure};
 use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 
 use crate::config::http::{HostName, Http};
 use crate::model::problem::Problem;
@@ -34,6 +34,11 @@ pub(super) const PROXY_HEADERS: [&str; 6] = [
 /// after a CORS preflight, which always fails here. So this header proves a same-origin request,
 /// even behind a proxy that replaces `Host`.
 const SAME_ORIGIN_HEADER: &str = "x-convoke-dashboard";
+const TOKEN_KEYS: [&str; 3] = [
+    "http.token_file",
+    "http.read_token_file",
+    "http.service_token_file",
+];
 
 /// Who sent a request. Every request carries one as an extension.
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +66,8 @@ pub(super) enum Role {
     Anonymous,
     /// Presented the read-only token.
     Reader,
+    /// Presented the service token.
+    Service,
     /// Presented the operator token.
     Operator,
     /// Connected to the control socket.
@@ -68,13 +75,20 @@ pub(super) enum Role {
 }
 
 impl Role {
-    pub(super) const ALL: [Self; 4] = [Self::Anonymous, Self::Reader, Self::Operator, Self::Owner];
+    pub(super) const ALL: [Self; 5] = [
+        Self::Anonymous,
+        Self::Reader,
+        Self::Service,
+        Self::Operator,
+        Self::Owner,
+    ];
 }
 
 /// The tokens and trusted host names of a TCP listener.
 pub(super) struct Policy {
     operator: TokenFile,
     reader: TokenFile,
+    service: TokenFile,
     trusts_loopback: bool,
     allowed_hosts: Vec<HostName>,
 }
@@ -85,16 +99,18 @@ impl Policy {
         data_dir: &Path,
         warnings: &mut Vec<String>,
     ) -> anyhow::Result<Self> {
-        let [operator, reader] = open_configured(settings)?;
+        let [operator, reader, service] = open_configured(settings)?;
         let mut or_generated = |file: Option<TokenFile>, name: &str| {
             file.map_or_else(|| TokenFile::open_or_create(data_dir, name, warnings), Ok)
         };
         let mut operator = or_generated(operator, "http.token")?;
         let mut reader = or_generated(reader, "http.read-token")?;
-        ensure_different(&mut operator, &mut reader)?;
+        let mut service = or_generated(service, "http.service-token")?;
+        ensure_different([&mut operator, &mut reader, &mut service].map(Some))?;
         Ok(Self {
             operator,
             reader,
+            service,
             trusts_loopback: settings.trust_loopback,
             allowed_hosts: settings.allowed_hosts.clone(),
         })
@@ -102,10 +118,7 @@ impl Policy {
 
     /// Fails if [`Policy::load`] would refuse the configured token files. Writes nothing.
     pub(super) fn check(settings: &Http) -> anyhow::Result<()> {
-        match &mut open_configured(settings)? {
-            [Some(operator), Some(reader)] => ensure_different(operator, reader),
-            _ => Ok(()),
-        }
+        ensure_different(open_configured(settings)?.each_mut().map(Option::as_mut))
     }
 
     pub(super) fn token_file(&self) -> &Path {
@@ -115,13 +128,14 @@ impl Policy {
     async fn authenticate(&self, headers: &HeaderMap) -> Result<Role, Problem> {
         match headers.get(header::AUTHORIZATION).map(bearer) {
             None => Ok(Role::Anonymous),
-            // The lesser role wins if a rotation makes the two tokens equal.
+            // The lesser role wins if a rotation makes two tokens equal.
             Some(Some(token)) if self.reader.accepts(&token).await => Ok(Role::Reader),
+            Some(Some(token)) if self.service.accepts(&token).await => Ok(Role::Service),
             Some(Some(token)) if self.operator.accepts(&token).await => Ok(Role::Operator),
             Some(_) => Err(Problem::new(
                 StatusCode::UNAUTHORIZED,
                 "wrong-token",
-                "the bearer token matches neither http.token_file nor http.read_token_file of this node",
+                "the bearer token matches neither http.token_file nor http.read_token_file nor http.service_token_file of this node",
             )),
         }
     }
@@ -159,8 +173,8 @@ impl Policy {
     }
 }
 
-/// The operator's and the reader's token files, where the settings name them.
-fn open_configured(settings: &Http) -> anyhow::Result<[Option<TokenFile>; 2]> {
+/// The token files of [`TOKEN_KEYS`], where the settings name them.
+fn open_configured(settings: &Http) -> anyhow::Result<[Option<TokenFile>; 3]> {
     let open = |key: &str, path: &Option<PathBuf>| {
         let opened = path.clone().map(TokenFile::open).transpose();
         opened.map_err(|error| {
@@ -169,17 +183,25 @@ fn open_configured(settings: &Http) -> anyhow::Result<[Option<TokenFile>; 2]> {
             )
         })
     };
+    let [operator, reader, service] = TOKEN_KEYS;
     Ok([
-        open("http.token_file", &settings.token_file)?,
-        open("http.read_token_file", &settings.read_token_file)?,
+        open(operator, &settings.token_file)?,
+        open(reader, &settings.read_token_file)?,
+        open(service, &settings.service_token_file)?,
     ])
 }
 
-fn ensure_different(operator: &mut TokenFile, reader: &mut TokenFile) -> anyhow::Result<()> {
-    ensure!(
-        !operator.has_same_token(reader),
-        "http.token_file and http.read_token_file contain the same token: use two different ones"
-    );
+/// Takes the files of [`TOKEN_KEYS`].
+fn ensure_different(mut files: [Option<&mut TokenFile>; 3]) -> anyhow::Result<()> {
+    for pair in [[0, 1], [0, 2], [1, 2]] {
+        if let Ok([Some(one), Some(other)]) = files.get_disjoint_mut(pair) {
+            let keys = pair.map(|index| TOKEN_KEYS[index]).join(" and ");
+            ensure!(
+                !one.has_same_token(other),
+                "{keys} contain the same token: use two different ones"
+            );
+        }
+    }
     Ok(())
 }
 
@@ -214,10 +236,31 @@ pub(super) async fn authorize(
                 detail,
             ));
         }
-        Role::Reader | Role::Operator | Role::Owner => {}
+        Role::Service if !is_for_services(request.method(), request.uri().path()) => {
+            let detail = "this token only holds tags and campaigns: use the one in http.token_file, \
+                          or in http.read_token_file for reading";
+            return Err(Problem::new(StatusCode::FORBIDDEN, "service-token", detail));
+        }
+        Role::Reader | Role::Service | Role::Operator | Role::Owner => {}
     }
     request.extensions_mut().insert(Caller { role, is_local });
     Ok(request)
+}
+
+/// Whether `run` or `lead` needs this request.
+fn is_for_services(method: &Method, path: &str) -> bool {
+    matches!(
+        (method.as_str(), &Vec::from_iter(path.split('/'))[..]),
+        ("GET", ["", "v1", "node"])
+            | (
+                "POST" | "DELETE",
+                ["", "v1", "holds"] | ["", "v1", "holds", _]
+            )
+            | (
+                "POST",
+                ["", "v1", "elections", _, "campaign" | "renew" | "resign"]
+            )
+    )
 }
 
 fn bearer(value: &HeaderValue) -> Option<Token> {

@@ -202,6 +202,9 @@ impl Campaigns {
     /// Such an obstacle is not reported at once, because a client that tries only once gives up at
     /// the first `waiting` event.
     fn obstacle(&self, node: &Node, name: &ElectionName) -> Result<String, WaitReason> {
+        if node.maintenance().is_some() {
+            return Ok(Loss::Maintenance.to_string());
+        }
         if self.holders.borrow().keys().any(|(held, _)| held == name) {
             return Ok("another client of this node leads".into());
         }
@@ -279,7 +282,7 @@ async fn hold(
             loss = leadership.lost(), if !is_recalled => {
                 let reason = loss.to_string();
                 is_recalled = true;
-                is_lost |= !matches!(loss, Loss::Draining | Loss::Leaving);
+                is_lost |= !matches!(loss, Loss::Draining | Loss::Leaving | Loss::Maintenance);
                 match (promised, is_lost) {
                     (None, _) => return (reason, None),
                     (_, false) => notify(client, Ok(CampaignEvent::StepDown { reason })),

@@ -171,7 +171,7 @@ impl StreamLimits {
 
 fn streams_max(role: Role) -> usize {
     match role {
-        Role::Anonymous | Role::Reader | Role::Operator => connections_max() / 8,
+        Role::Anonymous | Role::Reader | Role::Service | Role::Operator => connections_max() / 8,
         Role::Owner => connections_max() / 2,
     }
 }

@@ -7,8 +7,8 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
-    cluster, credentials, elections, events, holds, kv, measure, members, messaging, monitoring,
-    node, probes, tags,
+    cluster, credentials, elections, events, holds, kv, maintenance, measure, members, messaging,
+    monitoring, node, probes, tags,
 };
 use crate::model::problem::{self, Problem};
 
@@ -18,7 +18,7 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
     ("401", "The token is missing or wrong"),
     (
         "403",
-        "The token is read-only, or Host or Origin is not trusted",
+        "The token does not allow this request, or Host or Origin is not trusted",
     ),
     ("408", "The body did not arrive in time"),
     ("413", "The body is too large"),
@@ -48,6 +48,7 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         elections::resign,
         elections::watch_leaders,
         events::events,
+        holds::end_hold,
         holds::open_hold,
         holds::update_hold,
         kv::delete_key,
@@ -56,6 +57,8 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         kv::list_keys,
         kv::put_key,
         kv::watch_keys,
+        maintenance::get_maintenance,
+        maintenance::set_maintenance,
         measure::measure,
         members::member,
         members::members,

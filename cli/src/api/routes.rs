@@ -13,8 +13,8 @@ use axum::routing::{get, post};
 
 use super::access::{PROXY_HEADERS, Policy, authorize};
 use super::handlers::{
-    cluster, credentials, elections, events, holds, kv, measure, members, messaging, monitoring,
-    node, probes, tags,
+    cluster, credentials, elections, events, holds, kv, maintenance, measure, members, messaging,
+    monitoring, node, probes, tags,
 };
 use super::service::Service;
 use super::{limits, openapi};
@@ -63,7 +63,14 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/cluster/credentials", get(credentials::credentials))
         .route("/v1/tags", get(tags::list_tags).post(tags::update_tags))
         .route("/v1/holds", post(holds::open_hold))
-        .route("/v1/holds/{id}", post(holds::update_hold))
+        .route(
+            "/v1/holds/{id}",
+            post(holds::update_hold).delete(holds::end_hold),
+        )
+        .route(
+            "/v1/maintenance",
+            get(maintenance::get_maintenance).post(maintenance::set_maintenance),
+        )
         .route("/v1/owners/{*key}", get(tags::owners))
         .route("/v1/kv", get(kv::list_keys))
         .route(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use convoke::elections::{ElectionName, TOKEN_FLOOR_MAX};
 
-use super::run::CheckArgs;
+use super::run::{CheckArgs, StopSignalArgs};
 use crate::config::{cli_duration, cli_lease};
 use crate::exit::Code;
 
@@ -26,6 +26,8 @@ pub(crate) struct LeadArgs {
     /// The program and its arguments; no shell is involved
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<OsString>,
+    #[command(flatten)]
+    pub(crate) stop: StopSignalArgs,
     #[command(flatten)]
     pub(crate) checks: CheckArgs,
 }

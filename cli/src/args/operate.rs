@@ -72,7 +72,7 @@ pub(crate) struct HealthArgs {
     /// Check that the other members would keep quorum and all data if the node stopped now
     #[arg(long, conflicts_with_all = ["ready", "live"])]
     pub(crate) safe_to_stop: bool,
-    /// Retry for up to T, such as 30s, even if the node has not started yet
+    /// Retry for up to T, such as 30s, even if the node has not started yet; for readiness, also wait until `run` has had time to restore its tags
     #[arg(long, value_name = "T", value_parser = cli_duration)]
     pub(crate) wait: Option<Duration>,
 }

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use rustix::process::Signal;
 
+use crate::config::check_request::{Header, RequestOptions, server_name};
 use crate::config::checks::{self, COUNTS, Check, Probe, Timing};
 use crate::config::{Tag, cli_duration};
 use crate::exit::{Code, Exit};
@@ -16,17 +18,29 @@ pub(crate) struct RunArgs {
     /// A tag that the node has while the command runs (repeatable)
     #[arg(long = "tag", value_name = "K=V", required = true)]
     pub(crate) tags: Vec<Tag>,
-    /// Time between withdrawing the tags on SIGTERM and passing the signal to the command
+    /// Time between withdrawing the tags on SIGTERM or SIGQUIT and stopping the command
     #[arg(long, value_name = "T", default_value = "5s", value_parser = cli_duration)]
     pub(crate) stop_delay: Duration,
     /// The node withdraws the tags if this process is frozen or unreachable for this long; from 1s to 1h
     #[arg(long, value_name = "T", default_value = "10s", value_parser = ttl)]
     pub(crate) ttl: Duration,
+    /// Start the command even if no agent answers, and hold the tags as soon as one does
+    #[arg(long)]
+    pub(crate) start_without_agent: bool,
     /// The program and its arguments; no shell is involved
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<OsString>,
     #[command(flatten)]
+    pub(crate) stop: StopSignalArgs,
+    #[command(flatten)]
     pub(crate) checks: CheckArgs,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct StopSignalArgs {
+    /// The signal that the command gets instead of SIGTERM, such as QUIT for nginx
+    #[arg(long, value_name = "SIGNAL", default_value = "TERM", value_parser = stop_signal)]
+    pub(crate) stop_signal: Signal,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -59,6 +73,12 @@ pub(crate) struct CheckArgs {
     /// PEM file with the CAs to trust for an https:// URL [default: the system's]
     #[arg(long, value_name = "FILE", requires = "check_http")]
     check_ca_file: Option<PathBuf>,
+    /// Name to use in TLS and in Host instead of the URL's host, which is still the one to connect to
+    #[arg(long, value_name = "NAME", requires = "check_http", value_parser = server_name)]
+    check_server_name: Option<String>,
+    /// Request header, such as "Accept: text/plain" (repeatable)
+    #[arg(long, value_name = "HEADER", requires = "check_http", value_parser = Header::parse)]
+    check_header: Vec<Header>,
 }
 
 impl CheckArgs {
@@ -83,7 +103,11 @@ impl CheckArgs {
             Check {
                 name: format!("{name:.room$}-{}", probe.kind()),
                 probe: probe.clone(),
-                ca_file: self.check_ca_file.clone(),
+                request: RequestOptions {
+                    ca_file: self.check_ca_file.clone(),
+                    server_name: self.check_server_name.clone(),
+                    headers: self.check_header.clone(),
+                },
                 timing,
                 tags: Default::default(),
             }
@@ -91,6 +115,30 @@ impl CheckArgs {
         let probes = [&self.check_http, &self.check_tcp, &self.check_command];
         Ok(probes.into_iter().flatten().map(check).collect())
     }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        let warning = self.check_command.as_ref()?.shell_warning()?;
+        Some(format!("warning: --check-command: {warning}"))
+    }
+}
+
+/// Takes a name with or without `SIG`, in any case, or a number.
+fn stop_signal(text: &str) -> Result<Signal, String> {
+    const SIGNALS: [(&str, Signal); 8] = [
+        ("TERM", Signal::TERM),
+        ("QUIT", Signal::QUIT),
+        ("INT", Signal::INT),
+        ("HUP", Signal::HUP),
+        ("USR1", Signal::USR1),
+        ("USR2", Signal::USR2),
+        ("WINCH", Signal::WINCH),
+        ("KILL", Signal::KILL),
+    ];
+    let upper = text.to_ascii_uppercase();
+    let wanted = upper.strip_prefix("SIG").unwrap_or(&upper);
+    let is_it = |(name, it): &(&str, Signal)| *name == wanted || text.parse() == Ok(it.as_raw());
+    let found = SIGNALS.into_iter().find(is_it).map(|(_, signal)| signal);
+    found.ok_or_else(|| format!("expected one of {}", SIGNALS.map(|it| it.0).join(", ")))
 }
 
 fn time(text: &str) -> Result<Duration, String> {

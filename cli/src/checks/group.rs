@@ -43,6 +43,7 @@ impl Group {
             monitors.spawn(monitor(
                 watch::channel(check).1,
                 node.map(Into::into),
+                None,
                 store,
             ));
         }

@@ -3,60 +3,66 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
-use http_body_util::{BodyExt as _, Empty};
-use hyper::body::Bytes;
-use hyper::client::conn::http1;
-use hyper::http::uri::Authority;
-use hyper::{Request, Uri, header};
-use hyper_util::rt::TokioIo;
+use hyper::Uri;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
-use tokio_util::task::AbortOnDropHandle;
 
+use super::dialer::Dialer;
+use super::http::{self, Response};
 use crate::client::Connector;
 use crate::config::checks::{Check, Probe};
 use crate::config::show_duration;
-use crate::model::holds::OUTPUT_BYTES_MAX;
 use crate::supervision::{Input, Program};
 
 /// Time for a command's supervisor to start and to report. The supervisor enforces the check's
 /// timeout itself.
 const SUPERVISOR_MARGIN: Duration = Duration::from_secs(2);
 /// How much of a command's output is read. A check's report keeps only the first
-/// [`OUTPUT_BYTES_MAX`] bytes.
+/// [`OUTPUT_BYTES_MAX`](crate::model::holds::OUTPUT_BYTES_MAX) bytes.
 const COMMAND_OUTPUT_BYTES_MAX: usize = 64 << 10;
 
 /// Loads the CA files that `checks` name, so that a `convoke` subcommand can reject an unusable
 /// file before it starts anything. Blocks.
 pub(crate) fn verify_ca_files(checks: &[Check]) -> anyhow::Result<()> {
     for check in checks {
-        if let (Probe::Http(url), Some(ca_file)) = (&check.probe, &check.ca_file) {
-            Connector::new(url.host().unwrap_or_default(), Some(ca_file))?;
+        if let (Probe::Http(url), Some(ca_file)) = (&check.probe, &check.request.ca_file) {
+            Connector::new(&tls_name(url, check), Some(ca_file))?;
         }
     }
     Ok(())
 }
 
+type Stream = Either<TlsStream<TcpStream>, TcpStream>;
+
+/// Runs the probes of one check.
 pub(super) struct Prober {
     node: Option<String>,
-    /// Dropped after a failed probe, so that the next probe picks up a corrected CA file.
-    tls: Option<Connector>,
+    dialer: Dialer,
+    /// The system's CAs are slow to load, so they are kept until a handshake fails. A CA file is read
+    /// for every probe, so a change of its content applies at once.
+    system_tls: Option<Connector>,
 }
 
 impl Prober {
     pub(super) fn new(node: Option<String>) -> Self {
-        Self { node, tls: None }
+        Self {
+            node,
+            dialer: Dialer::default(),
+            system_tls: None,
+        }
     }
 
     /// Returns the output of a success or of a failure. Cancel safe.
     pub(super) async fn probe(&mut self, check: &Check) -> Result<String, String> {
         let limit = check.timing.timeout;
         let result = match &check.probe {
-            Probe::Http(url) => timeout(limit, self.get(url, check)).await,
+            Probe::Http(url) => self.get(url, check).await,
             Probe::Tcp(address) => {
-                let connected = async { connect(address, 0).await.map(|_| "connected".into()) };
-                timeout(limit, connected).await
+                let connected = timeout(limit, self.dialer.connect(address, 0)).await;
+                connected.map(|result| result.map(|_| "connected".into()))
             }
             Probe::Command(it) => timeout(limit + SUPERVISOR_MARGIN, self.run(it, limit)).await,
         };
@@ -79,56 +85,48 @@ impl Prober {
         Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
-    /// Succeeds on a status from 200 to 299.
-    async fn get(&mut self, url: &Uri, check: &Check) -> anyhow::Result<String> {
+    /// Succeeds on a status from 200 to 299. The outer error means that none arrived in time.
+    async fn get(&mut self, url: &Uri, check: &Check) -> Result<anyhow::Result<String>, Elapsed> {
+        let (limit, began) = (check.timing.timeout, Instant::now());
+        let response = timeout(limit, self.request(url, check)).await?;
+        let describe = async {
+            let (mut response, mut start) = (response?, Vec::new());
+            // The body is only quoted in the output, so a stalled or truncated body does not fail
+            // the check.
+            let deadline = (began + limit).min(Instant::now() + limit / 4);
+            let _ = timeout_at(deadline, response.read_start(&mut start)).await;
+            let output = match String::from_utf8_lossy(&start).trim() {
+                "" => format!("HTTP {}", response.status),
+                text => format!("HTTP {}: {text}", response.status),
+            };
+            ensure!(response.status.is_success(), output);
+            Ok(output)
+        };
+        Ok(describe.await)
+    }
+
+    async fn request(&mut self, url: &Uri, check: &Check) -> anyhow::Result<Response<Stream>> {
         let address = url.authority().expect("the URL of a check has a host");
-        let tls = match self.tls.take() {
-            None if check.probe.is_https() => {
-                let (host, ca_file) = (address.host().to_owned(), check.ca_file.clone());
-                let load = move || Connector::new(&host, ca_file.as_deref());
-                Some(tokio::task::spawn_blocking(load).await??)
-            }
-            kept => kept,
+        let stream = if check.probe.is_https() {
+            let (name, ca_file) = (tls_name(url, check), check.request.ca_file.clone());
+            let load = move || Connector::new(&name, ca_file.as_deref());
+            let tls = match self.system_tls.take() {
+                Some(tls) => tls,
+                None => tokio::task::spawn_blocking(load).await??,
+            };
+            let handshake = tls.handshake(self.dialer.connect(address, 443).await?);
+            let stream = handshake.await.context("the TLS handshake failed")?;
+            self.system_tls = check.request.ca_file.is_none().then_some(tls);
+            Either::Left(stream)
+        } else {
+            Either::Right(self.dialer.connect(address, 80).await?)
         };
-        let stream = match &tls {
-            Some(tls) => {
-                let handshake = tls.handshake(connect(address, 443).await?).await;
-                Either::Left(handshake.context("the TLS handshake failed")?)
-            }
-            None => Either::Right(connect(address, 80).await?),
-        };
-        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        let _connection = AbortOnDropHandle::new(tokio::spawn(connection));
-        let query = url.query().map(|it| format!("?{it}")).unwrap_or_default();
-        let request = Request::get(format!("{}{query}", url.path()))
-            .header(header::HOST, address.as_str())
-            .header(header::USER_AGENT, "convoke-check")
-            .header(header::CONNECTION, "close")
-            .body(Empty::<Bytes>::new())?;
-        let (head, mut body) = sender.send_request(request).await?.into_parts();
-        let mut start = Vec::new();
-        let read = async {
-            while start.len() < OUTPUT_BYTES_MAX
-                && let Some(Ok(frame)) = body.frame().await
-            {
-                start.extend(frame.into_data().unwrap_or_default());
-            }
-        };
-        // The body is only quoted in the output, so a stalled or truncated body does not fail the
-        // check.
-        let _ = timeout(check.timing.timeout / 4, read).await;
-        let output = match String::from_utf8_lossy(&start).trim() {
-            "" => format!("HTTP {}", head.status),
-            text => format!("HTTP {}: {text}", head.status),
-        };
-        ensure!(head.status.is_success(), output);
-        self.tls = tls;
-        Ok(output)
+        http::get(stream, url, &check.request).await
     }
 }
 
-async fn connect(address: &Authority, default_port: u16) -> anyhow::Result<TcpStream> {
-    let host = address.host().trim_matches(['[', ']']);
-    let connected = TcpStream::connect((host, address.port_u16().unwrap_or(default_port))).await;
-    connected.with_context(|| format!("cannot connect to {address}"))
+/// The name that the server's certificate must have.
+fn tls_name(url: &Uri, check: &Check) -> String {
+    let name = check.request.server_name.as_deref().or(url.host());
+    name.unwrap_or_default().to_owned()
 }

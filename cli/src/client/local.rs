@@ -1,5 +1,6 @@
 //! Finds the control socket of a node on this host.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use super::Channel;
 use crate::config::{self, Sources};
 use crate::environment::Environment;
 use crate::exit::{Code, Exit};
-use crate::paths::{Places, control_socket};
+use crate::paths::{Places, SYSTEM_RUN_DIR, control_socket};
 use crate::registry::{Entry, Liveness, REPAIR_INTERVAL, Registry, liveness};
 use crate::target::local_name;
 
@@ -43,10 +44,34 @@ async fn choose(wanted: Option<&str>, places: &Places) -> anyhow::Result<Channel
     if running.is_empty() {
         running = running_in(places.fallback_run_dirs(configured_data_dir().as_deref())).await;
     }
-    match wanted {
+    let chosen = match wanted {
         Some(wanted) => named(wanted, &running, places).await,
         None => only(&running),
-    }
+    };
+    let is_absent = |exit: &Exit| exit.code == Code::NoNode && running.is_empty();
+    chosen.map_err(|error| match error.downcast_ref().is_some_and(is_absent) {
+        true => forbidden(places).unwrap_or(error),
+        false => error,
+    })
+}
+
+/// The error if a node may be registered in a directory that this user cannot read.
+fn forbidden(places: &Places) -> Option<anyhow::Error> {
+    let is_denied = |dir: &PathBuf| {
+        std::fs::read_dir(dir).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    };
+    let mut dirs = [SYSTEM_RUN_DIR.into(), places.run_dir()].into_iter();
+    let message = format!(
+        "permission denied: this user has no node of its own, and may not use the one that \
+         registers in {}: run the command as root, or pass --url 127.0.0.1 and --token-file \
+         (`run` and `lead` need only the token in http.service_token_file)",
+        dirs.find(is_denied)?.display()
+    );
+    let exit = Exit {
+        problem: Some("permission-denied".into()),
+        ..Exit::new(Code::NoNode, message)
+    };
+    Some(exit.into())
 }
 
 async fn running_in(mut run_dirs: Vec<PathBuf>) -> Vec<Entry> {

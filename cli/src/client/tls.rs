@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, anyhow, ensure};
 use convoke_discovery::pem::Pem;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -56,11 +56,13 @@ impl Connector {
         let provider = Arc::new(default_provider());
         let chains = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
         let chains = chains.build()?;
-        let config = ClientConfig::builder_with_provider(provider)
+        let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(Verifier { chains, trusted }))
             .with_no_client_auth();
+        // A resumed session skips the certificate, so a check would not notice that it has expired.
+        config.resumption = Resumption::disabled();
         let config = Arc::new(config);
         Ok(Self { config, name })
     }
@@ -108,8 +110,8 @@ fn is_ca(error: &Error) -> bool {
         if matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)))
 }
 
-/// The usual verification, except that the server's own certificate may be marked as a CA if it is
-/// one of the trusted certificates. `openssl req -x509` marks self-signed certificates that way.
+/// The usual verification, except for a server whose own certificate is one of the trusted ones. As
+/// in `curl`, that needs no trusted issuer, and may be marked as a CA, as `openssl req -x509` does.
 #[derive(Debug)]
 struct Verifier {
     chains: Arc<WebPkiServerVerifier>,
@@ -130,7 +132,7 @@ impl ServerCertVerifier for Verifier {
             .chains
             .verify_server_cert(leaf, intermediates, name, ocsp, now)
         {
-            Err(error) if is_ca(&error) && is_trusted() => {
+            Err(error) if is_untrusted(&error) && is_trusted() => {
                 verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
                 Ok(ServerCertVerified::assertion())
             }

@@ -30,6 +30,7 @@ async fn check(args: &HealthArgs, wanted: &Wanted) -> anyhow::Result<String> {
         HealthArgs {
             safe_to_stop: true, ..
         } => ("/v1/safe-to-stop", "safe to stop"),
+        HealthArgs { wait: Some(_), .. } => ("/readyz?holds=true", "ready"),
         _ => ("/readyz", "ready"),
     };
     let node = wanted.channel().await?;

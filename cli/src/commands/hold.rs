@@ -2,17 +2,20 @@
 //! its restarts.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
-use tokio::time::{sleep, timeout};
+use hyper::Method;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::Wanted;
 use super::lead::{is_refusal, report};
 use super::monitor::Events;
 use crate::checks::Reports;
-use crate::client::{Client, Url};
-use crate::model::holds::{CheckReport, HoldEvent, HoldRequest, HoldUpdate};
+use crate::client::{Channel, Client, NoResponse, Url};
+use crate::exit::problem;
+use crate::model::holds::{CheckReport, EXPIRY_GRACE, HoldEvent, HoldRequest, HoldUpdate};
 
 /// Delay before reconnecting. It adds to the time for which the tags are missing after an agent's
 /// restart.
@@ -24,44 +27,56 @@ const UPDATES_PER_TTL: u32 = 4;
 /// How long the node may take to send the first event.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Dropping it closes the connection, which makes the node withdraw the tags.
+/// Dropping it closes the connection, which makes the node withdraw the tags when it notices. A proxy
+/// can hide that until the TTL has passed, so call [`Hold::end`] first.
 pub(super) struct Hold {
     wanted: Wanted,
-    client: Client,
+    /// `None` until the node has been found.
+    client: Option<Client>,
     tags: BTreeMap<String, String>,
     ttl: Duration,
     /// The stream, and the path for updates.
     open: Option<(Events, Url)>,
+    /// The paths of the holds that the node may still have, each with the time at which it expires.
+    /// There are several if a connection was lost within the last TTL.
+    unended: Vec<(Url, Instant)>,
 }
 
 impl Hold {
-    pub(super) fn new(
-        wanted: &Wanted,
-        client: &Client,
-        tags: BTreeMap<String, String>,
-        ttl: Duration,
-    ) -> Self {
+    pub(super) fn new(wanted: &Wanted, tags: BTreeMap<String, String>, ttl: Duration) -> Self {
         Self {
-            wanted: wanted.pinned_to(client),
-            client: client.clone(),
+            wanted: wanted.clone(),
+            client: None,
             tags,
             ttl,
             open: None,
+            unended: Vec::new(),
         }
     }
 
-    /// Reserves the tags. Fails only if the node refuses them for a reason that waiting does not cure.
+    /// Uses this client, and from now on only its node.
+    pub(super) fn attach(&mut self, client: Client) {
+        self.wanted = self.wanted.pinned_to(&client);
+        self.client = Some(client);
+    }
+
+    /// The name of the node, if it is on this host and known.
+    pub(super) fn local_node(&self) -> Option<&str> {
+        self.wanted.node.as_deref()
+    }
+
+    /// Finds the node and reserves the tags. Fails if it finds none, or if the node refuses them for
+    /// a reason that waiting does not cure. Cancel safe.
     pub(super) async fn reserve(&mut self) -> anyhow::Result<()> {
-        match self.connect().await {
-            Ok(open) => self.open = Some(open),
-            Err(error) if is_refusal(&error) => return Err(error),
-            Err(_) => {}
+        let client = self.find().await?;
+        match self.connect(&client).await {
+            Err(error) if is_refusal(&error) => Err(error),
+            _ => Ok(()),
         }
-        Ok(())
     }
 
     /// Holds the tags whenever all checks pass. Never returns.
-    pub(super) async fn keep(mut self, mut checks: Reports) {
+    pub(super) async fn keep(&mut self, mut checks: Reports) {
         let subject = match self.tags.is_empty() {
             true => "report the checks",
             false => "hold the tags",
@@ -74,12 +89,13 @@ impl Hold {
                 }
             };
             let Err(error) = self.serve(&mut checks, on_update).await;
+            // After a failure, closing the connection is the quickest way to withdraw the tags.
+            self.open = None;
             let reason = format!("cannot {subject}, retrying: {error:#}");
             if reported.replace(reason.clone()).as_ref() != Some(&reason) {
                 report(&reason);
             }
-            let is_refused =
-                is_refusal(&error) && crate::exit::problem(&error) != Some("no-such-hold");
+            let is_refused = is_refusal(&error) && !is_gone(&error);
             sleep(if is_refused {
                 REFUSED_RETRY_DELAY
             } else {
@@ -87,10 +103,36 @@ impl Hold {
             })
             .await;
             // A restarted node may have another socket or token.
-            if let Ok(client) = self.wanted.client().await {
-                self.client = client;
+            if self.client.is_some()
+                && let Ok(client) = self.wanted.client().await
+            {
+                self.client = Some(client);
             }
         }
+    }
+
+    /// Withdraws the tags, and waits until the node has confirmed that or they have expired. Cancel
+    /// safe.
+    pub(super) async fn end(&mut self) {
+        self.open = None;
+        while let (Some(client), Some((url, expiry))) = (&self.client, self.unended.last()) {
+            let confirmed = async {
+                while !withdraw(client, url).await {
+                    sleep(RETRY_DELAY).await;
+                }
+            };
+            let _ = timeout_at(*expiry, confirmed).await;
+            self.unended.pop();
+        }
+    }
+
+    async fn find(&mut self) -> anyhow::Result<Client> {
+        let client = match self.client.clone() {
+            Some(client) => client,
+            None => self.wanted.client().await?,
+        };
+        self.attach(client.clone());
+        Ok(client)
     }
 
     /// Sends updates for as long as one connection lasts.
@@ -98,12 +140,14 @@ impl Hold {
         &mut self,
         checks: &mut Reports,
         mut on_update: impl FnMut(),
-    ) -> anyhow::Result<std::convert::Infallible> {
-        let (mut events, url) = match self.open.take() {
-            Some(open) => open,
-            None => self.connect().await?,
-        };
-        let mut client = self.client.clone();
+    ) -> anyhow::Result<Infallible> {
+        let first = self.find().await?;
+        if self.open.is_none() {
+            self.connect(&first).await?;
+        }
+        let (events, url) = self.open.as_mut().expect("it was opened above");
+        let (_, expiry) = self.unended.last_mut().expect("the open hold is listed");
+        let mut client = first.clone();
         let updates = async {
             loop {
                 let reports = checks.latest();
@@ -111,40 +155,74 @@ impl Hold {
                     active: Some(reports.iter().all(CheckReport::is_passing)),
                     checks: Some(reports),
                 };
+                *expiry = expiry_after(self.ttl);
                 let mut sent = client.post_for_stream(url.as_str(), &update).await;
                 if sent.as_ref().is_err_and(is_refusal) {
                     // The token may have been rotated.
                     client = self.wanted.client().await?;
+                    self.client = Some(client.clone());
                     sent = client.post_for_stream(url.as_str(), &update).await;
                 }
-                // After a failure, closing the connection is the reliable way to withdraw the tags.
                 drop(sent?);
+                *expiry = expiry_after(self.ttl);
                 on_update();
                 let _ = timeout(self.ttl / UPDATES_PER_TTL, checks.changed()).await;
             }
         };
-        tokio::select! {
+        let event = tokio::select! {
             biased;
-            event = events.next_parsed(&self.client) => match event? {
-                HoldEvent::Ended { reason } => bail!(reason),
-                HoldEvent::Opened { .. } => bail!("the node opened the hold twice"),
-            },
-            failed = updates => failed,
+            event = events.next_parsed(&first) => event?,
+            failed = updates => return failed,
+        };
+        match event {
+            HoldEvent::Ended { reason } => {
+                self.unended.pop();
+                bail!(reason)
+            }
+            HoldEvent::Opened { .. } => bail!("the node opened the hold twice"),
         }
     }
 
     /// Opens an inactive hold.
-    async fn connect(&self) -> anyhow::Result<(Events, Url)> {
+    async fn connect(&mut self, client: &Client) -> anyhow::Result<()> {
         let request = HoldRequest {
             tags: self.tags.clone(),
             ttl_ms: Some(self.ttl.as_millis() as u64),
             active: Some(false),
         };
-        let mut events = Events::new(self.client.post_for_stream("/v1/holds", &request).await?);
-        let first = timeout(ANSWER_TIMEOUT, events.next_parsed(&self.client)).await;
-        match first.with_context(|| format!("{} does not respond", self.client.name()))?? {
-            HoldEvent::Opened { id } => Ok((events, Url::new("/v1/holds", &[&id]))),
+        let mut events = Events::new(client.post_for_stream("/v1/holds", &request).await?);
+        let first = timeout(ANSWER_TIMEOUT, events.next_parsed(client)).await;
+        let url = match first.with_context(|| format!("{} does not respond", client.name()))?? {
+            HoldEvent::Opened { id } => Url::new("/v1/holds", &[&id]),
             HoldEvent::Ended { reason } => bail!(reason),
-        }
+        };
+        self.unended.retain(|(_, expiry)| *expiry > Instant::now());
+        self.unended.push((url.clone(), expiry_after(self.ttl)));
+        self.open = Some((events, url));
+        Ok(())
     }
+}
+
+/// Returns whether the node is known to be without the hold's tags.
+async fn withdraw(client: &Client, url: &Url) -> bool {
+    let mut sent = client.stream(Method::DELETE, url, Vec::new()).await;
+    if sent.as_ref().is_err_and(|error| !is_gone(error)) {
+        // Release 0.1.3 has no `DELETE`, and some proxies refuse it.
+        let inactive = HoldUpdate {
+            active: Some(false),
+            checks: None,
+        };
+        sent = client.post_for_stream(url.as_str(), &inactive).await;
+    }
+    // A local node that cannot be reached has ended, unless it is only frozen.
+    let is_local = matches!(client.channel(), Channel::Local { .. });
+    (sent.err()).is_none_or(|error| is_gone(&error) || (is_local && !error.is::<NoResponse>()))
+}
+
+fn is_gone(error: &anyhow::Error) -> bool {
+    problem(error) == Some("no-such-hold")
+}
+
+fn expiry_after(ttl: Duration) -> Instant {
+    Instant::now() + ttl + EXPIRY_GRACE
 }

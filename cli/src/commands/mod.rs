@@ -14,6 +14,7 @@ mod join;
 mod kv;
 pub(crate) mod lead;
 mod leader;
+mod maintenance;
 mod measure;
 mod members;
 mod messaging;
@@ -76,29 +77,28 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
                 simulate::Stop::on_interrupt().context("cannot install the Ctrl-C handler")?;
             simulate::run(&args, &simulate::simulator(args.scenario), &stop, out)
         }
-        Command::Stop(args) => one_thread()?.block_on(stop::run(&args, &wanted, out)),
-        Command::Health(args) => one_thread()?.block_on(health::run(&args, &wanted, out)),
-        Command::Top => one_thread()?.block_on(top::run(&wanted)),
-        Command::Cluster(command) => one_thread()?.block_on(cluster::run(&command, &wanted, out)),
-        Command::Members(args) => one_thread()?.block_on(members::run(&args, &wanted, out)),
-        Command::Monitor(args) => one_thread()?.block_on(monitor::run(&args, &wanted, out)),
-        Command::Tags(command) => one_thread()?.block_on(tags::run(command, &wanted, out)),
-        Command::Kv(command) => one_thread()?.block_on(kv::run(command, &wanted, out)),
-        Command::Event(args) => one_thread()?.block_on(messaging::event(&args, &wanted, out)),
-        Command::Query(args) => one_thread()?.block_on(messaging::query(&args, &wanted, out)),
-        Command::Call(args) => one_thread()?.block_on(messaging::call(&args, &wanted, out)),
-        Command::Owner(args) => one_thread()?.block_on(tags::owner(&args, &wanted, out)),
-        Command::Run(args) => one_thread()?.block_on(run::run(&args, &wanted)),
-        Command::Lead(args) => one_thread()?.block_on(lead::run(&args, &wanted)),
-        Command::Leader(args) => one_thread()?.block_on(leader::run(&args, &wanted, out)),
-        Command::Diagnose(args) => one_thread()?.block_on(diagnose::run(&args, &wanted, out)),
-        Command::Why(args) => one_thread()?.block_on(why::run(&args, &wanted, out)),
-        Command::Measure(args) => one_thread()?.block_on(measure::run(&args, &wanted, out)),
+        Command::Stop(args) => block_on(stop::run(&args, &wanted, out)),
+        Command::Health(args) => block_on(health::run(&args, &wanted, out)),
+        Command::Top => block_on(top::run(&wanted)),
+        Command::Cluster(command) => block_on(cluster::run(&command, &wanted, out)),
+        Command::Members(args) => block_on(members::run(&args, &wanted, out)),
+        Command::Monitor(args) => block_on(monitor::run(&args, &wanted, out)),
+        Command::Tags(command) => block_on(tags::run(command, &wanted, out)),
+        Command::Kv(command) => block_on(kv::run(command, &wanted, out)),
+        Command::Event(args) => block_on(messaging::event(&args, &wanted, out)),
+        Command::Query(args) => block_on(messaging::query(&args, &wanted, out)),
+        Command::Call(args) => block_on(messaging::call(&args, &wanted, out)),
+        Command::Owner(args) => block_on(tags::owner(&args, &wanted, out)),
+        Command::Run(args) => block_on(run::run(&args, &wanted)),
+        Command::Maintenance(command) => block_on(maintenance::run(command, &wanted, out)),
+        Command::Lead(args) => block_on(lead::run(&args, &wanted)),
+        Command::Leader(args) => block_on(leader::run(&args, &wanted, out)),
+        Command::Diagnose(args) => block_on(diagnose::run(&args, &wanted, out)),
+        Command::Why(args) => block_on(why::run(&args, &wanted, out)),
+        Command::Measure(args) => block_on(measure::run(&args, &wanted, out)),
         Command::Secret(command) => secret::run(&command, &wanted, out),
         Command::Ca(args) => ca::run(&args, out),
-        Command::Credentials { json } => {
-            one_thread()?.block_on(credentials::run(json, &wanted, out))
-        }
+        Command::Credentials { json } => block_on(credentials::run(json, &wanted, out)),
         Command::Config(command) => config::run(&command, out),
         Command::Completions { shell } => documents::completions(shell, out),
         Command::Man { command, out_dir } => documents::man(&command, out_dir.as_deref(), out),
@@ -159,6 +159,14 @@ fn many_threads() -> anyhow::Result<Runtime> {
         .enable_all()
         .build()
         .context("cannot start worker threads")
+}
+
+/// Runs a command on this thread. Its end does not wait for a name lookup, which cannot be cancelled.
+fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    let runtime = one_thread()?;
+    let result = runtime.block_on(command);
+    runtime.shutdown_background();
+    result
 }
 
 fn one_thread() -> anyhow::Result<Runtime> {

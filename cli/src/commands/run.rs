@@ -6,27 +6,33 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use futures_util::future::{Fuse, FusedFuture as _, FutureExt as _};
 use rustix::process::Signal;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::Wanted;
 use super::hold::Hold;
-use super::lead::{Job, Order, Outcome, Signals, Stage, report, status_after};
+use super::lead::{Job, Order, Outcome, Signals, Stage, is_refusal, report, status_after};
 use crate::args::RunArgs;
 use crate::checks::{Group, verify_ca_files};
 use crate::config::checks::{Check, add_tags};
 use crate::config::show_duration;
 use crate::exit::{Code, Exit, Status};
 
-/// Time between SIGTERM and SIGKILL for processes that outlive the command's own process, such as a
-/// server that a shell script has started.
+/// Time between the stop signal and SIGKILL for processes that outlive the command's own process,
+/// such as a server that a shell script has started.
 const BACKGROUND_GRACE: Duration = Duration::from_secs(10);
+/// With `--start-without-agent`, how long the command's start waits for an agent that does not answer.
+const AGENT_WAIT: Duration = Duration::from_secs(2);
+/// How long a graceful stop waits for the node to withdraw the tags. It exceeds the default TTL.
+const WITHDRAWAL_WAIT: Duration = Duration::from_secs(15);
+/// The same after SIGINT, and after the command has ended.
+const HURRIED_WITHDRAWAL_WAIT: Duration = Duration::from_secs(1);
+/// The signals that withdraw the tags before the command gets them, besides `--stop-signal`.
+const STOPPING: [Signal; 3] = [Signal::TERM, Signal::QUIT, Signal::INT];
 
 pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     crate::logging::queue_errors()?;
@@ -35,19 +41,36 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let program = Path::new(&args.command[0]).file_name().unwrap_or_default();
     let checks = args.checks.checks(&program.to_string_lossy())?;
     verify_ca_files(&checks)?;
-    let client = wanted.client().await?;
-    let node = wanted.pinned_to(&client).node;
-    let mut hold = Hold::new(wanted, &client, tags, args.ttl);
-    hold.reserve().await?;
+    if let Some(warning) = args.checks.warning() {
+        report(&warning);
+    }
+    let mut hold = Hold::new(wanted, tags, args.ttl);
+    match args.start_without_agent {
+        true => reserve_if_possible(&mut hold).await?,
+        false => hold.reserve().await?,
+    }
+    let node = hold.local_node().map(String::from);
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let mut job = Job::prepare(&args.command, node.as_deref(), None)
         .context("cannot start the supervisor process")?;
-    let holding = hold_while_running(hold, job.stages(), checks, node);
     job.order(&Order::Run {
         grace: BACKGROUND_GRACE,
+        stop_signal: args.stop.stop_signal.as_raw(),
     })
     .await;
-    let code = match supervise(job, holding, &mut signals, args.stop_delay).await? {
+    let holding = hold_while_running(&mut hold, job.stages(), checks, node);
+    let mut command = Supervised {
+        job,
+        signals: &mut signals,
+        stop_signal: args.stop.stop_signal,
+    };
+    let outcome = match command.until_stop(holding).await {
+        Interruption::Ended(outcome) => outcome,
+        Interruption::Signal(signal) => command.stop(signal, &mut hold, args.stop_delay).await,
+        Interruption::Done => command.finish().await,
+    };
+    let _ = timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await;
+    let code = match outcome? {
         Outcome::Exited(code) | Outcome::Stopped(code) => code,
         Outcome::Killed => status_after(Signal::KILL),
         Outcome::NotRun { code, reason } => {
@@ -58,9 +81,23 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     Status::result(code)
 }
 
-/// Completes as soon as the command's own process has ended.
+/// Fails only for a mistake in the arguments, or if an agent answers with a refusal. Any other failure
+/// repeats once the command runs, and is reported then.
+async fn reserve_if_possible(hold: &mut Hold) -> anyhow::Result<()> {
+    let is_usage = |exit: &Exit| exit.code == Code::Usage;
+    let is_answer = |exit: &Exit| exit.code == Code::Refused;
+    match timeout(AGENT_WAIT, hold.reserve()).await {
+        Ok(Err(error)) if error.downcast_ref().is_some_and(is_usage) => Err(error),
+        Ok(Err(error)) if error.downcast_ref().is_some_and(is_answer) && is_refusal(&error) => {
+            Err(error)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Completes when the command's own process has ended and the tags are withdrawn.
 async fn hold_while_running(
-    hold: Hold,
+    hold: &mut Hold,
     mut stages: watch::Receiver<Stage>,
     checks: Vec<Check>,
     node: Option<String>,
@@ -72,36 +109,78 @@ async fn hold_while_running(
         _ = stages.wait_for(|stage| *stage == Stage::Ended) => {}
         () = hold.keep(checks.reports()) => {}
     }
+    drop(checks);
+    let _ = timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await;
 }
 
-/// Forwards signals until the command has ended. SIGTERM and SIGINT end `holding` first.
-async fn supervise(
-    mut job: Job,
-    holding: impl Future<Output = ()>,
-    signals: &mut Signals,
-    stop_delay: Duration,
-) -> anyhow::Result<Outcome> {
-    let (mut holding, mut delay) = (pin!(holding.fuse()), pin!(Fuse::terminated()));
-    loop {
-        let signal = tokio::select! {
-            outcome = job.outcome() => return outcome,
-            () = &mut holding => continue,
-            () = &mut delay => Signal::TERM,
-            signal = signals.next() => {
-                let was_holding = !holding.is_terminated();
-                if [Signal::TERM, Signal::INT].contains(&signal) {
-                    holding.set(Fuse::terminated());
-                    delay.set(Fuse::terminated());
-                }
-                if signal == Signal::TERM && was_holding {
-                    let time = show_duration(stop_delay);
-                    report(&format!("withdrew the tags; stopping the command in {time}"));
-                    delay.set(sleep(stop_delay).fuse());
-                    continue;
-                }
-                signal
+/// The running command, and the signals for it.
+struct Supervised<'a> {
+    job: Job,
+    signals: &'a mut Signals,
+    stop_signal: Signal,
+}
+
+/// What has ended a wait.
+enum Interruption {
+    Ended(anyhow::Result<Outcome>),
+    /// A signal to stop, which the command has not been sent.
+    Signal(Signal),
+    Done,
+}
+
+impl Supervised<'_> {
+    /// Runs `work` until the command ends or is to be stopped. Forwards the other signals.
+    async fn until_stop(&mut self, work: impl Future<Output = ()>) -> Interruption {
+        tokio::pin!(work);
+        loop {
+            let signal = tokio::select! {
+                outcome = self.job.outcome() => return Interruption::Ended(outcome),
+                () = &mut work => return Interruption::Done,
+                signal = self.signals.next() => signal,
+            };
+            if STOPPING.contains(&signal) || signal == self.stop_signal {
+                return Interruption::Signal(signal);
             }
+            self.job.order(&Order::Signal(signal.as_raw())).await;
+        }
+    }
+
+    /// Withdraws the tags, gives clients time to notice, and sends the signal. A second signal ends
+    /// the wait, and is sent instead.
+    async fn stop(
+        &mut self,
+        signal: Signal,
+        hold: &mut Hold,
+        delay: Duration,
+    ) -> anyhow::Result<Outcome> {
+        let prepare = async {
+            if signal == Signal::INT {
+                return drop(timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await);
+            }
+            let done = match timeout(WITHDRAWAL_WAIT, hold.end()).await {
+                Ok(()) => "withdrew the tags",
+                Err(_) => "the node has not confirmed that the tags are withdrawn",
+            };
+            let time = show_duration(delay);
+            report(&format!("{done}; stopping the command in {time}"));
+            sleep(delay).await;
         };
-        job.order(&Order::Signal(signal.as_raw())).await;
+        let signal = match self.until_stop(prepare).await {
+            Interruption::Ended(outcome) => return outcome,
+            Interruption::Signal(second) => second,
+            Interruption::Done => signal,
+        };
+        self.job.order(&Order::Signal(signal.as_raw())).await;
+        self.finish().await
+    }
+
+    /// Forwards all signals until the command has ended.
+    async fn finish(&mut self) -> anyhow::Result<Outcome> {
+        loop {
+            tokio::select! {
+                outcome = self.job.outcome() => return outcome,
+                signal = self.signals.next() => self.job.order(&Order::Signal(signal.as_raw())).await,
+            }
+        }
     }
 }

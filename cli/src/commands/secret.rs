@@ -9,7 +9,7 @@ use anyhow::anyhow;
 use convoke::secret::Keyring;
 use convoke::{Secret, identity};
 
-use super::{Wanted, config, one_thread, rotate};
+use super::{Wanted, block_on, config, rotate};
 use crate::args::{SecretCommand, StartArgs};
 
 pub(super) fn run(
@@ -19,7 +19,7 @@ pub(super) fn run(
 ) -> anyhow::Result<()> {
     match command {
         SecretCommand::Generate { out: file, token } => generate(file.as_deref(), *token, out),
-        SecretCommand::Rotate(args) => one_thread()?.block_on(rotate::run(args, wanted, out)),
+        SecretCommand::Rotate(args) => block_on(rotate::run(args, wanted, out)),
         SecretCommand::Fingerprint { file } => show_fingerprint(file.as_deref(), out),
     }
 }

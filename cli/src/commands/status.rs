@@ -79,6 +79,13 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
         let phase = format!("{}{}", lifecycle.phase, reason.unwrap_or_default());
         writeln!(out, "Phase:       {}", escape::line(&phase))?;
     }
+    if let Some(maintenance) = &status.maintenance {
+        writeln!(
+            out,
+            "Maintenance: {}",
+            escape::line(&maintenance.to_string())
+        )?;
+    }
     if let Some(epmd) = &details.epmd {
         writeln!(out, "epmd:        {}", escape::line(&epmd.to_string()))?;
     }
@@ -311,6 +318,7 @@ mod tests {
             health: None,
             lifecycle: None,
             leaders: Vec::new(),
+            maintenance: None,
             held_tags: Default::default(),
             checks: Vec::new(),
         }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use hyper::Uri;
 use hyper::http::uri::Authority;
 
+use super::check_request::{Header, RequestOptions, server_name};
 use super::error::nearest;
 use super::kinds::Tag;
 use super::mismatch;
@@ -20,16 +20,25 @@ use crate::supervision::Program;
 const TIMES: RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(3600);
 /// The range of `passes` and `failures`.
 pub(crate) const COUNTS: RangeInclusive<i64> = 1..=100;
-const FIELDS: [&str; 9] = [
-    "http", "tcp", "command", "ca_file", "interval", "timeout", "passes", "failures", "tags",
+const FIELDS: [&str; 11] = [
+    "http",
+    "tcp",
+    "command",
+    "ca_file",
+    "server_name",
+    "headers",
+    "interval",
+    "timeout",
+    "passes",
+    "failures",
+    "tags",
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Check {
     pub(crate) name: String,
     pub(crate) probe: Probe,
-    /// The CAs to trust for HTTPS, instead of the system's.
-    pub(crate) ca_file: Option<PathBuf>,
+    pub(crate) request: RequestOptions,
     pub(crate) timing: Timing,
     pub(crate) tags: BTreeMap<String, String>,
 }
@@ -98,6 +107,13 @@ impl Probe {
 
     pub(crate) fn is_https(&self) -> bool {
         matches!(self, Self::Http(url) if url.scheme_str() == Some("https"))
+    }
+
+    pub(crate) fn shell_warning(&self) -> Option<String> {
+        match self {
+            Self::Command(program) => program.shell_warning(),
+            _ => None,
+        }
     }
 
     fn target(&self) -> String {
@@ -179,7 +195,12 @@ fn print(check: &Check) -> String {
         ("failures", check.timing.failures.print()),
         ("tags", Vec::from_iter(tags).print()),
     ];
-    fields.extend(check.ca_file.as_ref().map(|it| ("ca_file", it.print())));
+    let request = &check.request;
+    fields.extend(request.ca_file.as_ref().map(|it| ("ca_file", it.print())));
+    fields.extend((request.server_name.as_ref()).map(|it| ("server_name", it.print())));
+    let headers = (request.headers.iter()).map(|it| format!("{}: (hidden)", it.name));
+    let headers = Some(Vec::from_iter(headers)).filter(|it| !it.is_empty());
+    fields.extend(headers.map(|it| ("headers", it.print())));
     let fields = Vec::from_iter(fields.iter().map(|(key, value)| format!("{key} = {value}")));
     format!("{} = {{{}}}", check.name, fields.join(", "))
 }
@@ -191,7 +212,7 @@ pub(super) struct Drafts(BTreeMap<String, Draft>);
 #[derive(Default)]
 struct Draft {
     probe: Option<Probe>,
-    ca_file: Option<PathBuf>,
+    request: RequestOptions,
     timing: Timing,
     tags: BTreeMap<String, String>,
 }
@@ -217,7 +238,16 @@ impl Draft {
             "http" => self.set_probe(Probe::http(&read::<String>(raw)?)?)?,
             "tcp" => self.set_probe(Probe::tcp(&read::<String>(raw)?)?)?,
             "command" => self.set_probe(Probe::command(&read::<String>(raw)?)?)?,
-            "ca_file" => self.ca_file = Some(read(raw)?),
+            "ca_file" => self.request.ca_file = Some(read(raw)?),
+            "server_name" => self.request.server_name = Some(server_name(&read::<String>(raw)?)?),
+            "headers" if *raw == TABLE => {}
+            "headers" => match raw {
+                Raw::List(headers) => headers.iter().try_for_each(|it| self.add_header("", it))?,
+                header => self.add_header("", header)?,
+            },
+            _ if let Some(name) = field.strip_prefix("headers.") => {
+                self.add_header(&format!("{name}:"), raw)?;
+            }
             "interval" => self.timing.interval = time(read(raw)?)?,
             "timeout" => self.timing.timeout = time(read(raw)?)?,
             "passes" => self.timing.passes = count(raw)?,
@@ -236,6 +266,13 @@ impl Draft {
         Ok(())
     }
 
+    /// A header is never split at its commas, as the items of other lists are.
+    fn add_header(&mut self, prefix: &str, raw: &Raw) -> Result<(), String> {
+        let text = raw.text().ok_or("expected a string")?;
+        (self.request.headers).push(Header::parse(&format!("{prefix}{text}"))?);
+        Ok(())
+    }
+
     fn set_probe(&mut self, probe: Probe) -> Result<(), String> {
         match self.probe.replace(probe) {
             Some(_) => Err("a check has only one of http, tcp and command".into()),
@@ -246,13 +283,11 @@ impl Draft {
     fn finish(self, name: String) -> Result<Check, String> {
         let missing = || format!("the check {name} needs one of http, tcp and command");
         let probe = self.probe.ok_or_else(missing)?;
-        if self.ca_file.is_some() && !probe.is_https() {
-            return Err(format!("the check {name} has ca_file, but no https:// URL"));
-        }
+        (self.request.validate(&probe)).map_err(|reason| format!("the check {name} {reason}"))?;
         Ok(Check {
             name,
             probe,
-            ca_file: self.ca_file,
+            request: self.request,
             timing: self.timing,
             tags: self.tags,
         })
@@ -312,6 +347,16 @@ mod tests {
     }
 
     #[test]
+    fn headers_are_a_list_or_a_table_and_their_values_are_not_shown() {
+        let with = |headers| load(&format!("[node.checks.a]\nhttp = 'http://h'\n{headers}"));
+        let checks = with("headers = ['X-Key: se, cret']").unwrap();
+        assert_eq!(checks[0].request.headers[0].value, "se, cret");
+        assert_eq!(with("headers = {X-Key = 'se, cret'}").unwrap(), checks);
+        let shown = format!("{checks:?}") + &CheckList(checks).print();
+        assert!(shown.contains("x-key: (hidden)") && !shown.contains("cret"));
+    }
+
+    #[test]
     fn mistakes_are_named_with_their_line() {
         let large = format!("tcp = 'h:1'\ntags = ['a={}']", "x".repeat(505));
         for (fields, expected) in [
@@ -327,6 +372,10 @@ mod tests {
             ("tcp = 'h:1'\ntimeout = '0s'", "from 50ms to 1h"),
             ("tcp = 'h:1'\nfailures = 0", "from 1 to 100"),
             ("tcp = 'h:1'\nca_file = 'ca.pem'", "no https"),
+            ("tcp = 'h:1'\nserver_name = 'a'", "but no URL"),
+            ("http = 'http://h'\nserver_name = 'a:1'", "without a port"),
+            ("http = 'http://h'\nheaders = ['a b']", "expected a header"),
+            ("http = 'http://h'\nheaders.a = \"1\\nb: 2\"", "line break"),
             ("tcp = 'h:1'\ntags = ['zone=a']", "also in node.tags"),
             (
                 "tcp = 'h:1'\ntags = ['a=1']\n[node.checks.x]\ntcp = 'h:1'\ntags = ['a=2']",

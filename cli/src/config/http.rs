@@ -15,6 +15,7 @@ pub(crate) struct Http {
     pub(crate) key: Option<PathBuf>,
     pub(crate) token_file: Option<PathBuf>,
     pub(crate) read_token_file: Option<PathBuf>,
+    pub(crate) service_token_file: Option<PathBuf>,
     pub(crate) trust_loopback: bool,
     pub(crate) allowed_hosts: Vec<HostName>,
 }
@@ -28,6 +29,7 @@ impl Default for Http {
             key: None,
             token_file: None,
             read_token_file: None,
+            service_token_file: None,
             trust_loopback: true,
             allowed_hosts: Vec::new(),
         }
@@ -48,6 +50,8 @@ pub(super) fn keys() -> Vec<Key> {
             .example("\"/etc/convoke/http.token\""),
         key("http.read_token_file", |s| &mut s.http.read_token_file, "Existing file with the read-only bearer token. Use the same token on all nodes to scrape them with one job. Default: http.read-token in the data directory, generated on the first start.")
             .example("\"/etc/convoke/http.read-token\""),
+        key("http.service_token_file", |s| &mut s.http.service_token_file, "Existing file with the bearer token for services. It allows only what `convoke run` and `convoke lead` need: holding tags and campaigning. Default: http.service-token in the data directory, generated on the first start.")
+            .example("\"/etc/convoke/http.service-token\""),
         key("http.trust_loopback", |s| &mut s.http.trust_loopback, "Let clients that connect over loopback read without a token. Turn it off if a proxy or sidecar on this host forwards requests from elsewhere."),
         key("http.allowed_hosts", |s| &mut s.http.allowed_hosts, "Additional names to trust in the Host and Origin headers, such as that of a reverse proxy.")
             .example("[\"convoke.example.org\"]"),

@@ -134,7 +134,7 @@ fn node() -> Vec<Key> {
         key("node.drain_timeout", |s| &mut s.services.drain_timeout, "How long a graceful stop may take to hand writes and events to a member, and to finish calls, queries and handlers. Allow the service manager 15 s more.")
             .within(0, 3_600_000),
         key("node.tags", |s| &mut s.node.tags, "Metadata gossiped to every member, as \"key=value\" strings with unique keys, or as a table. Limited to 512 bytes, counting key, value and 2 for each tag."),
-        key(CHECKS, |s| &mut s.checks, "Health checks, each a table such as node.checks.web that holds its tags while it passes. A check has one of http (a URL), tcp (host:port) and command, and optionally tags, interval (2s), timeout (2s), passes (2), failures (3) and ca_file. In a variable, write an inline TOML table."),
+        key(CHECKS, |s| &mut s.checks, "Health checks, each a table such as node.checks.web that holds its tags while it passes. A check has one of http (a URL), tcp (host:port) and command, and optionally tags, interval (2s), timeout (2s), passes (2), failures (3) and, for http, ca_file, server_name and headers. In a variable, write an inline TOML table."),
         key("node.port_mapping", |s| &mut s.node.port_mapping, "How peers find the gossip port: conventional (4370 + offset) or epmd (registered with the host's Erlang port mapper on TCP 4369, or $ERL_EPMD_PORT). Setting WITH_EPMD=1 also selects epmd."),
         key("node.dist_listen_min", |s| &mut s.node.dist_listen_min, "First gossip port to try in epmd mode.").within(1, 65_535),
         key("node.dist_listen_max", |s| &mut s.node.dist_listen_max, "Last gossip port to try in epmd mode.").within(1, 65_535),

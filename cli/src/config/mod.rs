@@ -6,6 +6,7 @@
 //! prevents a start.
 
 mod addresses;
+pub(crate) mod check_request;
 pub(crate) mod checks;
 mod choice;
 mod detector;
@@ -239,7 +240,23 @@ impl Effective {
                 None => {}
             }
         }
+        self.warnings.extend(self.shell_warnings());
         self.warnings.sort_by_key(|warning| warning.origin.order());
+    }
+
+    /// The warnings about commands that were written for a shell.
+    fn shell_warnings(&self) -> Vec<Problem> {
+        let settings = &self.settings;
+        let checks = settings.checks.0.iter().filter_map(|check| {
+            let warning = check.probe.shell_warning()?;
+            Some((key::CHECKS, format!("the check {}: {warning}", check.name)))
+        });
+        let handlers = (settings.handlers.0.iter()).map(|it| ("handlers.run", &it.program));
+        let exec = (settings.cluster.exec.command.iter()).map(|it| ("cluster.exec.command", it));
+        let others =
+            (handlers.chain(exec)).filter_map(|(key, it)| Some((key, it.shell_warning()?)));
+        let problem = |(key, message)| Problem::of_key(self.origin(key), key, message);
+        checks.chain(others).map(problem).collect()
     }
 
     fn take_profile(&mut self) {

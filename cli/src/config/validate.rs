@@ -1,6 +1,7 @@
 //! Checks beyond parsing: ranges, and values that contradict or require each other.
 
 use convoke::StartError;
+use convoke::ports::instance_key;
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_discovery::etcd::Server;
@@ -265,9 +266,14 @@ fn tags(settings: &Settings) -> Option<Finding> {
 /// Checks that the tags of all health checks can be held at once, together with `node.tags`.
 fn held_tags(settings: &Settings) -> Option<Finding> {
     let mut all = settings.tags();
+    let held = || settings.checks.0.iter().flat_map(|check| &check.tags);
     for check in &settings.checks.0 {
         for (key, value) in &check.tags {
-            let conflict = match all.insert(key.clone(), value.clone()) {
+            // Each of several ports under one key reserves a key of its own.
+            let is_shared = held().any(|other| other.0 == key && other.1 != value)
+                && held().all(|other| other.0 != key || instance_key(key, other.1).is_some());
+            let own = instance_key(key, value).filter(|_| is_shared);
+            let conflict = match all.insert(own.unwrap_or_else(|| key.clone()), value.clone()) {
                 _ if settings.node.tags.iter().any(|it| it.key == *key) => "is also in node.tags",
                 Some(other) if other != *value => "has two values in different checks",
                 _ => continue,

@@ -120,10 +120,8 @@ fn under_node(labels: impl IntoIterator<Item = String>, domain: &Name) -> Option
 
 /// The service label and the port that a tag declares: `http_port=80` gives `_http` and 80.
 pub(super) fn service((key, value): (&String, &String)) -> Option<(String, u16)> {
-    let key = key.to_ascii_lowercase();
-    let name = key.strip_suffix("_port").filter(|name| !name.is_empty())?;
-    let port = value.parse().ok().filter(|port| *port != 0)?;
-    Some((label(&format!("_{name}"))?, port))
+    let (name, port) = convoke::ports::declared(key, value)?;
+    Some((label(&format!("_{name}"))?.to_ascii_lowercase(), port))
 }
 
 /// Turns text into a label, replacing ASCII punctuation by `-`. Non-ASCII text has no label,

@@ -233,7 +233,7 @@ impl Zone {
                 Data::Address(ip) => RData::from(*ip),
                 Data::Service(port, member, ip) => {
                     let host = names::host(member, &self.domain);
-                    // Two tags that differ only in case can give a member two ports.
+                    // A member may have several ports.
                     if !hosts.contains(&member.id()) {
                         hosts.push(member.id());
                         answer.additionals.push(self.record(&host, (*ip).into()));

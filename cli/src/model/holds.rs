@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -11,6 +12,9 @@ pub(crate) const CHECKS_MAX: usize = 32;
 pub(crate) const CHECK_NAME_BYTES_MAX: usize = 64;
 /// Longer output of a check is cut.
 pub(crate) const OUTPUT_BYTES_MAX: usize = 256;
+/// Extra wait after a hold's time to live has run out. If the agent was paused, this lets it read
+/// the pending updates before the hold expires.
+pub(crate) const EXPIRY_GRACE: Duration = Duration::from_millis(250);
 
 /// The body of `POST /v1/holds`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

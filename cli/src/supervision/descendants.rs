@@ -113,6 +113,14 @@ impl Descendants {
         Signal::from_named_raw(status.stopping_signal()?)
     }
 
+    pub(crate) fn signal_leader(&self, signal: Signal) {
+        // The id cannot be reused until the leader is reaped.
+        if self.leader_status.is_none() {
+            // An error means that it belongs to another user.
+            let _ = kill_process(self.leader, signal);
+        }
+    }
+
     pub(crate) fn signal_group(&self, signal: Signal) {
         // On Linux, signal the group only while a child is in it, so that its id cannot have been reused.
         // Other systems have no subreaper, so the group may be in use without containing a child.

@@ -51,6 +51,31 @@ impl Program {
         &self.words[0]
     }
 
+    /// A warning if the command has an unquoted `&&`, `|` or `;`, which only a shell understands.
+    pub(crate) fn shell_warning(&self) -> Option<String> {
+        if *self == Self::shell(&self.text) {
+            return None;
+        }
+        let (mut characters, mut quote) = (self.text.chars().peekable(), None);
+        let operator = loop {
+            match (characters.next()?, quote) {
+                ('\\', None | Some('"')) => _ = characters.next(),
+                (mark @ ('"' | '\''), None) => quote = Some(mark),
+                (mark, Some(open)) if mark == open => quote = None,
+                ('&', None) if characters.peek() == Some(&'&') => break "&&",
+                ('|', None) if characters.peek() == Some(&'|') => break "||",
+                ('|', None) => break "|",
+                (';', None) => break ";",
+                _ => {}
+            }
+        };
+        Some(format!(
+            "no shell is involved, so {} gets `{operator}` and what follows as arguments: write \
+             sh -c '...' to use a shell, or quote the `{operator}`",
+            convoke::excerpt::quoted(self.name())
+        ))
+    }
+
     /// Runs the program, and returns its standard output or why it failed. The program and its
     /// descendants are killed at the time limit. Unless the run is detached, they are also killed
     /// when the future is dropped or this process ends.
@@ -147,5 +172,22 @@ impl FromStr for Program {
 impl fmt::Display for Program {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unquoted_shell_operator_gets_a_warning() {
+        let warning = |text: &str| text.parse::<Program>().unwrap().shell_warning();
+        for (text, operator) in [("a && b", "&&"), ("a|b", "|"), ("a 'x'; b", ";")] {
+            assert!(warning(text).unwrap().contains(&format!("`{operator}`")));
+        }
+        for text in ["sh -c 'a && b'", r"find -exec a \;", r#"a "\"|" h?x&y"#] {
+            assert_eq!(warning(text), None, "{text}");
+        }
+        assert_eq!(Program::shell("a | b").shell_warning(), None);
     }
 }

@@ -10,7 +10,8 @@ use std::convert::Infallible;
 use std::io;
 
 use futures_util::future::select_all;
-use rustix::process::{Pid, Signal, getppid, kill_process};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getppid, getuid, kill_process, test_kill_process};
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::iterator::SignalsInfo;
 use signal_hook::iterator::exfiltrator::WithOrigin;
@@ -55,9 +56,7 @@ impl Relay {
         let is_runner = |parent: &Pid| u32::try_from(parent.as_raw_pid()).ok() == self.runner;
         let runner = getppid().filter(is_runner);
         for origin in self.received.pending() {
-            if origin
-                .process
-                .is_some_and(|sender| may_be_descendant(sender.pid))
+            if (origin.process).is_some_and(|sender| may_be_descendant(sender.pid, sender.uid))
                 && let Some((runner, signal)) = runner.zip(Signal::from_named_raw(origin.signal))
             {
                 // An error means that the runner has just ended.
@@ -74,8 +73,9 @@ impl Drop for Relay {
 }
 
 /// Whether a signal's sender may be a descendant of this process. A sender that has ended counts as
-/// one, because `/bin/kill` and many handlers exit right after sending a signal.
-fn may_be_descendant(mut process: i32) -> bool {
+/// one if it had this user, because `/bin/kill` and many handlers exit right after sending a signal. A
+/// process that exists but is hidden in `/proc`, as under `ProtectProc=invisible`, has another user.
+fn may_be_descendant(mut process: i32, user: u32) -> bool {
     for _ in 0..GENERATIONS_MAX {
         // PID 0 stands for the parent of process 1, or for a sender outside this PID namespace.
         if process == 0 {
@@ -83,7 +83,11 @@ fn may_be_descendant(mut process: i32) -> bool {
         }
         match super::descendants::parent(process) {
             Some(parent) if u32::try_from(parent) != Ok(std::process::id()) => process = parent,
-            _ => return true,
+            Some(_) => return true,
+            None => {
+                let is_hidden = |id| test_kill_process(id) == Err(Errno::PERM);
+                return user == getuid().as_raw() && !Pid::from_raw(process).is_some_and(is_hidden);
+            }
         }
     }
     false

@@ -47,7 +47,7 @@ pub(in crate::api) async fn events(
     let replies = parameters
         .one("reply", str::parse::<bool>)?
         .unwrap_or(false);
-    if replies && matches!(caller.role, Role::Anonymous | Role::Reader) {
+    if replies && !matches!(caller.role, Role::Operator | Role::Owner) {
         let detail = "replying to queries needs the token in http.token_file";
         return Err(Problem::new(
             StatusCode::FORBIDDEN,

@@ -25,7 +25,7 @@ const TTL_MS: RangeInclusive<u64> = 1000..=3_600_000;
 #[utoipa::path(post, path = "/v1/holds", request_body = HoldRequest, responses(
     (status = 200, description = "Server-sent events; the schema describes each `data` field",
         body = HoldEvent, content_type = "text/event-stream"),
-    (status = 409, description = "A key is set as a plain tag, or held with another value"),
+    (status = 409, description = "A key is set as a plain tag, or held with another value that is not a port"),
     (status = 429, description = "Too many streams are open"),
     (status = 503, description = "The node is draining or has stopped"),
 ))]
@@ -79,11 +79,31 @@ pub(in crate::api) async fn update_hold(
     Ok(StatusCode::NO_CONTENT)
 }
 
+/// End a hold
+///
+/// Closing its stream does the same, but a proxy may keep that from the node.
+#[utoipa::path(delete, path = "/v1/holds/{id}",
+    params(("id" = String, Path, description = "From the `opened` event")),
+    responses(
+        (status = 204, description = "The node's own view shows the change"),
+        (status = 404, description = "The hold had already ended"),
+    ),
+)]
+pub(in crate::api) async fn end_hold(
+    State(service): State<Service>,
+    Segments(id): Segments<String>,
+) -> Result<StatusCode, Problem> {
+    service.holders.end(&id).ok_or_else(no_such_hold)?.await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
 async fn apply(service: &Service, id: &str, update: HoldUpdate) -> Result<(), Problem> {
-    let Some(applied) = service.holders.update(id, update) else {
-        let detail = "this hold has ended: open another with POST /v1/holds";
-        return Err(Problem::new(StatusCode::NOT_FOUND, "no-such-hold", detail));
-    };
-    applied.await;
+    let applied = service.holders.update(id, update);
+    applied.ok_or_else(no_such_hold)?.await;
     Ok(())
+}
+
+fn no_such_hold() -> Problem {
+    let detail = "this hold has ended: open another with POST /v1/holds";
+    Problem::new(StatusCode::NOT_FOUND, "no-such-hold", detail)
 }

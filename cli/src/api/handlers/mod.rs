@@ -9,6 +9,7 @@ pub(super) mod holds;
 mod key_listing;
 pub(super) mod kv;
 mod listing;
+pub(super) mod maintenance;
 pub(super) mod measure;
 pub(super) mod members;
 pub(super) mod messaging;

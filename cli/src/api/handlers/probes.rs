@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use convoke::{ForceLeaveError, Uncertainty};
 
 use crate::api::service::Service;
@@ -38,15 +38,25 @@ pub(in crate::api) async fn live(State(service): State<Service>) -> Result<&'sta
 }
 
 /// Check readiness
-#[utoipa::path(get, path = "/readyz", security(()), responses(
-    (status = 200, description = "The node has reached its cluster, has quorum and the cluster's keys, and is not stopping", body = String),
+#[utoipa::path(get, path = "/readyz", security(()), params(
+    ("holds" = Option<bool>, Query, description = "Also require that the clients of `/v1/holds` have had a second to reconnect since the node's start"),
+), responses(
+    (status = 200, description = "The node has reached its cluster, has quorum, the cluster's keys and the first results of its checks, and is not stopping", body = String),
     (status = 503, description = "The node is not ready; `detail` gives the reason"),
 ))]
-pub(in crate::api) async fn ready(State(service): State<Service>) -> Result<&'static str, Problem> {
+pub(in crate::api) async fn ready(
+    State(service): State<Service>,
+    uri: Uri,
+) -> Result<&'static str, Problem> {
+    // Other parameters are ignored, because some probes add their own.
+    let with_clients = uri
+        .query()
+        .is_some_and(|it| it.split('&').any(|it| it == "holds=true"));
     // Health is read first: the view of a stalled engine is stale.
     match Health::of(&service.node)
         .reason
         .or_else(|| not_ready(&service))
+        .or_else(|| service.holders.awaited(with_clients).map(Into::into))
     {
         Some(reason) => Err(Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,

@@ -39,7 +39,11 @@ pub(super) fn run(effective: &Effective) -> Findings {
         matches!(&stored, Err(StoreError::Io { cause, .. }) if cause.kind() == PermissionDenied);
     findings.outcome(stored, is_named && !is_denied);
 
-    let tokens = [&settings.http.token_file, &settings.http.read_token_file];
+    let tokens = [
+        &settings.http.token_file,
+        &settings.http.read_token_file,
+        &settings.http.service_token_file,
+    ];
     let http = api::check::check(&settings.http, &settings.node.name);
     let http = http.map(|()| None).map_err(|error| format!("{error:#}"));
     findings.outcome(http, tokens.into_iter().flatten().all(|it| is_readable(it)));

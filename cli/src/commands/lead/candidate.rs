@@ -41,12 +41,17 @@ impl<'a> Candidate<'a> {
     pub(super) async fn new(args: &'a LeadArgs, wanted: &Wanted) -> anyhow::Result<Self> {
         let checks = args.checks.checks(args.name.as_str())?;
         verify_ca_files(&checks)?;
+        if let Some(warning) = args.checks.warning() {
+            report(&warning);
+        }
         let (has_checks, client) = (!checks.is_empty(), wanted.client().await?);
         let wanted = wanted.pinned_to(&client);
         let checks = Group::start(checks, wanted.node.as_deref(), |_| ());
         let reporting = has_checks.then(|| {
-            let hold = Hold::new(&wanted, &client, Default::default(), REPORT_TTL);
-            AbortOnDropHandle::new(tokio::spawn(hold.keep(checks.reports())))
+            let mut hold = Hold::new(&wanted, Default::default(), REPORT_TTL);
+            hold.attach(client.clone());
+            let reports = checks.reports();
+            AbortOnDropHandle::new(tokio::spawn(async move { hold.keep(reports).await }))
         });
         Ok(Self {
             args,

@@ -18,6 +18,8 @@ pub(in crate::commands) enum Order {
     Hold {
         lease: Duration,
         resignation: Resignation,
+        /// The signal that the command gets instead of SIGTERM.
+        stop_signal: i32,
     },
     Start {
         token: u64,
@@ -25,11 +27,12 @@ pub(in crate::commands) enum Order {
     },
     /// Starts a command that needs no lease. Sent instead of `Hold` and `Start`.
     Run {
-        /// Time between SIGTERM and SIGKILL for the processes that the command leaves behind.
+        /// Time between the stop signal and SIGKILL for the processes that the command leaves behind.
         grace: Duration,
+        stop_signal: i32,
     },
     Extend(Duration),
-    /// Sends SIGTERM, unless a SIGTERM has already been forwarded. The command may keep running for
+    /// Sends the stop signal, unless it has already been forwarded. The command may keep running for
     /// as long as its deadline is extended.
     Stop,
     Signal(i32),

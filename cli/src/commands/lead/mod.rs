@@ -65,6 +65,7 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
         job.order(&Order::Hold {
             lease: args.lease,
             resignation: resignation.clone(),
+            stop_signal: args.stop.stop_signal.as_raw(),
         })
         .await;
         let deadline = tokio::select! {
@@ -119,7 +120,7 @@ async fn lead(
         tokio::select! {
             outcome = job.outcome() => break outcome,
             signal = signals.next() => {
-                is_exiting |= [Signal::TERM, Signal::INT].contains(&signal);
+                is_exiting |= [Signal::TERM, Signal::INT, args.stop.stop_signal].contains(&signal);
                 job.order(&Order::Signal(signal.as_raw())).await;
             }
             failing = checks.failure(), if is_healthy => {

@@ -35,9 +35,9 @@ pub(crate) fn main() -> anyhow::Result<()> {
     let [input, output, program, arguments @ ..] = &words[..] else {
         anyhow::bail!("{ARGUMENT} is internal: use `convoke lead`");
     };
-    let supervised = crate::commands::one_thread()?.block_on(async {
+    let supervised = crate::commands::block_on(async {
         let mut link = Link::new(inherit(input, false)?, inherit(output, true)?)?;
-        supervise(&mut link, Command::new(program).args(arguments)).await
+        Ok(supervise(&mut link, Command::new(program).args(arguments)).await?)
     });
     supervised.context("cannot supervise the command")
 }
@@ -59,10 +59,14 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
     let _signals = Signals::listen()?;
     let (timer, terminal) = (Timer::new()?, Terminal::open()?);
     let lead = getppid();
-    let (lease, resignation) = match link.receive().await {
-        Some(Order::Hold { lease, resignation }) => (lease, resignation),
-        Some(Order::Run { grace }) => {
-            let plan = Plan::new(Duration::MAX, Duration::ZERO, grace);
+    let (lease, resignation, stop_signal) = match link.receive().await {
+        Some(Order::Hold {
+            lease,
+            resignation,
+            stop_signal,
+        }) => (lease, resignation, stop_signal),
+        Some(Order::Run { grace, stop_signal }) => {
+            let plan = Plan::new(Duration::MAX, Duration::ZERO, grace, stop_signal);
             let outcome = run(link, command, plan, timer, terminal).await;
             link.send(&Report::Finished(outcome)).await;
             return Ok(());
@@ -71,7 +75,7 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
     };
     if let Some(Order::Start { token, deadline }) = link.receive().await {
         command.env("CONVOKE_FENCING_TOKEN", token.to_string());
-        let plan = Plan::new(deadline, lease, lease / 5);
+        let plan = Plan::new(deadline, lease, lease / 5, stop_signal);
         let outcome = run(link, command, plan, timer, terminal).await;
         link.send(&Report::Finished(outcome)).await;
         if timeout(RESIGN_WAIT, has_resigned(link)).await == Ok(true) {
@@ -154,27 +158,30 @@ struct Plan {
     lease: Duration,
     /// How long the processes that the command leaves behind may take to end.
     grace: Duration,
+    /// The signal that tells the command to stop.
+    stop_signal: i32,
     /// The command has been told to stop, and the next step is SIGKILL.
     is_stopping: bool,
     /// The deadline is no longer extended.
     is_final: bool,
-    /// `lead` has received SIGTERM.
-    got_sigterm: bool,
+    /// `lead` has received SIGTERM, or the stop signal itself.
+    got_stop_signal: bool,
 }
 
 impl Plan {
-    fn new(deadline: Duration, lease: Duration, grace: Duration) -> Self {
+    fn new(deadline: Duration, lease: Duration, grace: Duration, stop_signal: i32) -> Self {
         Self {
             deadline,
             lease,
             grace,
+            stop_signal,
             is_stopping: false,
             is_final: false,
-            got_sigterm: false,
+            got_stop_signal: false,
         }
     }
 
-    /// When to send SIGTERM: a quarter of the lease before the deadline. At least 0.57 of the lease
+    /// When to send the stop signal: a quarter of the lease before the deadline. At least 0.57 of the lease
     /// remains when a renewal is due, so a renewal may be late by 0.32 of the lease.
     fn terminate_at(&self) -> Duration {
         self.deadline.saturating_sub(self.lease / 4)
@@ -234,7 +241,6 @@ impl Run {
                         link.send(&Report::Extended(self.plan.deadline)).await;
                     }
                     Order::Stop => self.terminate(),
-                    Order::Signal(number) if number == Signal::TERM.as_raw() => self.forward_sigterm(),
                     Order::Signal(number) => self.forward(number),
                     Order::Hold { .. } | Order::Start { .. } | Order::Run { .. } | Order::Extend(_) | Order::Resigned => {}
                 },
@@ -263,22 +269,37 @@ impl Run {
         }
     }
 
-    /// Sends SIGTERM unless the command has already had one. A second SIGTERM would abort the
+    /// Sends the stop signal unless the command has already had it. A second one would abort the
     /// cleanup of many programs.
     fn terminate(&mut self) {
-        if !std::mem::replace(&mut self.plan.is_stopping, true) && !self.plan.got_sigterm {
-            self.forward(Signal::TERM.as_raw());
+        if !std::mem::replace(&mut self.plan.is_stopping, true) && !self.plan.got_stop_signal {
+            self.signal_group(self.plan.stop_signal);
         }
     }
 
-    /// The command gets a second SIGTERM only if `lead` has received two.
-    fn forward_sigterm(&mut self) {
-        if std::mem::replace(&mut self.plan.got_sigterm, true) || !self.plan.is_stopping {
-            self.forward(Signal::TERM.as_raw());
+    /// A signal that stops the command goes to its whole group, so that it reaches a server below a
+    /// shell script. The others mean "reload" or "reopen the logs", and would kill a server's workers.
+    fn forward(&mut self, number: i32) {
+        match Signal::from_named_raw(number) {
+            Some(Signal::TERM) => self.forward_stop(),
+            _ if number == self.plan.stop_signal => self.forward_stop(),
+            Some(Signal::INT | Signal::QUIT) => self.signal_group(number),
+            Some(signal) => {
+                self.descendants.signal_leader(signal);
+                self.descendants.signal_leader(Signal::CONT);
+            }
+            None => {}
         }
     }
 
-    fn forward(&self, number: i32) {
+    /// The command gets a second stop signal only if `lead` has received two.
+    fn forward_stop(&mut self) {
+        if std::mem::replace(&mut self.plan.got_stop_signal, true) || !self.plan.is_stopping {
+            self.signal_group(self.plan.stop_signal);
+        }
+    }
+
+    fn signal_group(&self, number: i32) {
         if let Some(signal) = Signal::from_named_raw(number) {
             self.descendants.signal_group(signal);
             // A stopped process would not act on the signal.

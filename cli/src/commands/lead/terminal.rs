@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io;
+use std::time::Duration;
 
 use nix::sys::signal::{self, SigSet};
 use nix::unistd::{getpgid, getppid};
@@ -14,6 +15,10 @@ use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr,
 use tokio::signal::unix::{self, SignalKind};
 
 use crate::supervision::Descendants;
+
+/// How often a command that waits for the terminal checks whether `lead` has become the foreground
+/// job. A shell's `fg` sends no signal to a job that it believes to be running.
+const FOREGROUND_POLL: Duration = Duration::from_millis(100);
 
 /// Dropping it returns the terminal to `lead`, with its earlier settings.
 pub(super) struct Terminal {
@@ -46,9 +51,12 @@ impl Terminal {
         })
     }
 
-    /// Completes when the command may have been stopped. Cancel safe.
+    /// Completes when the command may have been stopped, or may be continued. Cancel safe.
     pub(super) async fn changed(&mut self) {
-        self.children.recv().await;
+        tokio::select! {
+            _ = self.children.recv() => {}
+            () = tokio::time::sleep(FOREGROUND_POLL), if self.is_wanted => {}
+        }
     }
 
     /// Continues a command that the terminal has stopped. While `lead` is a background job, a command

@@ -136,6 +136,7 @@ fn alerts(state: &State, now: Timestamp) -> Vec<String> {
             )
         }),
         quorum.map(|reason| format!("NO QUORUM: {reason}")),
+        (state.status.maintenance.as_ref()).map(|it| format!("IN MAINTENANCE {it}")),
         (cluster.hazards.first()).map(|hazard| format!("WARNING: {}", hazard.detail)),
     ];
     alerts.into_iter().flatten().collect()

@@ -1,0 +1,36 @@
+//! Arguments of `maintenance`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum MaintenanceCommand {
+    /// Withdraw the node's held tags, hand over its leaders and stop campaigning
+    ///
+    /// Returns when the leaders have handed over. If no node is running, the one that `start` would
+    /// run begins in maintenance.
+    Enable {
+        /// Text for the status and the dashboard, up to 256 bytes
+        #[arg(long, value_name = "TEXT")]
+        reason: Option<String>,
+        #[command(flatten)]
+        stopped: StoppedNodeArgs,
+    },
+    /// Put the node back into service
+    Disable {
+        #[command(flatten)]
+        stopped: StoppedNodeArgs,
+    },
+}
+
+/// Selects a node that is not running, as the same flags of `start` do.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct StoppedNodeArgs {
+    /// Configuration file of a node that is not running [default: same as `start`]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Data directory of a node that is not running
+    #[arg(long, value_name = "DIR")]
+    pub(crate) data_dir: Option<String>,
+}

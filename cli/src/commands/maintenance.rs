@@ -1,0 +1,91 @@
+//! `convoke maintenance`: takes a node out of service and back, whether or not it is running.
+
+use std::io::Write;
+
+use anyhow::Context as _;
+use convoke::Maintenance;
+
+use super::{Wanted, config};
+use crate::args::{MaintenanceCommand, StartArgs, StoppedNodeArgs};
+use crate::client::Client;
+use crate::escape;
+use crate::exit::{Code, Exit};
+use crate::model::maintenance::{MaintenanceRequest, MaintenanceState};
+use crate::paths::Places;
+
+pub(super) async fn run(
+    command: MaintenanceCommand,
+    wanted: &Wanted,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let (reason, stopped) = match command {
+        MaintenanceCommand::Enable { reason, stopped } => {
+            (Some(reason.unwrap_or_default()), stopped)
+        }
+        MaintenanceCommand::Disable { stopped } => (None, stopped),
+    };
+    let is_absent = |exit: &Exit| exit.code == Code::NoNode && exit.problem.is_none();
+    if stopped.config.is_none() && stopped.data_dir.is_none() {
+        match wanted.client().await {
+            Err(error) if error.downcast_ref().is_some_and(is_absent) => {}
+            client => return set_running(&client?, reason, out).await,
+        }
+    } else if wanted.remote.url.is_some() {
+        let message = "--config and --data-dir select a node that is not running: omit --url";
+        return Err(Exit::error(Code::Usage, message));
+    }
+    set_stopped(stopped, wanted, reason.as_deref(), out)
+}
+
+async fn set_running(
+    client: &Client,
+    reason: Option<String>,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let (name, enabled) = (client.name(), reason.is_some());
+    let request = MaintenanceRequest { enabled, reason };
+    let state: MaintenanceState = client.post("/v1/maintenance", &request).await?;
+    let Some(maintenance) = state.maintenance else {
+        return Ok(writeln!(out, "{name} is in service.")?);
+    };
+    if !state.leading.is_empty() {
+        let message = format!(
+            "{name} is in maintenance, but has not handed over {} yet: repeat this command to keep \
+             waiting",
+            escape::line(&state.leading.join(", "))
+        );
+        return Err(Exit::error(Code::Timeout, message));
+    }
+    let maintenance = maintenance.to_string();
+    let maintenance = escape::line(&maintenance);
+    Ok(writeln!(out, "{name} is in maintenance {maintenance}")?)
+}
+
+fn set_stopped(
+    stopped: StoppedNodeArgs,
+    wanted: &Wanted,
+    reason: Option<&str>,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let mut start = StartArgs {
+        config: stopped.config,
+        data_dir: stopped.data_dir,
+        ..StartArgs::default()
+    };
+    let mut node = config::load(&start)?.settings.node;
+    // As for a running node, the part before the `@` is enough to select the configured one.
+    if (wanted.node.as_deref()).is_some_and(|name| name != node.name.local_part()) {
+        start.node_name.clone_from(&wanted.node);
+        node = config::load(&start)?.settings.node;
+    }
+    let default = || Places::of_process().data_dir(&node.name);
+    let dir = node.data_dir.clone().unwrap_or_else(default);
+    Maintenance::set_for_next_start(&dir, reason).context("cannot change a stopped node")?;
+    let state = reason.map_or("service", |_| "maintenance");
+    let dir = dir.to_string_lossy();
+    let dir = escape::line(&dir);
+    Ok(writeln!(
+        out,
+        "No node is running on {dir}. The next one starts in {state}."
+    )?)
+}
