@@ -17,7 +17,7 @@ declare -A packages=(
     [chromium]=chromium [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux [dpkg-shlibdeps]=dpkg-dev
     [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
-    [memberlist]=golang-github-hashicorp-memberlist-dev
+    [gunicorn]=gunicorn [memberlist]=golang-github-hashicorp-memberlist-dev
 )
 
 probe() {

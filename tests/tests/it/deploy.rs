@@ -347,6 +347,8 @@ fn systemd_accepts_the_unit() {
     let lead = folder.path().join("lead-convoke.service");
     std::fs::write(&lead, unit_of_lead()).expect("a fresh folder is writable");
     assert_eq!(complaints(verify(&lead).expect_code(0)), [""; 0]);
+    std::fs::write(&lead, crate::held::users::unit_of_run()).expect("a fresh folder is writable");
+    assert_eq!(complaints(verify(&lead).expect_code(0)), [""; 0]);
     // Control case: the tool does report a misspelled setting.
     let wrong = text("convoke.service")
         .replace("/usr/local/bin/convoke", "/bin/true")

@@ -53,7 +53,12 @@ fn wait_for_output(fleet: &Fleet, arguments: &str, parts: &[&str]) {
 
 /// Waits until the answer to `question` has exactly the records of these members, over both UDP and TCP.
 #[track_caller]
-fn wait_for_records(fleet: &Fleet, question: &str, members: &[u8], record: impl Fn(u8) -> String) {
+pub(crate) fn wait_for_records(
+    fleet: &Fleet,
+    question: &str,
+    members: &[u8],
+    record: impl Fn(u8) -> String,
+) {
     let expected: BTreeSet<_> = members.iter().copied().map(record).collect();
     for protocol in ["+notcp", "+tcp"] {
         eventually(&format!("{question} is {expected:?}"), || {

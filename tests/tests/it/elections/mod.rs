@@ -120,7 +120,7 @@ fn without_expiry<T>(handover: impl FnOnce() -> T) -> T {
 }
 
 /// Runs `command` through a program such as `nohup`.
-fn wrapped(wrapper: &[&str], command: &Command) -> Command {
+pub(crate) fn wrapped(wrapper: &[&str], command: &Command) -> Command {
     let mut outer = Command::new(wrapper[0]);
     outer.args(&wrapper[1..]);
     outer.arg(command.get_program()).args(command.get_args());

@@ -29,13 +29,26 @@ server.serve_forever()
 "#;
 
 /// Sends a request through the proxy, and returns the number of the server that answers.
-fn request(proxy: &str, timeout: Duration) -> io::Result<u8> {
+pub(super) fn request(proxy: &str, path: &str, timeout: Duration) -> io::Result<u8> {
     let (mut stream, mut response) = (TcpStream::connect(proxy)?, String::new());
     stream.set_read_timeout(Some(timeout))?;
-    stream.write_all(b"GET / HTTP/1.0\r\n\r\n")?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
     stream.read_to_string(&mut response)?;
     let number = response.rsplit('\n').next().and_then(|it| it.parse().ok());
     number.ok_or_else(|| io::Error::other(format!("the response is {response:?}")))
+}
+
+/// Starts HAProxy with the manual's recipe, without its checks. Also returns its address.
+pub(super) fn start_proxy(fleet: &Fleet) -> (Haproxy, String) {
+    let listen = format!("{}:8000", fleet.address(1));
+    let config = recipe("haproxy")
+        .replace("127.0.0.1:8600", &format!("{}:{PORT}", fleet.address(1)))
+        .replace("bind :80", &format!("bind {listen}"))
+        .replace(" check\n", "\n")
+        // A retry would hide a request that went to a stopped server.
+        .replace("balance roundrobin", "balance roundrobin\n    retries 0");
+    assert!(!config.contains("check") && config.contains("retries 0"));
+    (Haproxy::start(&config), listen)
 }
 
 #[test]
@@ -52,18 +65,10 @@ fn no_request_is_lost_in_a_rolling_stop_and_traffic_leaves_a_killed_or_hung_serv
         Process::start(run.args(["--", "python3", "-c", WEB_SERVER, &ip, &n.to_string()]))
     };
     let mut servers = [1, 2, 3].map(start);
-    let listen = format!("{}:8000", fleet.address(1));
-    let config = recipe("haproxy")
-        .replace("127.0.0.1:8600", &format!("{}:{PORT}", fleet.address(1)))
-        .replace("bind :80", &format!("bind {listen}"))
-        .replace(" check\n", "\n")
-        // A retry would hide a request that went to a stopped server.
-        .replace("balance roundrobin", "balance roundrobin\n    retries 0");
-    assert!(!config.contains("check") && config.contains("retries 0"));
-    let proxy = Haproxy::start(&config);
+    let (proxy, listen) = start_proxy(&fleet);
     let wait_until_served_by = |expected: &[u8]| {
         eventually(&format!("only {expected:?} get requests"), || {
-            let used = (0..12).map(|_| request(&listen, Duration::from_secs(1)));
+            let used = (0..12).map(|_| request(&listen, "/", Duration::from_secs(1)));
             let used = used.collect::<io::Result<BTreeSet<_>>>();
             let is_right = used.as_ref().is_ok_and(|used| used.iter().eq(expected));
             is_right
@@ -77,7 +82,7 @@ fn no_request_is_lost_in_a_rolling_stop_and_traffic_leaves_a_killed_or_hung_serv
     let client = thread::spawn(move || {
         let mut answers = Vec::new();
         while has_ended.try_recv() == Err(TryRecvError::Empty) {
-            answers.push(request(&address, Duration::from_secs(40)));
+            answers.push(request(&address, "/", Duration::from_secs(40)));
             thread::sleep(Duration::from_millis(5));
         }
         answers

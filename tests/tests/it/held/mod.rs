@@ -4,7 +4,12 @@ mod checks;
 mod commands;
 mod haproxy;
 mod history;
+mod instances;
+mod maintenance;
 mod reload;
+mod servers;
+mod signals;
+pub(crate) mod users;
 
 use convoke_tests::{Node, eventually};
 use rustix::process::{Signal, kill_process};

@@ -17,6 +17,10 @@ fn start(fleet: &Fleet, config: &str) -> Node {
 
 fn reload(fleet: &Fleet, node: &Node, config: &str) {
     fs::write(fleet.folder().join("node.toml"), config).expect("the folder is writable");
+    wait_for_reload(node);
+}
+
+pub(super) fn wait_for_reload(node: &Node) {
     let reloads = || node.log().matches("configuration reloaded").count();
     let before = reloads();
     node.reload();
@@ -118,4 +122,43 @@ fn a_tag_that_two_checks_share_changes_without_blocking_either() {
     wait_for_tags(&node, &node, "db=on v=1 web=on");
     reload(&fleet, &node, &config(2));
     wait_for_tags(&node, &node, "db=on v=2 web=on");
+}
+
+#[test]
+fn a_tag_is_never_missing_when_it_moves_or_its_check_changes() {
+    let fleet = Fleet::new();
+    // A check stays `starting` until the file that it names exists.
+    let check = |name: &str, file: &str, port: u16| {
+        format!(
+            "[node.checks.{name}]\ncommand = \"sh -c 'until [ -e {file} ]; do sleep 0.1; done; . ./{file}'\"\n\
+             interval = '1h'\ntimeout = '1h'\nfailures = 1\ntags = ['role=web', 'http_port={port}']"
+        )
+    };
+    let answer = |file: &str, script: &str| {
+        fs::write(fleet.folder().join("draft"), script).unwrap();
+        fs::rename(fleet.folder().join("draft"), fleet.folder().join(file)).unwrap();
+    };
+    let plain = "node.tags = ['role=web', 'http_port=80']";
+    let node = start(&fleet, plain);
+    // Every change of the tags raises the incarnation.
+    let own = || node.api().json("/v1/status").unwrap()["members"][0].take();
+    let before = own();
+    for (name, file) in [("web", "a"), ("web", "b"), ("renamed", "c")] {
+        reload(&fleet, &node, &check(name, file, 80));
+        wait_for_check(&node, name, "starting", "");
+        answer(file, "true");
+        wait_for_check(&node, name, "passing", "");
+    }
+    reload(&fleet, &node, plain);
+    reload(&fleet, &node, &check("web", "d", 80));
+    assert_eq!(own()["incarnation"], before["incarnation"]);
+    wait_for_tags(&node, &node, "http_port=80 role=web");
+
+    reload(&fleet, &node, &check("web", "e", 81));
+    wait_for_tags(&node, &node, "http_port=80 role=web");
+    answer("e", "true");
+    wait_for_tags(&node, &node, "http_port=81 role=web");
+    answer("f", "false");
+    reload(&fleet, &node, &check("web", "f", 81));
+    wait_for_tags(&node, &node, "");
 }

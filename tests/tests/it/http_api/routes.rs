@@ -43,6 +43,22 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     let path = format!("/v1/holds/{}", opened.unwrap()["id"].as_str().unwrap());
     let update = Request::post(&path, json!({"active": true})).token(&token);
     api.expect(204, &update);
+    let end = Request::new(&format!("DELETE {path}"), "").token(&token);
+    api.expect(204, &end);
+    assert!(events.any(|line| line.contains("the client ended the hold")));
+    api.expect_problem(404, "no-such-hold", &end);
+    let maintenance = |body| post("/v1/maintenance", &body);
+    api.expect(
+        200,
+        &maintenance(json!({"enabled": true, "reason": "disk"})),
+    );
+    let status = api.expect(200, &Request::get("/v1/status"));
+    assert_eq!(status.json()["maintenance"]["reason"], "disk");
+    api.expect(
+        400,
+        &maintenance(json!({"enabled": false, "reason": "disk"})),
+    );
+    api.expect(200, &maintenance(json!({"enabled": false})));
     for path in api.paths("get") {
         let path = path.replace("{name}", &other.name).replace("{key}", "key");
         let path = path.replace("{election}", "held");
