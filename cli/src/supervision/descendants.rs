@@ -121,6 +121,28 @@ impl Descendants {
         }
     }
 
+    /// Signals the command's own process. If that ignores the signal, as a script does with
+    /// `trap '' HUP`, signals the nearest processes of its group that catch it, but not their workers.
+    pub(crate) fn signal_server(&self, signal: Signal) {
+        self.signal_leader(signal);
+        let leader = Process::read(self.leader);
+        if self.leader_status.is_some() || !leader.is_some_and(|it| it.ignores(signal)) {
+            return;
+        }
+        let mut wrappers = vec![self.leader()];
+        for process in process::below(&[self.leader]) {
+            if process.group != self.leader() || !wrappers.contains(&process.parent) {
+                continue;
+            }
+            if process.ignores(signal) {
+                wrappers.push(process.id.as_raw_pid());
+            } else if process.catches(signal) {
+                // An error means that it has ended, or belongs to another user.
+                let _ = process.signal(signal);
+            }
+        }
+    }
+
     pub(crate) fn signal_group(&self, signal: Signal) {
         // On Linux, signal the group only while a child is in it, so that its id cannot have been reused.
         // Other systems have no subreaper, so the group may be in use without containing a child.
@@ -157,7 +179,10 @@ impl Descendants {
         // and it may be slow to exit or belong to another user.
         let below = self.includes_daemons.then(|| process::below(&jobs));
         let jobs = jobs.iter().map(|id| (*id, kill_process(*id, Signal::KILL)));
-        let below = below.into_iter().flatten().map(|it| (it.id, it.kill()));
+        let below = below
+            .into_iter()
+            .flatten()
+            .map(|it| (it.id, it.signal(Signal::KILL)));
         self.survivors = (jobs.chain(below))
             .filter_map(|(id, result)| (result == Err(Errno::PERM)).then_some(id))
             .filter(|id| Process::read(id).is_some_and(|it| !it.is_zombie))

@@ -285,7 +285,7 @@ impl Run {
             _ if number == self.plan.stop_signal => self.forward_stop(),
             Some(Signal::INT | Signal::QUIT) => self.signal_group(number),
             Some(signal) => {
-                self.descendants.signal_leader(signal);
+                self.descendants.signal_server(signal);
                 self.descendants.signal_leader(Signal::CONT);
             }
             None => {}

@@ -14,6 +14,9 @@ pub(super) struct Process {
     pub(super) parent: i32,
     pub(super) group: i32,
     pub(super) session: i32,
+    /// The signals that it ignores and that it catches. Bit 0 is signal 1.
+    ignored: u64,
+    caught: u64,
     /// Distinguishes processes that had the same id.
     start_ticks: u64,
 }
@@ -25,20 +28,36 @@ impl Process {
         let stat = String::from_utf8_lossy(&stat);
         let (id, after_name) = (stat.split_once(' ')?.0, stat.rsplit_once(')')?.1);
         let fields = Vec::from_iter(after_name.split_whitespace());
+        let mask = |index: usize| {
+            fields
+                .get(index)
+                .and_then(|it| it.parse().ok())
+                .unwrap_or(0)
+        };
         Some(Self {
             id: Pid::from_raw(id.parse().ok()?)?,
             is_zombie: *fields.first()? == "Z",
             parent: fields.get(1)?.parse().ok()?,
             group: fields.get(2)?.parse().ok()?,
             session: fields.get(3)?.parse().ok()?,
+            ignored: mask(30),
+            caught: mask(31),
             start_ticks: fields.get(19)?.parse().ok()?,
         })
     }
 
-    /// Sends SIGKILL, unless the id now belongs to another process. Reuse is possible because the
+    pub(super) fn ignores(self, signal: Signal) -> bool {
+        self.ignored & (1 << (signal.as_raw() - 1)) != 0
+    }
+
+    pub(super) fn catches(self, signal: Signal) -> bool {
+        self.caught & (1 << (signal.as_raw() - 1)) != 0
+    }
+
+    /// Sends a signal, unless the id now belongs to another process. Reuse is possible because the
     /// process may not be our child, so its parent can reap it at any time.
-    pub(super) fn kill(self) -> Result<()> {
-        kill_if(self.id, || {
+    pub(super) fn signal(self, signal: Signal) -> Result<()> {
+        signal_if(self.id, signal, || {
             Self::read(self.id).is_some_and(|now| now.start_ticks == self.start_ticks)
         })
     }
@@ -69,21 +88,21 @@ pub(super) fn below(roots: &[Pid]) -> Vec<Process> {
     found
 }
 
-/// Kills through a pidfd, which keeps referring to the process that `is_same` checked even if its
+/// Signals through a pidfd, which keeps referring to the process that `is_same` checked even if its
 /// id is reused. Falls back to the id on Linux before 5.3, which has no pidfds.
 #[cfg(target_os = "linux")]
-fn kill_if(id: Pid, is_same: impl FnOnce() -> bool) -> Result<()> {
+fn signal_if(id: Pid, signal: Signal, is_same: impl FnOnce() -> bool) -> Result<()> {
     match process::pidfd_open(id, process::PidfdFlags::empty()) {
         _ if !is_same() => Ok(()),
-        Ok(pidfd) => process::pidfd_send_signal(pidfd, Signal::KILL),
-        Err(_) => process::kill_process(id, Signal::KILL),
+        Ok(pidfd) => process::pidfd_send_signal(pidfd, signal),
+        Err(_) => process::kill_process(id, signal),
     }
 }
 
 #[cfg(not(target_os = "linux"))]
-fn kill_if(id: Pid, is_same: impl FnOnce() -> bool) -> Result<()> {
+fn signal_if(id: Pid, signal: Signal, is_same: impl FnOnce() -> bool) -> Result<()> {
     match is_same() {
-        true => process::kill_process(id, Signal::KILL),
+        true => process::kill_process(id, signal),
         false => Ok(()),
     }
 }

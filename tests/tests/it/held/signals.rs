@@ -58,6 +58,21 @@ fn reload_and_log_signals_spare_the_workers_and_wrapper_scripts_still_stop() {
 }
 
 #[test]
+fn a_script_that_ignores_sighup_lets_its_server_reload_but_not_the_workers() {
+    let node = single(&Fleet::new());
+    // A shell cannot catch a signal that it has inherited as ignored.
+    let server = format!("trap \"echo reloaded\" HUP; {IDLE}");
+    let script = format!("trap '' HUP; env --default-signal=HUP sh -c '{server}'; exit 1");
+    for wrapper in WRAPPERS {
+        let web = wrap(&node, wrapper, &script);
+        let worker = web.number("pid", 0);
+        web.signal(Signal::HUP);
+        web.wait_for("reloaded");
+        assert!(is_running(worker), "{wrapper}");
+    }
+}
+
+#[test]
 fn the_stop_signal_replaces_sigterm_and_sigquit_withdraws_the_tags_first() {
     let node = single(&Fleet::new());
     let script = "trap 'exit 3' QUIT; echo pid $$; while :; do sleep 0.1; done";
