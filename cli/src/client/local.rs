@@ -74,6 +74,11 @@ fn forbidden(places: &Places) -> Option<anyhow::Error> {
     Some(exit.into())
 }
 
+/// Whether this user can see a running node on this host.
+pub(crate) async fn any_runs() -> bool {
+    !running_in(Places::of_process().run_dirs()).await.is_empty()
+}
+
 async fn running_in(mut run_dirs: Vec<PathBuf>) -> Vec<Entry> {
     run_dirs.dedup();
     let mut running = Vec::new();

@@ -1,13 +1,15 @@
 //! `convoke maintenance`: takes a node out of service and back, whether or not it is running.
 
 use std::io::Write;
+use std::net::UdpSocket;
+use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use convoke::Maintenance;
 
 use super::{Wanted, config};
 use crate::args::{MaintenanceCommand, StartArgs, StoppedNodeArgs};
-use crate::client::Client;
+use crate::client::{self, Client};
 use crate::escape;
 use crate::exit::{Code, Exit};
 use crate::model::maintenance::{MaintenanceRequest, MaintenanceState};
@@ -25,16 +27,38 @@ pub(super) async fn run(
         MaintenanceCommand::Disable { stopped } => (None, stopped),
     };
     let is_absent = |exit: &Exit| exit.code == Code::NoNode && exit.problem.is_none();
+    let mut absent = None;
     if stopped.config.is_none() && stopped.data_dir.is_none() {
         match wanted.client().await {
-            Err(error) if error.downcast_ref().is_some_and(is_absent) => {}
+            Err(error) if error.downcast_ref().is_some_and(is_absent) => absent = Some(error),
             client => return set_running(&client?, reason, out).await,
         }
     } else if wanted.remote.url.is_some() {
         let message = "--config and --data-dir select a node that is not running: omit --url";
         return Err(Exit::error(Code::Usage, message));
     }
-    set_stopped(stopped, wanted, reason.as_deref(), out)
+    let (dir, is_configured) = data_dir(stopped, wanted)?;
+    if let (Some(error), Some(name)) = (absent, &wanted.node)
+        && !is_configured
+        && !dir.exists()
+        && !may_start_here(name).await
+    {
+        let message = format!(
+            "{error:#}. Nothing has changed: to prepare a first start on this host, pass --data-dir \
+             or --config"
+        );
+        return Err(Exit::error(Code::NoNode, message));
+    }
+    set_stopped(&dir, reason.as_deref(), out)
+}
+
+/// Whether a name that this host has never used is plausibly that of a new node. If it is a typing
+/// error or another host's member, a success would tell the operator that a node is out of service.
+async fn may_start_here(name: &str) -> bool {
+    match name.split_once('@') {
+        Some((_, host)) => UdpSocket::bind((host.trim_matches(['[', ']']), 0)).is_ok(),
+        None => !client::any_runs().await,
+    }
 }
 
 async fn set_running(
@@ -61,12 +85,8 @@ async fn set_running(
     Ok(writeln!(out, "{name} is in maintenance {maintenance}")?)
 }
 
-fn set_stopped(
-    stopped: StoppedNodeArgs,
-    wanted: &Wanted,
-    reason: Option<&str>,
-    out: &mut dyn Write,
-) -> anyhow::Result<()> {
+/// The directory that `start` would use, and whether the configuration has the wanted node's name.
+fn data_dir(stopped: StoppedNodeArgs, wanted: &Wanted) -> anyhow::Result<(PathBuf, bool)> {
     let mut start = StartArgs {
         config: stopped.config,
         data_dir: stopped.data_dir,
@@ -74,13 +94,18 @@ fn set_stopped(
     };
     let mut node = config::load(&start)?.settings.node;
     // As for a running node, the part before the `@` is enough to select the configured one.
-    if (wanted.node.as_deref()).is_some_and(|name| name != node.name.local_part()) {
+    let own = [node.name.local_part(), node.name.as_str()];
+    let is_configured = (wanted.node.as_deref()).is_none_or(|name| own.contains(&name));
+    if !is_configured {
         start.node_name.clone_from(&wanted.node);
         node = config::load(&start)?.settings.node;
     }
     let default = || Places::of_process().data_dir(&node.name);
-    let dir = node.data_dir.clone().unwrap_or_else(default);
-    Maintenance::set_for_next_start(&dir, reason).context("cannot change a stopped node")?;
+    Ok((node.data_dir.clone().unwrap_or_else(default), is_configured))
+}
+
+fn set_stopped(dir: &Path, reason: Option<&str>, out: &mut dyn Write) -> anyhow::Result<()> {
+    Maintenance::set_for_next_start(dir, reason).context("cannot change a stopped node")?;
     let state = reason.map_or("service", |_| "maintenance");
     let dir = dir.to_string_lossy();
     let dir = escape::line(&dir);

@@ -69,3 +69,15 @@ fn it_is_set_on_a_new_volume_and_on_a_stopped_node() {
     node.restart();
     assert_eq!(node.metric("convoke_maintenance"), Ok(0));
 }
+
+#[test]
+fn a_mistyped_name_or_another_hosts_member_is_not_taken_for_a_new_node() {
+    let fleet = Fleet::new();
+    let _running = fleet.start(1);
+    let enable = |name: &str| fleet.convoke(&["maintenance", "enable", "--node", name]);
+    for name in ["mistyped", "convoke@192.0.2.1"] {
+        (enable(name).expect_code(3)).expect_complaint(&["Nothing has changed"]);
+    }
+    enable(&fleet.name(2)).expect_code(0);
+    assert_eq!(fleet.start(2).metric("convoke_maintenance"), Ok(1));
+}
