@@ -128,6 +128,11 @@ impl Campaigns {
         holder.request(Request::Renew).await
     }
 
+    /// Whether a resignation with this id is a request that another client steps down.
+    pub(super) fn is_foreign(&self, grant: &GrantId, id: Option<&str>) -> bool {
+        id.is_none_or(|id| self.holder(grant).is_some_and(|holder| holder.id != id))
+    }
+
     /// Releases the lease if `id` is the holder's. Otherwise only asks the holder to step down.
     pub(super) async fn resign(&self, grant: &GrantId, id: Option<&str>) -> Resignation {
         let Some(holder) = self.holder(grant) else {

@@ -33,6 +33,9 @@ pub(super) struct Hold {
     wanted: Wanted,
     /// `None` until the node has been found.
     client: Option<Client>,
+    /// From the last attempt to find a remote node. The token file may be a pipe, which can be read
+    /// only once.
+    remote: Option<Channel>,
     tags: BTreeMap<String, String>,
     ttl: Duration,
     /// The stream, and the path for updates.
@@ -47,6 +50,7 @@ impl Hold {
         Self {
             wanted: wanted.clone(),
             client: None,
+            remote: None,
             tags,
             ttl,
             open: None,
@@ -129,7 +133,12 @@ impl Hold {
     async fn find(&mut self) -> anyhow::Result<Client> {
         let client = match self.client.clone() {
             Some(client) => client,
-            None => self.wanted.client().await?,
+            None => {
+                let selected = self.wanted.channel().await;
+                let channel = selected.or_else(|error| self.remote.clone().ok_or(error))?;
+                self.remote = matches!(channel, Channel::Remote(_)).then(|| channel.clone());
+                Client::new(channel).await?
+            }
         };
         self.attach(client.clone());
         Ok(client)

@@ -46,7 +46,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     }
     let mut hold = Hold::new(wanted, tags, args.ttl);
     match args.start_without_agent {
-        true => reserve_if_possible(&mut hold).await?,
+        true => reserve_if_possible(&mut hold, wanted).await?,
         false => hold.reserve().await?,
     }
     let node = hold.local_node().map(String::from);
@@ -82,8 +82,13 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
 }
 
 /// Fails only for a mistake in the arguments, or if an agent answers with a refusal. Any other failure
-/// repeats once the command runs, and is reported then.
-async fn reserve_if_possible(hold: &mut Hold) -> anyhow::Result<()> {
+/// repeats once the command runs, and is reported then. That includes a missing token file, because
+/// the agent creates it at its first start.
+async fn reserve_if_possible(hold: &mut Hold, wanted: &Wanted) -> anyhow::Result<()> {
+    let token_file = wanted.remote.token_file.as_deref();
+    if token_file.is_some_and(|file| matches!(file.try_exists(), Ok(false))) {
+        return Ok(());
+    }
     let is_usage = |exit: &Exit| exit.code == Code::Usage;
     let is_answer = |exit: &Exit| exit.code == Code::Refused;
     match timeout(AGENT_WAIT, hold.reserve()).await {

@@ -12,7 +12,7 @@ use futures_util::stream::{self, StreamExt as _};
 use super::Answer;
 use super::extract::Segments;
 use super::parameters::Parameters;
-use crate::api::access::Caller;
+use crate::api::access::{Caller, Role};
 use crate::api::campaigns::{GrantId, Resignation, ask_to_step_down, key_of};
 use crate::api::service::Service;
 use crate::config::cli_lease;
@@ -193,10 +193,16 @@ pub(in crate::api) async fn renew(
 )]
 pub(in crate::api) async fn resign(
     State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
     Segments(name): Segments<String>,
     uri: Uri,
 ) -> Result<StatusCode, Problem> {
     let (grant, id) = grant(&name, &uri)?;
+    if matches!(caller.role, Role::Service) && service.campaigns.is_foreign(&grant, id.as_deref()) {
+        let detail = "this token releases only its own leases: pass the id of the elected event, or \
+                      use the token in http.token_file";
+        return Err(Problem::new(StatusCode::FORBIDDEN, "service-token", detail));
+    }
     match service.campaigns.resign(&grant, id.as_deref()).await {
         Resignation::Requested => Ok(StatusCode::ACCEPTED),
         Resignation::NotHeld if id.is_none() => pass_on(&service.node, &grant).await,

@@ -1,14 +1,14 @@
 //! A service or an agent that runs as a user of its own.
 
 use std::fs;
-use std::os::unix::fs::chown;
+use std::os::unix::fs::{DirBuilderExt as _, chown};
 use std::process::Command;
 
 use convoke_tests::http::Request;
 use convoke_tests::{Fleet, eventually, require, run};
 use rustix::process::Signal;
 
-use super::{signal, wait_for_tags};
+use super::{SERVICE, signal, wait_for_tags};
 use crate::elections::{Process, wrapped};
 
 const NOBODY: u32 = 65534;
@@ -36,8 +36,7 @@ fn as_nobody(prepare: &str, command: &Command) -> Command {
 fn the_manuals_unit_starts_without_the_agent_and_has_no_operator_rights() {
     let fleet = Fleet::new();
     let address = format!("{}:18083", fleet.address(1));
-    let mut node = fleet.launch(1).args(&["--http-listen", &address]).start();
-    assert_eq!(node.terminate().0, Some(0));
+    let launch = fleet.launch(1).args(&["--http-listen", &address]);
     let setting = |key| {
         let unit = unit_of_run().replace("\\\n", " ");
         let mut lines = unit.lines();
@@ -50,7 +49,13 @@ fn the_manuals_unit_starts_without_the_agent_and_has_no_operator_rights() {
     // This is what systemd does for `LoadCredential=`.
     let credential = setting("LoadCredential=");
     let (id, source) = credential.split_once(':').unwrap();
-    let source = node.data_dir().join(source.rsplit('/').next().unwrap());
+    let source = launch.data_dir().join(source.rsplit('/').next().unwrap());
+    // The manual's steps for a host on which the agent has never run.
+    let mut directories = fs::DirBuilder::new();
+    let private = directories.recursive(true).mode(0o700);
+    private.create(launch.data_dir()).unwrap();
+    let out = source.to_str().unwrap();
+    (fleet.convoke(&["secret", "generate", "--token", "--out", out])).expect_code(0);
     let load =
         format!("mount -t tmpfs none /run && install -o {NOBODY} -m 400 {source:?} /run/{id}");
     let line = setting("ExecStart=").replace("${CREDENTIALS_DIRECTORY}", "/run");
@@ -63,7 +68,7 @@ fn the_manuals_unit_starts_without_the_agent_and_has_no_operator_rights() {
     let web = Process::start(&mut as_nobody(&load, &command));
     assert_eq!(web.number("user", 0), u64::from(NOBODY));
     web.wait_for("cannot hold the tags, retrying");
-    node.restart();
+    let node = launch.start();
     wait_for_tags(&node, &node, "http_port=8080 role=web");
 
     let token = fs::read_to_string(source).unwrap();
@@ -72,6 +77,7 @@ fn the_manuals_unit_starts_without_the_agent_and_has_no_operator_rights() {
         "POST /v1/tags",
         "POST /v1/maintenance",
         "POST /v1/elections-floor",
+        "POST /v1/elections/job/resign?token=1",
         "PUT /v1/kv/v1/holds",
         "GET /v1/kv",
         "GET /v1/events",
@@ -107,6 +113,51 @@ fn the_service_token_leads_and_only_the_flag_lets_run_start_without_an_agent() {
         "{remote} lead job --check-tcp {address} -- echo hi"
     ));
     assert_eq!(led.expect_code(0).stdout, "hi\n");
+
+    let leader = Process::lead(
+        &node,
+        "60s",
+        "echo token $CONVOKE_FENCING_TOKEN; exec sleep 600",
+    );
+    let grant = leader.number("token", 0);
+    let line = format!("POST /v1/elections/job/resign?token={grant}&id=0");
+    let token = fs::read_to_string(token).unwrap();
+    let request = Request::new(&line, "").token(token.trim());
+    assert_eq!(request.send(node.http_address()).status, 403);
+}
+
+#[test]
+fn without_an_agent_the_token_may_be_a_pipe_or_not_exist_yet() {
+    let fleet = Fleet::new();
+    let address = format!("{}:18083", fleet.address(1));
+    let launch = fleet.launch(1).args(&["--http-listen", &address]);
+    let command = |file: &str, tag: &str| {
+        let mut command = fleet.command(&["--url", &address, "--token-file", file]);
+        command.args([
+            "run",
+            "--start-without-agent",
+            "--tag",
+            tag,
+            "--",
+            "sh",
+            "-c",
+            SERVICE,
+        ]);
+        command
+    };
+    let file = launch.data_dir().join("http.service-token");
+    let file = file.to_str().unwrap();
+    let first = Process::start(&mut command(file, "a=1"));
+    first.number("pid", 0);
+    let mut node = launch.start();
+    wait_for_tags(&node, &node, "a=1");
+
+    assert_eq!(node.terminate().0, Some(0));
+    let piped = ["bash", "-c", r#"exec "$@" < <(cat "$0")"#, file];
+    let second = Process::start(&mut wrapped(&piped, &command("/dev/stdin", "b=1")));
+    second.wait_for("cannot hold the tags, retrying");
+    node.restart();
+    wait_for_tags(&node, &node, "a=1 b=1");
 }
 
 #[test]
