@@ -5,7 +5,7 @@ pub(crate) mod credentials;
 mod former_names;
 mod start;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ use crate::events::journal::Journal;
 use crate::events::leaders;
 use crate::exit::{Code, Exit};
 use crate::handlers;
+use crate::holders::Holders;
 use crate::logging::{self, LevelHandle};
 use crate::model::Details;
 use crate::model::health::PANICKED;
@@ -110,6 +111,8 @@ struct Agent {
     journal: JoinHandle<()>,
     handlers: handlers::configured::Handlers,
     checks: checks::Configured,
+    holders: Holders,
+    data_dir: PathBuf,
     drain_timeout: Duration,
 }
 
@@ -158,16 +161,23 @@ impl Agent {
         let mut service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         service.dns = dns.as_ref().map(|server| server.metrics.clone());
         let holders = service.holders.clone();
+        // Both come first, so that the API never reports readiness without them.
+        holders.expect_clients(data_dir.clone()).await;
+        let checks = checks::Configured::start(&node, &holders, &settings.checks.0);
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
             Err(error) => {
+                drop(checks);
                 // Leave gracefully, because other members may already know this node.
                 node.shutdown().await;
                 return Err(error);
             }
         };
+        holders.on_listening();
         Ok(Self {
-            checks: checks::Configured::start(&node, &holders, &settings.checks.0),
+            checks,
+            holders,
+            data_dir,
             node,
             discovery,
             epmd,
@@ -333,9 +343,12 @@ impl Agent {
     async fn end(self, is_graceful: bool) {
         let deadline = tokio::time::Instant::now() + self.drain_timeout;
         drop(self.checks);
-        if is_graceful {
-            self.node.drain().await;
-        }
+        let drained = async {
+            if is_graceful {
+                self.node.drain().await;
+            }
+        };
+        tokio::join!(drained, self.holders.record_clients(self.data_dir));
         let _ = tokio::time::timeout_at(deadline, self.handlers.idle()).await;
         let runs = self.handlers.abandon();
         if runs > 0 {

@@ -3,8 +3,11 @@
 //! Each has a [`HeldTags`] guard, and reports the checks that its tags depend on. The agent never
 //! runs a client's check, so the API cannot make it start a program or open a connection.
 
+mod returning;
+
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -14,6 +17,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use self::returning::{Recorded, Returning};
 use crate::model::holds::{
     CheckReport, CheckState, CheckStatus, EXPIRY_GRACE, HoldUpdate, bounded, show_tags,
 };
@@ -21,9 +25,6 @@ use crate::model::rfc3339;
 
 /// How long after its start the node's readiness waits for the first results of its checks.
 const FIRST_RESULTS_WAIT: Duration = Duration::from_secs(60);
-/// The time after the node's start in which the clients of its previous process open their holds
-/// again. `run` tries ten times a second.
-const CLIENTS_WAIT: Duration = Duration::from_secs(1);
 
 type Tags = BTreeMap<String, String>;
 
@@ -37,6 +38,7 @@ pub(crate) struct Holders {
     started: Instant,
     /// Has a receiver for each check whose first result the readiness waits for.
     first_results: watch::Sender<()>,
+    returning: Arc<Mutex<Returning>>,
 }
 
 /// A handle to one holder. Dropping it withdraws the holder's tags, and removes its checks from the status.
@@ -54,6 +56,10 @@ struct Entry {
     /// Tags from before a reload, which are held while the holder's check is starting.
     inherited: Option<HeldTags>,
     is_active: bool,
+    /// `None` for a configured check.
+    client: Option<Recorded>,
+    /// The holder's latest reports, from which `checks` is derived.
+    reports: Vec<CheckReport>,
     checks: Vec<CheckStatus>,
     updated: Arc<Notify>,
 }
@@ -65,7 +71,29 @@ impl Holders {
             entries: Arc::default(),
             started: Instant::now(),
             first_results: watch::Sender::new(()),
+            returning: Arc::default(),
         }
+    }
+
+    /// Makes [`Self::awaited`] wait for the clients that the previous process has recorded.
+    pub(crate) async fn expect_clients(&self, data_dir: PathBuf) {
+        let read = tokio::task::spawn_blocking(move || Returning::read(&data_dir)).await;
+        *self.returning() = read.unwrap_or_default();
+    }
+
+    /// Starts the time that clients have to reconnect.
+    pub(crate) fn on_listening(&self) {
+        self.returning().on_listening(Instant::now());
+    }
+
+    /// Returns a future that records, for the next process, the clients that hold tags now.
+    pub(crate) fn record_clients(&self, data_dir: PathBuf) -> impl Future<Output = ()> + use<> {
+        let entries = self.lock();
+        let active = (entries.values()).filter(|it| it.is_active && !it.tags.is_empty());
+        returning::record(
+            data_dir,
+            active.filter_map(|it| it.client.clone()).collect(),
+        )
     }
 
     /// Makes [`Self::awaited`] wait for a check, until the result is dropped.
@@ -74,25 +102,49 @@ impl Holders {
     }
 
     /// Why a node that has just started may lack tags that it had before. `with_clients` also allows
-    /// for the clients of the API, of which the node cannot know.
-    pub(crate) fn awaited(&self, with_clients: bool) -> Option<&'static str> {
+    /// for the clients of the API.
+    pub(crate) fn awaited(&self, with_clients: bool) -> Option<String> {
         let age = self.started.elapsed();
         if age < FIRST_RESULTS_WAIT && !self.first_results.is_closed() {
-            return Some("its health checks have no result yet");
+            return Some("its health checks have no result yet".into());
         }
-        (with_clients && age < CLIENTS_WAIT)
-            .then_some("it has just started, and held tags may still return")
+        (self.returning().awaited(Instant::now())).filter(|_| with_clients)
     }
 
-    /// Adds an inactive holder, or fails if the tags cannot be held.
-    pub(crate) fn try_open(&self, tags: Tags) -> Result<Holder, ServiceError> {
+    /// Adds an inactive holder for a client, or fails if the tags cannot be held.
+    pub(crate) fn try_open(
+        &self,
+        tags: Tags,
+        ttl: Option<Duration>,
+    ) -> Result<Holder, ServiceError> {
         let held = self.node.reserve_tags(tags.clone())?;
-        Ok(self.insert(tags, Ok(held)))
+        Ok(self.insert(tags.clone(), Ok(held), Some(Recorded { tags, ttl })))
     }
 
     /// Adds an inactive holder. Its checks are blocked for as long as the tags cannot be held.
     pub(crate) fn open(&self, tags: Tags) -> Holder {
-        self.insert(tags.clone(), self.node.reserve_tags(tags))
+        self.insert(tags.clone(), self.node.reserve_tags(tags), None)
+    }
+
+    /// Runs a change of the plain tags. A check that it unblocks takes over its tags in the same
+    /// update, so a tag moves from `convoke tags set` into a check without a gap.
+    pub(crate) async fn unblocking<T>(&self, change: impl Future<Output = T>) -> T {
+        if self.lock().values().all(|it| it.held.is_ok()) {
+            return change.await;
+        }
+        let changes = async {
+            let output = change.await;
+            let mut entries = self.lock();
+            for entry in entries.values_mut().filter(|it| it.held.is_err()) {
+                entry.held = self.node.reserve_tags(entry.tags.clone());
+                if let Ok(held) = &entry.held {
+                    held.set_active(entry.is_active);
+                }
+                entry.derive_checks();
+            }
+            output
+        };
+        self.node.batch_tag_changes(changes).await
     }
 
     /// Applies the update at once, and returns a future that waits until the node's view shows it.
@@ -109,7 +161,8 @@ impl Holders {
             entry.held = self.node.reserve_tags(entry.tags.clone());
         }
         if let Some(reports) = update.checks {
-            entry.checks = reports.into_iter().map(|it| entry.status(it)).collect();
+            entry.reports = reports;
+            entry.derive_checks();
         }
         let was_active = entry.is_active;
         entry.is_active = update.active.unwrap_or(was_active);
@@ -117,6 +170,9 @@ impl Holders {
         held.inspect(|held| held.set_active(entry.is_active));
         if !entry.is_starting() {
             entry.inherited = None;
+            if entry.client.is_some() && (entry.is_active || !entry.checks.is_empty()) {
+                self.returning().on_returned(&entry.tags);
+            }
         }
         let applied = held.filter(|_| entry.is_active != was_active);
         let applied = applied.map(HeldTags::applied);
@@ -142,7 +198,12 @@ impl Holders {
         checks
     }
 
-    fn insert(&self, tags: Tags, held: Result<HeldTags, ServiceError>) -> Holder {
+    fn insert(
+        &self,
+        tags: Tags,
+        held: Result<HeldTags, ServiceError>,
+        client: Option<Recorded>,
+    ) -> Holder {
         // The id is random, so that an update from before a restart finds no holder.
         let id = format!("{:016x}", RandomState::new().hash_one(()));
         let updated = Arc::<Notify>::default();
@@ -151,6 +212,8 @@ impl Holders {
             held,
             inherited: None,
             is_active: false,
+            client,
+            reports: Vec::new(),
             checks: Vec::new(),
             updated: updated.clone(),
         };
@@ -160,6 +223,12 @@ impl Holders {
             holders: self.clone(),
             updated,
         }
+    }
+
+    fn returning(&self) -> MutexGuard<'_, Returning> {
+        self.returning
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
@@ -243,6 +312,10 @@ impl Drop for Holder {
 }
 
 impl Entry {
+    fn derive_checks(&mut self) {
+        self.checks = (self.reports.iter().map(|it| self.status(it.clone()))).collect();
+    }
+
     fn is_starting(&self) -> bool {
         (self.checks.iter()).any(|it| it.state == CheckState::Starting.as_str())
     }

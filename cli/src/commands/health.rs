@@ -7,6 +7,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use tokio::time::{sleep, timeout};
 
 use super::Wanted;
+use super::lead::report;
 use crate::args::HealthArgs;
 use crate::exit::{Code, Exit};
 
@@ -17,11 +18,11 @@ pub(super) async fn run(
     wanted: &Wanted,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let report = match args.wait.filter(|limit| !limit.is_zero()) {
+    let result = match args.wait.filter(|limit| !limit.is_zero()) {
         Some(limit) => wait(args, wanted, limit).await?,
         None => check(args, wanted).await?,
     };
-    Ok(writeln!(out, "{report}")?)
+    Ok(writeln!(out, "{result}")?)
 }
 
 async fn check(args: &HealthArgs, wanted: &Wanted) -> anyhow::Result<String> {
@@ -30,9 +31,12 @@ async fn check(args: &HealthArgs, wanted: &Wanted) -> anyhow::Result<String> {
         HealthArgs {
             safe_to_stop: true, ..
         } => ("/v1/safe-to-stop", "safe to stop"),
-        HealthArgs { wait: Some(_), .. } => ("/readyz?holds=true", "ready"),
         _ => ("/readyz", "ready"),
     };
+    ask(wanted, path, condition).await
+}
+
+async fn ask(wanted: &Wanted, path: &str, condition: &str) -> anyhow::Result<String> {
     let node = wanted.channel().await?;
     let body = node.text(path).await;
     let body = body.with_context(|| format!("{node} is not {condition}"))?;
@@ -43,23 +47,35 @@ async fn check(args: &HealthArgs, wanted: &Wanted) -> anyhow::Result<String> {
     Ok(format!("{node} is {condition}."))
 }
 
+/// A wait for readiness also waits for held tags, but does not fail for them: a script may be waiting
+/// in order to start their holder.
 async fn wait(args: &HealthArgs, wanted: &Wanted, limit: Duration) -> anyhow::Result<String> {
     let is_usage = |exit: &Exit| exit.code == Code::Usage;
     let mut last = anyhow!("the node did not respond");
+    let mut ready = None;
     let retry = async {
         loop {
-            match check(args, wanted).await {
+            let mut outcome = check(args, wanted).await;
+            ready = outcome.as_ref().ok().cloned();
+            if ready.is_some() && !args.live && !args.safe_to_stop {
+                outcome = ask(wanted, "/readyz?holds=true", "settled").await;
+            }
+            match outcome {
                 Err(error) if !error.downcast_ref().is_some_and(is_usage) => last = error,
-                outcome => return outcome,
+                outcome => return outcome.map(drop),
             }
             sleep(RETRY_INTERVAL).await;
         }
     };
-    let outcome = timeout(limit, retry).await;
-    outcome.map_err(|_| {
+    match timeout(limit, retry).await {
+        Ok(outcome) => outcome?,
+        Err(_) if ready.is_some() => report(&format!("warning: after {limit:?}, {last:#}")),
+        Err(_) => {}
+    }
+    ready.ok_or_else(|| {
         Exit::error(
             Code::Timeout,
             format!("timed out after {limit:?}: {last:#}"),
         )
-    })?
+    })
 }

@@ -40,14 +40,15 @@ pub(in crate::api) async fn open_hold(
         return Err(Problem::malformed(detail));
     }
     let permit = service.streams.acquire(caller.role)?;
-    let holder = service.holders.try_open(request.tags)?;
+    let ttl = request.ttl_ms.map(Duration::from_millis);
+    let holder = service.holders.try_open(request.tags, ttl)?;
     let id = holder.id.clone();
     let update = HoldUpdate {
         active: request.active.or(Some(true)),
         checks: None,
     };
     apply(&service, &id, update).await?;
-    let ended = holder.ended(request.ttl_ms.map(Duration::from_millis));
+    let ended = holder.ended(ttl);
     let events = stream::iter([HoldEvent::Opened { id }])
         .chain(stream::once(ended).map(|reason| HoldEvent::Ended { reason }));
     let frames = events.map(|event| (Event::default(), event));

@@ -39,7 +39,7 @@ pub(in crate::api) async fn live(State(service): State<Service>) -> Result<&'sta
 
 /// Check readiness
 #[utoipa::path(get, path = "/readyz", security(()), params(
-    ("holds" = Option<bool>, Query, description = "Also require that the clients of `/v1/holds` have had a second to reconnect since the node's start"),
+    ("holds" = Option<bool>, Query, description = "Also require that the clients of `/v1/holds` have reconnected, or had the time to, since the node's start"),
 ), responses(
     (status = 200, description = "The node has reached its cluster, has quorum, the cluster's keys and the first results of its checks, and is not stopping", body = String),
     (status = 503, description = "The node is not ready; `detail` gives the reason"),
@@ -56,7 +56,7 @@ pub(in crate::api) async fn ready(
     match Health::of(&service.node)
         .reason
         .or_else(|| not_ready(&service))
-        .or_else(|| service.holders.awaited(with_clients).map(Into::into))
+        .or_else(|| service.holders.awaited(with_clients))
     {
         Some(reason) => Err(Problem::new(
             StatusCode::SERVICE_UNAVAILABLE,

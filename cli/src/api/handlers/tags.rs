@@ -37,7 +37,9 @@ pub(in crate::api) async fn update_tags(
     let delete = request.delete.into_iter().map(|key| (key, None));
     let set = (request.set.into_iter()).map(|(key, value)| (key, Some(value)));
     let changes: Vec<_> = delete.chain(set).collect();
-    Ok(Json(service.node.update_tags(changes).await?))
+    let updated = service.node.update_tags(changes);
+    service.holders.unblocking(updated).await?;
+    Ok(Json(service.node.tags()))
 }
 
 /// Get the members that own a key, primary first

@@ -1,10 +1,11 @@
-//! SIGHUP applies tags, checks and handlers.
+//! SIGHUP applies tags, checks and handlers, and a restart waits for held tags.
 
 use std::fs;
 
 use convoke_tests::{Fleet, Node, eventually};
+use rustix::process::Signal;
 
-use super::{wait_for_check, wait_for_tags};
+use super::{SERVICE, run, wait_for_check, wait_for_tags};
 
 fn start(fleet: &Fleet, config: &str) -> Node {
     let file = fleet.folder().join("node.toml");
@@ -161,4 +162,47 @@ fn a_tag_is_never_missing_when_it_moves_or_its_check_changes() {
     answer("f", "false");
     reload(&fleet, &node, &check("web", "f", 81));
     wait_for_tags(&node, &node, "");
+}
+
+#[test]
+fn a_blocked_check_takes_over_a_deleted_tag_without_a_gap() {
+    let fleet = Fleet::new();
+    let node = start(&fleet, "");
+    node.convoke(&["tags", "set", "role=web"]).expect_code(0);
+    let check = "[node.checks.web]\ncommand = 'echo probed'\ninterval = '1h'\ntimeout = '1m'\n\
+                 passes = 1\ntags = ['role=web']\n";
+    reload(&fleet, &node, check);
+    wait_for_check(&node, "web", "blocked", "already set");
+    node.convoke(&["tags", "delete", "role"]).expect_code(0);
+    wait_for_check(&node, "web", "passing", "probed");
+    wait_for_tags(&node, &node, "role=web");
+
+    // This time the check has passed before the tag is deleted.
+    node.convoke(&["tags", "set", "v=1"]).expect_code(0);
+    reload(&fleet, &node, &check.replace("role=web", "v=1"));
+    wait_for_tags(&node, &node, "v=1");
+    let own = || node.api().json("/v1/status").unwrap()["members"][0].take();
+    let before = own();
+    node.convoke(&["tags", "delete", "v"]).expect_code(0);
+    assert_eq!(node.api().get("/v1/tags").unwrap(), r#"{"v":"1"}"#);
+    assert_eq!(own()["incarnation"], before["incarnation"]);
+}
+
+#[test]
+fn after_a_restart_the_wait_lasts_until_a_stalled_run_has_its_tags_again() {
+    let fleet = Fleet::new();
+    let mut node = start(&fleet, "cluster.expect = 1");
+    let web = run(&node, "--tag role=web --ttl 1h", SERVICE);
+    wait_for_tags(&node, &node, "role=web");
+    web.signal(Signal::STOP);
+    assert_eq!(node.terminate().0, Some(0));
+    node.restart();
+    eventually("it is ready", || node.ready());
+    let early = node.convoke(&["health", "--wait", "5s"]);
+    (early.expect_code(0)).expect_complaint(&["[role=web] has not reconnected"]);
+
+    web.signal(Signal::CONT);
+    let waited = node.convoke(&["health", "--wait", "30s"]);
+    assert_eq!(waited.expect_code(0).stderr, "");
+    assert_eq!(node.api().get("/v1/tags").unwrap(), r#"{"role":"web"}"#);
 }

@@ -1,0 +1,121 @@
+//! The holds that a restarted agent waits for before it reports that its tags are back.
+//!
+//! A stopping agent records which tags its clients hold, and the next one waits until each of them has
+//! returned. The record never sets a tag. A crash and the releases up to 0.1.3 write none, so all
+//! clients also get a fixed time.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io, thread};
+
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
+use tracing::warn;
+
+use super::Tags;
+use crate::model::holds::show_tags;
+
+/// The check of the data directory takes a name with the prefix `tags.json` for a node's own file.
+const FILE: &str = "tags.json.held";
+/// The time that all clients get. `run` tries ten times a second.
+const UNRECORDED_WAIT: Duration = Duration::from_secs(1);
+/// The wait for a recorded hold that has no TTL.
+const RECORDED_WAIT_DEFAULT: Duration = Duration::from_secs(10);
+const RECORDED_WAIT_MAX: Duration = Duration::from_secs(60);
+/// How long a stop waits for the disk.
+const WRITE_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct Returning {
+    /// Since when the API accepts connections.
+    listening: Option<Instant>,
+    expected: Vec<Recorded>,
+}
+
+/// A client's active hold.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Recorded {
+    pub(super) tags: Tags,
+    /// A client that stays silent for this long would have lost its tags without the restart too.
+    pub(super) ttl: Option<Duration>,
+}
+
+impl Returning {
+    /// Blocks.
+    pub(super) fn read(data_dir: &Path) -> Self {
+        let path = data_dir.join(FILE);
+        let read = fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?));
+        let expected = read.unwrap_or_else(|error| {
+            if error.kind() != io::ErrorKind::NotFound {
+                warn!("ignoring {}: {error}", path.display());
+            }
+            Vec::new()
+        });
+        Self {
+            listening: None,
+            expected,
+        }
+    }
+
+    pub(super) fn on_listening(&mut self, now: Instant) {
+        self.listening = Some(now);
+    }
+
+    pub(super) fn on_returned(&mut self, tags: &Tags) {
+        self.expected.retain(|it| it.tags != *tags);
+    }
+
+    /// Why held tags may still return.
+    pub(super) fn awaited(&self, now: Instant) -> Option<String> {
+        let age = self.listening.map_or(Duration::ZERO, |since| now - since);
+        let wait = |it: &Recorded| (it.ttl.unwrap_or(RECORDED_WAIT_DEFAULT)).min(RECORDED_WAIT_MAX);
+        match self.expected.iter().find(|it| age < wait(it)) {
+            Some(hold) => Some(format!(
+                "the holder of [{}] has not reconnected since the restart",
+                show_tags(&hold.tags)
+            )),
+            None => (age < UNRECORDED_WAIT)
+                .then(|| "it has just started, and held tags may still return".into()),
+        }
+    }
+}
+
+/// Replaces the record. It is not synced, because no client outlives a power loss.
+pub(super) async fn record(data_dir: PathBuf, holds: Vec<Recorded>) {
+    let (path, (reply, written)) = (data_dir.join(FILE), oneshot::channel());
+    let write = move || match holds.is_empty() {
+        true if !path.exists() => Ok(()),
+        true => fs::remove_file(path),
+        false => fs::write(path, serde_json::to_vec(&holds)?),
+    };
+    let outcome = async {
+        // Unlike a blocking task, a thread that hangs on the disk does not delay the exit.
+        thread::Builder::new().spawn(move || drop(reply.send(write())))?;
+        let outcome = timeout(WRITE_WAIT, written).await?;
+        outcome.map_err(io::Error::other)?
+    };
+    if let Err(error) = outcome.await {
+        warn!("cannot write {FILE}, so the next start may not wait for held tags: {error}");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hold_that_never_returns_is_awaited_for_its_ttl_from_when_the_api_listens() {
+        let secs = Duration::from_secs;
+        for (ttl, limit) in [(None, 10), (Some(secs(3)), 3), (Some(secs(3600)), 60)] {
+            let tags = Tags::from([("a".into(), "1".into())]);
+            let mut returning = Returning::default();
+            returning.expected.push(Recorded { tags, ttl });
+            let listening = Instant::now() + secs(100);
+            assert!(returning.awaited(listening).is_some());
+            returning.on_listening(listening);
+            assert!(returning.awaited(listening + secs(limit - 1)).is_some());
+            assert_eq!(returning.awaited(listening + secs(limit)), None);
+        }
+    }
+}
