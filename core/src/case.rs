@@ -43,8 +43,8 @@ pub struct Finding {
 /// Nodes of different releases exchange these values, so the order of the variants is fixed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum What {
-    /// The member did not respond to this node, which now suspects it. The exception is
-    /// [`What::CRASH_HINT`].
+    /// The member did not respond to this node, which now suspects it. The exceptions are
+    /// [`What::CRASH_HINT`] and [`What::host_check`].
     Silent {
         /// How this node checked the member.
         way: Way,
@@ -151,6 +151,27 @@ impl What {
         way: Way::Knock,
         refused: false,
     };
+
+    /// This node checked whether the host of a suspect, `member`, accepts a TCP connection.
+    ///
+    /// For the same reason as [`What::CRASH_HINT`], this is no variant of its own. It is a probe with
+    /// the member as the only relay, which no other entry is.
+    pub fn host_check(member: &NodeName, answered: bool) -> Self {
+        let host = |is_listed: bool| Vec::from_iter(is_listed.then(|| member.clone()));
+        Self::Silent {
+            way: Way::Probe {
+                heard_nothing: host(answered),
+                said_nothing: host(!answered),
+            },
+            refused: false,
+        }
+    }
+
+    /// If this entry about `member` is a [host check](What::host_check), whether the host answered.
+    pub fn host_answered(&self, member: &NodeName) -> Option<bool> {
+        let is_it = |&answered: &bool| *self == Self::host_check(member, answered);
+        [true, false].into_iter().find(is_it)
+    }
 }
 
 /// How this node checked a member that did not respond.

@@ -41,8 +41,6 @@ const IDLE_LATENESS: Duration = Duration::from_millis(2);
 /// A patience up to this long counts as zero, however low `suspicion_min` is. Such a wait for the
 /// CPU is ordinary.
 const PATIENCE_MIN: Duration = Duration::from_secs(3);
-/// A host that is always busy still detects a silent member after this time.
-const PATIENCE_MAX: Duration = Duration::from_secs(60);
 /// Shorter delays are ordinary jitter, however low `probe_timeout_min` is.
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// Time between two dials, per unit of slowdown.
@@ -132,17 +130,22 @@ impl Overload {
         self.lateness.saturating_sub(IDLE_LATENESS)
     }
 
+    /// The part of a local delay that exceeds the usual wait for the CPU.
+    pub(crate) fn beyond_usual(&self, delay: Duration) -> Duration {
+        delay.saturating_sub(self.lateness)
+    }
+
     /// Whether the node is slowed, or usually waits for the CPU.
     pub(crate) fn is_busy(&self) -> bool {
         self.is_slowed() || self.lateness >= BUSY_LATENESS
     }
 
     /// For how long a running member may be silent, if it waits for the CPU as the local node does.
-    /// Zero if the usual suspicion timeout covers that.
+    /// Zero if the usual suspicion timeout covers that, and at most `suspicion_max`.
     pub(crate) fn patience(&self, config: &Config) -> Duration {
         let patience = self.lateness_peak.saturating_sub(IDLE_LATENESS) * PATIENCE_TURNS;
         match patience > config.suspicion_min.max(PATIENCE_MIN) {
-            true => patience.min(PATIENCE_MAX),
+            true => patience.min(config.suspicion_max),
             false => Duration::ZERO,
         }
     }
@@ -353,7 +356,7 @@ mod tests {
 
     #[test]
     fn patience_follows_the_wait_for_the_cpu_and_ends_after_it() {
-        for (late, patience) in [(0, 0), (4, 0), (22, 19), (150, 60)] {
+        for (late, patience) in [(0, 0), (4, 0), (12, 9), (150, 12)] {
             let mut overload = Overload::default();
             (0..100).for_each(|_| overload.on_timer(&CONFIG, Duration::from_millis(late)));
             assert_eq!(overload.patience(&CONFIG).as_secs(), patience, "{late} ms");

@@ -11,6 +11,8 @@
 //!
 //! The proofs are keying material exported from a gossip connection between the two (RFC 8446 §7.5),
 //! so each side knows the process at the other end without a further handshake.
+//!
+//! The same port serves host checks, which only test whether a suspect's kernel accepts a connection.
 
 mod listener;
 mod observer;
@@ -30,11 +32,14 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 pub(crate) use self::listener::Listener;
 pub(crate) use self::observer::Observer;
 use crate::reachability::socket::source;
+use crate::runtime::timeout::within;
 
 /// Sent first, so that an observer sends nothing to another program that has the port.
 const BANNER: [u8; 16] = *b"convoke-hints/1\n";
 /// Time limit for connecting and for the exchange of proofs.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time limit for a host check. It allows for one lost packet, which TCP sends again after a second.
+const HOST_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Idle time before a TCP keepalive. Keepalives keep the connection in NAT tables, which may drop
 /// it after four minutes, and end it if the peer's host is gone. The kernel sends them without
 /// waking the process.
@@ -75,8 +80,24 @@ pub(crate) async fn connect(local: IpAddr, to: SocketAddr) -> io::Result<TcpStre
     }
     match stream.read_u64().await? == digest(stream.local_addr()?) {
         true => Ok(stream),
-        false => Err(io::Error::other("a proxy or source NAT is on the path")),
+        false => Err(io::Error::other(Proxied)),
     }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("a proxy or source NAT is on the path")]
+struct Proxied;
+
+/// Whether the peer's kernel accepts a connection, which it does even while the process is frozen.
+pub(crate) async fn is_accepted(local: IpAddr, to: SocketAddr) -> bool {
+    let connect = async {
+        let _descriptor = descriptor()?;
+        let socket = bind((source(local, to), 0).into())?;
+        // Close with a reset, which leaves no state behind on this host.
+        SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
+        socket.connect(to).await
+    };
+    matches!(within(HOST_CHECK_TIMEOUT, connect).await, Some(Ok(_)))
 }
 
 /// A hash of a connection's source address. The member sends it after the banner, so that the

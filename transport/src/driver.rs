@@ -50,9 +50,11 @@ const BATCH_MAX: usize = 256;
 const BEFORE_TIMERS_MAX: usize = 64 * BATCH_MAX;
 /// A timer that is this late indicates that the process was paused.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// After a pause, the driver sleeps in steps of this length while the socket readers catch up.
+/// After a pause this long, the driver sleeps while the socket readers catch up. After a shorter one it
+/// only yields: the cause may be late timers, and each sleep would then be as late.
+const LONG_PAUSE: Duration = Duration::from_millis(500);
 const CATCH_UP_STEP: Duration = Duration::from_millis(2);
-const CATCH_UP_STEPS_MIN: u32 = 2;
+const CATCH_UP_STEPS_MIN: u32 = 3;
 const CATCH_UP_STEPS_MAX: u32 = 25;
 /// Time between two sweeps of the connection pool, if the driver is awake anyway.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -180,7 +182,7 @@ impl Driver {
         let now = self.shared.now();
         if let Some(deadline) = self.deadline.filter(|deadline| *deadline <= now) {
             if now - deadline >= PAUSE_MIN {
-                self.catch_up(inputs).await;
+                self.catch_up(inputs, now - deadline).await;
             } else {
                 self.handle_queued(inputs, BEFORE_TIMERS_MAX);
             }
@@ -203,9 +205,12 @@ impl Driver {
     }
 
     /// Handles the packets that arrived during a pause, until a step passes without input.
-    async fn catch_up(&mut self, inputs: &mut mpsc::Receiver<Input>) {
+    async fn catch_up(&mut self, inputs: &mut mpsc::Receiver<Input>, pause: Duration) {
         for step in 0..CATCH_UP_STEPS_MAX {
-            tokio::time::sleep(CATCH_UP_STEP).await;
+            match pause >= LONG_PAUSE {
+                true => tokio::time::sleep(CATCH_UP_STEP).await,
+                false => tokio::task::yield_now().await,
+            }
             let taken = self.handle_queued(inputs, BEFORE_TIMERS_MAX);
             if taken == 0 && step + 1 >= CATCH_UP_STEPS_MIN {
                 return;
@@ -255,6 +260,7 @@ impl Driver {
             }
             Input::PortClosed(contact) => self.engine.handle_refused(now, &contact),
             Input::CrashHint(contact) => self.engine.handle_crash_hint(now, &contact),
+            Input::HostChecked(at, answered) => self.engine.handle_host_check(now, &at, answered),
             Input::HungUp(contact) => self.engine.handle_hung_up(now, &contact),
             Input::Prepared => {
                 if self.caller.on_prepared() {

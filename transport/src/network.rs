@@ -28,7 +28,7 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// If the address cannot be bound. Return [`io::ErrorKind::AddrInUse`] for a port in use.
     fn bind(&self, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>>;
 
-    /// Whether a port check or a reset probe, and its reply, may pass between two gossip addresses.
+    /// Whether a port check, a host check or a reset probe, and its reply, may pass between two gossip addresses.
     /// Default `true`.
     ///
     /// These probes test whether a peer's process is running. They use sockets of their own, so an

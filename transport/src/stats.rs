@@ -1,6 +1,7 @@
 //! A node's counters and gauges. [`metrics`](crate::metrics) has their Prometheus form.
 
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use convoke_core::{Event, Stats};
 
@@ -18,6 +19,9 @@ pub struct NodeStats {
     /// The current factor by which overload control stretches timeouts and intervals, from 1 (no
     /// overload) to 32.
     pub slowdown: u32,
+    /// How late the engine's timers currently are, on average: see
+    /// [`Engine::timer_lateness`](convoke_core::Engine::timer_lateness).
+    pub timer_lateness: Duration,
     /// Gossip connections that are currently open.
     pub connections: u64,
     /// Members to which this node currently holds a TCP connection for crash hints, up to four.
@@ -37,7 +41,7 @@ pub struct NodeStats {
     /// Gossip packets dropped before sending, because a queue or buffer was full or a dial took too
     /// long.
     pub sends_dropped: u64,
-    /// Port checks that were skipped because too many were in progress.
+    /// Port checks and host checks that were skipped because too many were in progress.
     #[doc(alias = "port check")]
     pub knocks_dropped: u64,
     /// Received gossip packets that could not be decoded.

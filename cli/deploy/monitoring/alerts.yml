@@ -115,6 +115,14 @@ groups:
           summary: "{{ $labels.instance }} keeps being paused"
           runbook: cli/docs/runbook.md#convokefrequentstalls
 
+      - alert: ConvokeTimersLate
+        expr: avg_over_time(convoke_timer_lateness_seconds[5m]) >= 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} waits for the CPU: its timers are 10 ms late or more"
+          runbook: cli/docs/runbook.md#convoketimerslate
+
       - alert: ConvokeFlapping
         expr: increase(convoke_refutations_total[15m]) > 5
         for: 5m

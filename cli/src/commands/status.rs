@@ -163,6 +163,9 @@ fn write_health(health: &Health, out: &mut dyn Write) -> io::Result<()> {
     {
         writeln!(out, "UNHEALTHY:   {}", escape::line(reason))?;
     }
+    if let Some(warning) = health.lateness_warning() {
+        writeln!(out, "Warning:     {warning}")?;
+    }
     match health.log_lines_dropped {
         0 => Ok(()),
         count => writeln!(

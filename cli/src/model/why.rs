@@ -100,24 +100,37 @@ impl Account {
         }
         findings.sort_by(|(a, by_a), (b, by_b)| (a.at, by_a).cmp(&(b.at, by_b)));
         let known = member.is_some() || !findings.is_empty();
-        known.then(|| Self {
+        let findings = findings.into_iter();
+        let findings = findings.map(|(told, by)| Found::of(told, &by, &node));
+        known.then_some(Self {
+            findings: findings.collect(),
             node,
             member,
             asked,
-            findings: findings.into_iter().map(Found::of).collect(),
         })
     }
 }
 
 impl Found {
-    fn of((told, node): (Testimony, NodeName)) -> Self {
+    fn of(told: Testimony, node: &NodeName, about: &NodeName) -> Self {
         let found = Self {
             at: rfc3339(told.at),
             node: node.to_string(),
             incarnation: told.incarnation.0,
             ..Self::default()
         };
-        let found = found.with(told.what);
+        let found = match told.what.host_answered(about) {
+            Some(answered) => Self {
+                finding: if answered {
+                    "host_answered"
+                } else {
+                    "host_silent"
+                }
+                .to_owned(),
+                ..found
+            },
+            None => found.with(told.what),
+        };
         Self {
             description: describe::describe(&found),
             ..found

@@ -105,8 +105,7 @@ impl AntiEntropy {
 
 fn schedule(cx: &mut Context<'_>, due: Option<Instant>, lag: Duration) {
     if let Some(due) = due {
-        let due = due + lag + cx.overload.extra(cx.config.reconcile_interval / 2);
-        cx.timers.set(Timer::Sync, due.max(cx.now));
+        cx.timers.set(Timer::Sync, (due + lag).max(cx.now));
     }
 }
 

@@ -146,11 +146,6 @@ impl Declarations {
             failed.accusers = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
             return Some(Received::Decided(Decision::Accept { failed, from }));
         }
-        // In a mass failure the record probably reflects a declaration that this node missed. Skip
-        // the confirmation probe, which would waste a dial.
-        if seen.is_mass_failure(cx.now) && !self.may_be_remote(cx, suspects, &[from]) {
-            return Some(self.hold(cx, seen, suspects, failed, from));
-        }
         Some(Received::Verify(failed))
     }
 

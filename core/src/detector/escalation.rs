@@ -75,15 +75,14 @@ pub(super) fn notify(cx: &mut Context<'_>, id: NodeId, suspicion: &mut Suspicion
 /// the only members that cannot reach the suspect.
 pub(super) fn on_timer(
     cx: &mut Context<'_>,
-    seen: &mut Observations,
+    seen: &Observations,
     id: NodeId,
     suspicion: &mut Suspicion,
 ) {
-    if !suspicion.detoured && seen.paths.try_detour(cx.config.cut_window, cx.now) {
-        suspicion.detoured = true;
+    if !std::mem::replace(&mut suspicion.detoured, true) {
         detour(cx, seen, id, suspicion);
     }
-    if ask_more_observers(cx, seen, id, suspicion) || !suspicion.detoured {
+    if ask_more_observers(cx, seen, id, suspicion) {
         cx.timers.set(Timer::Escalate(id), cx.now + step(cx));
     }
 }

@@ -10,7 +10,7 @@ use super::decision::Decision;
 use super::observations::Observations;
 use super::report::{Report, Source};
 use super::suspects::{Expiry, Suspects};
-use super::{escalation, patience, peers};
+use super::{escalation, peers};
 use crate::case::{Way, What};
 use crate::context::Context;
 use crate::member::Life;
@@ -193,7 +193,7 @@ impl Investigations {
     pub(super) fn on_escalation_timer(
         &mut self,
         cx: &mut Context<'_>,
-        seen: &mut Observations,
+        seen: &Observations,
         id: NodeId,
     ) {
         let suspicion = self.suspects.get_mut(id);
@@ -231,13 +231,7 @@ impl Investigations {
             .confirmations
             .on_timer(cx, seen, &mut self.suspects, id)?;
         let (life, refused) = (failed.life, seen.ports.is_refused(id, failed.started));
-        let is_patient = patience::with_each(cx, seen, &self.suspects) > cx.config.suspicion_min;
-        let reason = match failed.reason {
-            // On a busy host, one missed reply proves nothing, so only suspect the member.
-            Reason::Declaration { refused: false } if !refused && is_patient => Reason::Report,
-            reason => reason,
-        };
-        match reason {
+        match failed.reason {
             Reason::Report => {
                 let source = Source::Local(Way::Trial);
                 let report = Report {
@@ -282,6 +276,16 @@ impl Investigations {
             .is_some()
     }
 
+    pub(super) fn take_host_check(&mut self) -> Option<NodeId> {
+        self.suspects.take_host_check()
+    }
+
+    pub(super) fn on_host_answered(&mut self, id: NodeId) {
+        if let Some(suspicion) = self.suspects.get_mut(id) {
+            suspicion.on_host_answered();
+        }
+    }
+
     /// Ends the suspicion and the confirmation probe of a member.
     pub(super) fn close(&mut self, cx: &mut Context<'_>, seen: &mut Observations, id: NodeId) {
         self.suspects.close(cx, id);
@@ -305,8 +309,8 @@ impl Investigations {
     }
 
     /// See [`Suspects::extend`].
-    pub(super) fn extend(&mut self, cx: &mut Context<'_>, lost: Duration) {
-        self.suspects.extend(cx, lost);
+    pub(super) fn extend(&mut self, cx: &mut Context<'_>, seen: &Observations, lost: Duration) {
+        self.suspects.extend(cx, seen, lost);
     }
 
     pub(super) fn sweep(&mut self, cx: &Context<'_>) {

@@ -14,7 +14,7 @@
 //!    no longer live.
 //! 3. The detector declares a failure only after a recent probe of its own went unanswered.
 //! 4. Time in which the local node was paused or received nothing does not count against others.
-//! 5. While the local node waits for the CPU, it gives others more time, since they may be waiting too.
+//! 5. While the local node waits for the CPU, it gives more time to a suspect whose host still answers.
 //!
 //! Sources: SWIM §4.1 to §4.3; Lifeguard §IV.
 
@@ -48,7 +48,7 @@ use std::time::Duration;
 use crate::case::{Way, What};
 use crate::config::Config;
 use crate::context::{Context, Purpose, Request, Timer};
-use crate::member::Life;
+use crate::member::{Life, Member};
 use crate::message::{Ack, Contact, Failed, Ping, PingRequest, Rumor, SeqNo, Suspect};
 use crate::name::NodeId;
 use crate::output::Class;
@@ -98,9 +98,9 @@ impl Detector {
         self.hints = Hints::default();
     }
 
-    /// Expires old entries. `has_votes` is true if voting decides the node's quorum.
-    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, has_votes: bool) {
-        self.seen.has_votes = has_votes;
+    /// Expires old entries. See [`Observations::has_ample_quorum`].
+    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, has_ample_quorum: bool) {
+        self.seen.has_ample_quorum = has_ample_quorum;
         self.seen.ports.sweep(cx.now);
         self.investigations.sweep(cx);
         self.declarations.sweep(cx);
@@ -167,11 +167,6 @@ impl Detector {
         self.seen.may_be_cut_off(cx)
     }
 
-    /// See [`patience::postponed`].
-    pub(crate) fn postponed(&self, cx: &Context<'_>) -> Vec<NodeId> {
-        patience::postponed(cx, &self.seen, self.suspects())
-    }
-
     /// Whether a suspect kept sending without refuting, which suggests a one-way partition.
     pub(crate) fn spoke_without_refuting(&self, id: NodeId) -> bool {
         let suspicion = self.suspects().get(id);
@@ -192,6 +187,11 @@ impl Detector {
 
     pub(crate) fn check_port(&mut self, cx: &mut Context<'_>, id: NodeId) {
         self.seen.ports.start(cx, id);
+    }
+
+    /// The next suspect whose host is to be checked.
+    pub(crate) fn take_host_check(&mut self) -> Option<NodeId> {
+        self.investigations.take_host_check()
     }
 
     /// Starts as many queued confirmation probes as may run.
@@ -357,6 +357,20 @@ impl Detector {
         }
     }
 
+    pub(crate) fn on_host_checked(&mut self, cx: &mut Context<'_>, at: &Contact, answered: bool) {
+        let member = cx.roster.member(at.id());
+        let is_silent = |it: &&Member| it.suspected || it.is_failed();
+        let Some(member) = member.filter(|it| is_silent(it) && it.profile.address == at.address)
+        else {
+            return;
+        };
+        let what = What::host_check(&at.name, answered);
+        cx.record(at.id(), member.standing.life, what);
+        if answered {
+            self.investigations.on_host_answered(at.id());
+        }
+    }
+
     /// Handles the refusal of a port check.
     pub(crate) fn on_port_closed(
         &mut self,
@@ -411,7 +425,7 @@ impl Detector {
 
     /// Whether overload explains a late reply.
     fn expects_delays(&self, cx: &Context<'_>) -> bool {
-        cx.overload.is_slowed() || !patience::with_one(cx, &self.seen).is_zero()
+        cx.overload.is_slowed() || !patience::length(cx, &self.seen).is_zero()
     }
 
     /// Drops the suspicion of a member that answered late.
@@ -561,7 +575,10 @@ impl Detector {
     }
 
     pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
-        self.seen.awareness.worsen(1);
+        // Timers that are always this late do not make the node's probes fail.
+        if cx.overload.beyond_usual(stall) >= cx.config.stall_min {
+            self.seen.awareness.worsen(1);
+        }
         self.seen.awareness.on_stall(stall, cx.now);
         self.extend_deadlines(cx, stall);
     }
@@ -578,7 +595,7 @@ impl Detector {
             };
             started.map_or(Duration::ZERO, |started| now.since(started).min(lost))
         });
-        self.investigations.extend(cx, lost);
+        self.investigations.extend(cx, &self.seen, lost);
     }
 
     #[cfg(feature = "sim")]

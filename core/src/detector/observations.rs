@@ -22,8 +22,8 @@ pub(super) struct Observations {
     pub(super) paths: Paths,
     pub(super) history: History,
     pub(super) ports: PortChecks,
-    /// Whether votes decide the node's quorum.
-    pub(super) has_votes: bool,
+    /// Whether votes decide the node's quorum, and a few more failures would not end it.
+    pub(super) has_ample_quorum: bool,
     /// When a probe last ended while `lacks_witnesses` was true.
     lacked_witnesses: Option<Instant>,
     /// When the mass failure seen in gossip ends.
@@ -48,7 +48,7 @@ impl Observations {
             paths: Paths::default(),
             history: History::default(),
             ports: PortChecks::default(),
-            has_votes: false,
+            has_ample_quorum: false,
             lacked_witnesses: None,
             mass_failure_until: None,
         }

@@ -5,12 +5,9 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::name::NodeId;
-use crate::time::Instant;
 
 /// Maximum number of peers in each table.
 const PEERS_MAX: usize = 1024;
-/// Number of unsuccessful detours after which no more are tried for a while.
-const DETOURS_FAILED_MAX: usize = 2;
 /// The inverse weight of one probe in the loss estimate.
 const LOSS_WEIGHT: f64 = 32.0;
 /// Loss estimate above which the network counts as lossy.
@@ -26,8 +23,6 @@ pub(super) struct Paths {
     round_trips: BTreeMap<NodeId, RoundTrip>,
     /// For each target, the relay that last reached it.
     relays: BTreeMap<NodeId, NodeId>,
-    /// The start times of the detours since a relay last succeeded.
-    detours: Vec<Instant>,
     loss: f64,
     /// The moving average of the round-trip times to all peers.
     round_trip: Duration,
@@ -87,7 +82,6 @@ impl Paths {
     }
 
     pub(super) fn on_relayed_ack(&mut self, target: NodeId, relay: NodeId) {
-        self.detours.clear();
         if self.relays.len() < PEERS_MAX || self.relays.contains_key(&target) {
             self.relays.insert(target, relay);
         }
@@ -95,17 +89,6 @@ impl Paths {
 
     pub(super) fn last_relay(&self, target: NodeId) -> Option<NodeId> {
         self.relays.get(&target).copied()
-    }
-
-    /// Returns whether a detour is worth trying, and counts it if so. After several detours have
-    /// failed within `window`, the suspects are probably unreachable for everyone.
-    pub(super) fn try_detour(&mut self, window: Duration, now: Instant) -> bool {
-        self.detours.retain(|&at| now.since(at) < window);
-        let allowed = self.detours.len() < DETOURS_FAILED_MAX;
-        if allowed {
-            self.detours.push(now);
-        }
-        allowed
     }
 
     /// Adds the outcome of one direct ping to the loss estimate.
@@ -143,7 +126,6 @@ impl Paths {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::context::fixture::at;
 
     const MS: Duration = Duration::from_millis(1);
     const PEER: NodeId = NodeId(1);
@@ -180,15 +162,5 @@ mod tests {
         assert!(paths.is_lossy());
         (0..200).for_each(|_| paths.sample_loss(false));
         assert!(!paths.is_lossy());
-    }
-
-    #[test]
-    fn failed_detours_block_more_until_one_succeeds_or_they_age() {
-        let mut paths = Paths::default();
-        let tries = |paths: &mut Paths, secs: u64| paths.try_detour(6000 * MS, at(secs * 1000));
-        assert_eq!([0, 1, 2].map(|s| tries(&mut paths, s)), [true, true, false]);
-        paths.on_relayed_ack(PEER, NodeId(9));
-        let allowed = [2, 2, 7, 8].map(|s| tries(&mut paths, s));
-        assert_eq!(allowed, [true, true, false, true]);
     }
 }

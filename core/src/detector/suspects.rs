@@ -79,6 +79,12 @@ impl Suspects {
         suspicions.filter_map(move |(id, it)| (now.since(it.since()) >= time).then_some(*id))
     }
 
+    /// The next suspect whose host is to be checked.
+    pub(super) fn take_host_check(&mut self) -> Option<NodeId> {
+        let mut suspicions = self.suspicions.iter_mut();
+        suspicions.find_map(|(&id, it)| it.take_host_check().then_some(id))
+    }
+
     /// Starts a suspicion that has no reporter yet.
     pub(super) fn open(&mut self, cx: &mut Context<'_>, id: NodeId, life: Life) {
         cx.prepare_observers(self.len());
@@ -126,10 +132,19 @@ impl Suspects {
         }
     }
 
-    /// Gives each suspect back the time in which the local node could not have heard it.
-    pub(super) fn extend(&mut self, cx: &mut Context<'_>, lost: Duration) {
-        let earliest = cx.now + cx.config.probe_interval;
+    /// Gives each suspect back the time in which the local node could not have heard it. After a long
+    /// time, each also gets a probe interval from now. After a short one it must not, or a node whose
+    /// timers are all late would never declare a failure.
+    pub(super) fn extend(&mut self, cx: &mut Context<'_>, seen: &Observations, lost: Duration) {
+        let is_patient = !patience::with_suspects(cx, seen, self).is_zero();
+        let interval = cx.config.probe_interval;
+        let earliest = cx.now + interval * u32::from(lost >= interval);
         for (&id, suspicion) in &mut self.suspicions {
+            // The usual wait for the CPU excuses only a suspect that may be waiting too.
+            let lost = match is_patient && suspicion.host_answered() {
+                true => lost,
+                false => cx.overload.beyond_usual(lost),
+            };
             suspicion.extend(cx.now.since(suspicion.since()).min(lost));
             let deadline = deadline(cx, &self.flaps, id, suspicion);
             cx.timers.set(Timer::Suspicion(id), deadline.max(earliest));
@@ -154,13 +169,17 @@ impl Suspects {
         let unconfirmed = reporters < failure_quorum(cx) || lacks_witnesses;
         let wait = unconfirmed_wait(cx.config);
         let too_soon = now.since(since) < wait || seen.history.was_refuted_within(wait, now);
-        let must_wait = unconfirmed && present > OBSERVERS_MAX * 2 && too_soon;
+        // A suspect that this node has not probed is probed first, so that a healthy one can refute.
+        let was_probed = suspicion.probe_failed.is_some();
+        let must_wait = unconfirmed && was_probed && present > OBSERVERS_MAX * 2 && too_soon;
         let connected = seen
             .awareness
             .may_declare(since, refused, present, cx.config, now);
         // Recompute the deadline, because the slowdown may have begun after the timer was set.
         let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
-        let may_be_starved = !refused && now.since(since) < patience::with_each(cx, seen, self);
+        let may_be_starved = !refused
+            && suspicion.host_answered()
+            && now.since(since) < patience::with_suspects(cx, seen, self);
         let is_overloaded = is_early || may_be_starved || cx.overload.is_saturated(now);
         if !connected && cx.requests.is_idle_for(cx.config.silence_min, now) {
             // A node whose neighbors start all probes gets no reply unless it asks for one.

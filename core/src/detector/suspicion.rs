@@ -47,6 +47,7 @@ pub(super) struct Suspicion {
     pub(super) detoured: bool,
     /// Whether the local node had a crash hint, a refused port check and no ack.
     pub(super) conclusive: bool,
+    host: Host,
     /// When the suspect's last packet arrived.
     spoke: Option<Instant>,
     reporters: Vec<NodeId>,
@@ -58,6 +59,14 @@ pub(super) struct Suspicion {
     observers: Vec<NodeId>,
 }
 
+/// The state of the check whether the suspect's host accepts a TCP connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Host {
+    Unasked,
+    Asked,
+    Answered,
+}
+
 impl Suspicion {
     pub(super) fn new(life: Life, observers: Vec<NodeId>, now: Instant) -> Self {
         Self {
@@ -67,6 +76,7 @@ impl Suspicion {
             probe_failed: None,
             detoured: false,
             conclusive: false,
+            host: Host::Unasked,
             spoke: None,
             reporters: Vec::new(),
             refused: Vec::new(),
@@ -109,6 +119,23 @@ impl Suspicion {
     pub(super) fn is_refused(&self, config: &Config) -> bool {
         let enough = usize::from(config.verdict_quorum).min(self.observers.len());
         self.refused.len() >= enough.max(1)
+    }
+
+    /// Whether a host check is due, which it is once, unless a closed port explains the silence.
+    pub(super) fn take_host_check(&mut self) -> bool {
+        let is_due = self.host == Host::Unasked && self.refused.is_empty();
+        if is_due {
+            self.host = Host::Asked;
+        }
+        is_due
+    }
+
+    pub(super) fn on_host_answered(&mut self) {
+        self.host = Host::Answered;
+    }
+
+    pub(super) fn host_answered(&self) -> bool {
+        self.host == Host::Answered
     }
 
     pub(super) fn was_refused(&self, by: NodeId) -> bool {

@@ -18,10 +18,10 @@ use crate::time::Instant;
 const AGREEING_MIN: usize = 3;
 /// Maximum rumors per flush: about twenty datagrams per recipient. The rest wait for the next flush.
 const FLUSH_RUMORS_MAX: usize = 256;
-/// The fanout of routine updates, and the minimum fanout of declarations in a mass failure. With
-/// one successor on each of two rings, every member gets two copies over independent paths.
+/// The fanout of routine updates. With one successor on each of two rings, every member gets two
+/// copies over independent paths.
 pub(super) const FANOUT_MIN: usize = 2;
-/// Number of retransmissions skipped for a rumor with a reduced fanout. Each duplicate received
+/// Number of retransmissions skipped for a routine update. Each duplicate received
 /// saves a retransmission, and such a rumor gets fewer duplicates.
 pub(super) const RETRANSMITS_SKIPPED: usize = 2;
 /// The urgency of the local node's own profile; `JOIN` is that of other profiles. Lower is more urgent.
@@ -90,11 +90,6 @@ impl Backlog {
         full
     }
 
-    /// Whether no rumor other than the local node's own profile is fresh.
-    pub(super) fn has_only_own(&self) -> bool {
-        self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
-    }
-
     /// Whether all fresh rumors are profiles of live members.
     pub(super) fn has_only_joins(&self) -> bool {
         let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);
@@ -112,29 +107,21 @@ impl Backlog {
     ) -> Vec<Fresh> {
         self.pacing.on_flush(config.gossip_interval, now);
         let fresh = self.queue.take_fresh(FLUSH_RUMORS_MAX);
-        // No fingerprint reflects the `heard` flag, so a declaration with that flag keeps its full
-        // fanout.
         let is_failure = |rumor: &Rumor| matches!(rumor, Rumor::Failed(failed) if !failed.heard);
-        let failures = fresh.iter().filter(|(rumor, ..)| is_failure(rumor)).count();
+        let failures = fresh.iter().filter(|(rumor, _)| is_failure(rumor)).count();
         if failures > 0 {
-            self.pacing
-                .on_failures_flushed(config, failures, members, now);
+            self.pacing.on_failures_flushed(failures, members, now);
         }
-        let mass_failure = self.pacing.is_mass_failure(now);
-        let fresh = fresh.into_iter().map(|(rumor, from, duplicates)| {
-            let reduced = if self.queue.is_routine(&rumor) {
-                Some(fanout.min(FANOUT_MIN))
-            } else {
-                let reduced = fanout.saturating_sub(1 + usize::from(duplicates));
-                (mass_failure && is_failure(&rumor)).then_some(reduced.max(FANOUT_MIN))
-            };
-            if reduced.is_some() {
+        let fresh = fresh.into_iter().map(|(rumor, from)| {
+            let mut fanout = fanout;
+            if self.queue.is_routine(&rumor) {
+                fanout = fanout.min(FANOUT_MIN);
                 (0..RETRANSMITS_SKIPPED).for_each(|_| self.queue.count_duplicate(&rumor));
             }
             Fresh {
                 rumor,
                 from,
-                fanout: reduced.unwrap_or(fanout),
+                fanout,
             }
         });
         fresh.collect()

@@ -16,7 +16,6 @@ use crate::context::{Context, Timer};
 use crate::marker::{Marker, is_supported_by};
 use crate::member::Member;
 use crate::members::{Rings, distinct};
-use crate::message::Rumor;
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -78,8 +77,7 @@ impl Dissemination {
             true => Duration::ZERO,
             false => self.batching_delay(cx),
         };
-        let profile = Rumor::Alive(cx.local.profile().clone());
-        let alone = (self.backlog.pacing()).flush_at(&profile, hold, cx.now, cx.rng);
+        let alone = self.backlog.pacing().flush_at(hold, cx.now, cx.rng);
         match cx.timers.at(Timer::Flush) {
             Some(batch) if hold.is_zero() => batch.min(alone),
             batch => batch.unwrap_or(alone),

@@ -121,7 +121,7 @@ impl Dissemination {
 
     /// How much longer than usual member lists may differ because rumors are batched.
     pub(crate) fn lag(&self, now: Instant) -> Duration {
-        self.backlog.pacing().lag(now) + self.churn.delay(now) * HOPS
+        self.churn.delay(now) * HOPS
     }
 
     /// When the current mass failure ends. The value changes only in [`Self::flush`].
@@ -158,7 +158,7 @@ impl Dissemination {
         // near the minimum.
         if hold.is_zero() || !cx.timers.is_set(Timer::Flush) {
             cx.timers
-                .set_by(Timer::Flush, pacing.flush_at(&rumor, hold, cx.now, cx.rng));
+                .set_by(Timer::Flush, pacing.flush_at(hold, cx.now, cx.rng));
         }
         let (id, compact) = (rumor.id(), traits.restated.then(|| rumor.clone()));
         let dropped = self
@@ -219,11 +219,6 @@ impl Dissemination {
     /// Sends the fresh rumors. A `lossy` network gets one more recipient.
     pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
-        // The seed announces a joiner, so the joiner's own profile can wait.
-        let hold = self.bootstrap.until().filter(|&until| until > cx.now);
-        if let Some(until) = hold.filter(|_| self.backlog.has_only_own()) {
-            return cx.timers.set(Timer::Flush, until);
-        }
         let fanout = cx.config.fanout.saturating_add(lossy.into());
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
@@ -247,8 +242,8 @@ impl Dissemination {
         }
     }
 
-    /// Whether a flush counts as churn. One with declarations does not, because they have their own
-    /// pacing. One with only refutations counts only on a busy host.
+    /// Whether a flush counts as churn. One with declarations does not, because they do not
+    /// wait. One with only refutations counts only on a busy host.
     fn is_churn(&self, cx: &Context<'_>, fresh: &[Fresh]) -> bool {
         let rumors = || fresh.iter().map(|fresh| &fresh.rumor);
         let is_update = |rumor| !self.backlog.queue().is_restated(rumor);

@@ -153,14 +153,13 @@ impl Queue {
         queued.is_some_and(|queued| queued.is(rumor) && queued.is_restated())
     }
 
-    /// Takes up to `max` fresh rumors by urgency and age, each with its sender and duplicate
-    /// count.
-    pub(super) fn take_fresh(&mut self, max: usize) -> Vec<(Rumor, Option<NodeId>, u8)> {
+    /// Takes up to `max` fresh rumors by urgency and age, each with its sender.
+    pub(super) fn take_fresh(&mut self, max: usize) -> Vec<(Rumor, Option<NodeId>)> {
         let fresh = self.order.ranks.range(..Rank::FIRST_DUE).take(max);
         let fresh: Vec<_> = fresh.map(|(_, &id)| id).collect();
         let taken = fresh.into_iter().filter_map(|id| {
             let queued = self.change(id, |queued| queued.fresh = false)?;
-            Some((queued.rumor.clone(), queued.from, queued.sent))
+            Some((queued.rumor.clone(), queued.from))
         });
         taken.collect()
     }

@@ -42,6 +42,26 @@ impl Engine {
         self.detector.on_crash_hint(&mut self.shared.at(now), at);
     }
 
+    /// The next suspect whose host to check: open a TCP connection to its gossip address, close it, and
+    /// call [`Engine::handle_host_check`]. Poll this after every input. A node that waits for the CPU
+    /// gives more time only to a suspect whose host answered.
+    pub fn poll_host_check(&mut self) -> Option<Contact> {
+        while self.config().crash_hints {
+            let (id, roster) = (self.detector.take_host_check()?, &self.shared.roster);
+            let member = roster.member(id);
+            if member.is_some_and(|it| is_current_release(&it.profile.version)) {
+                return roster.contact(id);
+            }
+        }
+        None
+    }
+
+    /// Reports whether a host accepted the connection of a [host check](Self::poll_host_check).
+    pub fn handle_host_check(&mut self, now: Instant, at: &Contact, answered: bool) {
+        self.detector
+            .on_host_checked(&mut self.shared.at(now), at, answered);
+    }
+
     /// Reports that a member closed its connection because it considers this node failed. If that
     /// member then fails probes, the partition is one-way.
     pub fn handle_hung_up(&mut self, now: Instant, by: &Contact) {

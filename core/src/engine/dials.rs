@@ -1,5 +1,7 @@
 //! The dial budget: which connections an overloaded node may open, and how long it waits for them.
 
+use std::time::Duration;
+
 use super::Engine;
 use crate::output::{Class, Target};
 use crate::time::Instant;
@@ -9,6 +11,13 @@ impl Engine {
     /// of two from 1 (no overload) to 32.
     pub fn slowdown(&self) -> u32 {
         self.shared.overload.factor()
+    }
+
+    /// How late the node's timers have recently been, on average. One timer counts for at most
+    /// [`Config::probe_timeout_min`](crate::Config::probe_timeout_min), or 0.1 s if that is more. Up
+    /// to 2 ms is normal, and more shows that the process waits for the CPU.
+    pub fn timer_lateness(&self) -> Duration {
+        self.shared.overload.lateness()
     }
 
     /// Whether the node is new and still waits for its seeds. It takes a seed's silence as a sign

@@ -434,8 +434,8 @@ impl Engine {
         self.shared.overload.sweep(now);
         self.shared.requests.sweep(now);
         self.shared.outbox.sweep(now);
-        let has_votes = self.quorum.is_voting();
-        self.detector.sweep(&mut self.shared.at(now), has_votes);
+        let is_ample = self.quorum.voting().is_some_and(|it| it.is_ample());
+        self.detector.sweep(&mut self.shared.at(now), is_ample);
         self.dissemination.sweep(now);
         self.sweep_formation(now);
         self.sweep_sides(now);

@@ -219,12 +219,6 @@ impl Engine {
         if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
             self.vote(now, VotingState::on_neighbours_silent);
         }
-        let postponed = self.detector.postponed(&self.shared.at(now));
-        if !postponed.is_empty() {
-            self.vote(now, |voting, fleet| {
-                voting.on_declarations_postponed(fleet, &postponed);
-            });
-        }
         // Pass no neighbors while the rings are stale or the node is slowed or bootstrapping,
         // because contacting them would open new connections. A later sweep is soon enough.
         let rings = &self.shared.rings;

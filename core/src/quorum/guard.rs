@@ -2,9 +2,8 @@
 //!
 //! A minority must lose quorum within `quorum_overlap_max`, and a slowed detector takes longer than
 //! that to find all unreachable members. A slowed node therefore gives up quorum at the first signs of
-//! a partition. A busy host postpones failure declarations, so it relies on another sign: an overdue
-//! vote, which the whole side learns about. Withholding quorum does not change the voter set, so quorum
-//! returns without a vote, and no split-brain policy applies.
+//! a partition. Withholding quorum does not change the voter set, so quorum returns without a vote, and
+//! no split-brain policy applies.
 
 use super::Evidence;
 use crate::config::QuorumRule;
@@ -17,18 +16,12 @@ const UNRESPONSIVE_MIN: usize = 3;
 /// A node hears of every failure in the cluster, so failures suggest a partition only if at least `1 /
 /// FAILED_ONE_IN` of the members are unresponsive.
 const FAILED_ONE_IN: usize = 50;
-/// How many times a node may have to wait for the CPU before its whole side has noticed a partition.
-const TURNS_TO_NOTICE: u32 = 300;
 
 #[derive(Debug, Default)]
 pub(super) struct Guard {
     withholds: bool,
     /// When the node was last slowed.
     slowed: Option<Instant>,
-    /// The last time that the node's CPU delay was too long for it to notice a partition in time.
-    starved: Option<Instant>,
-    /// Since when it has known that a vote is overdue.
-    overdue: Option<Instant>,
     /// The number of failed members, and when it last grew.
     failed: (usize, Instant),
     /// The number of failed members before the current series of failures.
@@ -40,9 +33,8 @@ impl Guard {
         self.withholds
     }
 
-    /// Decides whether to withhold quorum. `is_overdue` means that this side is late with the vote that
-    /// would prove its quorum.
-    pub(super) fn update(&mut self, cx: &Context<'_>, evidence: Evidence<'_>, is_overdue: bool) {
+    /// Decides whether to withhold quorum.
+    pub(super) fn update(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
         let (present, failed) = (cx.roster.present(), cx.roster.failed());
         let window = cx.config.quorum_overlap_max();
         let is_slowed = cx.overload.is_slowed();
@@ -56,29 +48,18 @@ impl Guard {
             self.failed.1
         };
         self.failed = (failed, grew);
-        self.failed_before = match was_slowed && cx.now.since(grew) < window {
+        self.failed_before = match cx.now.since(grew) < window {
             true => self.failed_before.min(failed),
             false => failed,
         };
-
-        if cx.overload.lateness() >= window / TURNS_TO_NOTICE {
-            self.starved = Some(cx.now);
-        }
-        let was_starved = (self.starved).is_some_and(|at| cx.now.since(at) < window / 2);
-        // When a partition heals, the majority inherits the minority's overdue vote and needs time to
-        // complete it. An overdue vote therefore counts as a sign only after `suspicion_min`.
-        self.overdue = is_overdue.then(|| self.overdue.unwrap_or(cx.now));
-        let stays_overdue =
-            (self.overdue).is_some_and(|at| cx.now.since(at) >= cx.config.suspicion_min);
 
         let members = present + failed;
         let unresponsive = evidence.suspects + failed - self.failed_before;
         // The slowdown may end before the detector has found the rest of the unreachable members.
         let still_lags = is_slowed || (was_slowed && self.withholds);
         let has_signs = (still_lags && evidence.suspects >= UNRESPONSIVE_MIN)
-            || was_starved
-            || (stays_overdue && !cx.overload.patience(cx.config).is_zero())
-            || (failed > self.failed_before
+            || (was_slowed
+                && failed > self.failed_before
                 && unresponsive >= UNRESPONSIVE_MIN.max(members / FAILED_ONE_IN));
         // In a small cluster the node probes every member itself, and needs no declarations.
         let is_large = members > OBSERVERS_MAX + 1;

@@ -196,8 +196,7 @@ impl Quorum {
 
     /// Computes quorum without an event.
     pub(crate) fn initialize(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
-        let is_overdue = self.outcome().is_some_and(|it| it.overdue);
-        self.guard.update(cx, evidence, is_overdue);
+        self.guard.update(cx, evidence);
         self.held =
             !self.guard.withholds() && Rule::choose(cx, evidence, self.voting()).has_quorum();
     }

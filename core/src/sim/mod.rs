@@ -23,6 +23,7 @@
 //! random fault schedules and checks invariants.
 
 pub mod baseline;
+mod burden;
 pub mod chaos;
 mod check;
 mod connection;
@@ -33,6 +34,7 @@ mod dial;
 mod differences;
 mod elections;
 mod hint;
+mod host_check;
 mod ledger;
 mod network;
 mod node;
@@ -47,6 +49,7 @@ mod voting;
 mod watch;
 mod world;
 
+pub use burden::Burden;
 pub use check::{Checks, Invariant, Violation};
 pub use convoke::{Fleet, Memory};
 pub use cpu::{Machine, SharedHost};

@@ -31,7 +31,9 @@ pub struct Network {
     pub cuts_reject: bool,
     /// Whether ICMP is dropped, so that no port check is refused.
     pub icmp_blocked: bool,
-    /// Whether TCP is dropped, so that there are no crash hints.
+    /// Whether failed links still pass host checks, like a firewall that drops only UDP.
+    pub cuts_pass_tcp: bool,
+    /// Whether TCP is dropped, so that there are no crash hints or host checks.
     pub tcp_blocked: bool,
     /// The probability that a datagram is duplicated, from 0 to 1.
     pub repeated: f64,
@@ -111,6 +113,7 @@ impl Network {
             refusals_forged: false,
             cuts_reject: false,
             icmp_blocked: false,
+            cuts_pass_tcp: false,
             tcp_blocked: false,
             repeated: 0.0,
             held_up: 0.0,

@@ -10,6 +10,7 @@ use std::hash::BuildHasherDefault;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use super::burden::Burden;
 use super::check::Checks;
 use super::connection::Connections;
 use super::cpu::{Cores, Machine, SharedHost};
@@ -17,6 +18,7 @@ use super::delivery::Flight;
 use super::dial::Dial;
 use super::elections::Term;
 use super::hint::Hint;
+use super::host_check::HostCheck;
 use super::ledger::Ledger;
 use super::network::Network;
 use super::node::{Life, Node, Process, Received, SOCKET_PACKETS_MAX, Stopped, hold};
@@ -51,6 +53,9 @@ pub struct World<P: Protocol> {
     pub machine: Machine,
     /// The host that all processes share, if [`Machine::cores`] is set. Default `None`.
     pub host: Option<SharedHost>,
+    /// What delays the processes on hosts of their own. The nodes take these in turn, so a single
+    /// entry applies to all. Default empty.
+    pub burdens: Vec<Burden>,
     /// The size of each socket's receive buffer, in packets. Further packets are dropped. Default
     /// [`SOCKET_PACKETS_MAX`].
     pub socket_packets_max: usize,
@@ -76,6 +81,8 @@ pub struct World<P: Protocol> {
     pub(super) port_checks: fastrand::Rng,
     /// A separate generator for crash hints, for the same reason.
     pub(super) hints: fastrand::Rng,
+    /// A separate generator for host checks.
+    pub(super) host_checks: fastrand::Rng,
     pub(super) queue: Queue<Scheduled<P>>,
     pub(super) cores: Cores,
     pub(super) connections: Connections,
@@ -117,6 +124,8 @@ pub(super) enum Scheduled<P: Protocol> {
     Refused(PortCheck),
     /// A crash hint reaches an observer.
     Hint(Hint),
+    /// A host check ends.
+    HostCheck(HostCheck),
     /// A process learns that a peer closed their connection.
     PeerClosed {
         node: usize,
@@ -137,6 +146,7 @@ impl<P: Protocol> World<P> {
             network: Network::new(rng.u64(..)),
             machine: Machine::default(),
             host: None,
+            burdens: Vec::new(),
             socket_packets_max: SOCKET_PACKETS_MAX,
             through_codec: true,
             keeps_events: true,
@@ -155,6 +165,7 @@ impl<P: Protocol> World<P> {
             wakes: fastrand::Rng::with_seed(!seed),
             port_checks: fastrand::Rng::with_seed(seed.rotate_left(32)),
             hints: fastrand::Rng::with_seed(!seed.rotate_left(16)),
+            host_checks: fastrand::Rng::with_seed(seed.rotate_left(48)),
             trace: seed,
         }
     }
@@ -491,6 +502,7 @@ impl<P: Protocol> World<P> {
             Scheduled::PortCheck(check) => self.answer_port_check(check),
             Scheduled::Refused(check) => self.end_port_check(&check),
             Scheduled::Hint(hint) => self.end_hint(&hint),
+            Scheduled::HostCheck(check) => self.end_host_check(&check),
             Scheduled::PeerClosed { node, life, by } => self.on_peer_closed(node, life, by),
         }
     }
@@ -508,6 +520,7 @@ impl<P: Protocol> World<P> {
         if !std::mem::replace(&mut process.is_waking, true) {
             self.spend_on_host(node, |host| host.wake);
         }
+        self.throttle(node);
         let process = self.nodes[node].process_mut();
         // Queued packets are read before timers run.
         let busy = process.busy_until > now || (process.reads() && !process.inbox.is_empty());
@@ -528,7 +541,7 @@ impl<P: Protocol> World<P> {
     /// Passes a packet to a process: at once if processing is free, or else through its receive
     /// buffer.
     pub(super) fn receive(&mut self, to: usize, received: Received<P>) {
-        let free = self.machine.is_free();
+        let free = self.machine.is_free() && self.burdens.is_empty();
         let process = self.nodes[to].process_mut();
         let life = process.life;
         if process.reads() && free {
@@ -557,6 +570,7 @@ impl<P: Protocol> World<P> {
 
     fn work(&mut self, node: usize, life: Life) {
         let now = self.now;
+        self.throttle(node);
         let Some(process) = self.nodes[node].running(life) else {
             // The process was frozen meanwhile. Resuming it schedules the work again.
             if let Some(process) = &mut self.nodes[node].process {
@@ -633,6 +647,7 @@ impl<P: Protocol> World<P> {
             }
         }
         self.drain_votes(number);
+        self.drain_host_checks(number);
         self.note_elections(number);
         if self.checks {
             self.check(number);
@@ -661,7 +676,7 @@ impl<P: Protocol> World<P> {
         }
         process.wake = wake;
         let life = process.life;
-        if let Some(at) = wake {
+        if let Some(at) = wake.map(|deadline| self.fires_at(node, deadline)) {
             self.queue.schedule(at, Scheduled::Wake { node, life });
         }
     }

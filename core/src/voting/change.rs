@@ -85,12 +85,13 @@ impl Change<'_> {
     }
 
     /// Whether the change to `wanted` only admits new voters, and nothing else calls for a vote.
+    /// A few failed voters do not, since a large fleet always has some.
     pub(super) fn is_growth(&self, wanted: &VoterSet) -> bool {
         let (fleet, policy) = (self.fleet, self.fleet.config.split_brain);
         let is_sound = |voter: &Voter| match fleet.state(voter.id()) {
             _ if fleet.is_removed(voter) || self.dismisses(voter.id()) => false,
             Some(State::Alive) => !fleet.age_decides(wanted) || fleet.restarted(voter).is_none(),
-            Some(State::Left) => wanted.seat(voter.id()).is_some(),
+            Some(State::Left | State::Failed) => wanted.seat(voter.id()).is_some(),
             _ => false,
         };
         !self.renewing
@@ -99,6 +100,7 @@ impl Change<'_> {
             && self.record.set().is_some_and(|set| {
                 set.keep_oldest == (policy == SplitBrain::KeepOldest)
                     && set.voters.iter().all(is_sound)
+                    && !set.is_near_loss(self.healthy(set), set.all())
             })
     }
 

@@ -4,8 +4,7 @@
 //! The tally still counts such a voter. If the other side of a partition chose that successor, this
 //! side's quorum is that of a replaced set. The next vote settles the question, normally within
 //! milliseconds. A side that cannot complete a vote within `suspicion_max` gives up quorum. A node
-//! also asks for such a vote if nearly all of its probes go unanswered, or if a busy host makes it
-//! postpone declarations that quorum may depend on.
+//! also asks for such a vote if nearly all of its probes go unanswered.
 
 use super::fleet::Fleet;
 use crate::time::Instant;

@@ -39,9 +39,6 @@ use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 use leases::Leases;
 
-/// Number of postponed declarations at one node that suggests a partition.
-const POSTPONED_MANY: usize = 3;
-
 #[derive(Debug)]
 pub(crate) struct VotingState {
     record: VoteRecord,
@@ -54,7 +51,7 @@ pub(crate) struct VotingState {
     /// Runs while the tally shows a quorum that is not yet confirmed.
     inquiry: Option<Inquiry>,
     renewal: Renewal,
-    /// Limits how often a node with a bad link or a busy host makes the cluster vote.
+    /// Limits how often a node with a bad link makes the cluster vote.
     demand_after: Instant,
     proposer: Proposer,
     spread: Spread,
@@ -82,8 +79,6 @@ pub(crate) struct Outcome {
     pub(crate) majority: bool,
     /// The member list shows a quorum that the voters have not confirmed.
     pub(crate) doubtful: bool,
-    /// This side was asked to prove its quorum by a vote, and that vote is overdue.
-    pub(crate) overdue: bool,
     /// Another node is known to have this voter set.
     pub(crate) shared: bool,
     /// How long the node should stay, counted from when it began to leave or resign.
@@ -202,6 +197,12 @@ impl VotingState {
 
     pub(crate) fn has_voters(&self) -> bool {
         self.record.set().is_some()
+    }
+
+    /// Whether so many voters are healthy that quorum depends on no few of them.
+    pub(crate) fn is_ample(&self) -> bool {
+        let set = self.record.set();
+        set.is_some_and(|set| !set.is_near_loss(self.tally.healthy(), self.tally.base()))
     }
 
     /// The member version that a voter had when it was voted in.
@@ -377,22 +378,6 @@ impl VotingState {
         }
     }
 
-    /// The detector is postponing the declarations of these suspects, so other nodes still count
-    /// them. Demands a vote if the suspects are many, or if quorum may depend on them.
-    pub(crate) fn on_declarations_postponed(&mut self, fleet: Fleet<'_>, suspects: &[NodeId]) {
-        let Some(set) = self.record.set() else {
-            return;
-        };
-        let (side, base) = (self.tally.side(fleet, set), self.tally.base());
-        let silent = set.seats(|voter| suspects.contains(&voter.id())).and(base);
-        let are_many = suspects.len() >= POSTPONED_MANY;
-        let may_decide = silent.len() > 0 && set.is_near_loss(side.without(silent), base);
-        let others_claim_quorum = set.is_quorum(side.or(silent), base, fleet.config.quorum_tie);
-        if others_claim_quorum && (are_many || may_decide) {
-            self.demand_renewal(fleet);
-        }
-    }
-
     pub(crate) fn set_bootstrap(&mut self, fleet: Fleet<'_>, bootstrap: Bootstrap) {
         self.bootstrap = bootstrap.normalized();
         self.review_soon(fleet, false);
@@ -529,7 +514,6 @@ impl VotingState {
             confirmed,
             majority,
             doubtful: looks_quorate && !confirmed,
-            overdue: self.renewal.is_overdue(),
             shared: self.outcome.shared,
             hand_over: Duration::ZERO,
             missing: base.without(side),

@@ -289,10 +289,6 @@ impl Seats {
         Self(self.0 & other.0)
     }
 
-    pub(super) fn or(self, other: Self) -> Self {
-        Self(self.0 | other.0)
-    }
-
     pub(super) fn without(self, other: Self) -> Self {
         Self(self.0 & !other.0)
     }

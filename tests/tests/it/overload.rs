@@ -39,6 +39,23 @@ fn a_cluster_recovers_from_cpu_starvation() {
 }
 
 #[test]
+fn late_timers_show_in_the_status_and_a_metric() {
+    let fleet = Fleet::new();
+    let nodes = fleet.start_cluster(2);
+    let node = &nodes[0];
+    eventually("the node reports the lateness", || {
+        node.freeze();
+        sleep(Duration::from_secs(1));
+        node.thaw();
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        let seconds = metric(node, "convoke_timer_lateness_seconds")?;
+        (status.contains("ms late on average") && seconds >= 0.01)
+            .then_some(())
+            .ok_or(format!("{seconds} s, {status}"))
+    });
+}
+
+#[test]
 fn a_cluster_slows_down_on_congested_links_and_recovers() {
     let network = Network::new(AGENTS);
     let nodes = network.start_cluster();

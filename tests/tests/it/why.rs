@@ -132,6 +132,22 @@ fn a_suspected_node_reports_its_own_refutation() {
 }
 
 #[test]
+fn the_host_of_a_frozen_node_still_answers() {
+    let fleet = Fleet::new();
+    let members = Node::start_all((1..=3).map(|n| fleet.launch(n).tolerating_silence()));
+    Node::form_cluster(&members);
+    members[2].freeze();
+    eventually("a member has checked the host", || {
+        let words = members[0].convoke(&["why", &members[2].name]).stdout;
+        let says_so = words.contains("found that its host still accepts TCP connections");
+        says_so.then_some(()).ok_or(words)
+    });
+    members[2].thaw();
+    let told = account(&members[2].name, &members[0]);
+    assert!(!of_kind(&told, "host_answered").is_empty(), "{told:#}");
+}
+
+#[test]
 fn an_unknown_name_has_no_explanation() {
     let fleet = Fleet::new();
     let members = [1, 2].map(|n| fleet.launch(n).unhurried().start());

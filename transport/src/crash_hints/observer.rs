@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::proof::{Key, Proof, Role};
-use super::{OPEN_TIMEOUT, connect, descriptor, is_closed_in_order};
+use super::{OPEN_TIMEOUT, Proxied, connect, descriptor, is_closed_in_order};
 use crate::quic::input::Input;
 use crate::quic::link::Link;
 use crate::quic::node_state::Shared;
@@ -147,7 +147,12 @@ async fn hold(shared: &Shared, at: &Contact, link: Arc<Link>) -> io::Result<()> 
 
 async fn open(shared: &Shared, at: &Contact, link: Arc<Link>) -> io::Result<TcpStream> {
     let (me, unproven) = (shared.name().id(), || io::Error::other("invalid proof"));
-    let mut stream = connect(shared.bound().gossip.ip(), at.address).await?;
+    let stream = connect(shared.bound().gossip.ip(), at.address).await;
+    let cause = stream.as_ref().err().and_then(io::Error::get_ref);
+    if stream.is_ok() || cause.is_some_and(|cause| cause.is::<Proxied>()) {
+        shared.is_tcp_proxied.store(stream.is_err(), Relaxed);
+    }
+    let mut stream = stream?;
     let key = Key::of(&link, me, stream.local_addr()?).ok_or_else(unproven)?;
     drop(link);
     let request = [&me.0.to_le_bytes()[..], &key.prove(Role::Observer)].concat();

@@ -48,6 +48,9 @@ impl Driver {
                 }
             }
         }
+        while let Some(suspect) = self.engine.poll_host_check() {
+            self.checker.check_host(suspect);
+        }
         while let Some((to, vote)) = self.engine.poll_vote() {
             self.transmit(
                 now,

@@ -225,6 +225,11 @@ fn protocol(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
         "Factor by which overload stretches timeouts and intervals; 1 is none",
         stats.slowdown.into(),
     )?;
+    out.seconds(
+        "timer_lateness_seconds",
+        "Recent average lateness of the engine's timers; it shows the wait for the CPU",
+        stats.timer_lateness,
+    )?;
     out.histogram(
         "probe_rtt_seconds",
         "Time from the start of a probe to its direct ack",

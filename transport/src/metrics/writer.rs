@@ -1,6 +1,7 @@
 //! Writes metric families whose values are already known.
 
 use std::fmt;
+use std::time::Duration;
 
 use convoke_core::stats::RttHistogram;
 use prometheus_client::encoding::{DescriptorEncoder, MetricEncoder, NoLabelSet};
@@ -13,6 +14,12 @@ impl Writer<'_> {
     pub(super) fn gauge(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
         self.family(name, help, MetricType::Gauge, |metric| {
             metric.encode_gauge(&value)
+        })
+    }
+
+    pub(super) fn seconds(&mut self, name: &str, help: &str, value: Duration) -> fmt::Result {
+        self.family(name, help, MetricType::Gauge, |metric| {
+            metric.encode_gauge(&value.as_secs_f64())
         })
     }
 

@@ -42,6 +42,8 @@ pub(crate) enum Input {
     PortClosed(Contact),
     /// A member's TCP connection was closed, and a new one was refused.
     CrashHint(Contact),
+    /// Whether a suspect's host accepted a TCP connection.
+    HostChecked(Contact, bool),
     /// A peer closed its connection because it has declared this node failed.
     HungUp(Contact),
     /// The application's `prepare` callback has finished or timed out.

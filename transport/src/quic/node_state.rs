@@ -67,6 +67,8 @@ pub(crate) struct Shared {
     ended: AtomicBool,
     /// The overload factor for timeouts: a copy of the engine's `dial_slowdown`.
     slowdown: AtomicU32,
+    /// Whether the latest connection for crash hints went through a proxy or source NAT.
+    pub(crate) is_tcp_proxied: AtomicBool,
 }
 
 /// The local addresses of the two sockets.
@@ -113,6 +115,7 @@ impl Shared {
             bound: ArcSwap::from_pointee(bound),
             ended: AtomicBool::new(false),
             slowdown: AtomicU32::new(1),
+            is_tcp_proxied: AtomicBool::new(false),
         }
     }
 

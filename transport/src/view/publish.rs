@@ -231,6 +231,7 @@ impl Publisher {
                 engine: engine.stats().clone(),
                 awareness: engine.awareness(),
                 slowdown: engine.slowdown(),
+                timer_lateness: engine.timer_lateness(),
                 events: self.counts.clone(),
                 rumors_queued: engine.load().0 as u64,
                 ..NodeStats::default()

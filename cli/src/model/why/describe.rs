@@ -23,6 +23,16 @@ pub(crate) fn describe(found: &Found) -> String {
         "crash_hint" => {
             "received a crash hint: its TCP connection closed and a new one was refused".to_owned()
         }
+        "host_answered" => {
+            "found that its host still accepts TCP connections: the process is frozen or starved, \
+             or only UDP is blocked"
+                .to_owned()
+        }
+        "host_silent" => {
+            "found that its host accepts no TCP connection: the host is down or cut off, the process \
+             has ended, or TCP is blocked too"
+                .to_owned()
+        }
         "answered" => "sent a confirmation probe and received an ack".to_owned(),
         "answered_late" => "received a late ack and withdrew its suspicion".to_owned(),
         "refuted" => format!(

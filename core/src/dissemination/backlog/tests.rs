@@ -138,22 +138,6 @@ fn a_rumor_that_no_peer_needs_expires() {
 }
 
 #[test]
-fn duplicates_reduce_the_fanout_in_a_mass_failure() {
-    let mut backlog = backlog();
-    for n in 0..20 {
-        (0..5).for_each(|k| push(&mut backlog, failed(5 * n + k)));
-        let duplicates = (n % 4) as usize;
-        (0..duplicates).for_each(|_| backlog.queue.count_duplicate(&failed(5 * n)));
-        let fresh = backlog.flush(&Config::lan(), 4, 1000, at(n * 20));
-        let reach = if n < 8 { 4 } else { [3, 2, 2, 2][duplicates] };
-        assert_eq!(fresh[0].fanout, reach, "{n}");
-    }
-    push(&mut backlog, failed(999));
-    let fresh = backlog.flush(&Config::lan(), 4, 1000, at(9000));
-    assert_eq!(fresh[0].fanout, 4, "the mass failure has ended");
-}
-
-#[test]
 fn a_refutation_is_sent_in_full_while_it_replaces_a_new_profile() {
     let mut backlog = backlog();
     let says = |incarnation| Rumor::Alive(profile("n1@10.0.0.1", life(1, incarnation)));

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::super::burden::Burden;
 use super::super::check::Invariant;
 use super::super::cpu::Machine;
 use super::super::protocol::Health;
@@ -74,6 +75,8 @@ impl Runner {
         // which disables crash hints.
         world.network.icmp_blocked = schedule.seed % 4 == 1;
         world.network.tcp_blocked = schedule.seed % 4 == 2;
+        world.network.cuts_pass_tcp = schedule.seed % 3 == 0;
+        world.burdens = Burden::draw(schedule.seed);
         Self {
             world,
             nodes: schedule.nodes,

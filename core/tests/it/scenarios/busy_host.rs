@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use convoke_core::config::{QuorumRule, SplitBrain};
+use convoke_core::config::{QuorumRule, SplitBrain, Tuning};
 use convoke_core::sim::{Health, Machine, SharedHost};
 use convoke_core::{Config, Departure, Signal};
 
@@ -113,9 +113,8 @@ fn only_voters_write_for_a_vote() {
 
 #[test]
 fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
-    // The detector tolerates about 25 s of silence on a host with 60 other processes, and its maximum
-    // of 60 s with 200.
-    for (seed, others, limit) in [(1, 60, 45), (2, 60, 45), (3, 200, 120), (4, 200, 120)] {
+    // The patience is 12 s. Beside 200 other processes, every step of the detector waits as well.
+    for (seed, others, limit) in [(1, 60, 16), (2, 60, 16), (3, 200, 30), (4, 200, 30)] {
         let mut world = fleet(seed, 32, 2);
         set_other_processes(&mut world, others);
         world.run_for(s(20));
@@ -141,10 +140,16 @@ fn have_quorum(world: &World, mut nodes: Range<usize>) -> bool {
 
 /// Without the longer timeouts of a busy host (`Overload::patience`), each wave has hundreds of false
 /// failure events: restarted members and the proposer fall behind by more than the suspicion timeout.
+/// On the two slower hosts they fall behind by more than the default `suspicion_max` too.
 #[test]
 fn restarts_on_a_saturated_host_fail_no_running_member_and_the_fleet_returns_to_idle() {
-    for (seed, size, slowness) in [(1, 160, 8), (2, 100, 12)] {
-        let mut world = fleet(seed, size, slowness);
+    for (seed, size, slowness, pause) in [(1, 160, 6, 3), (2, 160, 8, 6), (3, 100, 12, 6)] {
+        let tuning = Tuning {
+            tolerate_pause: Some(s(pause)),
+            ..Tuning::default()
+        };
+        let config = Config::lan().tuned(tuning).unwrap();
+        let mut world = on_shared_host(settled(seed, size, config), slowness);
         world.run_for(s(20));
         let (idle, began) = (traffic(&mut world), world.now);
         for wave in 0..2 {
@@ -165,6 +170,7 @@ fn a_minority_on_a_busy_host_loses_quorum_in_time_and_the_majority_has_it_afterw
     for others in [12, 40, 70, 150, 500] {
         for (size, minority) in [(16, 7), (48, 3), (48, 23)] {
             let mut world = busy_fleet(others as u64, size, Config::lan(), others);
+            world.network.cuts_pass_tcp = true;
             let sides = [(0..minority).collect(), (minority..size).collect()];
             world.network.cut_into(&sides);
             world.run_for(world.config.quorum_overlap_max());
@@ -179,7 +185,7 @@ fn a_minority_on_a_busy_host_loses_quorum_in_time_and_the_majority_has_it_afterw
     }
 }
 
-/// The last one or two silent voters get the full patience, and may be the ones that decide quorum.
+/// One or two silent voters whose hosts answer look starved, but may be the ones that decide quorum.
 #[test]
 fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
     for seed in 0..16 {
@@ -191,6 +197,7 @@ fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
             config.quorum = QuorumRule::Static(majority as u32);
         }
         let mut world = busy_fleet(seed, size, config, others);
+        world.network.cuts_pass_tcp = true;
         // In every other history, the side first keeps its majority and then loses a few more nodes.
         let mut kept = vec![size - majority];
         if seed % 2 == 0 {
@@ -222,6 +229,7 @@ fn a_busy_side_without_the_oldest_member_goes_down_in_time() {
             ..Config::lan()
         };
         let mut world = busy_fleet(seed, size, config, others);
+        world.network.cuts_pass_tcp = true;
         let oldest = super::split_brain::oldest(&world);
         let winners = vec![oldest, (oldest + 1) % size];
         let losers: Vec<_> = (0..size).filter(|node| !winners.contains(node)).collect();
@@ -247,22 +255,23 @@ fn seconds_until_quorum_is_lost(mut world: World, minority: usize) -> f64 {
     last.since(began).as_secs_f64()
 }
 
-/// The guarantee allows 64 s with these timeouts.
 #[test]
 fn a_busy_minority_across_regions_loses_quorum_well_within_the_bound() {
-    let time = limit("seconds with quorum", 51.0, With(44.5), Without(57.2));
-    assert_means(3, [time], |seed| {
-        let world = busy_fleet(seed, 37, Config::wan(), 250);
-        [seconds_until_quorum_is_lost(world, 18)]
-    });
+    for seed in 0..3 {
+        let mut world = busy_fleet(seed, 37, Config::wan(), 250);
+        world.network.cuts_pass_tcp = true;
+        let seconds = seconds_until_quorum_is_lost(world, 18);
+        assert!(seconds < 51.0, "seed {seed}: {seconds} of 64 s");
+    }
 }
 
-/// Waiting for the vote to expire would leave too little of the 24 s that the guarantee allows.
+/// Every host answers its checks, so the other side looks starved.
 #[test]
-fn a_busy_minority_gives_up_quorum_soon_after_its_vote_is_overdue() {
-    let time = limit("seconds with quorum", 20.0, With(17.0), Without(22.8));
+fn a_busy_minority_behind_a_udp_firewall_loses_quorum_soon() {
+    let time = limit("seconds with quorum", 11.3, With(9.35), Without(13.3));
     assert_means(4, [time], |seed| {
-        let world = busy_fleet(seed, 48, Config::lan(), 110);
+        let mut world = busy_fleet(seed, 48, Config::lan(), 110);
+        world.network.cuts_pass_tcp = true;
         [seconds_until_quorum_is_lost(world, 23)]
     });
 }

@@ -57,23 +57,43 @@ fn a_join_reaches_each_member_twice_and_opens_only_connections_that_last() {
     });
 }
 
+/// Replaces one member a second. Returns the bytes per node and second, and the number of votes.
+fn replace_twenty(world: &mut World) -> (f64, u64) {
+    let epoch = |world: &World| world.nodes[0].engine().quorum_status().epoch().unwrap();
+    let (began, before) = (world.now, epoch(world));
+    reset_packet_counters(world);
+    for leaver in 1..=20 {
+        join(world);
+        world.run_for(ms(80));
+        assert!(leave(world, leaver) < ms(5));
+    }
+    assert_eq!(world.wrong_failures(began).len(), 0);
+    let node_seconds = world.now.since(began).as_secs_f64() * SIZE as f64;
+    let bytes = sum(world, |(sent, _)| sent.bytes) as f64;
+    (bytes / node_seconds, epoch(world) - before)
+}
+
 #[test]
 fn one_replacement_a_second_costs_a_node_under_three_kilobytes_a_second() {
-    let mut world = settled(1, SIZE, Config::lan());
-    let (began, epoch) = (world.now, world.nodes[0].engine().quorum_status().epoch());
-    reset_packet_counters(&mut world);
-    for leaver in 1..=20 {
-        join(&mut world);
-        world.run_for(ms(80));
-        assert!(leave(&mut world, leaver) < ms(5));
-    }
-    let node_seconds = world.now.since(began).as_secs_f64() * SIZE as f64;
-    let rate = sum(&world, |(sent, _)| sent.bytes) as f64 / node_seconds;
+    let (rate, votes) = replace_twenty(&mut settled(1, SIZE, Config::lan()));
     // The rate is about 2,110, and differs by less than 1% between seeds.
     assert!(rate < 2800.0, "{rate} B/s");
-    let voted = world.nodes[0].engine().quorum_status().epoch();
-    assert!(voted > epoch, "votes are included");
-    assert_eq!(world.wrong_failures(began).len(), 0);
+    assert!(votes > 0, "votes are included");
+}
+
+#[test]
+fn dead_members_add_little_to_the_cost_of_churn() {
+    let ratio = limit("times the traffic", 1.25, With(1.0), Without(1.8));
+    let votes = limit("votes", 8.0, With(2.0), Without(18.0));
+    assert_means(2, [ratio, votes], |seed| {
+        let [(usual, _), (bytes, votes)] = [0, 3].map(|dead| {
+            let mut world = settled(seed, SIZE, Config::lan());
+            (SIZE - dead..SIZE).for_each(|node| world.kill(node));
+            world.run_for(s(5));
+            replace_twenty(&mut world)
+        });
+        [bytes / usual, votes as f64]
+    });
 }
 
 #[test]

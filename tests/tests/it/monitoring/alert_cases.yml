@@ -106,6 +106,12 @@ tests:
   - interval: 1m
     input_series:
       - *up
+      - {series: 'convoke_timer_lateness_seconds', values: '0.03x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeTimersLate"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
       - {series: 'convoke_refutations_total', values: '0+1x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeFlapping"}', value: 1}]}

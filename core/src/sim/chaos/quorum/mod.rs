@@ -26,7 +26,7 @@ use std::time::Duration;
 use crate::config::{Config, QuorumRule, QuorumTie, SplitBrain};
 use crate::engine::Engine;
 use crate::output::Target;
-use crate::sim::World;
+use crate::sim::{Burden, World};
 
 pub use elections::{Weakness, elections};
 pub use formation::{Haste, formation};
@@ -125,6 +125,15 @@ impl Trial {
         };
         trial.log(format_args!("{nodes} nodes, {split_brain:?}, quorum {quorum:?}, tie {quorum_tie:?}, autoclean {autoclean:?}"));
         (trial, nodes as usize)
+    }
+
+    /// Puts a busy application on the hosts of some seeds.
+    fn burden(&mut self, seed: u64) {
+        let (burdens, passes_tcp) = (Burden::draw(seed), seed % 25 < 12);
+        if !burdens.is_empty() {
+            self.log(format_args!("{burdens:?}, cuts pass TCP: {passes_tcp}"));
+            (self.world.burdens, self.world.network.cuts_pass_tcp) = (burdens, passes_tcp);
+        }
     }
 
     fn log(&mut self, line: impl Display) {

@@ -28,7 +28,8 @@ type Episode = fn(&mut Run) -> Checked;
 /// Runs the liveness trial of a seed.
 pub fn operations(seed: u64, rule: Rule) -> Report {
     // Leave out the static quorum, which is lost by definition when too many nodes stop.
-    let trial = Trial::with_policy(seed, rule, seed % 5);
+    let mut trial = Trial::with_policy(seed, rule, seed % 5);
+    trial.burden(seed / 5);
     let mut run = Run {
         cluster: trial.world.nodes[0].engine().membership().cluster,
         began: trial.world.now,

@@ -7,6 +7,7 @@ use super::overlap::Overlap;
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
 use crate::config::{QuorumRule, QuorumTie, SplitBrain};
 use crate::engine::{Departure, Engine};
+use crate::members::OBSERVERS_MAX;
 use crate::message::ClusterId;
 use crate::name::{NodeId, NodeName};
 use crate::sim::Node;
@@ -19,7 +20,13 @@ const RECOVERY_ROUND: Duration = Duration::from_secs(5);
 
 /// Runs the safety trial of a seed.
 pub fn partitions(seed: u64, rule: Rule) -> Report {
-    let trial = Trial::new(seed, rule);
+    let mut trial = Trial::new(seed, rule);
+    trial.burden(seed);
+    // Only a large cluster has patience, so busy hosts get more of those.
+    let may_grow = !matches!(trial.world.config.quorum, QuorumRule::Static(_));
+    if !trial.world.burdens.is_empty() && may_grow && trial.rng.bool() {
+        trial.world.grow(OBSERVERS_MAX);
+    }
     let mut run = Run {
         cluster: trial.world.nodes[0].engine().membership().cluster,
         sides: vec![0; trial.world.nodes.len()],

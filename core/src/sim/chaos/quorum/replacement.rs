@@ -11,6 +11,7 @@ const ROUNDS: u32 = 4;
 /// Runs the availability trial of a seed.
 pub fn replacements(seed: u64, rule: Rule) -> Report {
     let mut trial = Trial::new(seed, rule);
+    trial.burden(seed);
     let result = (0..ROUNDS).try_for_each(|_| replace_some(&mut trial));
     trial.finish(result)
 }

@@ -4,17 +4,12 @@ use super::*;
 
 #[test]
 fn a_mass_failure_of_400_is_batched() {
-    let time = limit("seconds", 7.3, With(6.74), Without(7.89));
-    let kilobytes = limit("KB per node", 35.0, With(33.0), Without(37.1));
-    let messages = limit("messages per node", 154.0, With(140.0), Without(183.0));
-    assert_means(3, [time, kilobytes, messages], |seed| {
+    let time = limit("seconds", 7.3, With(6.73), Without(6.73));
+    let kilobytes = limit("KB per node", 48.3, With(44.3), Without(52.3));
+    assert_means(3, [time, kilobytes], |seed| {
         let mut world = cluster_on(seed, 400, measured_cpu);
         let time = detect(&mut world, seed, 140, World::crash);
-        [
-            time,
-            kilobytes_per_node(&world),
-            per_node(&world, Sent::messages),
-        ]
+        [time, kilobytes_per_node(&world)]
     });
 }
 
@@ -134,7 +129,7 @@ fn a_join_storm_on_slow_cores_causes_few_suspicions() {
         ..Machine::CROWDED
     };
     let suspicions = limit("suspicions", 5.0, With(0.8), Without(23.0));
-    let kilobytes = limit("KB per node", 74.0, With(67.6), Without(78.9));
+    let kilobytes = limit("KB per node", 86.0, With(79.4), Without(88.0));
     assert_means(8, [suspicions, kilobytes], |seed| {
         let (mut world, _) = join_storm(seed, 100, machine);
         world.run_for(s(15));

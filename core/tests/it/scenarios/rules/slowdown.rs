@@ -22,7 +22,7 @@ fn starve(seed: u64, resource: Resource) -> Run {
 
 #[test]
 fn loss_adds_little_traffic_to_a_slowed_cluster() {
-    let kilobytes = limit("KB per node", 77.0, With(69.4), Without(85.5));
+    let kilobytes = limit("KB per node", 97.5, With(90.3), Without(104.7));
     assert_means(12, [kilobytes], |seed| {
         let mut world = slowed(seed, 32);
         world.network.loss = 0.2;

@@ -1,0 +1,87 @@
+//! Hosts with their own CPUs, on which a busy application delays the agent.
+
+use std::time::Duration;
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::protocol::Protocol;
+use super::world::World;
+use crate::time::Instant;
+
+/// What delays the process on one host, whatever its own load. See [`World::burdens`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Burden {
+    /// Nothing.
+    #[default]
+    None,
+    /// A CPU limit that the application uses up. The periods of different hosts are not aligned.
+    Quota {
+        /// For how long the process can run at the start of each period. Must not be zero.
+        runs: Duration,
+        /// The length of a period.
+        period: Duration,
+    },
+    /// Timers fire this late, unless a packet wakes the process sooner.
+    Slack(Duration),
+}
+
+impl Burden {
+    /// A CPU limit that is used up after this many milliseconds of each `period_ms`.
+    pub const fn quota(runs_ms: u64, period_ms: u64) -> Self {
+        Self::Quota {
+            runs: Duration::from_millis(runs_ms),
+            period: Duration::from_millis(period_ms),
+        }
+    }
+
+    /// The burdens of a chaos run. One seed in five has some, on all hosts or on a part of them.
+    pub(super) fn draw(seed: u64) -> Vec<Self> {
+        if seed % 5 != 4 {
+            return Vec::new();
+        }
+        let kinds = [
+            Self::None,
+            Self::quota(25, 100),
+            Self::quota(3, 100),
+            Self::quota(800, 1000),
+            Self::Slack(Duration::from_millis(10)),
+            Self::Slack(Duration::from_millis(80)),
+        ];
+        let mut rng = fastrand::Rng::with_seed(seed);
+        let hosts = 0..rng.usize(1..=3);
+        hosts.map(|_| kinds[rng.usize(..kinds.len())]).collect()
+    }
+}
+
+impl<P: Protocol> World<P> {
+    fn burden(&self, node: usize) -> Burden {
+        let at = node.checked_rem(self.burdens.len());
+        at.map_or(Burden::None, |at| self.burdens[at])
+    }
+
+    /// Makes a process whose quota is used up wait for the next period.
+    pub(super) fn throttle(&mut self, node: usize) {
+        let Burden::Quota { runs, period } = self.burden(node) else {
+            return;
+        };
+        let phase = xxh3_64(&(node as u64).to_le_bytes());
+        let elapsed = (u128::from(self.now.as_micros()) + u128::from(phase)) % period.as_micros();
+        let elapsed = Duration::from_micros(elapsed as u64);
+        if let Some(process) = self.nodes[node]
+            .process
+            .as_mut()
+            .filter(|_| elapsed >= runs)
+        {
+            process.busy_until = process.busy_until.max(self.now + (period - elapsed));
+        }
+    }
+
+    /// When a node's timer with this deadline fires.
+    pub(super) fn fires_at(&self, node: usize, deadline: Instant) -> Instant {
+        match self.burden(node) {
+            Burden::Slack(slack) if deadline > self.now => deadline + slack,
+            _ => deadline,
+        }
+    }
+}
