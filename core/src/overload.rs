@@ -125,11 +125,6 @@ impl Overload {
         self.lateness
     }
 
-    /// The part of the wait for the CPU that an idle host would not have.
-    pub(crate) fn cpu_wait(&self) -> Duration {
-        self.lateness.saturating_sub(IDLE_LATENESS)
-    }
-
     /// The part of a local delay that exceeds the usual wait for the CPU.
     pub(crate) fn beyond_usual(&self, delay: Duration) -> Duration {
         delay.saturating_sub(self.lateness)

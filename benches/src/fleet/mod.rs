@@ -38,7 +38,7 @@ struct Args {
     #[arg(
         long,
         value_delimiter = ',',
-        default_value = "idle,kill,freeze,restart,churn,starve"
+        default_value = "idle,kill,freeze,restart,churn,churn-with-dead,starve"
     )]
     phases: Vec<Phase>,
     /// Duration of the idle, churn and starve phases, in seconds

@@ -13,6 +13,8 @@ use crate::harness::namespace::report;
 
 /// Agents that are killed one after another; the median time is reported.
 const KILLS: usize = 5;
+/// Agents that stay dead during the second churn phase.
+const DEAD: usize = 3;
 /// By default, a rolling restart replaces the fleet in this many waves.
 const WAVES: usize = 8;
 /// Time between two replacements under churn.
@@ -39,6 +41,8 @@ pub(super) enum Phase {
     Restart,
     /// Every second, one agent leaves gracefully and a new one joins
     Churn,
+    /// The same, while three killed agents are still listed as failed
+    ChurnWithDead,
     /// Busy threads at normal priority take the CPU, then the fleet recovers
     Starve,
 }
@@ -87,6 +91,11 @@ pub(super) fn run(
                 report("Rolling restart: failure events", "", failures);
             }
             Phase::Churn => Cost::of(|| churn(agents, duration))?.report_rate("Churn", nodes),
+            Phase::ChurnWithDead => {
+                kill_for_good(agents)?;
+                let cost = Cost::of(|| churn(agents, duration))?;
+                cost.report_rate("Churn with dead members", nodes - DEAD);
+            }
             Phase::Starve => {
                 report_false_failures("After the boot", agents);
                 starve(agents, duration)?;
@@ -157,6 +166,18 @@ fn detect(name: &str, agents: &mut Agents, signal: Signal, count: usize) -> anyh
     times.sort_unstable();
     let median = times[times.len() / 2].as_secs_f64();
     report(format!("{name}: known to all"), "s", median);
+    Ok(())
+}
+
+/// Kills a few agents, which the others list as failed until autoclean. The newest stays, because
+/// new agents are numbered after it.
+fn kill_for_good(agents: &mut Agents) -> anyhow::Result<()> {
+    agents.converge();
+    for number in agents.numbers().into_iter().rev().skip(1).take(DEAD) {
+        let victim = agents.stop(number, Signal::KILL)?;
+        agents.wait_until_gone(number);
+        drop(victim);
+    }
     Ok(())
 }
 

@@ -24,8 +24,7 @@ use trigger::Trigger;
 /// Minimum time by which a sync is postponed while local rumors are still unsent.
 const FRESH_WAIT: Duration = Duration::from_millis(50);
 
-/// Decides when to sync. In its methods, `lag` is how much longer than usual gossip takes because
-/// rumors are being batched. The sync is delayed by that much.
+/// Decides when to sync.
 #[derive(Debug, Default)]
 pub(crate) struct AntiEntropy {
     trigger: Trigger,
@@ -51,35 +50,28 @@ impl AntiEntropy {
         cx: &mut Context<'_>,
         peer: NodeId,
         theirs: Fingerprint,
-        lag: Duration,
     ) {
         let ours = cx.roster.fingerprint();
         let due = self
             .trigger
             .on_fingerprint(peer, theirs, ours, cx.config, cx.now, cx.rng);
-        schedule(cx, due, lag);
+        schedule(cx, due);
     }
 
     /// Handles an ack's digest of absent (failed, left and removed) nodes. The peer that sent it
     /// has the same live members as this node.
-    pub(crate) fn on_absent_digest(
-        &mut self,
-        cx: &mut Context<'_>,
-        peer: NodeId,
-        theirs: u32,
-        lag: Duration,
-    ) {
+    pub(crate) fn on_absent_digest(&mut self, cx: &mut Context<'_>, peer: NodeId, theirs: u32) {
         if theirs != cx.roster.absent_digest() {
             let age = cx.roster.absent_digest_age(cx.now);
             let due = self.trigger.on_absent(peer, age, cx.config, cx.now, cx.rng);
-            schedule(cx, due, lag);
+            schedule(cx, due);
         }
     }
 
     /// Postpones a scheduled sync.
-    pub(crate) fn on_view_changed(&mut self, cx: &mut Context<'_>, lag: Duration) {
+    pub(crate) fn on_view_changed(&mut self, cx: &mut Context<'_>) {
         let due = self.trigger.on_changed(cx.config, cx.now, cx.rng);
-        schedule(cx, due, lag);
+        schedule(cx, due);
     }
 
     pub(crate) fn on_member_gone(&mut self, id: NodeId) {
@@ -103,9 +95,9 @@ impl AntiEntropy {
     }
 }
 
-fn schedule(cx: &mut Context<'_>, due: Option<Instant>, lag: Duration) {
+fn schedule(cx: &mut Context<'_>, due: Option<Instant>) {
     if let Some(due) = due {
-        cx.timers.set(Timer::Sync, (due + lag).max(cx.now));
+        cx.timers.set(Timer::Sync, due.max(cx.now));
     }
 }
 

@@ -42,13 +42,9 @@ use temporary::TemporaryPeers;
 
 /// Number of random neighbors per gossip round.
 const GOSSIP_PEERS: usize = 2;
-/// Approximate number of hops that a rumor takes to reach everyone.
-const HOPS: u32 = 5;
 /// A predecessor that has not forwarded a single leave within the gossip interval divided by this
 /// is assumed to lack it. The wait is short, because no hop delays such a leave for batching.
 const REPAIR_DIVISOR: u32 = 5;
-/// On a busy host, the batching delay of a leave is this many times the wait for the CPU.
-const LEAVE_TURNS: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Dissemination {
@@ -119,11 +115,6 @@ impl Dissemination {
         self.backlog.queue().has_fresh()
     }
 
-    /// How much longer than usual member lists may differ because rumors are batched.
-    pub(crate) fn lag(&self, now: Instant) -> Duration {
-        self.churn.delay(now) * HOPS
-    }
-
     /// When the current mass failure ends. The value changes only in [`Self::flush`].
     pub(crate) fn mass_failure_until(&self) -> Option<Instant> {
         self.backlog.pacing().mass_failure_until()
@@ -145,7 +136,7 @@ impl Dissemination {
             Rumor::Alive(_) if traits.restated && !cx.overload.is_busy() => Duration::ZERO,
             Rumor::Alive(_) => self.batching_delay(cx),
             Rumor::Failed(_) => Duration::ZERO,
-            _ => overload_delay(cx).max(cpu_delay(cx)),
+            _ => overload_delay(cx),
         };
         let pacing = self.backlog.pacing();
         let is_immediate = hold.is_zero() && pacing.is_immediate(&rumor, cx.now);
@@ -383,12 +374,6 @@ impl Dissemination {
 /// The minimum batching delay under overload.
 fn overload_delay(cx: &Context<'_>) -> Duration {
     cx.overload.extra(cx.config.gossip_interval)
-}
-
-/// The minimum batching delay for leaves on a host that is short of CPU time. Without it, the node
-/// would forward only one leave each time it is scheduled.
-fn cpu_delay(cx: &Context<'_>) -> Duration {
-    (cx.overload.cpu_wait() * LEAVE_TURNS).min(cx.config.gossip_interval * 2)
 }
 
 /// Bytes available for messages in one datagram.

@@ -37,7 +37,7 @@ impl Burden {
 
     /// The burdens of a chaos run. One seed in five has some, on all hosts or on a part of them.
     pub(super) fn draw(seed: u64) -> Vec<Self> {
-        if seed % 5 != 4 {
+        if seed % 5 != 2 {
             return Vec::new();
         }
         let kinds = [

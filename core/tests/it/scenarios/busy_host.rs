@@ -277,8 +277,8 @@ fn a_busy_minority_behind_a_udp_firewall_loses_quorum_soon() {
 }
 
 #[test]
-fn a_busy_host_batches_the_leaves_of_a_wave() {
-    let packets = limit("packets per wave", 164.0, With(152.0), Without(175.0));
+fn a_busy_host_keeps_two_copies_of_a_waves_updates() {
+    let packets = limit("packets per wave", 230.0, With(218.0), Without(241.0));
     assert_means(8, [packets], |seed| {
         let mut world = fleet(seed, 100, 6);
         world.run_for(s(20));
