@@ -6,6 +6,7 @@ mod commands;
 mod common;
 mod credentials;
 mod elections;
+mod everyday;
 mod health;
 mod hello;
 mod limits;

@@ -1,0 +1,205 @@
+//! Random histories of whole nodes, under random settings and beside a faulty node.
+//!
+//! 1. Enough correctly configured nodes that can reach each other are ready within [`READY_WITHIN`]. A
+//!    node that has its data never waits for formation.
+//! 2. A ready node answers. Under `none` and `static:1`, a node that has its data is ready by itself.
+//! 3. A removed node with discovery is unready, and says how to rejoin.
+//!
+//! A seed fixes the settings and the steps, but not the protocol's choices. `HISTORIES` sets the
+//! number of seeds.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use convoke::testing::{Cluster, Host};
+use convoke::{NoQuorum, Node, Secret};
+use fastrand::Rng;
+use futures_util::future::{join_all, pending};
+use tokio::time::{Instant, sleep};
+
+use super::removal::assert_shut_out;
+use super::{Setup, is_ready, keep_restarting};
+use crate::common::{ms, secs};
+
+const HISTORIES: u64 = 24;
+const STEPS: usize = 3;
+/// The longest wait of a new node for its seeds, and time for the vote.
+const READY_WITHIN: Duration = secs(15);
+
+/// What is wrong with one of the hosts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fault {
+    Absent,
+    OtherSecret,
+    RestartsEvery(Duration),
+}
+
+struct History {
+    cluster: Cluster,
+    setup: Setup,
+    faulty: Option<(usize, Fault)>,
+    /// The other hosts.
+    sound: Vec<usize>,
+}
+
+impl History {
+    fn draw(rng: &mut Rng) -> Self {
+        let (size, setup) = (rng.usize(1..=6), rng.choice(Setup::ALL).unwrap());
+        let restarts = Fault::RestartsEvery(ms(rng.u64(1_000..9_000)));
+        let fault = rng.choice([Fault::Absent, Fault::OtherSecret, restarts]);
+        // The founder is sound, and so is a majority of the seeds.
+        let faulty = (size >= 3 && rng.u8(..4) > 0).then(|| (rng.usize(1..size), fault.unwrap()));
+        let seeds = rng.usize(if faulty.is_some() { 3 } else { 1 }..=size);
+        println!("{size} hosts, {seeds} seeds, {setup:?}, faulty: {faulty:?}");
+        let cluster = Cluster::new(size);
+        setup.apply(&cluster, seeds);
+        let sound = (0..size).filter(|&n| faulty.is_none_or(|(faulty, _)| faulty != n));
+        Self {
+            cluster,
+            setup,
+            faulty,
+            sound: sound.collect(),
+        }
+    }
+
+    fn hosts(&self) -> impl Iterator<Item = &Host> {
+        self.sound.iter().map(|&n| &self.cluster[n])
+    }
+
+    /// Never returns.
+    async fn run_faulty_host(&self) {
+        match self.faulty {
+            Some((n, Fault::Absent)) => self.cluster[n].power_off().await,
+            Some((n, Fault::OtherSecret)) => {
+                self.cluster[n].configure(|options| options.secret = Secret::generate());
+                self.cluster[n].start().await.unwrap();
+            }
+            Some((n, Fault::RestartsEvery(time))) => keep_restarting(&self.cluster[n], time).await,
+            None => {}
+        }
+        pending().await
+    }
+
+    /// Never returns.
+    async fn check_that_ready_nodes_answer(&self) {
+        loop {
+            for node in self.cluster.nodes().iter().filter(|node| is_ready(node)) {
+                let view = node.view();
+                let owners = view.try_owners("k", 1, &BTreeMap::new());
+                assert!(owners.is_ok(), "{node:?} is ready, but {owners:?}");
+            }
+            sleep(ms(50)).await;
+        }
+    }
+
+    async fn play(&self, rng: &mut Rng) {
+        for host in self.hosts() {
+            host.start().await.unwrap();
+            sleep(ms(rng.choice([0, 0, 30, 700]).unwrap())).await;
+        }
+        self.expect_ready(false).await;
+        for _ in 0..STEPS {
+            // The nodes store each other's addresses.
+            sleep(ms(rng.u64(6_000..9_000))).await;
+            let one = &self.cluster[rng.choice(self.sound.clone()).unwrap()];
+            match rng.u8(..5) {
+                0 => self.restart(one, true).await,
+                1 => self.restart(one, false).await,
+                2 => self.restart_all(true).await,
+                3 => self.restart_all(false).await,
+                _ => self.survive_alone(one).await,
+            }
+            for host in self.hosts().filter(|host| host.running().is_none()) {
+                host.start().await.unwrap();
+            }
+            self.expect_ready(true).await;
+        }
+        if self.sound.len() >= 3 {
+            self.remove(rng.bool()).await;
+        }
+    }
+
+    async fn restart(&self, host: &Host, is_graceful: bool) {
+        println!("{host:?} restarts; graceful: {is_graceful}");
+        match is_graceful {
+            true => host.stop().await,
+            false => host.kill().await,
+        }
+    }
+
+    async fn restart_all(&self, is_graceful: bool) {
+        join_all(self.hosts().map(|host| self.restart(host, is_graceful))).await;
+    }
+
+    /// The other sound hosts lose power, and then the survivor restarts.
+    async fn survive_alone(&self, survivor: &Host) {
+        println!("{survivor:?} survives alone");
+        let others = self.hosts().filter(|it| it.name() != survivor.name());
+        join_all(others.map(Host::power_off)).await;
+        sleep(secs(15)).await;
+        survivor.kill().await;
+        survivor.start().await.unwrap();
+        if Setup::AVAILABLE.contains(&self.setup) {
+            self.expect_ready(true).await;
+        }
+    }
+
+    async fn remove(&self, while_running: bool) {
+        let removed = self.hosts().last().unwrap();
+        println!("{removed:?} is removed; running: {while_running}");
+        sleep(secs(6)).await;
+        if !while_running {
+            removed.power_off().await;
+        }
+        let name = removed.name();
+        self.cluster[0].node().force_leave(&name).await.unwrap();
+        sleep(secs(1)).await;
+        removed.kill().await;
+        let node = removed.start().await.unwrap();
+        sleep(READY_WITHIN).await;
+        assert_shut_out(&node);
+    }
+
+    /// Waits until the sound nodes that run are one ready cluster.
+    async fn expect_ready(&self, have_data: bool) {
+        let (began, nodes) = (Instant::now(), self.hosts().filter_map(Host::running));
+        let nodes: Vec<_> = nodes.collect();
+        let serves = |node: &Node| {
+            let view = node.view();
+            let awaited = view.quorum_status().awaited();
+            let has_set = matches!(
+                awaited,
+                None | Some(NoQuorum::VotersUnreachable(_) | NoQuorum::Unconfirmed(_))
+            );
+            assert!(has_set || !have_data, "{node:?} waits: {awaited:?}");
+            let is_listed = |it: &Node| view.member(it.name()).is_some_and(|it| it.state.is_running());
+            let lists_all = nodes.iter().all(is_listed);
+            let serves = is_ready(node) && lists_all;
+            assert!(
+                serves || began.elapsed() < READY_WITHIN,
+                "{node:?} is not ready: {:?}, {awaited:?}",
+                node.lifecycle()
+            );
+            serves
+        };
+        while nodes.iter().filter(|node| serves(node)).count() < nodes.len() {
+            sleep(ms(50)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn random_histories_keep_the_invariants() {
+    let count = std::env::var("HISTORIES").map_or(HISTORIES, |it| it.parse().unwrap());
+    let first = std::env::var("FIRST_HISTORY").map_or(0, |it| it.parse().unwrap());
+    for seed in first..first + count {
+        println!("-- FIRST_HISTORY={seed} HISTORIES=1");
+        let mut rng = Rng::with_seed(seed);
+        let history = History::draw(&mut rng);
+        tokio::select! {
+            () = history.run_faulty_host() => {}
+            () = history.check_that_ready_nodes_answer() => {}
+            () = history.play(&mut rng) => {}
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! What becomes of a node that was removed.
+
+use convoke::testing::Cluster;
+use convoke::{Node, Uncertainty};
+use tokio::time::sleep;
+
+use super::{PATIENCE, Setup, is_ready};
+use crate::common::{address, secs, stored_fleet};
+
+/// Asserts that the node is unready, names no owner, and says how to rejoin.
+#[track_caller]
+pub(super) fn assert_shut_out(node: &Node) {
+    let view = node.view();
+    assert!(!is_ready(node), "{node:?} is ready");
+    assert_eq!(view.uncertainty(), Some(Uncertainty::NotReached));
+    let reason = view.quorum_status().awaited().unwrap().to_string();
+    assert!(reason.contains("convoke cluster join"), "{reason}");
+}
+
+/// Removes the node of host 2 while the host is off, and starts it again.
+async fn remove_and_return(cluster: &Cluster) {
+    cluster[2].power_off().await;
+    sleep(secs(10)).await;
+    let removed = cluster[2].name();
+    cluster[0].node().force_leave(&removed).await.unwrap();
+    cluster[2].start().await.unwrap();
+    sleep(secs(15)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_with_discovery_is_unready_until_it_joins_again() {
+    for setup in Setup::ALL {
+        let cluster = setup.running(3).await;
+        remove_and_return(&cluster).await;
+        assert_shut_out(&cluster[2].node());
+        cluster[2].stop().await;
+        let node = cluster[2].start().await.unwrap();
+        sleep(secs(15)).await;
+        assert_shut_out(&node);
+        match setup {
+            Setup::Expect | Setup::NoRule => node.set_discovery(true).await,
+            _ => node.join(&address(&cluster[0].node())).await.unwrap(),
+        }
+        cluster.converged(secs(2)).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_runs_alone_once_it_has_no_discovery() {
+    let cluster = Setup::Seeds.running(3).await;
+    remove_and_return(&cluster).await;
+    cluster[2].stop().await;
+    cluster.set_seeds([]);
+    cluster[2].start().await.unwrap();
+    cluster.wait_for(secs(1), is_ready).await.unwrap();
+    assert_eq!(cluster[2].node().view().size(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_discovery_a_node_that_left_or_was_removed_runs_alone() {
+    let (cluster, nodes) = stored_fleet(3).await;
+    nodes[0].force_leave(nodes[2].name()).await.unwrap();
+    nodes[1].leave().await.unwrap();
+    let serves_alone = |node: &Node| is_ready(node) && node.view().size() == 1;
+    cluster.wait_for(secs(2), serves_alone).await.unwrap();
+    cluster.stop().await;
+    cluster.start().await.unwrap();
+    cluster.wait_for(secs(1), serves_alone).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn sides_that_removed_each_other_stay_clusters() {
+    let cluster = Setup::Seeds.running(4).await;
+    cluster.cut_off([0, 1]);
+    let has_lost = |node: &Node| !node.view().quorum() && node.view().size() == 2;
+    cluster.wait_for(PATIENCE, has_lost).await.unwrap();
+    for (by, removed) in [(0, 2), (0, 3), (2, 0), (2, 1)] {
+        let removed = cluster[removed].name();
+        cluster[by].node().force_leave(&removed).await.unwrap();
+    }
+    sleep(secs(3)).await;
+    cluster.heal();
+    sleep(secs(25)).await;
+    for node in cluster.nodes() {
+        assert!(is_ready(&node) && node.view().size() == 2, "{node:?}");
+    }
+}
