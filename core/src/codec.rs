@@ -137,8 +137,14 @@ pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
     put_header(packet.cluster, Fingerprint::default(), &mut out);
     let (vote, disks) = (&packet.vote, &packet.disks);
     match (&packet.handover, packet.rules, &packet.known) {
-        (Some(handover), ..) => put(kind::VOTE, &(vote, disks, handover), &mut out),
-        (_, Some(rules), _) => put(kind::VOTE, &(vote, disks, rules), &mut out),
+        (Some(handover), ..) => match handover.earlier {
+            Some(earlier) => put(kind::VOTE, &(vote, disks, handover, earlier), &mut out),
+            None => put(kind::VOTE, &(vote, disks, handover), &mut out),
+        },
+        (_, Some(rules), _) => match packet.clock {
+            Some(clock) => put(kind::VOTE, &(vote, disks, rules, clock), &mut out),
+            None => put(kind::VOTE, &(vote, disks, rules), &mut out),
+        },
         (.., Some(known)) => put(kind::VOTE, &(vote, disks, known), &mut out),
         _ if disks.is_empty() => put(kind::VOTE, vote, &mut out),
         _ => put(kind::VOTE, &(vote, disks), &mut out),
@@ -161,18 +167,22 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
         let vote: Vote = reader.take()?;
         // The fields after the vote are optional. The vote is accepted even if they are malformed.
         let disks = reader.take().ok();
-        let (handover, rules, known) = match disks {
+        let (mut handover, rules, known): (Option<Handover>, Option<_>, _) = match disks {
             None => (None, None, None),
             Some(_) if vote.states_rules() => (None, reader.take().ok(), None),
             Some(_) if vote.states_members() => (None, None, reader.take().ok()),
             Some(_) => (reader.take().ok(), None, None),
         };
+        if let Some(handover) = &mut handover {
+            handover.earlier = reader.take().ok();
+        }
         Ok(VotePacket {
             cluster,
             vote,
             disks: disks.unwrap_or_default(),
             handover: handover.filter(Handover::is_plausible),
             rules,
+            clock: rules.and_then(|_| reader.take().ok()),
             known,
         })
     });

@@ -31,9 +31,11 @@ use crate::config::Config;
 use crate::context::Shared;
 use crate::detector::Detector;
 use crate::dissemination::Dissemination;
+use crate::formation::Formation;
+pub use crate::formation::{DiscoveryStep, SeedFault};
 use crate::hazard::Hazard;
+pub use crate::lifecycle::Departure;
 use crate::lifecycle::Lifecycle;
-pub use crate::lifecycle::{Departure, SeedFault};
 use crate::local::LocalNode;
 use crate::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
@@ -81,7 +83,7 @@ pub struct Start {
 ///
 /// Create it with [`Engine::with_voting`]. After each input, call [`Engine::poll_output`] until it
 /// returns [`Output::Timeout`]. Every `now` argument is the current time on the driver's monotonic
-/// clock. The [crate documentation](crate) has an example.
+/// [clock](crate::time). The [crate documentation](crate) has an example.
 #[derive(Debug)]
 pub struct Engine {
     shared: Shared,
@@ -89,6 +91,7 @@ pub struct Engine {
     dissemination: Dissemination,
     anti_entropy: AntiEntropy,
     lifecycle: Lifecycle,
+    formation: Formation,
     reconnect: Reconnect,
     partitions: Partitions,
     quorum: Quorum,
@@ -130,7 +133,8 @@ impl Engine {
             detector: Detector::new(&mut shared.at(now)),
             dissemination: Dissemination::new(&shared.at(now)),
             anti_entropy: AntiEntropy::default(),
-            lifecycle: Lifecycle::new(now, membership.discovery),
+            lifecycle: Lifecycle::default(),
+            formation: Formation::new(now, &membership),
             reconnect: Reconnect::new(now),
             partitions: Partitions::default(),
             quorum: Quorum::default(),

@@ -28,7 +28,7 @@ pub enum Hazard {
     },
     /// This member runs a release that cannot vote, so every node counts quorum from its own member list.
     VotingSuspended(NodeName),
-    /// The node left its cluster, was removed or lost a name conflict, and is a cluster of one.
+    /// The node left its cluster, was removed or lost a name conflict.
     Withdrawn,
 }
 
@@ -86,7 +86,7 @@ impl fmt::Display for Hazard {
                 "{member} runs version 0.1.0, which cannot vote, so both sides of a partition may have quorum: upgrade or remove it"
             ),
             Self::Withdrawn => f.write_str(
-                "this node is no longer in its former cluster, and answers as a cluster of one: run `convoke cluster join` on it, or stop it",
+                "this node is no longer in its former cluster: run `convoke cluster join` on it, or stop it",
             ),
         }
     }

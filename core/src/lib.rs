@@ -21,7 +21,8 @@
 //! };
 //!
 //! // A real driver reads its clocks and draws the random values.
-//! let (now, unix_ms) = (Instant::ORIGIN, 1_782_120_000_000);
+//! let unix_ms = 1_782_120_000_000;
+//! let now = Instant::from_unix(std::time::Duration::from_millis(unix_ms));
 //! let (random, seed) = (42, 1);
 //!
 //! // The first start of a node. Later starts pass in the stored state instead.
@@ -111,6 +112,7 @@ mod detector;
 pub mod dial_policy;
 mod dissemination;
 pub mod engine;
+mod formation;
 pub mod hazard;
 mod id_map;
 mod lifecycle;
@@ -137,7 +139,7 @@ pub mod voting;
 
 pub use anti_entropy::reconcile;
 pub use config::Config;
-pub use engine::{Acquaintance, Departure, Engine, SeedFault, Start};
+pub use engine::{Acquaintance, Departure, DiscoveryStep, Engine, SeedFault, Start};
 pub use hazard::Hazard;
 pub use id_map::IdHasher;
 pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State};

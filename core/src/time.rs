@@ -1,12 +1,18 @@
 //! Monotonic time, which the driver passes to the engine.
 //!
-//! The engine never reads a clock. Each driver chooses its own origin.
+//! The engine never reads a clock. A driver starts its clock at [`Instant::from_unix`] of the time of
+//! day, and then advances it monotonically. Fencing tokens derive from this clock, so with any other
+//! origin a cluster that is rebuilt or restored gives the same tokens again.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
 use std::time::Duration;
 
-/// A point on the driver's monotonic clock, in microseconds since an origin of its choice.
+/// How far the origin lies before 1970. Some hosts start their clock at 1970 with each boot. This
+/// offset gives a valid time to events that peers report from before that boot.
+const BEFORE_1970: Duration = Duration::from_secs(100 * 24 * 3600);
+
+/// A point on the driver's monotonic clock, in microseconds since [`Instant::ORIGIN`].
 ///
 /// Unlike [`std::time::Instant`], it can be constructed from a number. Arithmetic saturates and
 /// never panics.
@@ -14,8 +20,13 @@ use std::time::Duration;
 pub struct Instant(u64);
 
 impl Instant {
-    /// The origin of the driver's clock.
+    /// The origin of the driver's clock: 100 days before 1970.
     pub const ORIGIN: Self = Self(0);
+
+    /// The instant at which a driver starts its clock, given the time since 1970.
+    pub fn from_unix(time: Duration) -> Self {
+        Self::ORIGIN + BEFORE_1970 + time
+    }
 
     /// The instant `micros` microseconds after the origin.
     pub const fn from_micros(micros: u64) -> Self {

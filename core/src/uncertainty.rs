@@ -1,4 +1,4 @@
-//! How well a node's member list represents its cluster. The `lifecycle` module assesses this.
+//! How well a node's member list represents its cluster. The `formation` module assesses this.
 
 /// Why a node cannot tell who the members of its cluster are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -8,7 +8,8 @@ pub enum Uncertainty {
     /// started.
     #[error("this node has not reached its cluster yet")]
     NotReached,
-    /// The node has lost contact with every member, and has no evidence that they have stopped.
+    /// The node has lost contact with every member, has no evidence that they have stopped, and has no
+    /// quorum.
     #[error("this node has lost contact with every other member")]
     Isolated,
     /// The split-brain policy has downed the node.

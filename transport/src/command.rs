@@ -9,7 +9,7 @@ use std::time::Duration;
 use convoke_core::marker::Marker;
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
 use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal};
-use convoke_core::{ClusterId, Departure, Instant, NodeName, Target};
+use convoke_core::{ClusterId, Departure, DiscoveryStep, Instant, NodeName, Target};
 use tokio::sync::oneshot;
 
 use crate::absent::Absentees;
@@ -35,8 +35,8 @@ pub(crate) enum Command {
     SetAutoclean(Option<Duration>, Reply<()>),
     /// Replace the bootstrap condition.
     SetBootstrap(Bootstrap, Reply<()>),
-    /// Set how much longer a new node waits for discovery's first seeds before it may form a cluster.
-    SetDiscoveryWait(Duration),
+    /// Report the progress of discovery, which a new node waits for.
+    Discovery(DiscoveryStep),
     /// The operator has changed the seeds.
     SeedsReplaced(Reply<()>),
     /// Count the members that are unreachable and did not leave.

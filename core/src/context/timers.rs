@@ -53,6 +53,8 @@ pub(crate) enum Timer {
     Rejoin,
     /// Check for stored members that have not been seen since the restart.
     Unseen,
+    /// End a wait of formation.
+    Formation,
     /// Advance or end a join.
     Join,
     /// Repeat the leave message or end the leave.

@@ -32,8 +32,9 @@ impl Engine {
     /// Reports that a packet could not be sent or a connection could not be made. Only a join acts
     /// on this; a member's state is left to the failure detector.
     pub fn handle_unreachable(&mut self, now: Instant, to: &Target, cause: &str) {
-        self.lifecycle
-            .on_unreachable(&mut self.shared.at(now), to, cause);
+        let cx = &mut self.shared.at(now);
+        self.formation.requests.on_unreachable(cx, to);
+        self.lifecycle.on_unreachable(cx, to, cause);
     }
 
     /// Answers a [`Signal::Prepare`]: the application is ready. Does nothing if no change waits.
@@ -71,13 +72,17 @@ impl Engine {
     pub(super) fn on_join_refused(&mut self, now: Instant, from: &Contact, refused: JoinRefused) {
         if self
             .lifecycle
-            .is_removal(&mut self.shared.at(now), &refused)
+            .is_removal(&mut self.shared.at(now), from.id(), &refused)
         {
             self.on_removed(now, from);
         }
+        let requests = &mut self.formation.requests;
+        if let Some(asked) = requests.take(refused.seq) {
+            requests.on_refused(now, asked, from, &refused.refusal);
+        }
         self.lifecycle
             .on_refused(&mut self.shared.at(now), from, refused);
-        self.update_seed_wait(now);
+        self.update_formation(now);
     }
 
     /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
@@ -88,10 +93,13 @@ impl Engine {
         fingerprint: Fingerprint,
         granted: JoinGranted,
     ) {
-        let Some(grant) =
-            self.lifecycle
-                .on_granted(&mut self.shared.at(now), from, fingerprint, granted)
-        else {
+        let Some(grant) = self.lifecycle.on_granted(
+            &mut self.shared.at(now),
+            &mut self.formation,
+            from,
+            fingerprint,
+            granted,
+        ) else {
             return;
         };
         let (admission, incarnation, own) = (
@@ -155,13 +163,14 @@ impl Engine {
             grant.latency,
         );
         self.catch_up(now, grant, true);
-        self.update_seed_wait(now);
+        self.update_formation(now);
     }
 
     fn catch_up(&mut self, now: Instant, grant: &Grant, changed_cluster: bool) {
         if !self.lifecycle.begin_catch_up(grant, changed_cluster, now) {
             return;
         }
+        self.formation.on_admitted(grant.message.quorum);
         let (me, seed) = (self.shared.local.id(), grant.seed.id());
         for profile in grant
             .message
@@ -182,17 +191,20 @@ impl Engine {
 
     pub(super) fn on_join_request(&mut self, now: Instant, from: &Contact, request: JoinRequest) {
         let closed = self.quorum.is_closed_to(from.id());
-        if let Some(applicant) =
-            self.lifecycle
-                .on_join_request(&mut self.shared.at(now), from, request, closed)
-        {
+        if let Some(applicant) = self.lifecycle.on_join_request(
+            &mut self.shared.at(now),
+            &mut self.formation,
+            from,
+            request,
+            closed,
+        ) {
             self.admit(now, from.id(), &applicant);
         }
     }
 
     pub(super) fn admit(&mut self, now: Instant, id: NodeId, applicant: &Applicant) {
         self.check_for_pause(now);
-        let is_settled = self.has_reached_cluster() && !self.shared.roster.has_unseen();
+        let is_settled = self.formation.has_reached() && !self.shared.roster.has_unseen();
         let quorum = self.has_quorum() && self.downed().is_none() && is_settled;
         let cx = &mut self.shared.at(now);
         applicant.grant(cx, quorum);
@@ -269,7 +281,8 @@ impl Engine {
 
     /// Completes the leave if it has nothing left to wait for. Returns whether it did.
     pub(super) fn finish_leave(&mut self, now: Instant) -> bool {
-        let cx = &self.shared.at(now);
+        let cx = &mut self.shared.at(now);
+        self.lifecycle.tell_other_leavers(cx);
         match self.lifecycle.leave_outcome(cx, self.quorum.hand_over()) {
             None => return false,
             Some(Departure::Shutdown) => self.shared.timers.clear(),
@@ -335,7 +348,7 @@ impl Engine {
     }
 
     /// Gives up this node's name, because another process answers to it at this node's advertised
-    /// address. The node continues alone. It sends no leave message, which would evict the other process.
+    /// address. The node withdraws. It sends no leave message, which would evict the other process.
     pub fn concede_name(&mut self, now: Instant) {
         if !self.shared.local.is_leaving() && !self.shared.local.is_withdrawn() {
             self.yield_name(now, self.profile().address);
@@ -379,21 +392,22 @@ impl Engine {
 
     // ---- resetting ----
 
-    /// Moves to a new cluster of one, and lets the application resume.
+    /// Moves to a new cluster id, and lets the application resume. The node is a cluster of one,
+    /// unless it was evicted and is meant to be in a larger one.
     fn go_alone(&mut self, now: Instant, change: Change) {
-        let stays_new = self.shared.local.is_forming() && change == Change::Removed;
+        let waits = change == Change::Removed && self.formation.needs_cluster(&self.shared.local);
         self.reset(now, false);
         let (high, low) = (self.shared.rng.u64(..), self.shared.rng.u64(..));
         self.shared
             .local
             .withdraw(ClusterId(u128::from(high) << 64 | u128::from(low)));
         self.start_in_cluster(now);
-        self.update_seed_wait(now);
-        match stays_new {
-            true => self.vote(now, VotingState::on_evicted_early),
+        match waits {
+            true => self.vote(now, VotingState::on_evicted),
             false => self.vote(now, VotingState::on_alone),
         }
         self.update_quorum(now);
+        self.update_formation(now);
         self.signal_membership();
         self.shared.at(now).signal(Signal::Resume(change, true));
     }
@@ -405,7 +419,8 @@ impl Engine {
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();
-        self.lifecycle.reset(now, is_discovered);
+        self.lifecycle = Default::default();
+        self.formation.reset(now, is_discovered);
         self.partitions.reset(&mut self.shared.at(now));
         self.quorum.reset(&mut self.shared.at(now));
     }

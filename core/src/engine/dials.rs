@@ -14,7 +14,7 @@ impl Engine {
     /// Whether the node is new and still waits for its seeds. It takes a seed's silence as a sign
     /// that no cluster runs there, so the driver must report silence only after a full handshake.
     pub fn awaits_seeds(&self) -> bool {
-        self.lifecycle.awaits_seeds()
+        self.formation.abstains()
     }
 
     /// The factor by which the driver should stretch its handshake timeouts. A handshake that is

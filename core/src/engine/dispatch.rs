@@ -223,7 +223,7 @@ impl Engine {
             Message::JoinRequest(request) => self.on_join_request(now, from, *request),
             Message::JoinGranted(granted) => {
                 self.on_join_granted(now, from, fingerprint, *granted);
-                self.update_seed_wait(now);
+                self.update_formation(now);
             }
             Message::JoinRefused(refused) => self.on_join_refused(now, from, refused),
             Message::Compare(compare) => {
@@ -305,6 +305,10 @@ impl Engine {
         if theirs == cx.roster.fingerprint() {
             self.dissemination.on_agreement(peer);
             self.lifecycle.on_agreement(cx, peer);
+            if !self.formation.has_reached() {
+                self.formation.on_agreement();
+                self.update_formation(now);
+            }
         }
     }
 
@@ -368,10 +372,12 @@ impl Engine {
                 self.apply(now, decision);
             }
             Timer::NameCheck(id) => {
-                if let Some(applicant) =
-                    self.lifecycle
-                        .on_name_check_timer(cx, id, self.quorum.is_closed_to(id))
-                {
+                if let Some(applicant) = self.lifecycle.on_name_check_timer(
+                    cx,
+                    &mut self.formation,
+                    id,
+                    self.quorum.is_closed_to(id),
+                ) {
                     self.admit(now, id, &applicant);
                 }
             }
@@ -402,6 +408,7 @@ impl Engine {
             Timer::Reconnect => self.reconnect.on_reconnect_timer(cx),
             Timer::Rejoin => self.reconnect.on_rejoin_timer(cx),
             Timer::Unseen => self.on_unseen_timer(now),
+            Timer::Formation => self.update_formation(now),
             Timer::Join => self.on_join_timer(now),
             Timer::Leave => {
                 if !self.finish_leave(now) {
@@ -427,6 +434,7 @@ impl Engine {
         self.dissemination.on_stall(stall, now);
         self.reconnect.on_stall(stall, now);
         self.lifecycle.on_stall(cx, stall);
+        self.formation.requests.on_stall(now, stall);
     }
 
     fn sweep(&mut self, now: Instant) {

@@ -1,16 +1,16 @@
-//! Connects discovery to the founding vote, and reports what the node knows of its cluster.
+//! Connects formation to the driver and to the founding vote.
 
 use std::time::Duration;
 
 use super::{Acquaintance, Engine};
 use crate::config::QuorumRule;
+use crate::formation::{Backing, DiscoveryStep, SeedFault};
 use crate::hazard::Hazard;
-use crate::lifecycle::SeedFault;
 use crate::member::State;
 use crate::name::NodeId;
 use crate::output::Target;
 use crate::time::Instant;
-use crate::uncertainty::{Support, Uncertainty};
+use crate::uncertainty::Uncertainty;
 use crate::voting::VotingState;
 
 impl Engine {
@@ -21,24 +21,42 @@ impl Engine {
     /// autoheal is off.
     ///
     /// A new node forms no cluster until each such node has answered, or has been silent for
-    /// [`Config::suspicion_max`](crate::Config::suspicion_max).
+    /// [`Config::suspicion_min`](crate::Config::suspicion_min). If the silent ones are enough to be a
+    /// cluster, it waits for [`Config::suspicion_max`](crate::Config::suspicion_max).
     pub fn propose(&mut self, now: Instant, target: Target) {
-        self.lifecycle.propose(&mut self.shared.at(now), target);
-        self.update_seed_wait(now);
+        let (cx, requests) = (&mut self.shared.at(now), &mut self.formation.requests);
+        if requests.on_listed(cx, &target) && self.lifecycle.is_idle() {
+            requests.ask(cx, target, true);
+        }
+        self.update_formation(now);
     }
 
-    /// Sets how much longer a new node waits for discovery to name its first seeds before it may
-    /// form a cluster. Pass zero once they have been [proposed](Engine::propose). Without a call, a
-    /// node that starts with discovery waits for one second.
+    /// Reports the progress of discovery, which a new node waits for before it may form a cluster.
+    /// Without a report, a node that starts with discovery waits for one second.
+    ///
+    /// A node that was removed while it had discovery waits to be joined again, unless it is told
+    /// [`DiscoveryStep::Unconfigured`]. It then becomes a cluster of one.
+    pub fn handle_discovery(&mut self, now: Instant, step: DiscoveryStep) {
+        if step == DiscoveryStep::Unconfigured && self.formation.is_removed() {
+            self.vote(now, VotingState::on_alone);
+        }
+        self.formation.on_discovery(now, step);
+        self.update_formation(now);
+        self.update_certainty();
+    }
+
+    /// Sets how much longer a new node waits for discovery to name its first seeds, in place of the
+    /// time that [`Engine::handle_discovery`] chose. Pass zero once they have been
+    /// [proposed](Engine::propose).
     pub fn set_discovery_wait(&mut self, now: Instant, wait: Duration) {
-        self.lifecycle.set_discovery_due(now + wait);
-        self.update_seed_wait(now);
+        self.formation.set_discovery_due(now + wait);
+        self.update_formation(now);
     }
 
     /// Reports why the join request to a [proposed](Engine::propose) node will not be answered.
     pub fn handle_seed_fault(&mut self, now: Instant, seed: &Target, fault: SeedFault) {
-        self.lifecycle.on_seed_fault(now, seed.address(), fault);
-        self.update_seed_wait(now);
+        self.formation.requests.on_fault(now, seed.address(), fault);
+        self.update_formation(now);
     }
 
     /// Reports that the operator has changed the seeds. If the seeds with which a node formed its
@@ -48,9 +66,10 @@ impl Engine {
         self.vote(now, |voting, _| voting.forget_founding());
     }
 
-    /// If the local node is new, asks a member that left for admission. That member may have left
-    /// because it found the cluster under another id.
-    pub(super) fn follow_leaver(&mut self, now: Instant, id: NodeId) {
+    /// Handles a change of a member. A new node asks one that left for admission, because that member
+    /// may have found the cluster under another id.
+    pub(super) fn follow_member(&mut self, now: Instant, id: NodeId) {
+        self.formation.on_member_changed(&self.shared.at(now), id);
         let roster = &self.shared.roster;
         if self.shared.local.is_forming()
             && roster
@@ -62,13 +81,17 @@ impl Engine {
         }
     }
 
-    /// Lets the founding vote begin once a new node has stopped waiting for its seeds.
-    pub(super) fn update_seed_wait(&mut self, now: Instant) {
-        if self.shared.local.is_forming()
-            && let Some(needed) = self.quorum.voting().map(VotingState::founders_needed)
-            && self.lifecycle.ends_seed_wait(&self.shared.at(now), needed)
-        {
-            self.vote(now, VotingState::on_seeds_answered);
+    /// Advances formation, and lets the founding vote begin when its stage has come.
+    pub(super) fn update_formation(&mut self, now: Instant) {
+        if self.formation.has_reached() {
+            return;
+        }
+        let (backing, cx) = (self.backing(), &mut self.shared.at(now));
+        let bootstrap = self.quorum.voting().map(VotingState::bootstrap);
+        let may_vote = self.formation.update(cx, bootstrap, backing);
+        let restarting = self.formation.restarting(cx);
+        if may_vote || (self.quorum.voting()).is_some_and(|it| it.restarting() != restarting) {
+            self.vote(now, |voting, fleet| voting.on_formation(fleet, restarting));
         }
     }
 
@@ -76,27 +99,31 @@ impl Engine {
 
     /// Why the member list may not reflect the whole cluster, as of the last [`Engine::poll_output`].
     /// While this is `Some`, an answer such as "no member has this tag" or "this node owns that key"
-    /// may be wrong. It does not depend on [`Config::quorum`](crate::Config::quorum).
+    /// may be wrong. Under a rule that gives quorum to a lone node, such a node answers for itself,
+    /// unless it is new.
     pub fn uncertainty(&self) -> Option<Uncertainty> {
         let is_down = self.downed().is_some();
-        (self.lifecycle.uncertainty()).or(is_down.then_some(Uncertainty::Down))
+        (self.formation.uncertainty()).or(is_down.then_some(Uncertainty::Down))
     }
 
-    pub(super) fn has_reached_cluster(&self) -> bool {
-        self.lifecycle.uncertainty() != Some(Uncertainty::NotReached)
-    }
-
-    fn support(&self) -> Support {
+    fn backing(&self) -> Backing {
         let (roster, me) = (&self.shared.roster, self.shared.local.id());
-        self.quorum.support(roster, me, !self.has_reached_cluster())
+        Backing {
+            support: self
+                .quorum
+                .support(roster, me, !self.formation.has_reached()),
+            has_quorum: self.has_quorum(),
+        }
     }
 
     /// Updates the uncertainty. Runs between inputs, so that it never sees a half-merged member list.
     pub(super) fn update_certainty(&mut self) {
         let (roster, local) = (&self.shared.roster, &self.shared.local);
-        let support = self.support();
+        let (backing, is_catching_up) = (self.backing(), self.lifecycle.is_catching_up());
         let is_isolated = self.partitions.reachability().isolated;
-        if !local.is_leaving() && self.lifecycle.assess(roster, support, is_isolated) {
+        if !local.is_leaving()
+            && (self.formation).assess(roster, backing, is_catching_up, is_isolated)
+        {
             self.shared.outbox.mark_changed(local.id());
         }
     }
@@ -123,9 +150,9 @@ impl Engine {
     }
 
     pub(super) fn sweep_formation(&mut self, now: Instant) {
-        let support = self.support();
-        self.lifecycle.sweep(&mut self.shared.at(now), support);
-        self.update_seed_wait(now);
+        let may_ask = self.lifecycle.is_idle();
+        (self.formation.requests).sweep(&mut self.shared.at(now), may_ask);
+        self.update_formation(now);
         let (hazards, status) = (self.find_hazards(now), self.quorum_status());
         if hazards != self.hazards || status != self.swept_status {
             (self.hazards, self.swept_status) = (hazards, status);
@@ -134,7 +161,7 @@ impl Engine {
     }
 
     fn find_hazards(&mut self, now: Instant) -> Vec<Hazard> {
-        let mut hazards: Vec<_> = self.lifecycle.hazards().collect();
+        let mut hazards: Vec<_> = self.formation.hazards().collect();
         let (quorum, cx, evidence) = self.quorum_at(now);
         if let Some(voting) = quorum.voting() {
             hazards.extend(voting.hazards(evidence.fleet(&cx)));

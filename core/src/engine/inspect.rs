@@ -92,7 +92,9 @@ impl Engine {
             .limits(config.rumors_max)
             .into_iter()
             .try_for_each(check)?;
-        self.lifecycle.limits().into_iter().try_for_each(check)
+        let limits = self.formation.requests.limits();
+        limits.into_iter().try_for_each(check)?;
+        check(self.lifecycle.limit())
     }
 
     /// Checks that the roster's counts and hashes equal the sums over its members.

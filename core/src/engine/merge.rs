@@ -280,7 +280,7 @@ impl Engine {
         }
         self.dissemination.on_member_added(now);
         self.lifecycle.on_member_added(&mut self.shared.at(now), id);
-        self.update_seed_wait(now);
+        self.update_formation(now);
     }
 
     fn on_renewed(

@@ -5,6 +5,7 @@ use smallvec::SmallVec;
 use super::{Engine, Start};
 use crate::config::{Config, QuorumRule};
 use crate::context::Context;
+use crate::formation::resumes_alone;
 use crate::members::OBSERVERS_MAX;
 use crate::message::Contact;
 use crate::name::NodeId;
@@ -54,15 +55,23 @@ impl Engine {
         bootstrap: Bootstrap,
     ) {
         let local = &self.shared.local;
-        let bootstrap = if local.is_withdrawn() {
-            Bootstrap::Alone
-        } else {
-            bootstrap
+        let has_set = stored.as_ref().map(VoteRecord::has_set);
+        // A withdrawn node without a set is waiting for an operator.
+        let runs_alone = local.is_withdrawn() && has_set != Some(false);
+        let bootstrap = match runs_alone {
+            true => Bootstrap::Alone,
+            false => bootstrap.normalized(),
         };
         let is_new = !local.is_admitted();
+        let resumes = runs_alone || (has_set == Some(true) && resumes_alone(local, &bootstrap));
         self.install(now, |fleet, seed| {
-            VotingState::new(fleet, stored, bootstrap, is_new, seed)
+            let mut voting = VotingState::new(fleet, stored, bootstrap, is_new, seed);
+            if resumes && voting.is_bootstrapping() {
+                voting.start_alone(fleet);
+            }
+            voting
         });
+        self.update_formation(now);
     }
 
     pub(super) fn install(
@@ -134,7 +143,7 @@ impl Engine {
     /// three seconds by an [`Output::Changed`](crate::Output::Changed) of the local node.
     pub fn quorum_status(&self) -> QuorumStatus {
         let shared = &self.shared;
-        let awaited = self.lifecycle.awaited_seeds();
+        let awaited = self.formation.reason();
         self.quorum
             .status(&shared.config, &shared.roster, shared.local.id(), awaited)
     }
@@ -169,7 +178,7 @@ impl Engine {
             reach: self.partitions.reachability(),
             suspects: self.detector.suspect_count(),
             catching_up: self.lifecycle.is_catching_up(),
-            awaits_seeds: self.lifecycle.awaits_seeds(),
+            awaits_seeds: self.formation.abstains(),
         };
         (&mut self.quorum, cx, evidence)
     }
@@ -195,7 +204,7 @@ impl Engine {
     }
 
     pub(super) fn recount(&mut self, now: Instant, id: NodeId) {
-        self.follow_leaver(now, id);
+        self.follow_member(now, id);
         self.vote(now, |voting, fleet| voting.on_member_changed(fleet, id));
     }
 

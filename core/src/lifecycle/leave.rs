@@ -4,13 +4,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::context::{Context, Purpose, Timer};
-use crate::message::{Message, Ping};
+use crate::member::State;
+use crate::message::{Message, Ping, Rumor};
 use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
 
 /// Time between repetitions of an unacknowledged leave message.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How many other leaving members are told in a mass stop, and of how many leaves.
+const LEAVERS_TOLD_MAX: usize = 16;
+const LEAVES_TOLD_MAX: usize = 128;
 
 /// What a node does after a graceful leave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +33,8 @@ pub(super) struct Leaving {
     acked: BTreeSet<NodeId>,
     acks_needed: usize,
     began: Instant,
+    /// The number of recent leaves when the other leaving members were last told.
+    leaves_told: usize,
 }
 
 impl Leaving {
@@ -41,6 +47,7 @@ impl Leaving {
             acked: BTreeSet::new(),
             acks_needed: neighbors.len().min(cx.config.fanout),
             began: cx.now,
+            leaves_told: 0,
         }
     }
 
@@ -69,6 +76,28 @@ impl Leaving {
         let is_fresh = cx.now.since(self.began) < RETRY_INTERVAL;
         members.retain(|id| !(self.acked.contains(id) || (is_fresh && self.told.contains(id))));
         send(cx, &members, Class::Datagram);
+    }
+
+    /// Once half of the members are leaving, passes their leave messages on among them. Gossip skips
+    /// members that have left, so they would wait for the votes of members that have exited since.
+    pub(super) fn tell_other_leavers(&mut self, cx: &mut Context<'_>) {
+        let recent = cx.roster.members().filter(|(_, it)| {
+            it.standing.state == State::Left && cx.now.since(it.since) <= cx.config.leave_max()
+        });
+        let mut leaves: Vec<_> = recent.map(|(id, it)| (id, it.standing.life)).collect();
+        if leaves.len() < cx.roster.present() || leaves.len() == self.leaves_told {
+            return;
+        }
+        self.leaves_told = leaves.len();
+        // The local node comes first, and then the nearest ids on both sides of it.
+        let me = cx.me.0;
+        leaves.sort_by_key(|(id, _)| id.0.wrapping_sub(me).min(me.wrapping_sub(id.0)));
+        leaves.truncate(LEAVES_TOLD_MAX);
+        for &(to, _) in leaves.iter().skip(1).take(LEAVERS_TOLD_MAX) {
+            let others = leaves.iter().filter(|(id, _)| *id != to);
+            let rumors = others.map(|&(id, life)| Message::Rumor(Rumor::Left { id, life }));
+            cx.send(to, Class::Reliable, rumors.collect::<Vec<_>>());
+        }
     }
 
     /// The departure, once there is nothing left to wait for. `hand_over` is how long the voters

@@ -11,53 +11,37 @@
 //! 2. The old cluster is left only after the new one has granted the join and the application has
 //!    prepared, so a refusal changes nothing.
 //! 3. Only the answer to a pending request can move the node to another cluster.
-//! 4. `certainty` alone decides whether the local member list may be taken for the whole cluster.
 
 mod admit;
 mod catch_up;
-mod certainty;
-mod discovery;
 mod join;
 pub(crate) mod leave;
 mod name_check;
-mod seed_faults;
-mod seed_wait;
 #[cfg(test)]
 mod tests;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::context::{Context, Timer};
-use crate::hazard::Hazard;
-use crate::member::{Fingerprint, State};
-use crate::members::Roster;
+use crate::formation::{Formation, is_member};
+use crate::member::Fingerprint;
 use crate::message::{
     Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Refusal, SeqNo,
 };
 use crate::name::NodeId;
 use crate::output::{Change, Class, JoinError, LeaveError, Signal, Target};
 use crate::time::Instant;
-use crate::uncertainty::{Support, Uncertainty};
 pub(crate) use admit::Applicant;
 use admit::Conditions;
 use catch_up::CatchUp;
-use certainty::Certainty;
-use discovery::Discovery;
-pub use discovery::SeedFault;
 use join::Joining;
 pub use leave::Departure;
 use leave::Leaving;
 use name_check::NameChecks;
 
-/// A seed that discovery has not named for this long is taken to be no longer listed.
-const LISTED_FOR: Duration = Duration::from_secs(60);
-
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Lifecycle {
     phase: Phase,
-    discovery: Discovery,
-    certainty: Certainty,
     name_checks: NameChecks,
 }
 
@@ -100,26 +84,6 @@ pub(crate) enum Prepared {
 }
 
 impl Lifecycle {
-    pub(crate) fn new(now: Instant, has_discovery: bool) -> Self {
-        Self {
-            phase: Phase::Idle,
-            discovery: Discovery::new(now, has_discovery),
-            certainty: Certainty::default(),
-            name_checks: NameChecks::default(),
-        }
-    }
-
-    /// Forgets the state of the current cluster. `is_discovered` is true if discovery found the next one.
-    pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
-        (self.phase, self.certainty, self.name_checks) = Default::default();
-        self.discovery.reset(now, is_discovered);
-    }
-
-    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, support: Support) {
-        self.discovery.sweep(cx, matches!(self.phase, Phase::Idle));
-        self.certainty.sweep(cx, support);
-    }
-
     /// Extends a join's deadline by a local pause.
     pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
         match &mut self.phase {
@@ -137,7 +101,7 @@ impl Lifecycle {
         matches!(self.phase, Phase::PreparingJoin(_))
     }
 
-    fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         matches!(self.phase, Phase::Idle)
     }
 
@@ -188,7 +152,6 @@ impl Lifecycle {
     }
 
     pub(crate) fn on_unreachable(&mut self, cx: &mut Context<'_>, to: &Target, cause: &str) {
-        self.discovery.on_unreachable(cx, to);
         self.step_join(cx, |joining, cx| joining.on_unreachable(cx, to, cause));
     }
 
@@ -226,6 +189,7 @@ impl Lifecycle {
     pub(crate) fn on_granted(
         &mut self,
         cx: &mut Context<'_>,
+        formation: &mut Formation,
         from: &Contact,
         fingerprint: Fingerprint,
         message: JoinGranted,
@@ -238,7 +202,9 @@ impl Lifecycle {
             cx.stats.unbelieved += 1;
             return None;
         };
-        let proposal = self.discovery.take(message.seq);
+        let is_early = formation.awaits_discovery(cx.now);
+        let requests = &mut formation.requests;
+        let proposal = requests.take(message.seq);
         let grant = Grant {
             deadline: self.explicit_deadline(message.seq),
             message,
@@ -247,7 +213,9 @@ impl Lifecycle {
             fingerprint,
         };
         let (explicit, is_idle) = (grant.is_explicit(), self.is_idle());
-        if proposal.is_some_and(|asked| !self.discovery.on_granted(cx, asked, &grant, is_idle)) {
+        if proposal.is_some_and(|asked| {
+            !requests.on_granted(cx, asked, from, &grant.message, is_idle, is_early)
+        }) {
             return None;
         }
         let changes_sides = explicit && is_from_removed_side(cx, &grant);
@@ -262,11 +230,18 @@ impl Lifecycle {
         None
     }
 
-    /// Whether a refusal of an automatic rejoin says that the local node was removed.
-    pub(crate) fn is_removal(&self, cx: &mut Context<'_>, refused: &JoinRefused) -> bool {
+    /// Whether a refusal of an automatic rejoin says that the local node was removed. A node that was
+    /// itself removed here has no say: it is on a side that removed this one.
+    pub(crate) fn is_removal(
+        &self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        refused: &JoinRefused,
+    ) -> bool {
         matches!(refused.refusal, Refusal::Removed { admission }
             if self.explicit_deadline(refused.seq).is_none()
                 && cx.requests.close(refused.seq).is_some()
+                && cx.roster.tombstone(from).is_none()
                 && admission >= cx.local.life().admission)
     }
 
@@ -277,9 +252,6 @@ impl Lifecycle {
         refused: JoinRefused,
     ) {
         let JoinRefused { seq, refusal } = refused;
-        if let Some(asked) = self.discovery.take(seq) {
-            self.discovery.on_refused(cx.now, asked, from, &refusal);
-        }
         let explicit = self.explicit_deadline(seq).is_some();
         if explicit {
             self.step_join(cx, |joining, cx| joining.on_refused(cx, from, &refusal));
@@ -306,57 +278,6 @@ impl Lifecycle {
             .is_none()
     }
 
-    // ---- seeds ----
-
-    /// Records a seed that discovery named, and asks it for admission.
-    pub(crate) fn propose(&mut self, cx: &mut Context<'_>, target: Target) {
-        if self.discovery.on_listed(cx, &target) && self.is_idle() {
-            self.discovery.ask(cx, target, true);
-        }
-    }
-
-    pub(crate) fn set_discovery_due(&mut self, due: Instant) {
-        self.discovery.wait.set_discovery_due(due);
-    }
-
-    pub(crate) fn on_seed_fault(&mut self, now: Instant, seed: SocketAddr, fault: SeedFault) {
-        self.discovery.on_fault(now, seed, fault);
-    }
-
-    /// Whether a new node must not help to form a cluster yet.
-    pub(crate) fn awaits_seeds(&self) -> bool {
-        self.discovery.wait.is_waiting()
-    }
-
-    /// The seeds that a new node waits for, or `None` if it is not waiting. The list is empty while
-    /// the node waits only for discovery.
-    pub(crate) fn awaited_seeds(&self) -> Option<Vec<SocketAddr>> {
-        self.awaits_seeds().then(|| self.discovery.wait.awaited())
-    }
-
-    /// Updates [`Self::awaits_seeds`], and returns whether the wait has just ended.
-    pub(crate) fn ends_seed_wait(&mut self, cx: &Context<'_>, needed: usize) -> bool {
-        self.discovery.wait.update(cx, needed)
-    }
-
-    pub(crate) fn hazards(&self) -> impl Iterator<Item = Hazard> {
-        self.discovery.hazards()
-    }
-
-    // ---- certainty ----
-
-    pub(crate) fn uncertainty(&self) -> Option<Uncertainty> {
-        self.certainty.uncertainty()
-    }
-
-    /// Updates [`Self::uncertainty`], and returns whether it changed.
-    pub(crate) fn assess(&mut self, roster: &Roster, support: Support, is_isolated: bool) -> bool {
-        let (before, is_catching_up) = (self.uncertainty(), self.is_catching_up());
-        self.certainty
-            .assess(roster, support, is_catching_up, is_isolated);
-        self.uncertainty() != before
-    }
-
     // ---- catching up ----
 
     /// Whether a large member list is being fetched. Any other sync would fetch the same records.
@@ -374,7 +295,6 @@ impl Lifecycle {
     ) -> bool {
         let begins = grant.is_explicit() || self.is_idle();
         if begins {
-            self.certainty.on_granted(grant.message.quorum);
             self.phase = Phase::CatchingUp(Box::new(CatchUp::new(grant, changed_cluster, now)));
         }
         begins
@@ -411,10 +331,6 @@ impl Lifecycle {
     }
 
     pub(crate) fn on_member_added(&mut self, cx: &mut Context<'_>, id: NodeId) {
-        if let Some(member) = cx.roster.member(id).filter(|_| cx.local.is_forming()) {
-            self.discovery
-                .on_member_added(cx.now, member.profile.address);
-        }
         match &mut self.phase {
             Phase::CatchingUp(catch_up) => catch_up.on_member_added(cx),
             Phase::Joining(joining) if joining.awaited() == Some(id) => self.end_join(cx, Ok(())),
@@ -452,6 +368,7 @@ impl Lifecycle {
     pub(crate) fn on_join_request(
         &mut self,
         cx: &mut Context<'_>,
+        formation: &mut Formation,
         from: &Contact,
         request: JoinRequest,
         closed: bool,
@@ -461,7 +378,7 @@ impl Lifecycle {
             return None;
         }
         let contact = from.clone();
-        let applicant = self.screen(cx, Applicant { contact, request }, closed)?;
+        let applicant = self.screen(cx, formation, Applicant { contact, request }, closed)?;
         if applicant.request.intent == Intent::Return
             && applicant.request.cluster != cx.local.cluster()
         {
@@ -486,17 +403,19 @@ impl Lifecycle {
     pub(crate) fn on_name_check_timer(
         &mut self,
         cx: &mut Context<'_>,
+        formation: &mut Formation,
         id: NodeId,
         closed: bool,
     ) -> Option<Applicant> {
         let applicant = self.name_checks.take(id)?;
-        self.screen(cx, applicant, closed)
+        self.screen(cx, formation, applicant, closed)
     }
 
     /// Refuses the applicant if there is a reason to, and otherwise returns it.
     fn screen(
         &mut self,
         cx: &mut Context<'_>,
+        formation: &mut Formation,
         applicant: Applicant,
         closed: bool,
     ) -> Option<Applicant> {
@@ -527,7 +446,7 @@ impl Lifecycle {
         applicant.refuse(cx, refusal);
         if joins_instead && self.is_idle() {
             let target = Target::Node(applicant.contact);
-            self.discovery.ask(cx, target, false);
+            formation.requests.ask(cx, target, false);
         }
         None
     }
@@ -588,6 +507,12 @@ impl Lifecycle {
         }
     }
 
+    pub(crate) fn tell_other_leavers(&mut self, cx: &mut Context<'_>) {
+        if let Phase::Leaving(leaving) = &mut self.phase {
+            leaving.tell_other_leavers(cx);
+        }
+    }
+
     /// The departure to complete, once the leave has nothing left to wait for.
     pub(crate) fn leave_outcome(&self, cx: &Context<'_>, hand_over: Duration) -> Option<Departure> {
         match &self.phase {
@@ -606,9 +531,8 @@ impl Lifecycle {
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn limits(&self) -> [crate::limit::Limit; 3] {
-        let [proposals, seeds] = self.discovery.limits();
-        [proposals, seeds, self.name_checks.limit()]
+    pub(crate) fn limit(&self) -> crate::limit::Limit {
+        self.name_checks.limit()
     }
 }
 
@@ -630,35 +554,4 @@ fn is_from_removed_side(cx: &Context<'_>, grant: &Grant) -> bool {
         .any(|member| cx.roster.tombstone(member.id()) >= Some(member.life.admission));
     !cx.roster.is_present(seed)
         && (cx.roster.tombstone(seed).is_some() || (was_removed_there && lists_removed_member))
-}
-
-fn is_member(cx: &Context<'_>, target: &Target) -> bool {
-    match target {
-        Target::Node(contact) => cx.roster.is_present(contact.id()),
-        Target::Address(address) => cx.roster.present_at(*address).is_some(),
-    }
-}
-
-/// Whether discovery may ask the target for admission.
-fn is_joinable(cx: &Context<'_>, target: &Target) -> bool {
-    let is_failed = || missing(cx, target) == Some(State::Failed);
-    !cx.local.is(target) && !is_member(cx, target) && (cx.config.autoheal || !is_failed())
-}
-
-/// The last known state of the target, if it is a failed member or one unseen since the restart.
-fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
-    if cx.roster.missing() == 0 {
-        return None;
-    }
-    let failed = cx.roster.members().filter(|(_, member)| member.is_failed());
-    let failed = failed.map(|(id, member)| (id, State::Failed, member.profile.address));
-    let unseen = cx.roster.unseen().filter_map(|id| {
-        let entry = cx.roster.acquaintance(id)?;
-        Some((id, entry.standing.state, entry.address))
-    });
-    let found = failed.chain(unseen).filter(|&(id, _, at)| match target {
-        Target::Node(contact) => id == contact.id(),
-        Target::Address(address) => at == *address,
-    });
-    found.map(|(_, state, _)| state).max()
 }

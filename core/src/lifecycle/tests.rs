@@ -4,7 +4,12 @@ use crate::member::{Admission, Incarnation, Instance};
 use crate::message::ClusterId;
 
 fn idle() -> Lifecycle {
-    Lifecycle::new(Instant::ORIGIN, false)
+    Lifecycle::default()
+}
+
+fn formation() -> Formation {
+    let membership = crate::Membership::founding(CLUSTER, Incarnation(0), false);
+    Formation::new(Instant::ORIGIN, &membership)
 }
 
 /// A lone node that has asked node 1 to admit it, and the request's sequence number.
@@ -46,7 +51,13 @@ fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
         };
         assert!(
             lifecycle
-                .on_granted(&mut node.cx(), &contact(1), Fingerprint(0), granted)
+                .on_granted(
+                    &mut node.cx(),
+                    &mut formation(),
+                    &contact(1),
+                    Fingerprint(0),
+                    granted
+                )
                 .is_none()
         );
         assert_eq!(lifecycle.is_preparing_join(), prepares);
@@ -110,13 +121,20 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
         (duplicate.instance, duplicate.address) = (Instance::new(2, 2), contact(9).address);
         assert!(
             lifecycle
-                .on_join_request(&mut node.cx(), &contact(1), request, false)
+                .on_join_request(
+                    &mut node.cx(),
+                    &mut formation(),
+                    &contact(1),
+                    request,
+                    false
+                )
                 .is_none()
         );
         if answers {
             lifecycle.on_name_check_ack(&mut node.cx(), &contact(1));
         }
-        let applicant = lifecycle.on_name_check_timer(&mut node.cx(), id(1), false);
+        let applicant =
+            lifecycle.on_name_check_timer(&mut node.cx(), &mut formation(), id(1), false);
         assert_eq!(applicant.is_none(), answers);
     }
 }
@@ -126,7 +144,13 @@ fn a_node_that_is_down_admits_only_known_members() {
     let (mut node, mut lifecycle) = (Fixture::new(2), idle());
     let admits = [1, 5].map(|n| {
         lifecycle
-            .on_join_request(&mut node.cx(), &contact(n), request(n), true)
+            .on_join_request(
+                &mut node.cx(),
+                &mut formation(),
+                &contact(n),
+                request(n),
+                true,
+            )
             .is_some()
     });
     assert_eq!(admits, [true, false]);

@@ -18,7 +18,6 @@ mod guard;
 mod sides;
 mod split_brain;
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::config::{Config, QuorumRule, SplitBrain};
@@ -139,14 +138,13 @@ impl Quorum {
         })
     }
 
-    /// The quorum status to report. `awaited` holds the seeds that a new node waits for, or `None` if
-    /// the node is not waiting.
+    /// The quorum status to report. `awaited` is why a new node abstains from the first vote, if it does.
     pub(crate) fn status(
         &self,
         config: &Config,
         roster: &Roster,
         me: NodeId,
-        awaited: Option<Vec<SocketAddr>>,
+        awaited: Option<NoQuorum>,
     ) -> QuorumStatus {
         let (rule, voting) = (config.quorum, self.voting());
         let status = voting.map(|voting| voting.status(config, roster, me, awaited));

@@ -26,7 +26,7 @@ impl Sides {
         oldest: impl FnOnce() -> bool,
     ) -> bool {
         match rule {
-            QuorumRule::None => true,
+            QuorumRule::None | QuorumRule::Static(..=1) => true,
             _ if self.alone => false,
             QuorumRule::Majority if self.present == self.lost => {
                 tie == QuorumTie::Oldest && oldest()
@@ -103,7 +103,7 @@ mod tests {
             alone: true,
         };
         let with = |rule| alone.has_quorum(rule, QuorumTie::Oldest, || true);
-        assert!(!with(QuorumRule::Majority) && !with(QuorumRule::Static(1)));
-        assert!(with(QuorumRule::None));
+        assert!(!with(QuorumRule::Majority) && !with(QuorumRule::Static(2)));
+        assert!(with(QuorumRule::None) && with(QuorumRule::Static(1)));
     }
 }

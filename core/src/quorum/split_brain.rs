@@ -23,7 +23,7 @@ impl SplitBrain {
             Self::KeepMajority => {
                 sides.has_quorum(QuorumRule::Majority, tie, || oldest(Among::All))
             }
-            Self::StaticQuorum(least) => sides.has_quorum(QuorumRule::Static(least), tie, || false),
+            Self::StaticQuorum(least) => !sides.alone && sides.present >= least as usize,
             Self::KeepOldest => !sides.alone && (!parted || oldest(Among::Parted)),
             Self::DownAll => !sides.alone && !parted,
         }

@@ -30,12 +30,7 @@ impl Rejoin {
             self.backoff = Duration::ZERO;
             return;
         }
-        let mut contacts = Vec::new();
-        for contact in (0..CONTACTS).map_while(|_| pick(cx, has_peers)) {
-            if !contacts.contains(&contact) {
-                contacts.push(contact);
-            }
-        }
+        let mut contacts = pick(cx, has_peers);
         if contacts.is_empty() {
             return;
         }
@@ -56,14 +51,21 @@ impl Rejoin {
     }
 }
 
-/// A random stored node. Without autoheal, one from the node's own side if there is any.
-fn pick(cx: &mut Context<'_>, has_peers: bool) -> Option<Contact> {
+/// Random stored nodes. Without autoheal, they are from the node's own side if there is any.
+fn pick(cx: &mut Context<'_>, has_peers: bool) -> Vec<Contact> {
     let (roster, autoheal) = (cx.roster, cx.config.autoheal);
-    let fits = |entry: &Acquaintance| {
+    let fits = |entry: &&Acquaintance| {
         let was_live = entry.standing.state == State::Alive;
         autoheal || (was_live && (!has_peers || roster.is_unseen(entry.name.id())))
     };
-    let found = roster.random_acquaintance(cx.rng, fits);
-    let found = found.or_else(|| roster.random_acquaintance(cx.rng, |_| !has_peers));
-    found.map(Acquaintance::contact)
+    let mut stored: Vec<_> = roster.contactable().filter(fits).collect();
+    if stored.is_empty() && !has_peers {
+        stored.extend(roster.contactable());
+    }
+    cx.rng.shuffle(&mut stored);
+    // Most are members that were running. One may be any node, because those may all be gone.
+    let running = stored.extract_if(.., |entry| roster.is_awaited(entry.name.id()));
+    let running: Vec<_> = running.take(CONTACTS - 1).collect();
+    let picked = running.into_iter().chain(stored).take(CONTACTS);
+    picked.map(Acquaintance::contact).collect()
 }

@@ -21,7 +21,8 @@ pub enum Bootstrap {
     /// separately each have quorum until they meet.
     #[default]
     Alone,
-    /// A majority of these seeds. The node itself counts if it is listed.
+    /// A majority of these seeds. The node itself counts if it is listed. If it is the only seed, it
+    /// waits for one discovery interval before it runs alone, because it may be replacing a member.
     Seeds(Vec<Seed>),
     /// A majority of this many nodes, the node itself included.
     Expect(u32),
@@ -42,7 +43,7 @@ pub enum Seed {
 
 impl Bootstrap {
     /// The same condition without repeated seeds.
-    pub(super) fn normalized(mut self) -> Self {
+    pub(crate) fn normalized(mut self) -> Self {
         if let Self::Seeds(seeds) = &mut self {
             seeds.sort_unstable();
             seeds.dedup();
@@ -50,7 +51,7 @@ impl Bootstrap {
         self
     }
 
-    pub(super) fn seeds(&self) -> &[Seed] {
+    pub(crate) fn seeds(&self) -> &[Seed] {
         match self {
             Self::Seeds(seeds) => seeds,
             _ => &[],
@@ -63,6 +64,21 @@ impl Bootstrap {
             Self::Expect(nodes) => *nodes as usize / 2 + 1,
             Self::JoinOnly => usize::MAX,
             _ => self.seeds().len() / 2 + 1,
+        }
+    }
+
+    /// Whether `node` meets the condition by itself.
+    pub(crate) fn is_met_by(&self, node: &Profile) -> bool {
+        self.weight(node) >= self.needed()
+    }
+
+    /// How many seeds that do not answer may be a cluster, in the view of `met` nodes that have met.
+    pub(crate) fn rivals_min(&self, met: usize) -> usize {
+        match self.needed() {
+            // The founder knows the real majority, and waits for that many itself.
+            _ if *self == Self::JoinOnly => met,
+            1 => met.min(2),
+            needed => needed,
         }
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
+use super::clocks::Clocks;
 use super::disks::Disks;
 use super::fleet::Fleet;
 use super::record::{Basis, VoteRecord};
@@ -31,6 +32,9 @@ pub(super) struct Change<'a> {
     pub(super) resigning: bool,
     /// The node must take no part in the vote on a first set.
     pub(super) abstains: bool,
+    /// Members that keep restarting, and so never get to vote on a first set.
+    pub(super) restarting: &'a [NodeId],
+    pub(super) clocks: &'a Clocks,
     /// For how long the node has wanted a vote.
     pub(super) waited: Duration,
     /// A vote is needed even if the voters stay the same.
@@ -52,7 +56,8 @@ impl Change<'_> {
             version if version.founded.is_some() && self.record.ledger().has_tokens() => {
                 version.next()
             }
-            version => version.found(fleet.now, random).next(),
+            version if version.epoch > 0 => version.next(),
+            version => version.found(self.clocks.median(fleet), random).next(),
         };
         let version = self
             .rival
@@ -204,8 +209,9 @@ impl Change<'_> {
     /// Whether every member that can answer has said that it knows of no cluster.
     fn has_heard_all(&self, electorate: &[NodeId], answers: &Answers) -> bool {
         let fleet = self.fleet;
-        let is_heard =
-            |&id: &NodeId| answers.contains(id) || !fleet.may_answer(id) || self.disks.fails(id);
+        let can_answer =
+            |id| fleet.may_answer(id) && !self.disks.fails(id) && !self.restarting.contains(&id);
+        let is_heard = |&id: &NodeId| answers.contains(id) || !can_answer(id);
         electorate.iter().all(is_heard)
             || self.waited >= fleet.config.suspicion_max * SILENT_TIMEOUTS
     }

@@ -115,6 +115,7 @@ fn packet(sender: Sender, body: Body) -> VotePacket {
         disks: Default::default(),
         handover: None,
         rules: None,
+        clock: None,
         known: None,
     }
 }

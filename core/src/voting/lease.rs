@@ -11,7 +11,9 @@
 //! 2. A voter counts a term from the arrival of a request. The holder counts nine tenths of a term
 //!    from just before it sent the request. It ignores consents that arrive after it has stopped
 //!    leading (`campaign`).
-//! 3. Each voter set has its own range of tokens, above those of the sets before it.
+//! 3. A voter consents only to tokens above those of all earlier voter sets. Each acceptance of a
+//!    successor states the voter's highest token. Where that is unknown, the successor gives only
+//!    tokens of its own range, which no earlier set can have reached.
 //! 4. A voter that has accepted a successor set consents to no more claims, and its acceptance lists
 //!    the leases that it backs. The successor's voters inherit the leases that a quorum listed. After
 //!    its acceptance, a voter's consent to a renewal counts only if a quorum of the successor
@@ -41,10 +43,12 @@ use std::time::Duration;
 pub(super) use campaign::{Campaign, Circumstances, recipients};
 pub(super) use consents::{Consent, Consents};
 pub use floor::TOKEN_FLOOR_MAX;
-pub(super) use floor::{DERIVED_FLOOR_MAX, Demands, age_if_ahead, clock_floor, clock_seconds};
+pub(super) use floor::{
+    DERIVED_FLOOR_MAX, Demands, age_if_ahead, clock_floor, clock_seconds, recovery_floor,
+};
 pub(super) use grantor::Grantor;
 pub(super) use ledger::Ledger;
-pub(crate) use message::Handover;
+pub(crate) use message::{Earlier, Handover};
 pub(super) use message::{Lease, LeaseMessage, Refusal, Request};
 pub use name::{ElectionName, ElectionNameError};
 pub use status::{Candidacy, CandidacyState, ElectionError, Elections, Leader, WaitReason};

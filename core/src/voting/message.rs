@@ -27,6 +27,8 @@ pub struct VotePacket {
     pub(crate) handover: Option<Handover>,
     /// Encoded after `disks`, in a `Query` or a `Status`. Since 0.1.3.
     pub(crate) rules: Option<Rules>,
+    /// Encoded after `rules`: the sender's [`Instant`](crate::Instant) in microseconds. Since 0.1.4.
+    pub(crate) clock: Option<u64>,
     /// Encoded after `disks`, in a `Prepare` for a first set: the members that the proposer has heard
     /// of, in order. Absent if there are more of them than fit in a voter set. Since 0.1.3.
     pub(crate) known: Option<Vec<NodeId>>,

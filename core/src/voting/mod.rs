@@ -28,6 +28,7 @@
 mod amendment;
 mod bootstrap;
 mod change;
+mod clocks;
 mod confirm;
 mod disks;
 mod disputes;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::lease::{Lease, Ledger, Refusal};
+use super::lease::{Earlier, Lease, Ledger, Refusal};
 use super::message::Body;
 use super::voters::{Version, VoterSet};
 use crate::member::Incarnation;
@@ -113,6 +113,16 @@ impl VoteRecord {
             Basis::Voters(set) => Some(set),
             _ => None,
         }
+    }
+
+    /// Whether the node has a voter set, or counts members in its place.
+    pub(crate) fn has_set(&self) -> bool {
+        matches!(self.basis, Basis::Voters(_) | Basis::Members)
+    }
+
+    /// The bounds on the tokens that the earlier sets of this history gave.
+    pub(super) fn earlier(&self) -> Earlier {
+        self.ledger.earlier(&self.version().tokens())
     }
 
     pub(super) fn version(&self) -> Version {

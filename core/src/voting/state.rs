@@ -9,12 +9,12 @@ mod messages;
 mod paxos;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
 use super::change::Change;
+use super::clocks::Clocks;
 use super::confirm::Inquiry;
 use super::disks::Disks;
 use super::disputes::Disputes;
@@ -48,6 +48,9 @@ pub(crate) struct VotingState {
     bootstrap: Bootstrap,
     /// The node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
+    /// See [`Change::restarting`].
+    restarting: Vec<NodeId>,
+    clocks: Clocks,
     rng: fastrand::Rng,
     tally: Tally,
     outcome: Outcome,
@@ -124,6 +127,8 @@ impl VotingState {
             record,
             bootstrap: bootstrap.normalized(),
             may_start_alone: false,
+            restarting: Vec::new(),
+            clocks: Clocks::default(),
             rng: fastrand::Rng::with_seed(seed),
             tally: Tally::default(),
             outcome: Outcome::default(),
@@ -143,7 +148,7 @@ impl VotingState {
             joiner_due: fleet.now,
         };
         voting.forget_founding();
-        let suffices = voting.bootstrap.weight(fleet.local) >= voting.bootstrap.needed();
+        let suffices = voting.bootstrap.is_met_by(fleet.local);
         voting.may_start_alone = is_new && suffices && !has_voted(&voting.record);
         voting.on_basis_changed(fleet);
         voting.leases.may_stand_alone =
@@ -219,13 +224,13 @@ impl VotingState {
         disputes.chain(too_old.map(Hazard::VotingSuspended))
     }
 
-    /// `awaited`: the seeds that a new node is waiting for, if it is waiting.
+    /// `awaited`: why a new node abstains from the first vote, if it does.
     pub(crate) fn status(
         &self,
         config: &Config,
         roster: &Roster,
         me: NodeId,
-        awaited: Option<Vec<SocketAddr>>,
+        awaited: Option<NoQuorum>,
     ) -> QuorumStatus {
         let mut status = QuorumStatus {
             set: self.record.set().cloned(),
@@ -287,8 +292,9 @@ impl VotingState {
 
     // ---- membership ----
 
-    /// The node was evicted before it had a cluster.
-    pub(crate) fn on_evicted_early(&mut self, fleet: Fleet<'_>) {
+    /// The node was evicted, and is not to run alone.
+    pub(crate) fn on_evicted(&mut self, fleet: Fleet<'_>) {
+        self.may_start_alone = false;
         self.restart(fleet, Basis::Bootstrap, false);
     }
 
@@ -308,9 +314,14 @@ impl VotingState {
         }
         // A new node keeps bootstrapping unless that cluster has a voter set, because its members may
         // be waiting for the same condition and be unable to propose. Only under the majority rule
-        // does their quorum prove that a set exists.
+        // does their quorum prove that a set exists. A cluster of one bootstraps again if it joins a
+        // member without quorum, because it may be the founder that this member is waiting for.
         let has_set = quorum && fleet.config.quorum == QuorumRule::Majority;
-        let basis = match self.is_bootstrapping() && !has_set {
+        let is_alone =
+            |set: &Arc<VoterSet>| set.voters.len() == 1 && set.seat(fleet.me()).is_some();
+        let may_found = !quorum && self.record.set().is_some_and(is_alone);
+        self.may_start_alone &= self.is_bootstrapping();
+        let basis = match (self.is_bootstrapping() && !has_set) || may_found {
             true => Basis::Bootstrap,
             false => Basis::Joined,
         };
@@ -455,6 +466,7 @@ impl VotingState {
     /// Periodic work; sends nothing once the neighbours agree.
     pub(crate) fn on_sweep(&mut self, fleet: Fleet<'_>, neighbours: Option<&[NodeId]>) {
         self.store_ledger_if_changed();
+        self.fix_date();
         self.disputes.sweep(fleet);
         if self.disks.merge(fleet, &Default::default()) {
             self.on_disks_changed(fleet);
@@ -588,6 +600,8 @@ impl VotingState {
             rival: self.rival,
             resigning: self.resigning,
             abstains: self.abstains(fleet),
+            restarting: &self.restarting,
+            clocks: &self.clocks,
             waited: self.proposer.waited(fleet.now),
             renewing: self.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
         }

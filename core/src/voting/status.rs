@@ -69,6 +69,12 @@ pub enum NoQuorum {
     TooFewMembers,
     /// Replies are so late that the node might not notice a partition in time.
     Overloaded,
+    /// The node is new and is the only seed. It waits briefly for the members of a running cluster to
+    /// dial it.
+    OnlySeed,
+    /// The node was removed from its cluster or lost a name conflict, and its configuration names a
+    /// cluster. It waits for an operator.
+    Removed,
 }
 
 impl QuorumStatus {
@@ -149,12 +155,8 @@ impl QuorumStatus {
 }
 
 impl NoQuorum {
-    /// `awaited`: the seeds that the node is waiting for, if it is waiting.
-    pub(super) fn bootstrap(
-        bootstrap: &Bootstrap,
-        roster: &Roster,
-        awaited: Option<Vec<SocketAddr>>,
-    ) -> Self {
+    /// `awaited`: why the node abstains from the first vote, if it does.
+    pub(super) fn bootstrap(bootstrap: &Bootstrap, roster: &Roster, awaited: Option<Self>) -> Self {
         let is_met = |seed: &Seed| {
             roster
                 .members()
@@ -172,8 +174,9 @@ impl NoQuorum {
         };
         let needed = bootstrap.needed();
         match awaited {
+            Some(Self::Removed) => Self::Removed,
             _ if *bootstrap == Bootstrap::JoinOnly => Self::JoinOnly,
-            Some(awaited) if met >= needed => Self::Seeds(awaited),
+            Some(awaited) if met >= needed => awaited,
             _ => Self::Bootstrap { met, needed, seeds },
         }
     }
@@ -192,8 +195,10 @@ impl fmt::Display for NoQuorum {
                 }
             }
             Self::Seeds(seeds) if seeds.is_empty() => f.write_str("waiting for discovery to say whether a cluster exists"),
-            Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for detector.suspicion_max, and one that refuses this node until it has not done so for a minute", list(seeds)),
+            Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for detector.suspicion_max at most, and one that refuses this node until it has not done so for a minute", list(seeds)),
             Self::JoinOnly => f.write_str("waiting to join a member that has quorum: cluster.founder does not let this node form a cluster"),
+            Self::OnlySeed => f.write_str("this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it. For a cluster of one, set cluster.expect = 1"),
+            Self::Removed => f.write_str("this node was removed from its cluster, or lost a name conflict. To rejoin, run `convoke cluster join NODE` on it, naming a member; to run it alone, restart it without discovery"),
             Self::NoVoterSet => write!(f, "waiting for the voter set from the other members. {WAY_OUT}"),
             Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}. {WAY_OUT}", list(names)),
             Self::Unconfirmed(names) => {

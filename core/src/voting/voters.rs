@@ -121,8 +121,9 @@ impl Version {
         }
     }
 
-    /// The fencing tokens of this voter set. They start from the founding time in microseconds, and
-    /// stay below 2⁵³, which JSON numbers hold exactly.
+    /// The range of fencing tokens that no earlier set can have reached. It starts from the founding
+    /// time in microseconds, and stays below 2⁵³, which JSON numbers hold exactly. The set also gives
+    /// the lower tokens that earlier sets are known not to have reached.
     pub(super) fn tokens(self) -> Range<u64> {
         let founded = self.founded.map_or(0, |it| it.started_ms() / 1000);
         let first = founded

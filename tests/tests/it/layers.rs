@@ -53,7 +53,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["marker", "output", "anti_entropy::reconcile"],
             &["local", "members"],
             &["context", "voting"],
-            &["codec"],
+            &["codec", "formation"],
             &["anti_entropy::exchange", "anti_entropy::trigger"],
             &[
                 "anti_entropy",

@@ -52,7 +52,7 @@ impl Driver {
                 self.drain();
                 answer(reply, ());
             }
-            Command::SetDiscoveryWait(wait) => self.engine.set_discovery_wait(now, wait),
+            Command::Discovery(step) => self.engine.handle_discovery(now, step),
             Command::SeedsReplaced(reply) => {
                 self.engine.handle_seeds_replaced(now);
                 answer(reply, ());

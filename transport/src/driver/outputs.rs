@@ -170,10 +170,10 @@ impl Driver {
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
-                tracing::warn!(%node, "this node was removed from its cluster by force-leave and continues as a single-node cluster");
+                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, run `convoke cluster join` on it");
             }
             Signal::NameConflict { winner } => {
-                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node continues as a single-node cluster. Stop or rename it");
+                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node has left its cluster. Stop or rename it");
             }
             Signal::Refused {
                 peer,

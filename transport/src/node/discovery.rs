@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use convoke_core::Host;
+use convoke_core::{DiscoveryStep, Host, Uncertainty};
 use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
-use tokio::time::timeout;
+use tokio::time::sleep;
 
 use super::{Node, WeakNode};
 use crate::command::Command;
@@ -23,17 +23,13 @@ use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
 use crate::view::View;
+use crate::view::publish::Published;
 
-/// How long a new node with discovery enabled waits for a strategy to be attached. After that, it may
-/// form a cluster.
-pub(super) const ATTACH_WAIT: Duration = Duration::from_secs(5);
-/// How long the node then waits for the strategy's first answer. The wait is limited because a source
-/// may fail until some node is ready, as the DNS name of a Kubernetes Service does.
-const ANSWER_WAIT: Duration = Duration::from_secs(30);
-/// How long the node then waits for seeds that do not resolve.
-const LOOKUP_WAIT: Duration = Duration::from_secs(10);
-/// How long a new node without a strategy waits for further seeds after the application proposes one.
-const PROPOSAL_WAIT: Duration = Duration::from_millis(100);
+/// The time between the extra passes of a node that has not reached its cluster, while seeds do not
+/// resolve. Containers that start together get their names within moments.
+const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
+/// Maximum number of such passes. Later ones run at the usual interval.
+const LOOKUPS_MAX: u32 = 24;
 
 /// A strategy that runs on a node until the node stops. Dropping this handle does not stop it.
 #[derive(Clone)]
@@ -81,7 +77,7 @@ impl Node {
         let turn_on =
             options.enabled && started.may_enable_discovery.swap(false, Ordering::Relaxed);
         options.enabled = self.discovery_enabled();
-        let address = self.discovery_identity().address;
+        let (address, interval) = (self.discovery_identity().address, options.interval);
         strategy.set_local_address(address);
         let proposer = (self.downgrade(), strategy.clone());
         let mut watches = lock(&self.0.watches);
@@ -108,8 +104,9 @@ impl Node {
             .shared
             .tasks
             .spawn(discovery.clone().follow(address, turn_on));
-        let first_answer = discovery.clone().await_answer(started.shared.clone());
-        started.shared.tasks.spawn(first_answer);
+        let (shared, published) = (started.shared.clone(), started.published.clone());
+        let progress = discovery.clone().report(shared, published, interval);
+        started.shared.tasks.spawn(progress);
         discovery
     }
 
@@ -153,8 +150,8 @@ impl Node {
         let propose = Command::Propose(target);
         shared.submit(Input::Command(propose)).await;
         if lock(&self.0.watches).is_empty() {
-            let wait = Command::SetDiscoveryWait(PROPOSAL_WAIT);
-            shared.submit(Input::Command(wait)).await;
+            let step = Command::Discovery(DiscoveryStep::Proposed);
+            shared.submit(Input::Command(step)).await;
         }
         Ok(())
     }
@@ -254,26 +251,32 @@ impl Discovery {
         }
     }
 
-    /// Keeps a new node from forming a cluster until the strategy has named its seeds.
-    async fn await_answer(self, shared: Arc<Shared>) {
-        let wait = |time| shared.submit(Input::Command(Command::SetDiscoveryWait(time)));
-        wait(ANSWER_WAIT).await;
-        if timeout(ANSWER_WAIT, self.watch.proposed(1)).await.is_err() {
-            return;
-        }
-        let resolved = async {
-            for pass in 2.. {
-                let is_name = |seed: &Target, _| {
-                    (!matches!(seed, Target::Peer(Peer::Address(_)))).then_some(())
-                };
-                if self.seeds.failures(is_name).is_empty() {
-                    break;
-                }
-                self.watch.proposed(pass).await;
-            }
+    /// Tells the engine how far the strategy has come, until the node has reached its cluster.
+    async fn report(self, shared: Arc<Shared>, published: Arc<Published>, interval: Duration) {
+        let report = |step| shared.submit(Input::Command(Command::Discovery(step)));
+        let is_name = |seed: &Target, is_unlisted: bool| {
+            (!is_unlisted && !matches!(seed, Target::Peer(Peer::Address(_)))).then_some(())
         };
-        let _ = timeout(LOOKUP_WAIT, resolved).await;
-        wait(Duration::ZERO).await;
+        report(DiscoveryStep::Asking(interval)).await;
+        self.watch.proposed(1).await;
+        for lookups in 0.. {
+            let unresolved = self.seeds.failures(is_name).len();
+            report(DiscoveryStep::Answered(unresolved)).await;
+            sleep(if lookups < LOOKUPS_MAX {
+                LOOKUP_INTERVAL
+            } else {
+                interval
+            })
+            .await;
+            let has_reached = published.view.load().uncertainty != Some(Uncertainty::NotReached);
+            if unresolved == 0 || has_reached {
+                return;
+            }
+            if lookups < LOOKUPS_MAX {
+                // The watch loop logs a failure.
+                let _ = self.watch.run_once().await;
+            }
+        }
     }
 
     async fn follow(self, mut registered: SocketAddr, turn_on: bool) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use convoke_core::member::tags_fit;
 use convoke_core::services::announced_version;
-use convoke_core::{ClusterId, Engine, Incarnation, Instance, Membership, Start};
+use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::{StreamExt, stream};
 use tokio::sync::mpsc;
 
@@ -22,7 +22,6 @@ use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
-use crate::node::discovery::ATTACH_WAIT;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::node::tags::LocalTags;
 use crate::node::{absent, credentials};
@@ -131,7 +130,11 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
             engine.votes_stored(shared.now(), revision);
         }
     }
-    engine.set_discovery_wait(shared.now(), ATTACH_WAIT);
+    let step = match options.discovery {
+        true => DiscoveryStep::Configured,
+        false => DiscoveryStep::Unconfigured,
+    };
+    engine.handle_discovery(shared.now(), step);
     checkpointer.store_votes(&mut engine, shared.now());
     let cluster_name = options.cluster_name.as_str().into();
     let (publisher, published) = Publisher::new(

@@ -7,9 +7,6 @@ use std::time::{Duration, SystemTime};
 
 use convoke_core::Instant;
 
-/// How far the engine's origin lies before 1970. Some hosts start their clock at 1970 with each
-/// boot. This offset gives a valid engine time to events that peers report from before that boot.
-const PAST: Duration = Duration::from_secs(100 * 24 * 3600);
 /// Displayed times follow the system clock only if it differs from them by more than this.
 const STEP_MIN: Duration = Duration::from_millis(250);
 
@@ -29,8 +26,8 @@ impl Clock {
         let wall = wall.duration_since(SystemTime::UNIX_EPOCH);
         Self {
             started: tokio::time::Instant::now(),
-            shown: Instant::ORIGIN + PAST + wall.unwrap_or(Duration::ZERO),
-            origin: SystemTime::UNIX_EPOCH - PAST,
+            shown: Instant::from_unix(wall.unwrap_or(Duration::ZERO)),
+            origin: SystemTime::UNIX_EPOCH - (Instant::from_unix(Duration::ZERO) - Instant::ORIGIN),
         }
     }
 
@@ -63,7 +60,7 @@ impl Clock {
 
     /// When the clock was started, in milliseconds since 1970.
     pub(crate) fn started_ms(&self) -> u64 {
-        let since = self.shown.since(Instant::ORIGIN + PAST);
+        let since = self.shown.since(Instant::from_unix(Duration::ZERO));
         u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
     }
 }
@@ -117,7 +114,11 @@ mod tests {
         let now = clock.now();
         let wall = clock.wall(now);
         assert!(!clock.follow(now, wall + STEP_MIN));
-        for system in [wall + PAST, SystemTime::UNIX_EPOCH, wall] {
+        for system in [
+            wall + Duration::from_secs(3600),
+            SystemTime::UNIX_EPOCH,
+            wall,
+        ] {
             assert!(clock.follow(now, system));
             assert_eq!((clock.now(), clock.wall(now)), (now, system));
         }
@@ -128,7 +129,7 @@ mod tests {
     #[test]
     fn engine_time_starts_at_the_wall_clock() {
         let clock = Clock::start(SystemTime::now());
-        let shown = clock.now() - (Instant::ORIGIN + PAST);
+        let shown = clock.now() - Instant::from_unix(Duration::ZERO);
         let wall = SystemTime::UNIX_EPOCH.elapsed().unwrap();
         assert!(shown.abs_diff(wall) < Duration::from_secs(60));
         assert!(clock.wall(clock.now()) >= SystemTime::UNIX_EPOCH + shown);

@@ -88,7 +88,8 @@ impl Cluster {
     }
 
     /// Makes these hosts the seeds of all hosts, like an agent's static discovery: a node discovers
-    /// them, and a new node waits for a majority of them ([`Bootstrap::Seeds`]).
+    /// them, and a new node waits for a majority of them ([`Bootstrap::Seeds`]). The node of a
+    /// cluster with one host expects no other.
     ///
     /// With no seeds, discovery is off, and each new node runs alone until it [joins](Node::join).
     /// This replaces [`Options::discovery`] and [`Options::bootstrap`] for later starts.
@@ -96,6 +97,7 @@ impl Cluster {
         let names: Vec<_> = seeds.into_iter().map(|n| self[n].name()).collect();
         let bootstrap = match names.is_empty() {
             true => Bootstrap::Alone,
+            false if self.hosts.len() == 1 => Bootstrap::Expect(1),
             false => Bootstrap::Seeds(names.iter().cloned().map(BootstrapSeed::Name).collect()),
         };
         for host in &self.hosts {

@@ -75,6 +75,22 @@ fn a_merged_history_adds_keys_to_the_ledger() {
 }
 
 #[test]
+fn the_earlier_tokens_and_a_final_date_add_keys_to_the_ledger() {
+    let mut ledger = Ledger::new();
+    ledger.set_earlier(Some(crate::voting::lease::Earlier {
+        floor: 5,
+        last: 300,
+    }));
+    ledger.fix_date();
+    let expected = json!({
+        "tokens": {}, "leases": [], "incomplete": false,
+        "earlier": {"floor": 5, "last": 300}, "is_dated": true
+    });
+    assert_eq!(json!(ledger), expected);
+    assert_eq!(serde_json::from_value::<Ledger>(expected).unwrap(), ledger);
+}
+
+#[test]
 fn an_origin_adds_one_key_to_the_record() {
     for (origin, word) in [(Origin::Founded, "founded"), (Origin::Joined, "joined")] {
         let mut record = VoteRecord::new(Incarnation(STARTED_MS), Basis::Joined);

@@ -1,10 +1,11 @@
-//! Pins the fields that release 0.1.3 appends to a vote, after the disk reports.
+//! Pins the fields that releases 0.1.3 and 0.1.4 append to a vote, after the disk reports.
 
 use super::{BALLOT, body_of, confirmed, fixture, fixture_name, packet, voter};
 use crate::codec::{decode_vote, encode_vote};
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::voting::disputes::Rules;
-use crate::voting::message::{Body, VotePacket};
+use crate::voting::lease::{Earlier, Handover};
+use crate::voting::message::{Body, Sender, VotePacket};
 
 /// An empty list of disk reports.
 const NO_DISKS: &[u8] = &[0];
@@ -53,4 +54,32 @@ fn the_known_members_follow_a_prepare() {
         prepare,
         &[1, 0x08, 0x9d, 0xfb, 0x01, 0xf9, 0x24, 0x38, 0x61],
     );
+}
+
+#[test]
+fn the_clock_follows_the_rules() {
+    let status = VotePacket {
+        rules: Some(Rules::of(&Config::lan())),
+        clock: Some(300),
+        ..packet(confirmed(), Body::Status(Some(300)))
+    };
+    assert_trailer(status, &[0, 0, 0xac, 0x02]);
+}
+
+#[test]
+fn the_earlier_tokens_follow_the_leases() {
+    let earlier = Earlier {
+        floor: 5,
+        last: 300,
+    };
+    let pending = Sender {
+        confirmed: false,
+        pending: true,
+        ..confirmed()
+    };
+    let accepted = VotePacket {
+        handover: Some(Handover::of_tokens(Some(earlier))),
+        ..packet(pending, Body::Accepted(BALLOT))
+    };
+    assert_trailer(accepted, &[0, 0, 5, 0xac, 0x02]);
 }

@@ -79,7 +79,9 @@ pub(in crate::voting) struct Circumstances<'a> {
     pub(in crate::voting) obstacle: Option<&'a WaitReason>,
     /// The claims and leases that this node knows of.
     pub(in crate::voting) leases: &'a [Lease],
-    /// The highest token that this node has consented to, and the highest that it has seen released.
+    /// The latest of the clocks of other members.
+    pub(in crate::voting) peer_clock: Option<Instant>,
+    /// The highest token that this node would refuse as a voter, and the highest that it has seen released.
     pub(in crate::voting) consented: u64,
     pub(in crate::voting) released: u64,
     pub(in crate::voting) rng: &'a mut fastrand::Rng,
@@ -198,8 +200,11 @@ impl Campaign {
         set: Option<&VoterSet>,
     ) -> impl Iterator<Item = (Vec<NodeId>, LeaseMessage)> + use<> {
         let release = LeaseMessage::Release(self.lease.clone());
-        std::iter::once((recipients(fleet, set), release))
-            .chain(self.detour.relay(&self.lease, None))
+        let mut backers = recipients(fleet, set);
+        if self.lease.granted {
+            backers.extend(future_voters(fleet, set, &[]));
+        }
+        std::iter::once((backers, release)).chain(self.detour.relay(&self.lease, None))
     }
 
     /// Ends the campaign if it holds `lease`. The lease is not released, but left to expire.
@@ -272,7 +277,7 @@ impl Campaign {
             poll.send_at = cx.fleet.now + pause.min(self.lease.term() / 10);
             let mut silent = recipients(cx.fleet, cx.set);
             if self.lease.granted {
-                silent.extend(future_voters(cx));
+                silent.extend(future_voters(cx.fleet, cx.set, cx.successors));
             }
             silent.retain(|&id| !poll.consents.is_final(id));
             let request = Request {
@@ -349,9 +354,8 @@ impl Campaign {
             (_, Some(reason)) => Some(Phase::Blocked(reason)),
             (Phase::Due(at), None) if now < *at => None,
             (Phase::Due(_), None) => {
-                let tokens = cx.set?.version.tokens();
-                let above = self.seen.max(self.lease.token).saturating_add(1);
-                self.lease.token = above.max(tokens.start);
+                cx.set?;
+                self.lease.token = self.seen.max(self.lease.token).saturating_add(1);
                 Some(Phase::Claiming {
                     poll: self.poll(now),
                     give_up_at: now + self.lease.term() / 2,
@@ -386,12 +390,16 @@ impl Campaign {
     }
 }
 
-/// The members that are not voters yet, and may be in the next set. They get the renewals too.
-fn future_voters(cx: &Circumstances<'_>) -> BTreeSet<NodeId> {
-    let fleet = cx.fleet;
+/// The members that are not voters yet, and may be in the next set. They get the renewals and the
+/// release too.
+fn future_voters(
+    fleet: Fleet<'_>,
+    set: Option<&VoterSet>,
+    successors: &[Arc<VoterSet>],
+) -> BTreeSet<NodeId> {
     let members = fleet.roster.by_id().filter(|(_, it)| it.is_healthy());
-    let proposed = cx.successors.iter().flat_map(|set| &set.voters);
-    let is_new = |id| cx.set.is_some_and(|set| set.seat(id).is_none());
+    let proposed = successors.iter().flat_map(|set| &set.voters);
+    let is_new = |id| set.is_some_and(|set| set.seat(id).is_none());
     (members.map(|(id, _)| id).take(VOTERS_MAX))
         .chain(proposed.map(Voter::id))
         .filter(|&id| is_new(id) && fleet.may_answer(id) && fleet.extends_leases(id))

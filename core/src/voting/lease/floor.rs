@@ -3,14 +3,15 @@
 //! A node cannot tell a restart from a restore from backup. After a restore, its voter set may have
 //! given tokens that the node does not remember. Token ranges count seconds, so the clock bounds
 //! the tokens that a lost history can have reached. A voter therefore gives no token below a
-//! *floor* that it reads from its clock when it starts. A candidate that is refused for this reason
-//! starts a vote that raises the range.
+//! *floor* that it reads from its clock when it starts. If the floor lies above the start of the range,
+//! a candidate that is refused for this reason starts a vote that raises the range.
 //!
 //! The candidate raises the range only far enough to exceed the floors of some quorum. One correct
 //! clock in that quorum is enough to exceed the lost history's tokens. A voter whose clock is ahead
 //! affects the range only if no quorum answers without that voter.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use crate::name::NodeId;
 use crate::time::Instant;
@@ -24,8 +25,10 @@ pub const TOKEN_FLOOR_MAX: u64 = 8_000_000_000_000_000;
 pub(in crate::voting) const DERIVED_FLOOR_MAX: u64 = 8_500_000_000_000_000;
 /// A voter set that seems older than this, in seconds, was dated by a clock that had not been set.
 const AGE_MAX: u64 = 20 * 365 * 24 * 3600;
-/// A burst of votes can put a range this many seconds ahead of the clock.
+/// Tokens that are more than this many seconds ahead of the clock were raised.
 const AHEAD_MIN: u64 = 10;
+/// How far a floor from a right clock may be ahead of another right clock.
+const SKEW_MAX: Duration = Duration::from_secs(2);
 
 /// The clock in seconds, unless it is certainly wrong.
 pub(in crate::voting) fn clock_seconds(now: Instant) -> Option<u64> {
@@ -34,22 +37,27 @@ pub(in crate::voting) fn clock_seconds(now: Instant) -> Option<u64> {
 
 /// A bound on the tokens that the history of `record` can have given until `now`.
 pub(in crate::voting) fn clock_floor(record: &VoteRecord, now: Instant) -> u64 {
-    let seconds = clock_seconds(now).unwrap_or(0);
-    let by_clock = seconds * TOKENS_PER_SET;
-    if record.set().is_none() {
-        return by_clock;
-    }
-    // The range may be ahead of the clock, as after an operator has raised it.
-    let tokens = record.version().tokens();
-    let age = age(record, now).unwrap_or(0);
-    let by_age = (tokens.start - 1).saturating_add(age * TOKENS_PER_SET);
-    by_clock.max(by_age.min(DERIVED_FLOOR_MAX)).max(tokens.end)
+    floor_after(record.earlier().last, record, now)
 }
 
-/// The age of the voter set in seconds, if its token range began ahead of the clock. Nodes must agree on
+/// The same, even if other voters have gone on to use their whole range.
+pub(in crate::voting) fn recovery_floor(record: &VoteRecord, now: Instant) -> u64 {
+    let tokens = record.version().tokens();
+    floor_after(tokens.start, record, now).max(tokens.end)
+}
+
+fn floor_after(last: u64, record: &VoteRecord, now: Instant) -> u64 {
+    // The tokens may be ahead of the clock, as after an operator has raised them.
+    let age = record.set().and_then(|_| age(record, now)).unwrap_or(0);
+    let by_age = (last / TOKENS_PER_SET + age).saturating_mul(TOKENS_PER_SET);
+    let by_clock = clock_seconds(now).unwrap_or(0) * TOKENS_PER_SET;
+    by_clock.max(by_age.min(DERIVED_FLOOR_MAX))
+}
+
+/// The age of the voter set in seconds, if its tokens began ahead of the clock. Nodes must agree on
 /// that age, or a node that adopted the set late would derive a lower floor than the others.
 pub(in crate::voting) fn age_if_ahead(record: &VoteRecord, now: Instant) -> Option<u64> {
-    let first = record.version().tokens().start / TOKENS_PER_SET;
+    let first = record.earlier().last / TOKENS_PER_SET;
     age(record, now).filter(|_| record.ledger().dated() < first.checked_sub(AHEAD_MIN))
 }
 
@@ -85,13 +93,20 @@ impl Demands {
         floors.get(too_low).copied()
     }
 
-    /// The highest floor that another voter demands, ignoring floors ahead of the local clock.
-    /// Raising the range that far saves later votes.
-    pub(in crate::voting) fn corroborated(&self, me: NodeId, now: Instant) -> u64 {
-        let others = self.0.iter().filter(|(voter, _)| **voter != me);
-        let floors = others.map(|(_, &floor)| floor);
-        let passed = floors.filter(|&floor| floor <= now.as_micros().min(DERIVED_FLOOR_MAX));
-        passed.max().unwrap_or(0)
+    /// The highest floor that a second clock has passed: the local clock for another voter's floor,
+    /// and `peer`, the latest clock of another member, for the local floor. Raising the range that far
+    /// saves later votes.
+    pub(in crate::voting) fn corroborated(
+        &self,
+        me: NodeId,
+        now: Instant,
+        peer: Option<Instant>,
+    ) -> u64 {
+        let passed = self.0.iter().filter(|&(&voter, &floor)| {
+            let clock = if voter == me { peer } else { Some(now) };
+            clock.is_some_and(|it| floor <= (it + SKEW_MAX).as_micros().min(DERIVED_FLOOR_MAX))
+        });
+        passed.map(|(_, &floor)| floor).max().unwrap_or(0)
     }
 }
 

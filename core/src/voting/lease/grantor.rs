@@ -67,6 +67,10 @@ impl Grantor {
         self.floor = 0;
     }
 
+    pub(in crate::voting) fn floor(&self) -> u64 {
+        self.floor
+    }
+
     pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
         self.backings
             .values()
@@ -172,6 +176,7 @@ impl Grantor {
         Handover {
             leases: ledger.leases().iter().map(with_time).collect(),
             unknown_ms: remaining(self.complete_at),
+            earlier: None,
         }
     }
 

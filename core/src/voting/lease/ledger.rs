@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::{DERIVED_FLOOR_MAX, ELECTIONS_MAX, ElectionName, Lease, Refusal};
+use super::{DERIVED_FLOOR_MAX, ELECTIONS_MAX, Earlier, ElectionName, Lease, Refusal};
 use crate::name::NodeName;
 
 /// Maximum number of names whose tokens are remembered. A new voter set starts with none.
@@ -37,6 +37,13 @@ pub(in crate::voting) struct Ledger {
     /// The highest known tokens of the last history that was merged into this one.
     #[serde(default, skip_serializing_if = "is_default")]
     foreign: BTreeMap<ElectionName, u64>,
+    /// `None` if only the start of the set's range bounds the earlier tokens. Releases before 0.1.4,
+    /// which give tokens from there, drop this field.
+    #[serde(default, skip_serializing_if = "is_default")]
+    earlier: Option<Earlier>,
+    /// Whether the node has had quorum in this voter set, so that `dated` is final.
+    #[serde(default, skip_serializing_if = "is_default")]
+    is_dated: bool,
 }
 
 impl Ledger {
@@ -86,6 +93,34 @@ impl Ledger {
         self.dated = self.dated.into_iter().chain(seconds).min();
     }
 
+    pub(in crate::voting) fn is_dated(&self) -> bool {
+        self.is_dated
+    }
+
+    pub(in crate::voting) fn fix_date(&mut self) {
+        self.is_dated = true;
+    }
+
+    /// `range` is that of the current voter set.
+    pub(in crate::voting) fn earlier(&self, range: &Range<u64>) -> Earlier {
+        let bound = range.start - 1;
+        Earlier {
+            floor: self.earlier.map_or(bound, |it| it.floor.min(bound)),
+            last: self
+                .earlier
+                .map_or(bound, |it| it.last.max(it.floor).min(bound)),
+        }
+    }
+
+    pub(in crate::voting) fn set_earlier(&mut self, earlier: Option<Earlier>) {
+        self.earlier = earlier;
+    }
+
+    /// The highest token consented to under the current voter set, for any name.
+    pub(in crate::voting) fn highest_token(&self) -> Option<u64> {
+        Some(self.tokens.as_ref()?.values().copied().max().unwrap_or(0))
+    }
+
     pub(in crate::voting) fn floor(&self) -> u64 {
         self.floor
     }
@@ -103,8 +138,8 @@ impl Ledger {
         token.copied().unwrap_or(0)
     }
 
-    /// Backs a claim or a renewal. `range` holds the tokens of the current voter set. A claim is
-    /// refused unless that whole range exceeds `floor`. Returns whether the ledger must be stored
+    /// Backs a claim or a renewal. `range` is that of the current voter set. A claim is refused
+    /// unless its token and that whole range exceed `floor`. Returns whether the ledger must be stored
     /// before the consent is sent.
     pub(in crate::voting) fn consent(
         &mut self,
@@ -126,7 +161,8 @@ impl Ledger {
             if floor >= range.start {
                 return Err(Refusal::Floor(floor));
             }
-            self.take_token(lease, range)?;
+            let used = floor.max(self.earlier(&range).last);
+            self.take_token(lease, used, range.end)?;
         }
         self.remove(|other| other.name == lease.name);
         self.inherit(Lease {
@@ -136,16 +172,14 @@ impl Ledger {
         Ok(is_new)
     }
 
-    fn take_token(&mut self, claim: &Lease, range: Range<u64>) -> Result<(), Refusal> {
+    fn take_token(&mut self, claim: &Lease, used: u64, end: u64) -> Result<(), Refusal> {
         let last = self.last_token(&claim.name);
         let mut names: BTreeSet<_> = self.leases.iter().map(|it| &it.name).collect();
         names.insert(&claim.name);
         match &mut self.tokens {
             _ if names.len() > ELECTIONS_MAX => Err(Refusal::Full),
-            _ if claim.token <= last => Err(Refusal::Token(last)),
-            Some(tokens)
-                if range.contains(&claim.token) && (last > 0 || tokens.len() < NAMES_MAX) =>
-            {
+            _ if claim.token <= last.max(used) => Err(Refusal::Token(last.max(used))),
+            Some(tokens) if claim.token < end && (last > 0 || tokens.len() < NAMES_MAX) => {
                 tokens.insert(claim.name.clone(), claim.token);
                 Ok(())
             }
@@ -185,7 +219,8 @@ impl Ledger {
 
     /// The voter set was replaced by one with a higher range of tokens.
     pub(in crate::voting) fn forget_tokens(&mut self) {
-        (self.used, self.dated) = (self.is_used(), None);
+        self.used = self.is_used();
+        (self.dated, self.is_dated, self.earlier) = Default::default();
         self.tokens = Some(BTreeMap::new());
     }
 

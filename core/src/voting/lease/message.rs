@@ -103,6 +103,23 @@ pub(crate) struct Handover {
     pub(super) leases: Vec<(Lease, u32)>,
     /// For how many more milliseconds the node may back leases that are not listed.
     pub(super) unknown_ms: u32,
+    /// In an `Accepted` or a `Chosen`, for the set that is accepted or chosen. The codec puts it after
+    /// the other fields. Since 0.1.4.
+    #[serde(skip)]
+    pub(crate) earlier: Option<Earlier>,
+}
+
+/// Bounds on the tokens before a voter set. Its field names are keys of `state.json`.
+///
+/// Each vote moves the range of tokens by one second. If tokens followed it, a burst of votes would
+/// put them ahead of the clock, from which a rebuilt cluster starts. They continue from `last` instead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Earlier {
+    /// No voter consents to a token up to this. It is where the last vote that skipped epochs left
+    /// the range.
+    pub(in crate::voting) floor: u64,
+    /// No earlier set gave a higher token. Voters may know different bounds.
+    pub(in crate::voting) last: u64,
 }
 
 impl LeaseMessage {
@@ -147,6 +164,15 @@ impl Handover {
         Self {
             leases: Vec::new(),
             unknown_ms: to_millis(LEASE_MAX),
+            earlier: None,
+        }
+    }
+
+    /// A handover of no leases.
+    pub(in crate::voting) fn of_tokens(earlier: Option<Earlier>) -> Self {
+        Self {
+            earlier,
+            ..Self::default()
         }
     }
 

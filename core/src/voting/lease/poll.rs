@@ -52,7 +52,9 @@ impl Poll {
     /// to consent or to name its floor, for at most `suspicion_min` after `since`.
     pub(super) fn floor_to_demand(&self, cx: &Circumstances<'_>, since: Instant) -> u64 {
         let fleet = cx.fleet;
-        let corroborated = self.demands.corroborated(fleet.me(), fleet.now);
+        let corroborated = self
+            .demands
+            .corroborated(fleet.me(), fleet.now, cx.peer_clock);
         let is_awaited =
             |id| fleet.is_healthy(id) && !self.consents.is_final(id) && !self.demands.contains(id);
         let waits = fleet.now.since(since) < fleet.config.suspicion_min

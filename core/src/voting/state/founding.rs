@@ -1,4 +1,5 @@
-//! The rules for forming a cluster, and for recording where a node's voter set came from.
+//! The vote on a first set, and the record of where a node's voter set came from.
+//! The `formation` module decides when a node takes part in that vote.
 //!
 //! A cluster forms once. A new node neither proposes nor accepts a first set while it waits for its
 //! seeds, and never again once it has heard of an existing set. The first vote needs the answer of
@@ -57,13 +58,12 @@ impl VotingState {
         })
     }
 
-    /// How many nodes are needed to form a cluster. A node that may only join does not know, and
-    /// assumes one.
-    pub(crate) fn founders_needed(&self) -> usize {
-        match self.bootstrap {
-            Bootstrap::JoinOnly => 1,
-            _ => self.bootstrap.needed(),
-        }
+    pub(crate) fn bootstrap(&self) -> &Bootstrap {
+        &self.bootstrap
+    }
+
+    pub(crate) fn restarting(&self) -> &[NodeId] {
+        &self.restarting
     }
 
     /// Stops treating the node as a founder, because its seeds may have changed. If a founder's original
@@ -74,8 +74,9 @@ impl VotingState {
         }
     }
 
-    /// The node has stopped waiting for its seeds.
-    pub(crate) fn on_seeds_answered(&mut self, fleet: Fleet<'_>) {
+    /// The node has stopped waiting for its seeds, or the members that keep restarting have changed.
+    pub(crate) fn on_formation(&mut self, fleet: Fleet<'_>, restarting: Vec<NodeId>) {
+        self.restarting = restarting;
         self.review_soon(fleet, false);
     }
 
@@ -132,10 +133,14 @@ impl VotingState {
             && !self.abstains(fleet)
             && self.record.promised().round == 0
             && fleet.roster.present() == 1
-            && self.bootstrap.weight(fleet.local) >= self.bootstrap.needed();
+            && self.bootstrap.is_met_by(fleet.local);
         if is_due {
-            self.on_alone(fleet);
-            self.leases.may_stand_alone = matches!(self.bootstrap, Bootstrap::Expect(..=1));
+            self.start_alone(fleet);
         }
+    }
+
+    pub(crate) fn start_alone(&mut self, fleet: Fleet<'_>) {
+        self.on_alone(fleet);
+        self.leases.may_stand_alone = matches!(self.bootstrap, Bootstrap::Expect(..=1));
     }
 }

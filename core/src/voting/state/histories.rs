@@ -113,6 +113,7 @@ impl VotingState {
             self.forget_leases();
         }
         self.inherit_leases(fleet, handover);
+        self.inherit_tokens(fleet, handover);
         if !same_history {
             self.outcome.confirmed = vouched && (self.outcome.confirmed || was_counting);
         }

@@ -1,5 +1,6 @@
 //! Connects leases to the voter set: runs the campaigns, and hands the leases over at a vote.
 
+mod earlier;
 mod floors;
 mod messages;
 mod releases;
@@ -122,6 +123,7 @@ impl VotingState {
     #[cfg(feature = "sim")]
     pub(crate) fn forget_floor(&mut self) {
         self.leases.forget_floor();
+        self.record.ledger_mut().set_earlier(None);
     }
 
     pub(crate) fn observe_leases(&mut self, until: Instant) {
@@ -153,7 +155,7 @@ impl VotingState {
             leaders: granted.into_iter().map(leader).collect(),
             is_complete: known.is_some() && self.outcome.confirmed,
             campaigns: campaigns.filter_map(candidacy).collect(),
-            token_floor: self.record.version().tokens().start - 1,
+            token_floor: self.record.earlier().floor,
         };
         (elections != self.leases.reported).then(|| {
             self.leases.reported = elections.clone();
@@ -181,6 +183,7 @@ impl VotingState {
         self.on_range_changed();
         self.leases.succession = Succession::default();
         self.record.ledger_mut().date(clock_seconds(fleet.now));
+        self.fix_date();
         self.leases.grantor.on_set_changed(revision);
         for campaign in self.leases.campaigns.values_mut() {
             campaign.on_set_changed(fleet.now);
@@ -222,6 +225,14 @@ impl VotingState {
         let obstacle = is_waiting.then(|| self.obstacle(fleet)).flatten();
         let (mut campaigns, mut sent) = (std::mem::take(&mut self.leases.campaigns), Vec::new());
         let mut floor = 0;
+        let used = if is_waiting {
+            self.used_tokens(fleet)
+        } else {
+            0
+        };
+        let peer_clock = is_waiting
+            .then(|| self.clocks.others(fleet).max())
+            .flatten();
         campaigns.retain(|name, campaign| {
             let mut rng = self.rng.fork();
             campaign.advance(&mut Circumstances {
@@ -230,7 +241,8 @@ impl VotingState {
                 successors: &self.leases.succession.successors,
                 obstacle: obstacle.as_ref(),
                 leases: self.known_leases(fleet.me()).unwrap_or_default().0,
-                consented: self.record.ledger().last_token(name),
+                peer_clock,
+                consented: self.record.ledger().last_token(name).max(used),
                 released: self.leases.grantor.released(name),
                 rng: &mut rng,
                 sent: &mut sent,

@@ -3,6 +3,7 @@
 use super::VotingState;
 use crate::message::Contact;
 use crate::name::NodeId;
+use crate::time::Instant;
 use crate::voting::confirm::Inquiry;
 use crate::voting::disputes::Rules;
 use crate::voting::fleet::Fleet;
@@ -26,6 +27,9 @@ impl VotingState {
         let (Vote { sender, body }, before) = (packet.vote, self.record.version());
         if let Some(rules) = packet.rules {
             self.disputes.on_rules(fleet, from.id(), rules);
+        }
+        if let Some(clock) = packet.clock {
+            (self.clocks).on_reading(fleet.now, from.id(), Instant::from_micros(clock));
         }
         let handover = packet.handover.as_ref();
         self.on_version(fleet, from, sender, &body, handover);
@@ -51,6 +55,7 @@ impl VotingState {
         }
         if agrees && matches!(body, Body::Accepted(_)) && self.proposer.is_attempting() {
             self.inherit_leases(fleet, handover);
+            self.on_tokens_stated(handover);
         }
         if agrees && matches!(body, Body::Query(_)) && !sender.confirmed {
             self.update_returning(fleet, from.id());
@@ -137,13 +142,14 @@ impl VotingState {
     pub(super) fn reply(&mut self, fleet: Fleet<'_>, to: &Contact, body: Body) {
         if self.non_voting.is_empty() {
             let sender = self.sender(fleet);
-            let handover = body.hands_over().then(|| self.handover(fleet));
+            let handover = body.hands_over().then(|| self.handover_with_tokens(fleet));
             let vote = Vote { sender, body };
             self.outbox.push(
                 to.clone(),
                 VotePacket {
                     cluster: fleet.cluster,
                     rules: vote.states_rules().then(|| Rules::of(fleet.config)),
+                    clock: vote.states_rules().then(|| fleet.now.as_micros()),
                     known: vote.states_members().then(|| self.known(fleet)).flatten(),
                     vote,
                     disks: self.disks.reports().clone(),

@@ -18,6 +18,9 @@ use crate::voting::voters::{Voter, VoterSet};
 /// Caps the rank of a node that has met a rival, so that it proposes early. The nodes ranked before
 /// it may not know of the rival.
 const RIVAL_RANK_MAX: usize = 4;
+/// Among up to this many new nodes, all but the first take the second turn, because any of them may
+/// be the only founder. Among more, they would disturb each other's ballots.
+const FOUNDERS_AT_ONCE_MAX: usize = 16;
 
 impl VotingState {
     pub(super) fn on_paxos(
@@ -117,6 +120,9 @@ impl VotingState {
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
             _ if self.resigning || self.is_commanded() || self.needs_tokens_alone() => 0,
             rank if self.rival.is_some() => rank.min(RIVAL_RANK_MAX),
+            rank if self.is_bootstrapping() && fleet.roster.present() <= FOUNDERS_AT_ONCE_MAX => {
+                rank.min(1)
+            }
             // Take an earlier turn: the nodes ranked before this one may not know that a vote is
             // needed, or may only be allowed to join.
             rank if pending || self.is_bootstrapping() || self.needs_tokens(fleet) => {
@@ -164,7 +170,8 @@ impl VotingState {
                     self.outcome.confirmed |= !self.has_voters();
                     let base = self.record.set().cloned();
                     // The leases came with the acceptances.
-                    self.adopt(fleet, set.clone(), true, Some(&Handover::default()));
+                    let handover = Handover::of_tokens(self.tokens_before(set.version));
+                    self.adopt(fleet, set.clone(), true, Some(&handover));
                     let told = told
                         .into_iter()
                         .filter(|&id| id != fleet.me() && fleet.may_answer(id));

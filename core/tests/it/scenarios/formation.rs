@@ -97,7 +97,7 @@ fn each_checker_rejects_a_node_that_does_not_wait() {
 fn a_change_of_the_awaited_seeds_is_reported() {
     let mut world = seeded::new(1);
     let nodes = start_new(&mut world, 2, &Bootstrap::Expect(2));
-    let silent = world.add_down();
+    let silent = [world.add_down(), world.add_down()];
     for &node in &nodes {
         world.tell(node, |engine, now| engine.set_discovery_wait(now, s(60)));
     }
@@ -106,9 +106,9 @@ fn a_change_of_the_awaited_seeds_is_reported() {
     let status = |world: &World| world.nodes[0].engine().quorum_status();
     assert_eq!(status(&world).reason(), Some(&NoQuorum::Seeds(Vec::new())));
     world.nodes[0].changed.clear();
-    list(&mut world, &[0], &[silent]);
+    list(&mut world, &[0], &silent);
     world.run_for(s(3));
-    let awaited = NoQuorum::Seeds(vec![world.nodes[silent].address]);
+    let awaited = NoQuorum::Seeds(silent.map(|node| world.nodes[node].address).into());
     assert_eq!(status(&world).reason(), Some(&awaited));
     assert!(world.nodes[0].changed.contains(&world.nodes[0].id()));
 }
@@ -125,8 +125,42 @@ fn a_first_start_waits_only_for_a_seed_that_is_missing() {
         let status = world.nodes[0].engine().quorum_status();
         let awaited = NoQuorum::Seeds(vec![world.nodes[2].address]);
         assert_eq!(status.reason() == Some(&awaited), missing == 1);
-        world.run_for(world.config.suspicion_max + s(3));
+        world.run_for(world.config.suspicion_min + s(1));
         assert_eq!(with_quorum(&world), nodes);
+    }
+}
+
+#[test]
+fn silent_seeds_that_may_be_a_cluster_are_awaited_for_longer() {
+    for bootstrap in [Bootstrap::Alone, Bootstrap::Expect(3)] {
+        let mut world = seeded::new(1);
+        let nodes = start_new(&mut world, 5, &bootstrap);
+        (0..2).for_each(|_| _ = world.add_down());
+        list(&mut world, &nodes, &group(0, 7));
+        world.run_for(world.config.suspicion_max - s(1));
+        assert!(with_quorum(&world).is_empty());
+        world.run_for(s(5));
+        assert_eq!(with_quorum(&world), nodes);
+    }
+}
+
+#[test]
+fn a_lone_node_is_new_again_once_its_configuration_names_a_cluster() {
+    for (bootstrap, discovery, resumes) in [
+        (Bootstrap::Alone, false, true),
+        (Bootstrap::JoinOnly, false, true),
+        (Bootstrap::JoinOnly, true, false),
+        (Bootstrap::Expect(3), false, false),
+    ] {
+        let mut world = seeded::new(1);
+        let node = world.add();
+        world.run_for(s(1));
+        world.kill(node);
+        world.nodes[node].memory.membership.discovery = discovery;
+        world.nodes[node].bootstrap = bootstrap.clone();
+        world.start(node);
+        world.run_for(s(5));
+        assert_eq!(with_quorum(&world) == [node], resumes, "{bootstrap:?}");
     }
 }
 
@@ -277,7 +311,7 @@ fn a_node_that_is_evicted_before_it_has_a_cluster_does_not_become_one() {
 }
 
 #[test]
-fn a_lone_node_is_certain_only_if_it_knows_that_the_others_ended() {
+fn a_lone_node_without_quorum_is_certain_only_if_it_knows_that_the_others_ended() {
     type Stop = fn(&mut World, usize);
     let ways: [(Stop, _); 3] = [
         (World::shut_down, None),
@@ -289,6 +323,7 @@ fn a_lone_node_is_certain_only_if_it_knows_that_the_others_ended() {
             let mut world = settled(5, 2, with_rule(rule));
             stop(&mut world, 1);
             world.run_for(s(30));
+            let expected = expected.filter(|_| rule == QuorumRule::Majority);
             assert_eq!(uncertainty(&world, 0), expected, "{rule:?}");
             world.start(1);
             world.run_for(s(10));
@@ -300,7 +335,7 @@ fn a_lone_node_is_certain_only_if_it_knows_that_the_others_ended() {
 #[test]
 fn a_minority_with_others_is_certain_and_an_isolated_node_is_not() {
     for rejects in [false, true] {
-        let mut world = settled(6, 7, with_rule(QuorumRule::None));
+        let mut world = settled(6, 7, Config::lan());
         world.network.cuts_reject = rejects;
         world.network.cut_into(&[vec![0], vec![1, 2], group(3, 7)]);
         world.run_for(s(40));
@@ -311,7 +346,7 @@ fn a_minority_with_others_is_certain_and_an_isolated_node_is_not() {
 
 #[test]
 fn force_leave_lets_a_restarted_node_answer_without_the_members_that_it_remembers() {
-    let mut world = settled(7, 2, with_rule(QuorumRule::None));
+    let mut world = settled(7, 2, Config::lan());
     (0..2).for_each(|node| world.crash(node));
     world.start(0);
     world.run_for(s(60));

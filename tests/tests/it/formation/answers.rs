@@ -35,19 +35,29 @@ fn expect_no_owner(node: &Node, reason: &str) {
 }
 
 #[test]
-fn an_isolated_or_restarted_node_cannot_tell_under_either_rule() {
-    std::thread::scope(|scope| {
-        for rule in ["majority", "none"] {
-            scope.spawn(move || isolate_and_restart(rule));
-        }
-    });
-}
-
-fn isolate_and_restart(rule: &str) {
+fn without_a_quorum_rule_an_isolated_or_restarted_node_answers_for_itself() {
     let network = Network::new(3);
     let mut nodes = form(&network, |it| {
-        with_dns(it).env("CONVOKE_CLUSTER_QUORUM", rule)
+        with_dns(it).env("CONVOKE_CLUSTER_QUORUM", "none")
     });
+    network.cut(&Cut::sides(&[1..=1, 2..=3]));
+    wait("the first is isolated", &nodes[..1], |it| {
+        it.cluster.partition.is_some()
+    });
+    nodes[0].convoke(&["owner", "k"]).expect_code(0);
+
+    nodes[0].kill();
+    nodes[0].restart();
+    wait_for_value(&nodes[..1], "v");
+    let owner = nodes[0].convoke(&["owner", "k"]);
+    assert_eq!(owner.expect_code(0).stdout.trim(), nodes[0].name);
+    wait_for_dns(&network, "NXDOMAIN");
+}
+
+#[test]
+fn an_isolated_or_restarted_node_without_quorum_cannot_tell() {
+    let network = Network::new(3);
+    let mut nodes = form(&network, with_dns);
     wait_for_dns(&network, "NXDOMAIN");
     network.cut(&Cut::sides(&[1..=1, 2..=3]));
     wait_for_dns(&network, "SERVFAIL");

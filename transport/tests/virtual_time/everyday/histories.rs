@@ -6,7 +6,7 @@
 //! 3. A removed node with discovery is unready, and says how to rejoin.
 //!
 //! A seed fixes the settings and the steps, but not the protocol's choices. `HISTORIES` sets the
-//! number of seeds.
+//! number of seeds, and `FIRST_HISTORY` the first.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -172,7 +172,10 @@ impl History {
                 None | Some(NoQuorum::VotersUnreachable(_) | NoQuorum::Unconfirmed(_))
             );
             assert!(has_set || !have_data, "{node:?} waits: {awaited:?}");
-            let is_listed = |it: &Node| view.member(it.name()).is_some_and(|it| it.state.is_running());
+            let is_listed = |it: &Node| {
+                view.member(it.name())
+                    .is_some_and(|it| it.state.is_running())
+            };
             let lists_all = nodes.iter().all(is_listed);
             let serves = is_ready(node) && lists_all;
             assert!(

@@ -113,8 +113,16 @@ async fn a_first_start_without_one_seed() {
 #[tokio::test(start_paused = true)]
 async fn a_first_start_without_one_seed_beside_a_node_that_keeps_restarting() {
     for (operation, period, limit) in [
-        ("First start, one seed is down and a node restarts every 8 s", 8, 4),
-        ("First start, one seed is down and a node restarts every 2 s", 2, 8),
+        (
+            "First start, one seed is down and a node restarts every 8 s",
+            8,
+            4,
+        ),
+        (
+            "First start, one seed is down and a node restarts every 2 s",
+            2,
+            8,
+        ),
     ] {
         let mut sheet = Sheet::new(operation);
         for case @ (size, setup) in cases(&[3, 13]) {

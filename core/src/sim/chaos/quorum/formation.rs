@@ -4,8 +4,9 @@
 //! follow, under every quorum rule and bootstrap condition. At every sample:
 //!
 //! 1. All voter sets belong to one history.
-//! 2. A node that is [certain](crate::Engine::uncertainty) has had a path to its cluster. If that
-//!    cluster was healthy, the node lists all of the members that kept running.
+//! 2. A node that is [certain](crate::Engine::uncertainty) has had a path to its cluster, unless it
+//!    has its data and the rule lets it serve alone. If that cluster was healthy,
+//!    the node lists all of the members that kept running.
 //!
 //! After each episode, every node serves and is certain, and none reports a merge.
 
@@ -206,11 +207,15 @@ impl Run {
         let node = members[0];
         self.trial.stop(node);
         self.cut(&members[..1], &members[1..]);
-        match self.trial.rng.bool() {
+        let is_empty = self.trial.rng.bool();
+        match is_empty {
             true => self.install(node, Bootstrap::Expect(self.size as u32), &members),
             false => self.starts.push((self.trial.world.now, node)),
         }
-        self.stranded = vec![node];
+        let rule = self.trial.world.config.quorum;
+        if is_empty || !matches!(rule, QuorumRule::None | QuorumRule::Static(1)) {
+            self.stranded = vec![node];
+        }
         self.pass(self.trial.world.config.suspicion_max * 2)
     }
 

@@ -6,7 +6,7 @@ use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
     Campaign, DERIVED_FLOOR_MAX, ElectionError, LEASE_MIN, LeaseMessage, TOKEN_FLOOR_MAX,
-    clock_floor, clock_seconds,
+    clock_seconds, recovery_floor,
 };
 use crate::voting::record::VoteRecord;
 use crate::voting::voters::VoterSet;
@@ -14,8 +14,10 @@ use crate::voting::voters::VoterSet;
 /// What this node wants of the next voter set.
 #[derive(Debug, Default)]
 pub(super) struct Wish {
-    /// The set's tokens must exceed this.
+    /// The set's range must exceed this, so that voters with this floor can consent.
     floor: u64,
+    /// An operator's floor, below which no voter may consent.
+    firm: u64,
     /// No other node knows of this floor, so this node proposes at once.
     is_own: bool,
     /// A claim was refused because the set has no token to give, so any new set will do.
@@ -36,7 +38,11 @@ impl VotingState {
             _ if fleet.config.quorum != QuorumRule::Majority => Err(ElectionError::QuorumRule),
             _ if !self.may_raise(fleet) => Err(ElectionError::FloorNotRaised),
             _ => {
-                self.demand(fleet, floor, true);
+                if floor > self.record.earlier().floor {
+                    let wish = &mut self.leases.wish;
+                    (wish.firm, wish.is_own) = (wish.firm.max(floor), true);
+                    self.review_soon(fleet, true);
+                }
                 Ok(())
             }
         }
@@ -61,18 +67,23 @@ impl VotingState {
     pub(super) fn on_range_changed(&mut self) {
         let wish = &mut self.leases.wish;
         wish.is_exhausted = false;
-        if wish.floor < self.record.version().tokens().start {
-            (wish.floor, wish.is_own) = (0, false);
+        if wish.floor < self.record.version().tokens().start
+            && wish.firm <= self.record.earlier().floor
+        {
+            (wish.floor, wish.firm, wish.is_own) = (0, 0, false);
         }
     }
 
-    fn wanted_floor(&self) -> u64 {
-        self.leases.wish.floor.max(self.record.ledger().floor())
+    /// The floor that all voters must keep, if they do not yet.
+    fn firm_floor(&self) -> Option<u64> {
+        let firm = self.leases.wish.firm.max(self.record.ledger().floor());
+        (firm > self.record.earlier().floor).then_some(firm)
     }
 
     /// Whether this node knows that the tokens of its voter set are too low.
     pub(super) fn is_below_floor(&self) -> bool {
-        self.has_voters() && self.wanted_floor() >= self.record.version().tokens().start
+        let is_refused = self.leases.wish.floor >= self.record.version().tokens().start;
+        self.has_voters() && (is_refused || self.firm_floor().is_some())
     }
 
     /// Whether this node may start a vote to raise the floor. A vote would turn a lone node into a
@@ -101,19 +112,32 @@ impl VotingState {
         mut set: VoterSet,
     ) -> VoterSet {
         let is_recovery = self.tally.is_overridden() && fleet.extends_leases(fleet.me());
-        let lost = is_recovery.then(|| clock_floor(&self.record, fleet.now));
-        set.version = set
-            .version
-            .above(self.wanted_floor().max(lost.unwrap_or(0)));
+        let lost = is_recovery.then(|| recovery_floor(&self.record, fleet.now));
+        let firm = self.firm_floor();
+        let floor = self.leases.wish.floor.max(firm.max(lost).unwrap_or(0));
+        set.version = set.version.above(floor);
+        // Only a vote that skips an epoch binds all voters to the start of the range.
+        if firm.is_some() && self.is_followed_by(set.version) {
+            set.version = set.version.next();
+        }
         set
     }
 
-    /// Another node has had this voter set for `age` seconds.
+    /// A node with quorum has seen the vote on its set, or has been told the set's age.
+    pub(in crate::voting::state) fn fix_date(&mut self) {
+        if self.outcome.confirmed && self.has_voters() {
+            self.record.ledger_mut().fix_date();
+        }
+    }
+
+    /// Another node has had this voter set for `age` seconds. Only a node that adopted the set late
+    /// believes that, or one wrong clock would spread to every voter that restarts.
     pub(super) fn on_age(&mut self, fleet: Fleet<'_>, age: u64) {
         let date = clock_seconds(fleet.now).and_then(|now| now.checked_sub(age));
         let dates = date.zip(self.record.ledger().dated());
         // Ignore differences of up to 2 s, or rounding would move the date back with every exchange.
-        if dates.is_some_and(|(theirs, ours)| theirs + 2 < ours) {
+        if dates.is_some_and(|(theirs, ours)| theirs + 2 < ours) && !self.record.ledger().is_dated()
+        {
             self.record.ledger_mut().date(date);
             self.outbox.on_record_changed();
         }
@@ -140,7 +164,7 @@ impl VotingState {
     /// higher token for the same name. Notifies such a holder once the current range exceeds the
     /// other history's token.
     pub(super) fn warn_outranked(&mut self, fleet: Fleet<'_>) {
-        let (ledger, start) = (self.record.ledger(), self.record.version().tokens().start);
+        let (ledger, start) = (self.record.ledger(), self.record.earlier().floor + 1);
         if fleet.now < self.leases.wish.warn_at {
             return;
         }

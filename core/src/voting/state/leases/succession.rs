@@ -27,6 +27,8 @@ pub(super) struct Succession {
     /// When the proposer began to wait for new voters. `ready` lists those that have stored the leases.
     waiting_since: Option<Instant>,
     pub(super) ready: BTreeSet<NodeId>,
+    /// The highest token that the voters have stated in their acceptances.
+    pub(super) last_token: u64,
 }
 
 impl Succession {

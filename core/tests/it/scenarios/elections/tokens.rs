@@ -64,20 +64,35 @@ fn a_late_voter_does_not_let_a_wrong_clock_move_the_tokens() {
     }
 }
 
+/// How long node 0 takes to lead after a restart, with its link to node 2 broken.
+fn lead_beside_a_broken_link(mut world: World) -> Duration {
+    world.run_for(s(60));
+    world.crash(0);
+    world.start(0);
+    world.run_for(s(10));
+    world.network.cut_pair(0, 2);
+    campaign(&mut world, 0);
+    await_term(&mut world, 1)
+}
+
+#[test]
+fn a_restarted_candidate_does_not_wait_for_a_third_clock_if_a_second_confirms_its_own() {
+    for seed in 0..8 {
+        let elapsed = lead_beside_a_broken_link(settled(seed, 3, Config::lan()));
+        assert!(elapsed < s(1), "seed {seed}: {elapsed:?}");
+    }
+}
+
 #[test]
 fn a_restarted_candidate_waits_only_briefly_for_the_floor_of_a_voter_behind_a_broken_link() {
     for seed in 0..8 {
         let mut world = settled(seed, 3, Config::lan());
-        world.run_for(s(60));
-        world.crash(0);
-        world.start(0);
-        world.run_for(s(10));
-        world.network.cut_pair(0, 2);
-        campaign(&mut world, 0);
-        let elapsed = await_term(&mut world, 1);
+        // No clock confirms a floor that was raised ahead of it.
+        raise(&mut world, 0, 1 << 50).unwrap();
         // After the wait come at most two backoffs and one claim, each within a fifth of the lease,
         // and the vote.
         let limit = world.config.suspicion_min + LEASE_DEFAULT * 3 / 5 + ms(100);
+        let elapsed = lead_beside_a_broken_link(world);
         assert!(elapsed < limit, "seed {seed}: {elapsed:?}");
     }
 }
@@ -172,4 +187,66 @@ fn a_candidate_of_0_1_2_gets_a_higher_token_from_restored_voters() {
     world.run_for(s(1));
     next_token(&mut world);
     assert_orderly(&world, 5);
+}
+
+/// Stops and starts a node, which takes two votes in a fraction of a second.
+fn restart_quickly(world: &mut World, node: usize, is_old: bool) {
+    world.shut_down(node);
+    world.start(node);
+    if is_old {
+        world.pose_as_0_1_2(node);
+    }
+    world.run_for(ms(300));
+}
+
+#[test]
+fn a_burst_of_votes_leaves_the_tokens_at_the_clock() {
+    let mut world = led(1, 5, []);
+    for round in 0..40 {
+        restart_quickly(&mut world, 1 + round % 4, false);
+        let token = next_token(&mut world);
+        assert!(token < (world.now + s(2)).as_micros(), "{round}: {token}");
+    }
+    assert_orderly(&world, 41);
+}
+
+#[test]
+fn tokens_rise_while_voters_switch_releases_in_a_burst_of_votes() {
+    for seed in 0..16 {
+        let (mut world, mut rng) = (led(seed, 3, []), seeded::rng(seed));
+        for _ in 0..20 {
+            let (node, is_old) = (rng.usize(..3), rng.u8(..4) == 0);
+            world.resign(0, &job());
+            match rng.bool() {
+                true => restart_quickly(&mut world, node, is_old),
+                // A crash changes the release without a vote.
+                false => {
+                    world.kill(node);
+                    world.start(node);
+                    if is_old {
+                        world.pose_as_0_1_2(node);
+                    }
+                }
+            }
+            next_token(&mut world);
+        }
+        assert_orderly(&world, 21);
+    }
+}
+
+#[test]
+fn a_voter_that_missed_the_last_grants_gives_higher_tokens_after_the_others_are_voted_out() {
+    for seed in 0..8 {
+        let mut world = led(seed, 3, []);
+        (0..10).for_each(|_| restart_quickly(&mut world, 1, false));
+        world.network.cut_pair(0, 2);
+        (0..3).for_each(|_| _ = next_token(&mut world));
+        world.resign(0, &job());
+        world.run_for(ms(50));
+        world.network.mend();
+        (0..2).for_each(|node| world.shut_down(node));
+        campaign(&mut world, 2);
+        await_term(&mut world, 5);
+        assert_orderly(&world, 5);
+    }
 }

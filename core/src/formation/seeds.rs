@@ -1,39 +1,34 @@
 //! What a new node waits for before it helps to form a cluster.
 //!
 //! New nodes are usually nearer to each other than to a running cluster, so they meet first. A node
-//! therefore waits until discovery has answered and every seed is accounted for: it is a member, is
-//! not part of the cluster, or has been silent for [`Config::suspicion_max`]. The founding vote
-//! then asks each member.
+//! therefore waits until every seed is accounted for: it is a member, is not part of the cluster, or
+//! has had its time to answer. The founding vote then asks each member.
 //!
-//! The node also keeps waiting while a seed refuses to admit it. A seed with other credentials or
-//! an unexpected name cannot say whether it has a cluster, so the node waits for such seeds only if
-//! there are enough of them to be a cluster.
-//!
-//! [`Config::suspicion_max`]: crate::Config::suspicion_max
+//! A seed that is silent, does not resolve or has other credentials cannot say whether it has a
+//! cluster. A few such seeds are usually hosts that are missing from a first start, and get little time
+//! or none. If they are enough to be a cluster, they get much more.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::requests::is_joinable;
 use super::{LISTED_FOR, SeedFault};
 use crate::context::Context;
 use crate::message::Refusal;
 use crate::output::Target;
 use crate::time::Instant;
 
-/// How long a node waits for its first seeds if the driver does not say that discovery is running.
-const DISCOVERY_WAIT: Duration = Duration::from_secs(1);
 /// How long new nodes that have met each other wait for an answer from the seed with the lowest address.
 const PREFERENCE_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
 const SEEDS_MAX: usize = 4096;
 
-#[derive(Debug)]
-pub(super) struct SeedWait {
-    /// Until when discovery may still name its first seeds.
-    discovery_due: Instant,
+#[derive(Debug, Default)]
+pub(super) struct Seeds {
     seeds: BTreeMap<SocketAddr, Seed>,
-    is_waiting: bool,
+    /// How many more seeds do not resolve, and since when they count as silent.
+    unresolved: Option<(usize, Instant)>,
     /// When a seed with quorum first offered to admit the node.
     first_offer: Option<Instant>,
 }
@@ -59,44 +54,50 @@ enum State {
     Untrusted(Instant),
 }
 
-impl SeedWait {
-    pub(super) fn new(now: Instant, has_discovery: bool) -> Self {
-        Self {
-            discovery_due: now + DISCOVERY_WAIT,
-            seeds: BTreeMap::new(),
-            is_waiting: has_discovery,
-            first_offer: None,
-        }
-    }
-
-    /// The result of the last [`Self::update`].
-    pub(super) fn is_waiting(&self) -> bool {
-        self.is_waiting
-    }
-
-    pub(super) fn awaited(&self) -> Vec<SocketAddr> {
+impl Seeds {
+    pub(super) fn unmet(&self) -> Vec<SocketAddr> {
         let unmet = self.seeds.iter().filter(|(_, it)| it.state != State::Met);
         unmet.map(|(&address, _)| address).collect()
     }
 
-    pub(super) fn awaits_discovery(&self, now: Instant) -> bool {
-        now < self.discovery_due
+    /// Whether the node still waits. `rivals_min` is the number of seeds that may be a cluster.
+    pub(super) fn are_awaited(&self, cx: &Context<'_>, rivals_min: usize) -> bool {
+        let open = || self.states().filter(|state| state.is_open(cx));
+        let is_awaited = |state| match state {
+            State::Silent(since) => cx.now < since + short_wait(cx),
+            State::Untrusted(_) => false,
+            _ => true,
+        };
+        open().any(is_awaited) || open().count() >= rivals_min.max(1)
     }
 
-    pub(super) fn set_discovery_due(&mut self, due: Instant) {
-        self.discovery_due = due;
+    /// When the time of a silent seed next ends.
+    pub(super) fn deadline(&self, cx: &Context<'_>) -> Option<Instant> {
+        let ends = self.states().filter_map(|state| match state {
+            State::Silent(since) => Some([since + short_wait(cx), since + cx.config.suspicion_max]),
+            _ => None,
+        });
+        ends.flatten().filter(|&end| end > cx.now).min()
     }
 
-    /// Returns whether the wait has just ended. `needed` is the number of nodes that can form a cluster.
-    pub(super) fn update(&mut self, cx: &Context<'_>, needed: usize) -> bool {
-        let open = || self.seeds.values().filter(|seed| seed.is_open(cx));
-        let is_open = self.awaits_discovery(cx.now)
-            || open().any(|seed| !matches!(seed.state, State::Untrusted(_)))
-            || open().count() >= needed;
-        // A node that was evicted before it had a cluster keeps waiting, so that it does not form
-        // one alone.
-        let is_waiting = (is_open && cx.local.has_discovery()) || cx.local.is_withdrawn();
-        std::mem::replace(&mut self.is_waiting, is_waiting) && !is_waiting
+    fn states(&self) -> impl Iterator<Item = State> {
+        let (count, since) = self.unresolved.unwrap_or_default();
+        let unresolved = std::iter::repeat_n(State::Silent(since), count.min(SEEDS_MAX));
+        self.seeds.values().map(|seed| seed.state).chain(unresolved)
+    }
+
+    pub(super) fn set_unresolved(&mut self, now: Instant, count: usize) {
+        let since = self.unresolved.map_or(now, |(_, since)| since);
+        self.unresolved = (count > 0).then_some((count, since));
+    }
+
+    /// Keeps a local pause from counting as the silence of the seeds.
+    pub(super) fn on_stall(&mut self, now: Instant, stall: Duration) {
+        for seed in self.seeds.values_mut() {
+            if let State::Silent(since) = &mut seed.state {
+                *since = now.min(*since + stall);
+            }
+        }
     }
 
     pub(super) fn on_listed(&mut self, now: Instant, target: &Target) {
@@ -158,7 +159,7 @@ impl SeedWait {
         let mut lower = self.seeds.range(..address).map(|(_, seed)| seed);
         cx.roster.present() > 1
             && cx.now.since(since) < PREFERENCE_WAIT
-            && lower.any(|seed| !seed.state.is_answer() && seed.is_open(cx))
+            && lower.any(|seed| !seed.state.is_answer() && seed.state.is_open(cx))
     }
 
     /// The seed has answered, and has to be asked again.
@@ -174,6 +175,7 @@ impl SeedWait {
     /// that the network has returned, so their earlier silence proves nothing. `is_pending` tells
     /// whether a request to an address is in flight.
     pub(super) fn restart(&mut self, now: Instant, is_pending: impl Fn(SocketAddr) -> bool) {
+        self.unresolved = self.unresolved.map(|(count, _)| (count, now));
         for (&address, seed) in &mut self.seeds {
             seed.state = match seed.state {
                 state if state.is_answer() => state,
@@ -186,12 +188,12 @@ impl SeedWait {
     /// Drops the seeds that need no answer any more, and returns those to ask again.
     pub(super) fn sweep(&mut self, cx: &Context<'_>) -> Vec<Target> {
         self.seeds.retain(|_, seed| {
-            let is_listed = seed.is_open(cx) || cx.now.since(seed.listed) < LISTED_FOR;
-            let is_useful = seed.state == State::Met || super::is_joinable(cx, &seed.target);
+            let is_listed = seed.state.is_open(cx) || cx.now.since(seed.listed) < LISTED_FOR;
+            let is_useful = seed.state == State::Met || is_joinable(cx, &seed.target);
             cx.local.is_forming() && is_listed && is_useful
         });
         let silent = self.seeds.values().filter(|it| !it.state.is_answer());
-        let open = silent.filter(|seed| seed.is_open(cx));
+        let open = silent.filter(|seed| seed.state.is_open(cx));
         open.map(|seed| seed.target.clone()).collect()
     }
 
@@ -211,6 +213,17 @@ impl State {
     fn is_answer(self) -> bool {
         matches!(self, Self::Met | Self::Refused(_) | Self::Untrusted(_))
     }
+
+    /// Whether the seed may still turn out to have a cluster.
+    fn is_open(self, cx: &Context<'_>) -> bool {
+        match self {
+            Self::Unasked => true,
+            Self::Met => false,
+            // Discovery asks again for as long as it lists the seed, and each failure renews `at`.
+            Self::Refused(at) | Self::Untrusted(at) => cx.now.since(at) < LISTED_FOR,
+            Self::Silent(since) => cx.now.since(since) < cx.config.suspicion_max,
+        }
+    }
 }
 
 impl Seed {
@@ -219,15 +232,9 @@ impl Seed {
             self.state = State::Unasked;
         }
     }
+}
 
-    /// Whether the local node still waits for this seed.
-    fn is_open(&self, cx: &Context<'_>) -> bool {
-        match self.state {
-            State::Unasked => true,
-            State::Met => false,
-            // Discovery asks again for as long as it lists the seed, and each failure renews `at`.
-            State::Refused(at) | State::Untrusted(at) => cx.now.since(at) < LISTED_FOR,
-            State::Silent(since) => cx.now.since(since) < cx.config.suspicion_max,
-        }
-    }
+/// How long a silent seed is awaited if it cannot be a cluster by itself.
+fn short_wait(cx: &Context<'_>) -> Duration {
+    (cx.config.suspicion_min).saturating_mul(cx.overload.factor())
 }

@@ -11,11 +11,13 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Grant, LISTED_FOR};
+use super::LISTED_FOR;
+use super::requests::missing;
 use crate::context::Context;
 use crate::hazard::Hazard;
 use crate::local::History;
 use crate::member::Profile;
+use crate::message::{Contact, JoinGranted};
 use crate::name::NodeName;
 use crate::output::Target;
 use crate::time::Instant;
@@ -59,11 +61,11 @@ impl SeedFaults {
     pub(super) fn declines(
         &self,
         cx: &Context<'_>,
-        grant: &Grant,
+        seed: &Contact,
+        granted: &JoinGranted,
         is_listed: bool,
         is_early: bool,
     ) -> bool {
-        let granted = &grant.message;
         let is_bound = match cx.local.history() {
             History::None | History::Unvoted => false,
             History::Founded => !is_listed,
@@ -73,7 +75,7 @@ impl SeedFaults {
         // separate cluster only if it has peers and quorum, or is already known as foreign.
         let is_cluster = granted.cluster != cx.local.cluster()
             || (granted.quorum && granted.size > 1)
-            || self.foreign.contains_key(&grant.seed.name);
+            || self.foreign.contains_key(&seed.name);
         is_bound
             && is_cluster
             && (self.own_listed.is_some() || (is_early && cx.roster.has_unseen()))
@@ -103,5 +105,5 @@ fn is_known(cx: &Context<'_>, node: &Profile) -> bool {
     id != cx.me
         && (cx.roster.member(id).is_some()
             || cx.roster.acquaintance(id).is_some()
-            || super::missing(cx, &Target::Address(node.address)).is_some())
+            || missing(cx, &Target::Address(node.address)).is_some())
 }

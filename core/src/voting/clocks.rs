@@ -1,0 +1,38 @@
+//! What the clocks of other members show, so that one wrong clock does not decide the tokens.
+
+use std::collections::BTreeMap;
+
+use super::fleet::Fleet;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// Maximum number of members whose clocks are remembered. A further one replaces another.
+const CLOCKS_MAX: usize = 16;
+
+/// For each member, its last reading and the local time at which that arrived.
+#[derive(Debug, Default)]
+pub(super) struct Clocks(BTreeMap<NodeId, (Instant, Instant)>);
+
+impl Clocks {
+    pub(super) fn on_reading(&mut self, now: Instant, member: NodeId, reading: Instant) {
+        if self.0.len() == CLOCKS_MAX && !self.0.contains_key(&member) {
+            self.0.pop_first();
+        }
+        self.0.insert(member, (reading, now));
+    }
+
+    /// What the clocks of the other healthy members show now.
+    pub(super) fn others(&self, fleet: Fleet<'_>) -> impl Iterator<Item = Instant> {
+        let clocks = self.0.iter();
+        let healthy = clocks.filter(move |&(&id, _)| id != fleet.me() && fleet.is_healthy(id));
+        healthy.map(move |(_, &(reading, arrived))| reading + fleet.now.since(arrived))
+    }
+
+    /// The median of those and the local clock. Of two middle ones it is the earlier, because a
+    /// voter with a later clock can still raise the tokens, but nobody can lower them.
+    pub(super) fn median(&self, fleet: Fleet<'_>) -> Instant {
+        let mut clocks: Vec<_> = self.others(fleet).chain([fleet.now]).collect();
+        clocks.sort_unstable();
+        clocks[(clocks.len() - 1) / 2]
+    }
+}

@@ -1,0 +1,90 @@
+//! Carries the highest token from one voter set to the next: see [`Earlier`].
+//!
+//! A voter consents to no claim after it has accepted a successor, and every grant has a voter in
+//! common with the quorum that chose the successor. The acceptances therefore bound all tokens so far.
+//! Any doubt makes the bound the start of the successor's range.
+
+use super::VotingState;
+use crate::member::Profile;
+use crate::services::is_at_least;
+use crate::voting::fleet::Fleet;
+use crate::voting::lease::{Earlier, Handover};
+use crate::voting::voters::Version;
+
+const UNKNOWN: u64 = u64::MAX;
+
+impl VotingState {
+    /// The token above which this node claims a lease.
+    pub(super) fn used_tokens(&self, fleet: Fleet<'_>) -> u64 {
+        let (bound, floor) = (
+            self.record.version().tokens().start - 1,
+            self.leases.grantor.floor(),
+        );
+        match self.voters_carry_tokens(fleet) {
+            true if floor <= bound => self.record.earlier().last.max(floor),
+            true => self.record.earlier().last,
+            false => bound,
+        }
+    }
+
+    /// The handover for an `Accepted` or a `Chosen`.
+    pub(in crate::voting::state) fn handover_with_tokens(&self, fleet: Fleet<'_>) -> Handover {
+        let Earlier { floor, last } = self.record.earlier();
+        let is_sure = self.record.is_intact(fleet.me()) && self.voters_carry_tokens(fleet);
+        let highest = self.record.ledger().highest_token().filter(|_| is_sure);
+        // The node's floor bounds the tokens that it has forgotten, if it was restored from a backup.
+        let last = last
+            .max(self.leases.grantor.floor())
+            .max(highest.unwrap_or(UNKNOWN));
+        let mut handover = self.handover(fleet);
+        handover.earlier = carries_tokens(fleet.local).then_some(Earlier { floor, last });
+        handover
+    }
+
+    /// A voter has accepted this node's proposal.
+    pub(in crate::voting::state) fn on_tokens_stated(&mut self, handover: Option<&Handover>) {
+        let stated = handover.and_then(|it| it.earlier).map(|it| it.last);
+        let last = &mut self.leases.succession.last_token;
+        *last = stated.unwrap_or(UNKNOWN).max(*last);
+    }
+
+    /// The bounds for the successor that this node's proposal has made the voters choose. `None` if
+    /// it begins a history or skips epochs, which raises the floor to the start of its range.
+    pub(in crate::voting::state) fn tokens_before(&self, chosen: Version) -> Option<Earlier> {
+        self.is_followed_by(chosen).then(|| Earlier {
+            floor: self.record.earlier().floor,
+            last: match self.tally.is_overridden() {
+                true => UNKNOWN,
+                false => self.leases.succession.last_token,
+            },
+        })
+    }
+
+    /// Whether `version` is of this node's history, and one epoch later.
+    pub(super) fn is_followed_by(&self, version: Version) -> bool {
+        let next = self.record.version().next();
+        (version.founded, version.epoch) == (next.founded, next.epoch)
+    }
+
+    /// The node has adopted a set that came with this handover.
+    pub(in crate::voting::state) fn inherit_tokens(
+        &mut self,
+        fleet: Fleet<'_>,
+        handover: Option<&Handover>,
+    ) {
+        let earlier = handover.and_then(|it| it.earlier);
+        let earlier = earlier.filter(|_| carries_tokens(fleet.local));
+        self.record.ledger_mut().set_earlier(earlier);
+    }
+
+    fn voters_carry_tokens(&self, fleet: Fleet<'_>) -> bool {
+        let voters = self.record.set().into_iter().flat_map(|set| &set.voters);
+        let mut members = voters.filter_map(|voter| fleet.roster.member(voter.id()));
+        carries_tokens(fleet.local) && members.all(|it| carries_tokens(&it.profile))
+    }
+}
+
+/// Earlier releases consent only to the tokens of the set's own range. So may a node of unknown release.
+fn carries_tokens(node: &Profile) -> bool {
+    is_at_least(&node.version, (0, 1, 4))
+}
