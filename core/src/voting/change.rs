@@ -132,10 +132,9 @@ impl Change<'_> {
         let fleet = self.fleet;
         let electorate: Vec<_> = match self.record.basis() {
             Basis::Voters(set) => set.seated(self.tally.base()).map(Voter::id).collect(),
-            Basis::Joined => return None,
             Basis::Members if fleet.restarting || fleet.catching_up => return None,
             Basis::Members => selection::founders(fleet).iter().map(Voter::id).collect(),
-            Basis::Bootstrap => {
+            Basis::Bootstrap | Basis::Joined => {
                 let counted = self.met().map(|(id, _)| id);
                 let others = self.weights().filter(|&(_, weight)| weight == 0);
                 let all = counted.chain(others.map(|(id, _)| id));
@@ -185,13 +184,13 @@ impl Change<'_> {
             .count();
         match self.record.basis() {
             Basis::Voters(set) => answers.are_quorum(set, self.tally.base(), tie),
-            Basis::Joined => false,
+            Basis::Joined if !self.is_unanimous(answers) => false,
             Basis::Members => {
                 let members =
                     VoterSet::new(Version::default(), false, selection::founders(self.fleet));
                 answers.are_quorum(&members, members.seats(|_| true), tie)
             }
-            Basis::Bootstrap => {
+            Basis::Bootstrap | Basis::Joined => {
                 // If the electorate is at its size limit, a majority of it stands in for the nodes
                 // that did not fit.
                 let is_sample = electorate.len() == VOTERS_MAX && answered * 2 > VOTERS_MAX;
@@ -204,6 +203,16 @@ impl Change<'_> {
                     && !self.abstains
             }
         }
+    }
+
+    /// Whether the node has peers, and every member that it has heard of has said that it knows of no
+    /// cluster. A node that came from another cluster needs that to found this one. It may be the
+    /// founder that the others wait for, but any member that is silent may have a voter set.
+    fn is_unanimous(&self, answers: &Answers) -> bool {
+        let fleet = self.fleet;
+        fleet.roster.present() > 1
+            && !(fleet.restarting || fleet.catching_up)
+            && fleet.roster.by_id().all(|(id, _)| answers.contains(id))
     }
 
     /// Whether every member that can answer has said that it knows of no cluster.

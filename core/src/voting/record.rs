@@ -55,7 +55,8 @@ impl Origin {
 pub(super) enum Basis {
     /// Nothing yet: the node is new, and waits for its bootstrap condition.
     Bootstrap,
-    /// Nothing yet: the node joined a cluster, and waits for that cluster's voter set.
+    /// Nothing yet: the node joined a cluster, and waits for that cluster's voter set, or for every
+    /// member to say that there is none.
     Joined,
     /// Its own member list, until every member can vote.
     Members,

@@ -314,14 +314,9 @@ impl VotingState {
         }
         // A new node keeps bootstrapping unless that cluster has a voter set, because its members may
         // be waiting for the same condition and be unable to propose. Only under the majority rule
-        // does their quorum prove that a set exists. A cluster of one bootstraps again if it joins a
-        // member without quorum, because it may be the founder that this member is waiting for.
+        // does their quorum prove that a set exists.
         let has_set = quorum && fleet.config.quorum == QuorumRule::Majority;
-        let is_alone =
-            |set: &Arc<VoterSet>| set.voters.len() == 1 && set.seat(fleet.me()).is_some();
-        let may_found = !quorum && self.record.set().is_some_and(is_alone);
-        self.may_start_alone &= self.is_bootstrapping();
-        let basis = match (self.is_bootstrapping() && !has_set) || may_found {
+        let basis = match self.is_bootstrapping() && !has_set {
             true => Basis::Bootstrap,
             false => Basis::Joined,
         };

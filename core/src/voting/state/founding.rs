@@ -82,20 +82,19 @@ impl VotingState {
 
     /// Whether the node must take no part in the vote on a first set.
     pub(super) fn abstains(&self, fleet: Fleet<'_>) -> bool {
-        matches!(self.record.basis(), Basis::Bootstrap | Basis::Joined)
-            && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
+        !self.record.has_set() && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
     }
 
     /// The members to list in a `Prepare`. `None` unless the vote is on a first set and all members
     /// fit in a voter set.
     pub(super) fn known(&self, fleet: Fleet<'_>) -> Option<Vec<NodeId>> {
         let ids = fleet.roster.by_id().map(|(id, _)| id);
-        (self.is_bootstrapping() && fleet.roster.len() <= VOTERS_MAX).then(|| ids.collect())
+        (!self.record.has_set() && fleet.roster.len() <= VOTERS_MAX).then(|| ids.collect())
     }
 
     /// Whether this node knows a member that is missing from the proposer's list, `known`.
     pub(super) fn knows_more(&self, fleet: Fleet<'_>, known: Option<&[NodeId]>) -> bool {
-        let known = known.filter(|_| self.is_bootstrapping());
+        let known = known.filter(|_| !self.record.has_set());
         let mut members = fleet.roster.present_ids();
         known.is_some_and(|known| members.any(|id| known.binary_search(&id).is_err()))
     }

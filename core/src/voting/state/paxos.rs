@@ -120,7 +120,7 @@ impl VotingState {
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
             _ if self.resigning || self.is_commanded() || self.needs_tokens_alone() => 0,
             rank if self.rival.is_some() => rank.min(RIVAL_RANK_MAX),
-            rank if self.is_bootstrapping() && fleet.roster.present() <= FOUNDERS_AT_ONCE_MAX => {
+            rank if !self.record.has_set() && fleet.roster.present() <= FOUNDERS_AT_ONCE_MAX => {
                 rank.min(1)
             }
             // Take an earlier turn: the nodes ranked before this one may not know that a vote is
@@ -142,7 +142,7 @@ impl VotingState {
     pub(super) fn drive(&mut self, fleet: Fleet<'_>, mut attempt: Attempt, send: bool) {
         let (change, mut is_proposed) = (self.change(fleet), false);
         // A member that was met during the first vote may know of a cluster, so it is asked too.
-        let current = self.is_bootstrapping().then(|| change.electorate());
+        let current = (!self.record.has_set()).then(|| change.electorate());
         let send = attempt.extend(current.flatten().unwrap_or_default()) || send;
         while change.may_advance(&attempt.electorate, &attempt.round) {
             let random = attempt.round.ballot().nonce;

@@ -145,6 +145,26 @@ fn silent_seeds_that_may_be_a_cluster_are_awaited_for_longer() {
 }
 
 #[test]
+fn a_node_that_joins_a_member_without_quorum_forms_no_cluster_if_it_loses_that_member() {
+    for (millis, restarts) in (0..12).flat_map(|millis| [(millis, false), (millis, true)]) {
+        let mut world = settled(1, 3, Config::lan());
+        (1..3).for_each(|node| world.crash(node));
+        world.run_for(s(20));
+        let new = [world.add(), world.add()];
+        new.iter().for_each(|&node| world.begin_join(node, 0));
+        world.run_for(ms(millis));
+        world.crash(0);
+        if restarts {
+            new.iter().for_each(|&node| world.kill(node));
+            new.iter().for_each(|&node| world.start(node));
+        }
+        world.run_for(s(60));
+        let has_joined = |&node: &usize| world.nodes[node].engine().membership().admitted;
+        assert!(!with_quorum(&world).iter().any(has_joined), "{millis} ms");
+    }
+}
+
+#[test]
 fn a_lone_node_is_new_again_once_its_configuration_names_a_cluster() {
     for (bootstrap, discovery, resumes) in [
         (Bootstrap::Alone, false, true),
