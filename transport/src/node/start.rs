@@ -22,6 +22,7 @@ use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
+use crate::node::maintenance::LocalMaintenance;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::node::tags::LocalTags;
 use crate::node::{absent, credentials};
@@ -66,6 +67,7 @@ pub(crate) struct Started {
     pub(crate) services: services::Handle,
     pub(crate) campaigns: Arc<Campaigns>,
     pub(crate) tags: LocalTags,
+    pub(crate) maintenance: LocalMaintenance,
     /// Whether attaching a strategy turns discovery on. True if discovery is off only because
     /// `Options::discovery` was not set.
     pub(crate) may_enable_discovery: AtomicBool,
@@ -80,6 +82,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let (tags, kv, reaped, mut warnings) = open_other_files(&options).await?;
     warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
     options.tags = tags.tags();
+    let maintenance = LocalMaintenance::open(options.data_dir.clone()).await?;
     options.engine.crash_hints &= options.network.carries_tcp();
     let traffic = Arc::<Traffic>::default();
     options.network = Arc::new(Metered {
@@ -191,6 +194,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         writer,
         services,
         tags: LocalTags::new(tags),
+        maintenance,
         may_enable_discovery: may_enable_discovery.into(),
     };
     Ok((started, notices))

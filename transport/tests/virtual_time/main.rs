@@ -10,6 +10,7 @@ mod everyday;
 mod health;
 mod hello;
 mod limits;
+mod maintenance;
 mod membership;
 mod metrics;
 mod port_check;
