@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use convoke::elections::LEASE_DEFAULT;
 use convoke::testing::Host;
 use convoke::{Bootstrap, Node};
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_all};
 use tokio::time::sleep;
 
 use super::sheet::Sheet;
 use super::{PATIENCE, Setup, cases, is_ready, job, settle, token};
-use crate::common::{ms, secs};
+use crate::common::{ms, secs, within};
 
 /// Whether the node names itself as the owner of a key, and knows of no other.
 fn owns_all(node: &Node) -> bool {
@@ -78,6 +78,26 @@ async fn a_restart_after_a_crash() {
             cluster.start().await.unwrap();
             sheet.serving(&cluster, secs(2), secs(2)).await;
         }
+    }
+}
+
+/// A voter that restarts backs the former lease for its full length.
+#[tokio::test(start_paused = true)]
+async fn a_restart_of_a_majority_with_the_leader() {
+    let mut sheet = Sheet::new("Restart after a majority crashed, with the leader");
+    for case @ (size, setup) in cases(&[1, 2, 3, 13]).filter(|(_, setup)| setup.elects()) {
+        let cluster = setup.running(size).await;
+        let leadership = cluster[0].node().campaign(&job(), LEASE_DEFAULT).await;
+        let _leadership = leadership.unwrap();
+        join_all(cluster.hosts()[..=size / 2].iter().map(Host::kill)).await;
+        sheet.begin(case);
+        cluster.start().await.unwrap();
+        let candidates = cluster.nodes();
+        let name = job();
+        let campaigns =
+            (candidates.iter()).map(|node| Box::pin(node.campaign(&name, LEASE_DEFAULT)));
+        let _successor = within(PATIENCE, select_all(campaigns)).await.0.unwrap();
+        sheet.record("leader", secs(6));
     }
 }
 
