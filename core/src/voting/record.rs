@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::lease::{Lease, Ledger, Refusal};
+use super::lease::{Earlier, Lease, Ledger, Refusal};
 use super::message::Body;
 use super::voters::{Version, VoterSet};
 use crate::member::Incarnation;
@@ -55,7 +55,8 @@ impl Origin {
 pub(super) enum Basis {
     /// Nothing yet: the node is new, and waits for its bootstrap condition.
     Bootstrap,
-    /// Nothing yet: the node joined a cluster, and waits for that cluster's voter set.
+    /// Nothing yet: the node joined a cluster, and waits for that cluster's voter set, or for every
+    /// member to say that there is none.
     Joined,
     /// Its own member list, until every member can vote.
     Members,
@@ -113,6 +114,16 @@ impl VoteRecord {
             Basis::Voters(set) => Some(set),
             _ => None,
         }
+    }
+
+    /// Whether the node has a voter set, or counts members in its place.
+    pub(crate) fn has_set(&self) -> bool {
+        matches!(self.basis, Basis::Voters(_) | Basis::Members)
+    }
+
+    /// The bounds on the tokens that the earlier sets of this history gave.
+    pub(super) fn earlier(&self) -> Earlier {
+        self.ledger.earlier(&self.version().tokens())
     }
 
     pub(super) fn version(&self) -> Version {

@@ -9,12 +9,12 @@ mod messages;
 mod paxos;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
 use super::change::Change;
+use super::clocks::Clocks;
 use super::confirm::Inquiry;
 use super::disks::Disks;
 use super::disputes::Disputes;
@@ -45,6 +45,9 @@ pub(crate) struct VotingState {
     bootstrap: Bootstrap,
     /// The node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
+    /// See [`Change::restarting`].
+    restarting: Vec<NodeId>,
+    clocks: Clocks,
     rng: fastrand::Rng,
     tally: Tally,
     outcome: Outcome,
@@ -119,6 +122,8 @@ impl VotingState {
             record,
             bootstrap: bootstrap.normalized(),
             may_start_alone: false,
+            restarting: Vec::new(),
+            clocks: Clocks::default(),
             rng: fastrand::Rng::with_seed(seed),
             tally: Tally::default(),
             outcome: Outcome::default(),
@@ -138,7 +143,7 @@ impl VotingState {
             joiner_due: fleet.now,
         };
         voting.forget_founding();
-        let suffices = voting.bootstrap.weight(fleet.local) >= voting.bootstrap.needed();
+        let suffices = voting.bootstrap.is_met_by(fleet.local);
         voting.may_start_alone = is_new && suffices && !has_voted(&voting.record);
         voting.on_basis_changed(fleet);
         voting.leases.may_stand_alone =
@@ -220,13 +225,13 @@ impl VotingState {
         disputes.chain(too_old.map(Hazard::VotingSuspended))
     }
 
-    /// `awaited`: the seeds that a new node is waiting for, if it is waiting.
+    /// `awaited`: why a new node abstains from the first vote, if it does.
     pub(crate) fn status(
         &self,
         config: &Config,
         roster: &Roster,
         me: NodeId,
-        awaited: Option<Vec<SocketAddr>>,
+        awaited: Option<NoQuorum>,
     ) -> QuorumStatus {
         let mut status = QuorumStatus {
             set: self.record.set().cloned(),
@@ -288,8 +293,9 @@ impl VotingState {
 
     // ---- membership ----
 
-    /// The node was evicted before it had a cluster.
-    pub(crate) fn on_evicted_early(&mut self, fleet: Fleet<'_>) {
+    /// The node was evicted, and is not to run alone.
+    pub(crate) fn on_evicted(&mut self, fleet: Fleet<'_>) {
+        self.may_start_alone = false;
         self.restart(fleet, Basis::Bootstrap, false);
     }
 
@@ -440,6 +446,7 @@ impl VotingState {
     /// Periodic work; sends nothing once the neighbours agree.
     pub(crate) fn on_sweep(&mut self, fleet: Fleet<'_>, neighbours: Option<&[NodeId]>) {
         self.store_ledger_if_changed();
+        self.fix_date();
         self.disputes.sweep(fleet);
         if self.disks.merge(fleet, &Default::default()) {
             self.on_disks_changed(fleet);
@@ -572,6 +579,8 @@ impl VotingState {
             rival: self.rival,
             resigning: self.resigning,
             abstains: self.abstains(fleet),
+            restarting: &self.restarting,
+            clocks: &self.clocks,
             waited: self.proposer.waited(fleet.now),
             renewing: self.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
         }
