@@ -42,13 +42,9 @@ use temporary::TemporaryPeers;
 
 /// Number of random neighbors per gossip round.
 const GOSSIP_PEERS: usize = 2;
-/// Approximate number of hops that a rumor takes to reach everyone.
-const HOPS: u32 = 5;
 /// A predecessor that has not forwarded a single leave within the gossip interval divided by this
 /// is assumed to lack it. The wait is short, because no hop delays such a leave for batching.
 const REPAIR_DIVISOR: u32 = 5;
-/// On a busy host, the batching delay of a leave is this many times the wait for the CPU.
-const LEAVE_TURNS: u32 = 10;
 
 #[derive(Debug)]
 pub(crate) struct Dissemination {
@@ -119,11 +115,6 @@ impl Dissemination {
         self.backlog.queue().has_fresh()
     }
 
-    /// How much longer than usual member lists may differ because rumors are batched.
-    pub(crate) fn lag(&self, now: Instant) -> Duration {
-        self.backlog.pacing().lag(now) + self.churn.delay(now) * HOPS
-    }
-
     /// When the current mass failure ends. The value changes only in [`Self::flush`].
     pub(crate) fn mass_failure_until(&self) -> Option<Instant> {
         self.backlog.pacing().mass_failure_until()
@@ -145,7 +136,7 @@ impl Dissemination {
             Rumor::Alive(_) if traits.restated && !cx.overload.is_busy() => Duration::ZERO,
             Rumor::Alive(_) => self.batching_delay(cx),
             Rumor::Failed(_) => Duration::ZERO,
-            _ => overload_delay(cx).max(cpu_delay(cx)),
+            _ => overload_delay(cx),
         };
         let pacing = self.backlog.pacing();
         let is_immediate = hold.is_zero() && pacing.is_immediate(&rumor, cx.now);
@@ -158,7 +149,7 @@ impl Dissemination {
         // near the minimum.
         if hold.is_zero() || !cx.timers.is_set(Timer::Flush) {
             cx.timers
-                .set_by(Timer::Flush, pacing.flush_at(&rumor, hold, cx.now, cx.rng));
+                .set_by(Timer::Flush, pacing.flush_at(hold, cx.now, cx.rng));
         }
         let (id, compact) = (rumor.id(), traits.restated.then(|| rumor.clone()));
         let dropped = self
@@ -219,11 +210,6 @@ impl Dissemination {
     /// Sends the fresh rumors. A `lossy` network gets one more recipient.
     pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
-        // The seed announces a joiner, so the joiner's own profile can wait.
-        let hold = self.bootstrap.until().filter(|&until| until > cx.now);
-        if let Some(until) = hold.filter(|_| self.backlog.has_only_own()) {
-            return cx.timers.set(Timer::Flush, until);
-        }
         let fanout = cx.config.fanout.saturating_add(lossy.into());
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
@@ -247,8 +233,8 @@ impl Dissemination {
         }
     }
 
-    /// Whether a flush counts as churn. One with declarations does not, because they have their own
-    /// pacing. One with only refutations counts only on a busy host.
+    /// Whether a flush counts as churn. One with declarations does not, because they do not
+    /// wait. One with only refutations counts only on a busy host.
     fn is_churn(&self, cx: &Context<'_>, fresh: &[Fresh]) -> bool {
         let rumors = || fresh.iter().map(|fresh| &fresh.rumor);
         let is_update = |rumor| !self.backlog.queue().is_restated(rumor);
@@ -388,12 +374,6 @@ impl Dissemination {
 /// The minimum batching delay under overload.
 fn overload_delay(cx: &Context<'_>) -> Duration {
     cx.overload.extra(cx.config.gossip_interval)
-}
-
-/// The minimum batching delay for leaves on a host that is short of CPU time. Without it, the node
-/// would forward only one leave each time it is scheduled.
-fn cpu_delay(cx: &Context<'_>) -> Duration {
-    (cx.overload.cpu_wait() * LEAVE_TURNS).min(cx.config.gossip_interval * 2)
 }
 
 /// Bytes available for messages in one datagram.

@@ -223,7 +223,7 @@ impl Engine {
             Message::JoinRequest(request) => self.on_join_request(now, from, *request),
             Message::JoinGranted(granted) => {
                 self.on_join_granted(now, from, fingerprint, *granted);
-                self.update_seed_wait(now);
+                self.update_formation(now);
             }
             Message::JoinRefused(refused) => self.on_join_refused(now, from, refused),
             Message::Compare(compare) => {
@@ -275,9 +275,8 @@ impl Engine {
             }
         }
         if direct && fingerprint == self.fingerprint() {
-            let lag = self.dissemination.lag(now);
             self.anti_entropy
-                .on_absent_digest(&mut self.shared.at(now), id, ack.absent, lag);
+                .on_absent_digest(&mut self.shared.at(now), id, ack.absent);
         }
     }
 
@@ -300,11 +299,14 @@ impl Engine {
 
     fn on_fingerprint(&mut self, now: Instant, peer: NodeId, theirs: Fingerprint) {
         let cx = &mut self.shared.at(now);
-        self.anti_entropy
-            .on_fingerprint(cx, peer, theirs, self.dissemination.lag(now));
+        self.anti_entropy.on_fingerprint(cx, peer, theirs);
         if theirs == cx.roster.fingerprint() {
             self.dissemination.on_agreement(peer);
             self.lifecycle.on_agreement(cx, peer);
+            if !self.formation.has_reached() {
+                self.formation.on_agreement();
+                self.update_formation(now);
+            }
         }
     }
 
@@ -368,10 +370,12 @@ impl Engine {
                 self.apply(now, decision);
             }
             Timer::NameCheck(id) => {
-                if let Some(applicant) =
-                    self.lifecycle
-                        .on_name_check_timer(cx, id, self.quorum.is_closed_to(id))
-                {
+                if let Some(applicant) = self.lifecycle.on_name_check_timer(
+                    cx,
+                    &mut self.formation,
+                    id,
+                    self.quorum.is_closed_to(id),
+                ) {
                     self.admit(now, id, &applicant);
                 }
             }
@@ -402,6 +406,7 @@ impl Engine {
             Timer::Reconnect => self.reconnect.on_reconnect_timer(cx),
             Timer::Rejoin => self.reconnect.on_rejoin_timer(cx),
             Timer::Unseen => self.on_unseen_timer(now),
+            Timer::Formation => self.update_formation(now),
             Timer::Join => self.on_join_timer(now),
             Timer::Leave => {
                 if !self.finish_leave(now) {
@@ -427,6 +432,7 @@ impl Engine {
         self.dissemination.on_stall(stall, now);
         self.reconnect.on_stall(stall, now);
         self.lifecycle.on_stall(cx, stall);
+        self.formation.requests.on_stall(now, stall);
     }
 
     fn sweep(&mut self, now: Instant) {
@@ -434,8 +440,8 @@ impl Engine {
         self.shared.overload.sweep(now);
         self.shared.requests.sweep(now);
         self.shared.outbox.sweep(now);
-        let has_votes = self.quorum.is_voting();
-        self.detector.sweep(&mut self.shared.at(now), has_votes);
+        let is_ample = self.quorum.voting().is_some_and(|it| it.is_ample());
+        self.detector.sweep(&mut self.shared.at(now), is_ample);
         self.dissemination.sweep(now);
         self.sweep_formation(now);
         self.sweep_sides(now);

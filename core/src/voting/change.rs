@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
+use super::clocks::Clocks;
 use super::disks::Disks;
 use super::fleet::Fleet;
 use super::record::{Basis, VoteRecord};
@@ -31,6 +32,9 @@ pub(super) struct Change<'a> {
     pub(super) resigning: bool,
     /// The node must take no part in the vote on a first set.
     pub(super) abstains: bool,
+    /// Members that keep restarting, and so never get to vote on a first set.
+    pub(super) restarting: &'a [NodeId],
+    pub(super) clocks: &'a Clocks,
     /// For how long the node has wanted a vote.
     pub(super) waited: Duration,
     /// A vote is needed even if the voters stay the same.
@@ -52,7 +56,8 @@ impl Change<'_> {
             version if version.founded.is_some() && self.record.ledger().has_tokens() => {
                 version.next()
             }
-            version => version.found(fleet.now, random).next(),
+            version if version.epoch > 0 => version.next(),
+            version => version.found(self.clocks.median(fleet), random).next(),
         };
         let version = self
             .rival
@@ -85,12 +90,13 @@ impl Change<'_> {
     }
 
     /// Whether the change to `wanted` only admits new voters, and nothing else calls for a vote.
+    /// A few failed voters do not, since a large fleet always has some.
     pub(super) fn is_growth(&self, wanted: &VoterSet) -> bool {
         let (fleet, policy) = (self.fleet, self.fleet.config.split_brain);
         let is_sound = |voter: &Voter| match fleet.state(voter.id()) {
             _ if fleet.is_removed(voter) || self.dismisses(voter.id()) => false,
             Some(State::Alive) => !fleet.age_decides(wanted) || fleet.restarted(voter).is_none(),
-            Some(State::Left) => wanted.seat(voter.id()).is_some(),
+            Some(State::Left | State::Failed) => wanted.seat(voter.id()).is_some(),
             _ => false,
         };
         !self.renewing
@@ -99,6 +105,7 @@ impl Change<'_> {
             && self.record.set().is_some_and(|set| {
                 set.keep_oldest == (policy == SplitBrain::KeepOldest)
                     && set.voters.iter().all(is_sound)
+                    && !set.is_near_loss(self.healthy(set), set.all())
             })
     }
 
@@ -127,10 +134,9 @@ impl Change<'_> {
         let fleet = self.fleet;
         let electorate: Vec<_> = match self.record.basis() {
             Basis::Voters(set) => set.seated(self.tally.base()).map(Voter::id).collect(),
-            Basis::Joined => return None,
             Basis::Members if fleet.restarting || fleet.catching_up => return None,
             Basis::Members => selection::founders(fleet).iter().map(Voter::id).collect(),
-            Basis::Bootstrap => {
+            Basis::Bootstrap | Basis::Joined => {
                 let counted = self.met().map(|(id, _)| id);
                 let others = self.weights().filter(|&(_, weight)| weight == 0);
                 let all = counted.chain(others.map(|(id, _)| id));
@@ -180,13 +186,13 @@ impl Change<'_> {
             .count();
         match self.record.basis() {
             Basis::Voters(set) => answers.are_quorum(set, self.tally.base(), tie),
-            Basis::Joined => false,
+            Basis::Joined if !self.is_unanimous(answers) => false,
             Basis::Members => {
                 let members =
                     VoterSet::new(Version::default(), false, selection::founders(self.fleet));
                 answers.are_quorum(&members, members.seats(|_| true), tie)
             }
-            Basis::Bootstrap => {
+            Basis::Bootstrap | Basis::Joined => {
                 // If the electorate is at its size limit, a majority of it stands in for the nodes
                 // that did not fit.
                 let is_sample = electorate.len() == VOTERS_MAX && answered * 2 > VOTERS_MAX;
@@ -201,11 +207,22 @@ impl Change<'_> {
         }
     }
 
+    /// Whether the node has peers, and every member that it has heard of has said that it knows of no
+    /// cluster. A node that came from another cluster needs that to found this one. It may be the
+    /// founder that the others wait for, but any member that is silent may have a voter set.
+    fn is_unanimous(&self, answers: &Answers) -> bool {
+        let fleet = self.fleet;
+        fleet.roster.present() > 1
+            && !(fleet.restarting || fleet.catching_up)
+            && fleet.roster.by_id().all(|(id, _)| answers.contains(id))
+    }
+
     /// Whether every member that can answer has said that it knows of no cluster.
     fn has_heard_all(&self, electorate: &[NodeId], answers: &Answers) -> bool {
         let fleet = self.fleet;
-        let is_heard =
-            |&id: &NodeId| answers.contains(id) || !fleet.may_answer(id) || self.disks.fails(id);
+        let can_answer =
+            |id| fleet.may_answer(id) && !self.disks.fails(id) && !self.restarting.contains(&id);
+        let is_heard = |&id: &NodeId| answers.contains(id) || !can_answer(id);
         electorate.iter().all(is_heard)
             || self.waited >= fleet.config.suspicion_max * SILENT_TIMEOUTS
     }

@@ -9,12 +9,12 @@ mod messages;
 mod paxos;
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
 use super::change::Change;
+use super::clocks::Clocks;
 use super::confirm::Inquiry;
 use super::disks::Disks;
 use super::disputes::Disputes;
@@ -39,22 +39,22 @@ use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 use leases::Leases;
 
-/// Number of postponed declarations at one node that suggests a partition.
-const POSTPONED_MANY: usize = 3;
-
 #[derive(Debug)]
 pub(crate) struct VotingState {
     record: VoteRecord,
     bootstrap: Bootstrap,
     /// The node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
+    /// See [`Change::restarting`].
+    restarting: Vec<NodeId>,
+    clocks: Clocks,
     rng: fastrand::Rng,
     tally: Tally,
     outcome: Outcome,
     /// Runs while the tally shows a quorum that is not yet confirmed.
     inquiry: Option<Inquiry>,
     renewal: Renewal,
-    /// Limits how often a node with a bad link or a busy host makes the cluster vote.
+    /// Limits how often a node with a bad link makes the cluster vote.
     demand_after: Instant,
     proposer: Proposer,
     spread: Spread,
@@ -82,8 +82,6 @@ pub(crate) struct Outcome {
     pub(crate) majority: bool,
     /// The member list shows a quorum that the voters have not confirmed.
     pub(crate) doubtful: bool,
-    /// This side was asked to prove its quorum by a vote, and that vote is overdue.
-    pub(crate) overdue: bool,
     /// Another node is known to have this voter set.
     pub(crate) shared: bool,
     /// How long the node should stay, counted from when it began to leave or resign.
@@ -124,6 +122,8 @@ impl VotingState {
             record,
             bootstrap: bootstrap.normalized(),
             may_start_alone: false,
+            restarting: Vec::new(),
+            clocks: Clocks::default(),
             rng: fastrand::Rng::with_seed(seed),
             tally: Tally::default(),
             outcome: Outcome::default(),
@@ -143,7 +143,7 @@ impl VotingState {
             joiner_due: fleet.now,
         };
         voting.forget_founding();
-        let suffices = voting.bootstrap.weight(fleet.local) >= voting.bootstrap.needed();
+        let suffices = voting.bootstrap.is_met_by(fleet.local);
         voting.may_start_alone = is_new && suffices && !has_voted(&voting.record);
         voting.on_basis_changed(fleet);
         voting.leases.may_stand_alone =
@@ -204,6 +204,12 @@ impl VotingState {
         self.record.set().is_some()
     }
 
+    /// Whether so many voters are healthy that quorum depends on no few of them.
+    pub(crate) fn is_ample(&self) -> bool {
+        let set = self.record.set();
+        set.is_some_and(|set| !set.is_near_loss(self.tally.healthy(), self.tally.base()))
+    }
+
     /// The member version that a voter had when it was voted in.
     pub(crate) fn seated_at(&self, id: NodeId) -> Option<Life> {
         let set = self.record.set()?;
@@ -219,13 +225,13 @@ impl VotingState {
         disputes.chain(too_old.map(Hazard::VotingSuspended))
     }
 
-    /// `awaited`: the seeds that a new node is waiting for, if it is waiting.
+    /// `awaited`: why a new node abstains from the first vote, if it does.
     pub(crate) fn status(
         &self,
         config: &Config,
         roster: &Roster,
         me: NodeId,
-        awaited: Option<Vec<SocketAddr>>,
+        awaited: Option<NoQuorum>,
     ) -> QuorumStatus {
         let mut status = QuorumStatus {
             set: self.record.set().cloned(),
@@ -287,8 +293,9 @@ impl VotingState {
 
     // ---- membership ----
 
-    /// The node was evicted before it had a cluster.
-    pub(crate) fn on_evicted_early(&mut self, fleet: Fleet<'_>) {
+    /// The node was evicted, and is not to run alone.
+    pub(crate) fn on_evicted(&mut self, fleet: Fleet<'_>) {
+        self.may_start_alone = false;
         self.restart(fleet, Basis::Bootstrap, false);
     }
 
@@ -377,22 +384,6 @@ impl VotingState {
         }
     }
 
-    /// The detector is postponing the declarations of these suspects, so other nodes still count
-    /// them. Demands a vote if the suspects are many, or if quorum may depend on them.
-    pub(crate) fn on_declarations_postponed(&mut self, fleet: Fleet<'_>, suspects: &[NodeId]) {
-        let Some(set) = self.record.set() else {
-            return;
-        };
-        let (side, base) = (self.tally.side(fleet, set), self.tally.base());
-        let silent = set.seats(|voter| suspects.contains(&voter.id())).and(base);
-        let are_many = suspects.len() >= POSTPONED_MANY;
-        let may_decide = silent.len() > 0 && set.is_near_loss(side.without(silent), base);
-        let others_claim_quorum = set.is_quorum(side.or(silent), base, fleet.config.quorum_tie);
-        if others_claim_quorum && (are_many || may_decide) {
-            self.demand_renewal(fleet);
-        }
-    }
-
     pub(crate) fn set_bootstrap(&mut self, fleet: Fleet<'_>, bootstrap: Bootstrap) {
         self.bootstrap = bootstrap.normalized();
         self.review_soon(fleet, false);
@@ -455,6 +446,7 @@ impl VotingState {
     /// Periodic work; sends nothing once the neighbours agree.
     pub(crate) fn on_sweep(&mut self, fleet: Fleet<'_>, neighbours: Option<&[NodeId]>) {
         self.store_ledger_if_changed();
+        self.fix_date();
         self.disputes.sweep(fleet);
         if self.disks.merge(fleet, &Default::default()) {
             self.on_disks_changed(fleet);
@@ -529,7 +521,6 @@ impl VotingState {
             confirmed,
             majority,
             doubtful: looks_quorate && !confirmed,
-            overdue: self.renewal.is_overdue(),
             shared: self.outcome.shared,
             hand_over: Duration::ZERO,
             missing: base.without(side),
@@ -588,6 +579,8 @@ impl VotingState {
             rival: self.rival,
             resigning: self.resigning,
             abstains: self.abstains(fleet),
+            restarting: &self.restarting,
+            clocks: &self.clocks,
             waited: self.proposer.waited(fleet.now),
             renewing: self.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
         }

@@ -1,4 +1,5 @@
-//! The rules for forming a cluster, and for recording where a node's voter set came from.
+//! The vote on a first set, and the record of where a node's voter set came from.
+//! The `formation` module decides when a node takes part in that vote.
 //!
 //! A cluster forms once. A new node neither proposes nor accepts a first set while it waits for its
 //! seeds, and never again once it has heard of an existing set. The first vote needs the answer of
@@ -57,13 +58,12 @@ impl VotingState {
         })
     }
 
-    /// How many nodes are needed to form a cluster. A node that may only join does not know, and
-    /// assumes one.
-    pub(crate) fn founders_needed(&self) -> usize {
-        match self.bootstrap {
-            Bootstrap::JoinOnly => 1,
-            _ => self.bootstrap.needed(),
-        }
+    pub(crate) fn bootstrap(&self) -> &Bootstrap {
+        &self.bootstrap
+    }
+
+    pub(crate) fn restarting(&self) -> &[NodeId] {
+        &self.restarting
     }
 
     /// Stops treating the node as a founder, because its seeds may have changed. If a founder's original
@@ -74,27 +74,27 @@ impl VotingState {
         }
     }
 
-    /// The node has stopped waiting for its seeds.
-    pub(crate) fn on_seeds_answered(&mut self, fleet: Fleet<'_>) {
+    /// The node has stopped waiting for its seeds, or the members that keep restarting have changed.
+    pub(crate) fn on_formation(&mut self, fleet: Fleet<'_>, restarting: Vec<NodeId>) {
+        self.restarting = restarting;
         self.review_soon(fleet, false);
     }
 
     /// Whether the node must take no part in the vote on a first set.
     pub(super) fn abstains(&self, fleet: Fleet<'_>) -> bool {
-        matches!(self.record.basis(), Basis::Bootstrap | Basis::Joined)
-            && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
+        !self.record.has_set() && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
     }
 
     /// The members to list in a `Prepare`. `None` unless the vote is on a first set and all members
     /// fit in a voter set.
     pub(super) fn known(&self, fleet: Fleet<'_>) -> Option<Vec<NodeId>> {
         let ids = fleet.roster.by_id().map(|(id, _)| id);
-        (self.is_bootstrapping() && fleet.roster.len() <= VOTERS_MAX).then(|| ids.collect())
+        (!self.record.has_set() && fleet.roster.len() <= VOTERS_MAX).then(|| ids.collect())
     }
 
     /// Whether this node knows a member that is missing from the proposer's list, `known`.
     pub(super) fn knows_more(&self, fleet: Fleet<'_>, known: Option<&[NodeId]>) -> bool {
-        let known = known.filter(|_| self.is_bootstrapping());
+        let known = known.filter(|_| !self.record.has_set());
         let mut members = fleet.roster.present_ids();
         known.is_some_and(|known| members.any(|id| known.binary_search(&id).is_err()))
     }
@@ -132,10 +132,14 @@ impl VotingState {
             && !self.abstains(fleet)
             && self.record.promised().round == 0
             && fleet.roster.present() == 1
-            && self.bootstrap.weight(fleet.local) >= self.bootstrap.needed();
+            && self.bootstrap.is_met_by(fleet.local);
         if is_due {
-            self.on_alone(fleet);
-            self.leases.may_stand_alone = matches!(self.bootstrap, Bootstrap::Expect(..=1));
+            self.start_alone(fleet);
         }
+    }
+
+    pub(crate) fn start_alone(&mut self, fleet: Fleet<'_>) {
+        self.on_alone(fleet);
+        self.leases.may_stand_alone = matches!(self.bootstrap, Bootstrap::Expect(..=1));
     }
 }
