@@ -14,6 +14,8 @@ use crate::time::Instant;
 
 /// Maximum number of pending requests.
 const PROPOSALS_MAX: usize = 64;
+/// Members that are met this soon after another are the same sign of a working network.
+const SAME_MEETING: Duration = Duration::from_secs(1);
 
 /// Why a join request to a seed's address cannot be answered, as found by the driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,6 +36,8 @@ pub(crate) struct Requests {
     proposals: BTreeMap<SeqNo, Proposal>,
     pub(super) seeds: Seeds,
     pub(super) faults: SeedFaults,
+    /// When a new member last restarted the wait for the seeds.
+    restarted: Option<Instant>,
 }
 
 /// A pending request.
@@ -179,7 +183,12 @@ impl Requests {
     /// A member is running at this address. `is_new` is true if its name was not met before.
     pub(super) fn on_met(&mut self, now: Instant, address: SocketAddr, is_new: bool) {
         self.seeds.on_met(address);
-        if is_new {
+        if is_new
+            && self
+                .restarted
+                .is_none_or(|at| now.since(at) >= SAME_MEETING)
+        {
+            self.restarted = Some(now);
             (self.seeds).restart(now, |address| is_asking(&self.proposals, address));
         }
     }

@@ -158,7 +158,8 @@ impl VotingState {
             };
             match attempt.round.advance(|| wanted().or_else(accepted)) {
                 Progress::Proposed => is_proposed = true,
-                Progress::Abandoned => return,
+                // The next vote need not wait for this ballot to time out.
+                Progress::Abandoned => return self.proposer.abandon(fleet.now),
                 Progress::Chosen(set) => {
                     let told: BTreeSet<_> = set
                         .voters
