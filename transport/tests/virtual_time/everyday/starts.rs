@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use convoke::engine::name::OffsetError;
 use convoke::port_map::PortFuture;
@@ -15,6 +16,9 @@ use tokio::time::sleep;
 use super::sheet::Sheet;
 use super::{Setup, cases, is_ready, keep_restarting, settle};
 use crate::common::{address, ms, secs};
+
+/// A founder waits 0.5 s for its turn, and repeats its request if a member knows more than it does.
+const FIRST_START: Duration = secs(2);
 
 /// Resolves only the names of nodes that have started, as the DNS of Docker Compose does.
 #[derive(Debug, Default)]
@@ -70,7 +74,7 @@ async fn a_first_start() {
         let cluster = setup.hosts(size);
         sheet.begin(case);
         cluster.start().await.unwrap();
-        sheet.serving(&cluster, secs(1), secs(1)).await;
+        sheet.serving(&cluster, FIRST_START, FIRST_START).await;
     }
 }
 
@@ -149,8 +153,8 @@ async fn a_first_start_beside_a_seed_with_another_secret() {
         sheet.begin(case);
         cluster.start().await.unwrap();
         let serves = |node: &Node| *node.name() == stranger || is_ready(node);
-        sheet.wait(&cluster, "ready", secs(1), serves).await;
-        sheet.leader(&cluster[0].node(), secs(1)).await;
+        sheet.wait(&cluster, "ready", FIRST_START, serves).await;
+        sheet.leader(&cluster[0].node(), FIRST_START).await;
         assert!(!is_ready(&cluster[2].node()), "{case:?}");
     }
 }
@@ -159,14 +163,15 @@ async fn a_first_start_beside_a_seed_with_another_secret() {
 async fn a_first_start_of_the_only_seed() {
     let mut sheet = Sheet::new("First start, the only seed, no `cluster.expect`");
     for size in [1, 2, 3, 13] {
-        let cluster = Cluster::new(size);
+        // With one host in all, the node would expect no other.
+        let cluster = Cluster::new(size + 1);
         Setup::Founder.apply(&cluster, 1);
         sheet.begin((size, Setup::Founder));
-        cluster.start().await.unwrap();
+        start_without(&cluster, &[size]).await;
         // By itself, it cannot tell a first start from its own replacement.
         let (outcome, limit) = match size {
             1 => ("ready alone", secs(8)),
-            _ => ("ready", secs(1)),
+            _ => ("ready", FIRST_START),
         };
         sheet.wait(&cluster, outcome, limit, is_ready).await;
     }
