@@ -73,6 +73,17 @@ pub(crate) fn tell(findings: &[Arc<Finding>], about: &NodeName, now: Instant) ->
     encoded
 }
 
+/// The findings that a member's release can read. One before 0.1.4 would show a host check as a probe.
+pub(crate) fn readable_by(
+    reader: Option<&MemberView>,
+    findings: &[Arc<Finding>],
+) -> Vec<Arc<Finding>> {
+    let is_old =
+        reader.is_some_and(|it| matches!(&*it.version, "0.1.0" | "0.1.1" | "0.1.2" | "0.1.3"));
+    let is_readable = |it: &&Arc<Finding>| !is_old || it.what.host_answered(&it.about).is_none();
+    findings.iter().filter(is_readable).cloned().collect()
+}
+
 /// Decodes findings that were received at `moment`. Unknown and excess ones are skipped.
 pub(crate) fn read(encoded: &[Vec<u8>], moment: SystemTime) -> Vec<Testimony> {
     let known = encoded.iter().take(FINDINGS_A_MEMBER_MAX);

@@ -320,6 +320,7 @@ impl Settings {
                     .map(Target::bootstrap_seed)
                     .collect(),
             ),
+            (None, _) if self.cluster.founder != Founder::Any => Bootstrap::Founder,
             (None, _) => Bootstrap::Alone,
         }
     }

@@ -1,5 +1,6 @@
 //! Warnings about keys that are set but have no effect, given the other settings.
 
+use convoke::Bootstrap;
 use convoke_core::config::QuorumRule;
 
 use super::choice::{AddressType, Choice, Discovery, PortMapping, RecordType, SplitBrain};
@@ -20,7 +21,20 @@ pub(super) fn warnings(effective: &Effective) -> Vec<Problem> {
         .into_iter()
         .filter(is_set)
         .filter_map(warning)
+        .chain(lone_seed_without_autoheal(effective))
         .collect()
+}
+
+/// Without autoheal no member dials a failed seed, so its wait for them has no effect.
+fn lone_seed_without_autoheal(effective: &Effective) -> Option<Problem> {
+    const PATH: &str = "cluster.autoheal";
+    let message = "is off and there is one seed, so that seed forms a second cluster if it loses its \
+                   data directory: list three seeds, or set cluster.founder = \"none\" once the \
+                   cluster has formed";
+    let settings = &effective.settings;
+    let is_lone_seed = matches!(settings.bootstrap(), Bootstrap::Seeds(seeds) if seeds.len() == 1);
+    (is_lone_seed && !settings.engine.autoheal)
+        .then(|| Problem::of_key(effective.origin(PATH), PATH, message.to_owned()))
 }
 
 /// Why a key is unused, as text to append to "has no effect".

@@ -29,6 +29,9 @@ pub enum Bootstrap {
     /// A cluster that another node formed. The node never proposes the first voter set, but it
     /// counts towards the bootstrap condition of a node that does.
     JoinOnly,
+    /// Like `Alone`, for the only node that is not [`Bootstrap::JoinOnly`]. It also forms the cluster if
+    /// it joins one of the others, instead of being joined.
+    Founder,
 }
 
 /// An entry of [`Bootstrap::Seeds`].
@@ -65,6 +68,12 @@ impl Bootstrap {
             Self::JoinOnly => usize::MAX,
             _ => self.seeds().len() / 2 + 1,
         }
+    }
+
+    /// Whether a node may found a cluster with the waiting members that it has joined. Any node that
+    /// runs alone would otherwise make a second cluster of those that wait for the real one.
+    pub(super) fn founds_after_a_join(&self) -> bool {
+        *self == Self::Founder || self.needed() > 1
     }
 
     /// Whether `node` meets the condition by itself.

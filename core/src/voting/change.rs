@@ -212,7 +212,8 @@ impl Change<'_> {
     /// founder that the others wait for, but any member that is silent may have a voter set.
     fn is_unanimous(&self, answers: &Answers) -> bool {
         let fleet = self.fleet;
-        fleet.roster.present() > 1
+        self.bootstrap.founds_after_a_join()
+            && fleet.roster.present() > 1
             && !(fleet.restarting || fleet.catching_up)
             && fleet.roster.by_id().all(|(id, _)| answers.contains(id))
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::fleet::Fleet;
+use super::lease::SKEW_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -28,7 +29,12 @@ impl Clocks {
         healthy.map(move |(_, &(reading, arrived))| reading + fleet.now.since(arrived))
     }
 
-    /// The median of those and the local clock. Of two middle ones it is the earlier, because a
+    /// Whether the local clock is ahead of all others, of which there are at least two.
+    pub(super) fn is_local_ahead(&self, fleet: Fleet<'_>) -> bool {
+        self.others(fleet).count() >= 2 && self.others(fleet).all(|it| it + SKEW_MAX < fleet.now)
+    }
+
+    /// The median of the other clocks and the local clock. Of two middle ones it is the earlier, because a
     /// voter with a later clock can still raise the tokens, but nobody can lower them.
     pub(super) fn median(&self, fleet: Fleet<'_>) -> Instant {
         let mut clocks: Vec<_> = self.others(fleet).chain([fleet.now]).collect();

@@ -108,10 +108,13 @@ async fn respond(
             fingerprint: view.fingerprint(),
             size: u32::try_from(view.size()).unwrap_or(u32::MAX),
         },
-        Ok(Request::Why(about)) => Response::Why {
-            cluster: view.cluster_id(),
-            findings: why::tell(&published.findings.load(), &about, shared.now()),
-        },
+        Ok(Request::Why(about)) => {
+            let findings = why::readable_by(view.member(peer), &published.findings.load());
+            Response::Why {
+                cluster: view.cluster_id(),
+                findings: why::tell(&findings, &about, shared.now()),
+            }
+        }
         Ok(Request::Service(name)) => Response::Service {
             cluster: view.cluster_id(),
             address: published.services.get(&name).map(|entry| *entry),

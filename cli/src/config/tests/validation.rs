@@ -244,7 +244,10 @@ fn expect_takes_precedence_over_seeds_which_count_only_under_static_discovery() 
     ];
     assert_eq!(bootstrap(""), Bootstrap::Alone);
     assert_eq!(bootstrap("discovery = 'mcast'"), Bootstrap::Alone);
-    assert_eq!(bootstrap("founder = 'convoke@127.0.0.1'"), Bootstrap::Alone);
+    assert_eq!(
+        bootstrap("founder = 'convoke@127.0.0.1'"),
+        Bootstrap::Founder
+    );
     for founder in ["founder = 'a@h'", "founder = 'None'\nexpect = 1"] {
         assert_eq!(bootstrap(founder), Bootstrap::JoinOnly);
     }

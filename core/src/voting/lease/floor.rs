@@ -28,7 +28,7 @@ const AGE_MAX: u64 = 20 * 365 * 24 * 3600;
 /// Tokens that are more than this many seconds ahead of the clock were raised.
 const AHEAD_MIN: u64 = 10;
 /// How far a floor from a right clock may be ahead of another right clock.
-const SKEW_MAX: Duration = Duration::from_secs(2);
+pub(in crate::voting) const SKEW_MAX: Duration = Duration::from_secs(2);
 
 /// The clock in seconds, unless it is certainly wrong.
 pub(in crate::voting) fn clock_seconds(now: Instant) -> Option<u64> {

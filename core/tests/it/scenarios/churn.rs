@@ -59,7 +59,13 @@ fn a_join_reaches_each_member_twice_and_opens_only_connections_that_last() {
 
 /// Replaces one member a second. Returns the bytes per node and second, and the number of votes.
 fn replace_twenty(world: &mut World) -> (f64, u64) {
-    let epoch = |world: &World| world.nodes[0].engine().quorum_status().epoch().unwrap();
+    let epoch = |world: &World| {
+        world.nodes[0]
+            .engine()
+            .quorum_status()
+            .epoch()
+            .expect("a set")
+    };
     let (began, before) = (world.now, epoch(world));
     reset_packet_counters(world);
     for leaver in 1..=20 {

@@ -165,6 +165,23 @@ fn a_node_that_joins_a_member_without_quorum_forms_no_cluster_if_it_loses_that_m
 }
 
 #[test]
+fn only_the_founder_forms_a_cluster_by_joining_a_node_that_waits() {
+    for (bootstrap, forms) in [(Bootstrap::Alone, false), (Bootstrap::Founder, true)] {
+        let mut world = seeded::new(1);
+        let [joiner, waiting] = [bootstrap, Bootstrap::JoinOnly].map(|bootstrap| {
+            let node = world.add_down();
+            world.nodes[node].bootstrap = bootstrap;
+            world.start(node);
+            node
+        });
+        world.run_for(s(1));
+        world.join(joiner, waiting).unwrap();
+        world.run_for(s(60));
+        assert_eq!(with_quorum(&world).contains(&waiting), forms);
+    }
+}
+
+#[test]
 fn a_lone_node_is_new_again_once_its_configuration_names_a_cluster() {
     for (bootstrap, discovery, resumes) in [
         (Bootstrap::Alone, false, true),

@@ -8,6 +8,8 @@
 //! A seed fixes the settings and the steps, but not the protocol's choices. `HISTORIES` sets the
 //! number of seeds, and `FIRST_HISTORY` the first.
 
+#![expect(clippy::print_stdout, reason = "a failed history shows its steps")]
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -77,7 +79,7 @@ impl History {
             Some((n, Fault::RestartsEvery(time))) => keep_restarting(&self.cluster[n], time).await,
             None => {}
         }
-        pending().await
+        pending::<()>().await;
     }
 
     /// Never returns.

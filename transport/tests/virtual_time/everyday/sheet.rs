@@ -85,6 +85,7 @@ impl Sheet {
 }
 
 impl Drop for Sheet {
+    #[expect(clippy::print_stdout, reason = "the rows of the published table")]
     fn drop(&mut self) {
         for ((outcome, limit), by_size) in &self.longest {
             let time = |size| by_size.get(&size).map(Duration::as_secs_f64);

@@ -202,10 +202,9 @@ async fn joins_by_hand() {
         for setup in [Setup::Seeds, Setup::Founder] {
             let cluster = Cluster::new(size);
             cluster.set_seeds([]);
-            for host in cluster.hosts().iter().skip(1) {
-                if setup == Setup::Founder {
-                    host.configure(|options| options.bootstrap = Bootstrap::JoinOnly);
-                }
+            if setup == Setup::Founder {
+                cluster.configure(|options| options.bootstrap = Bootstrap::JoinOnly);
+                cluster[0].configure(|options| options.bootstrap = Bootstrap::Founder);
             }
             cluster.start().await.unwrap();
             sheet.begin((size, setup));

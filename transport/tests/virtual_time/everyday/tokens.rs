@@ -50,6 +50,34 @@ async fn tokens_rise_through_a_rebuild_just_after_rolling_restarts() {
     }
 }
 
+/// Either would make the tokens jump to a range that the restarts have put ahead of the clock.
+#[tokio::test(start_paused = true)]
+async fn tokens_rise_through_a_quick_rebuild_after_a_lost_disk_or_beside_a_wrong_clock() {
+    for loses_disk in [true, false] {
+        let cluster = Setup::Seeds.running(3).await;
+        token(&cluster[0]).await;
+        if !loses_disk {
+            cluster[2].set_wall_clock(cluster[0].wall_clock() + YEAR);
+        }
+        for host in cluster.hosts().iter().cycle().take(24) {
+            host.stop().await;
+            start(&cluster).await;
+        }
+        if loses_disk {
+            cluster[0].kill().await;
+            cluster[0].erase();
+            start(&cluster).await;
+            sleep(secs(2)).await;
+        }
+        let before = token(&cluster[1]).await;
+        erase(&cluster).await;
+        sleep(secs(2)).await;
+        start(&cluster).await;
+        let after = token(&cluster[0]).await;
+        assert!(after > before, "{loses_disk}: {before}, then {after}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_clock_that_was_behind_does_not_move_the_tokens() {
     let cluster = Setup::Seeds.running(3).await;

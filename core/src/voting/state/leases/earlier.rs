@@ -30,12 +30,19 @@ impl VotingState {
     /// The handover for an `Accepted` or a `Chosen`.
     pub(in crate::voting::state) fn handover_with_tokens(&self, fleet: Fleet<'_>) -> Handover {
         let Earlier { floor, last } = self.record.earlier();
-        let is_sure = self.record.is_intact(fleet.me()) && self.voters_carry_tokens(fleet);
-        let highest = self.record.ledger().highest_token().filter(|_| is_sure);
+        let highest = match self.record.ledger().highest_token() {
+            _ if !self.voters_carry_tokens(fleet) => UNKNOWN,
+            Some(highest) => highest,
+            // A vote never rests on such a voter alone: each grant has another that states its token.
+            None if !self.record.is_intact(fleet.me()) => 0,
+            None => UNKNOWN,
+        };
         // The node's floor bounds the tokens that it has forgotten, if it was restored from a backup.
-        let last = last
-            .max(self.leases.grantor.floor())
-            .max(highest.unwrap_or(UNKNOWN));
+        let forgotten = match self.clocks.is_local_ahead(fleet) {
+            true => 0,
+            false => self.leases.grantor.floor(),
+        };
+        let last = last.max(forgotten).max(highest);
         let mut handover = self.handover(fleet);
         handover.earlier = carries_tokens(fleet.local).then_some(Earlier { floor, last });
         handover
