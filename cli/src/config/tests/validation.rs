@@ -276,3 +276,15 @@ fn the_engine_validates_the_effective_configuration() {
     let problems = validate::problems(&effective);
     assert_eq!(problems[0].key.as_deref(), Some("detector.heal_interval"));
 }
+
+#[test]
+fn a_single_seed_without_autoheal_gets_a_warning() {
+    for (keys, warnings) in [
+        ("autoheal = false\nstatic.seeds = ['a@h']", 1),
+        ("autoheal = false\nstatic.seeds = ['a@h', 'b@h', 'c@h']", 0),
+        ("static.seeds = ['a@h']", 0),
+    ] {
+        let effective = from_text(&format!("[cluster]\ndiscovery = 'static'\n{keys}")).unwrap();
+        assert_eq!(effective.warnings.len(), warnings, "{keys}");
+    }
+}
