@@ -14,6 +14,7 @@
 //!
 //! The same port serves host checks, which only test whether a suspect's kernel accepts a connection.
 
+mod host_check;
 mod listener;
 mod observer;
 mod proof;
@@ -29,17 +30,15 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+pub(crate) use self::host_check::check_host;
 pub(crate) use self::listener::Listener;
 pub(crate) use self::observer::Observer;
 use crate::reachability::socket::source;
-use crate::runtime::timeout::within;
 
 /// Sent first, so that an observer sends nothing to another program that has the port.
 const BANNER: [u8; 16] = *b"convoke-hints/1\n";
 /// Time limit for connecting and for the exchange of proofs.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time limit for a host check. It allows for one lost packet, which TCP sends again after a second.
-const HOST_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Idle time before a TCP keepalive. Keepalives keep the connection in NAT tables, which may drop
 /// it after four minutes, and end it if the peer's host is gone. The kernel sends them without
 /// waking the process.
@@ -87,18 +86,6 @@ pub(crate) async fn connect(local: IpAddr, to: SocketAddr) -> io::Result<TcpStre
 #[derive(Debug, thiserror::Error)]
 #[error("a proxy or source NAT is on the path")]
 struct Proxied;
-
-/// Whether the peer's kernel accepts a connection, which it does even while the process is frozen.
-pub(crate) async fn is_accepted(local: IpAddr, to: SocketAddr) -> bool {
-    let connect = async {
-        let _descriptor = descriptor()?;
-        let socket = bind((source(local, to), 0).into())?;
-        // Close with a reset, which leaves no state behind on this host.
-        SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
-        socket.connect(to).await
-    };
-    matches!(within(HOST_CHECK_TIMEOUT, connect).await, Some(Ok(_)))
-}
 
 /// A hash of a connection's source address. The member sends it after the banner, so that the
 /// observer learns whether the member sees the observer's real address.

@@ -29,9 +29,11 @@ impl Clocks {
         healthy.map(move |(_, &(reading, arrived))| reading + fleet.now.since(arrived))
     }
 
-    /// Whether the local clock is ahead of all others, of which there are at least two.
+    /// Whether the local clock is ahead of all others that the node has seen, if it has seen any.
     pub(super) fn is_local_ahead(&self, fleet: Fleet<'_>) -> bool {
-        self.others(fleet).count() >= 2 && self.others(fleet).all(|it| it + SKEW_MAX < fleet.now)
+        let others = self.0.iter().filter(|&(&id, _)| id != fleet.me());
+        let latest = others.map(|(_, &(reading, arrived))| reading + fleet.now.since(arrived));
+        latest.max().is_some_and(|it| it + SKEW_MAX < fleet.now)
     }
 
     /// The median of the other clocks and the local clock. Of two middle ones it is the earlier, because a

@@ -3,7 +3,8 @@
 //! A voter that is suspected or not yet known still counts for a grace period of `suspicion_min`. The
 //! tally does not wait for a failure declaration, which can take up to `suspicion_max` on a small
 //! side, where few nodes confirm a suspicion. A leaving voter counts for `suspicion_max`, the longest
-//! that it stays to be voted out.
+//! that it stays to be voted out. A removed one has the grace period too, because gossip about its
+//! removal can arrive before the set without it.
 
 use std::time::Duration;
 
@@ -21,10 +22,12 @@ pub(super) struct Tally {
     healthy: Seats,
     /// An operator ran `force-leave` on this node while it had no quorum, so removed voters are left
     /// out. A removal that arrives by gossip does not set this flag, so by itself it only makes its
-    /// voter count as missing.
+    /// voter count as missing, after the grace period.
     overridden: bool,
     /// When the node adopted the set.
     since: Instant,
+    /// When the node first heard that a reachable voter of the set was removed.
+    first_removal: Option<Instant>,
     /// When the next grace period ends.
     expires: Option<Instant>,
 }
@@ -94,6 +97,10 @@ impl Tally {
                 State::Left => self.in_grace(fleet, member.since, config.suspicion_max),
                 _ => self.in_grace(fleet, member.since, config.suspicion_min),
             },
+            None if fleet.is_removed(voter) && self.reachable.contains(seat) => {
+                let since = *self.first_removal.get_or_insert(fleet.now);
+                self.in_grace(fleet, since, config.suspicion_min)
+            }
             None if fleet.is_reaped(voter.id()) || fleet.is_removed(voter) => false,
             None => self.is_learning(fleet),
         };

@@ -392,8 +392,14 @@ fn the_dist_profile_optimizes_every_package_that_release_does_not() {
     let dist = &profiles["dist"];
     for (name, inherited) in overridden {
         let package = dist["package"].get(name).unwrap_or(inherited);
-        assert_eq!(package["opt-level"], dist["opt-level"], "{name}");
+        let level = &package["opt-level"];
+        let is_for_size = matches!(level.as_str(), Some("s" | "z"));
+        assert!(is_for_size || level.as_integer() == Some(3), "{name}");
     }
+    for name in ["convoke", "convoke-core"] {
+        assert_eq!(dist["package"][name]["opt-level"].as_integer(), Some(3));
+    }
+    assert_eq!(dist["package"]["convoke-cli"]["strip"], dist["strip"]);
 }
 
 fn dependencies(manifest: &toml::Table) -> Vec<(String, toml::Value)> {

@@ -6,6 +6,7 @@ use convoke_core::output::JoinError;
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
+use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
 use crate::quic::input::Input;
 use crate::quic::link::Close;
@@ -49,7 +50,7 @@ impl Driver {
             }
         }
         while let Some(suspect) = self.engine.poll_host_check() {
-            self.checker.check_host(suspect);
+            check_host(&self.shared, suspect);
         }
         while let Some((to, vote)) = self.engine.poll_vote() {
             self.transmit(

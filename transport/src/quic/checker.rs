@@ -1,22 +1,20 @@
-//! Runs port checks, host checks and reset probes for a node.
+//! Runs port checks and reset probes for a node.
 //!
 //! They bypass the node's sockets, so each first asks the [`Network`](crate::Network) whether it may be sent.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use convoke_core::Contact;
 use tokio::sync::Semaphore;
 
-use crate::crash_hints::is_accepted;
 use crate::quic::input::Input;
 use crate::quic::node_state::Shared;
 use crate::reachability::port_check::is_refused;
 use crate::reachability::reset_probe::ResetProbe;
 use crate::reachability::socket::ProbeSocket;
 
-/// Maximum number of concurrent port and host checks. Further checks are dropped and counted, so the failure of
+/// Maximum number of concurrent port checks. Further checks are dropped and counted, so the failure of
 /// their targets is detected only by timeouts.
 const SOCKETS_MAX: usize = 128;
 
@@ -50,24 +48,6 @@ impl PeerChecker {
                 shared.submit(Input::PortClosed(at)).await;
             }
             drop(socket);
-        });
-    }
-
-    /// Starts a host check, and reports its result as [`Input::HostChecked`]. There is none behind a
-    /// proxy, which would accept the connection for a dead host too.
-    pub(crate) fn check_host(&self, at: Contact) {
-        if self.shared.is_tcp_proxied.load(Relaxed) {
-            return;
-        }
-        let Ok(socket) = self.sockets.clone().try_acquire_owned() else {
-            return self.shared.counters.knocks_dropped.add();
-        };
-        let (shared, local) = (self.shared.clone(), self.shared.bound().gossip);
-        self.shared.tasks.spawn(async move {
-            let passes = shared.network.carries_knock(local, at.address);
-            let answered = passes && is_accepted(local.ip(), at.address).await;
-            drop(socket);
-            shared.submit(Input::HostChecked(at, answered)).await;
         });
     }
 

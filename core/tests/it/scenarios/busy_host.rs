@@ -123,6 +123,10 @@ fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
         assert!(run_until(&mut world, s(3), is_known(0)), "seed {seed}");
         world.pause(1);
         assert!(run_until(&mut world, s(limit), is_known(1)), "seed {seed}");
+        world.pause(2);
+        world.run_for(s(3));
+        world.kill(2);
+        assert!(run_until(&mut world, s(3), is_known(2)), "seed {seed}");
     }
 }
 
@@ -216,6 +220,19 @@ fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
         set_other_processes(&mut world, 0);
         let serves = |world: &World| have_quorum(world, size - majority..size);
         assert!(run_until(&mut world, s(120), serves), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_frozen_voter_that_decides_quorum_gets_no_patience() {
+    for seed in 0..3 {
+        let mut world = busy_fleet(seed, 32, Config::lan(), 60);
+        (17..32).for_each(|node| world.crash(node));
+        world.run_for(s(60));
+        assert!(have_quorum(&world, 0..17), "seed {seed}");
+        world.pause(0);
+        let has_ended = |world: &World| !(1..17).any(|n| have_quorum(world, n..n + 1));
+        assert!(run_until(&mut world, s(10), has_ended), "seed {seed}");
     }
 }
 

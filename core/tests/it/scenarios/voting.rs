@@ -75,6 +75,13 @@ fn a_node_whose_neighbors_are_removed_does_not_take_itself_for_isolated() {
     assert_eq!(report.violation, None, "{}", report.log);
 }
 
+/// Most voters are removed at once, and a throttled node hears of that before it gets the new set.
+#[test]
+fn a_removal_that_overtakes_its_voter_set_takes_no_quorum() {
+    let report = operations(936, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}
+
 #[test]
 fn a_stale_member_list_does_not_supply_a_static_quorum() {
     let report = partitions(6131, Rule::Voting);
