@@ -27,6 +27,9 @@ pub enum Burden {
 }
 
 impl Burden {
+    /// The process stands still for 0.2 s of each second.
+    pub(super) const LONG_STALLS: Self = Self::quota(800, 1000);
+
     /// A CPU limit that is used up after this many milliseconds of each `period_ms`.
     pub const fn quota(runs_ms: u64, period_ms: u64) -> Self {
         Self::Quota {
@@ -44,7 +47,7 @@ impl Burden {
             Self::None,
             Self::quota(25, 100),
             Self::quota(3, 100),
-            Self::quota(800, 1000),
+            Self::LONG_STALLS,
             Self::Slack(Duration::from_millis(10)),
             Self::Slack(Duration::from_millis(80)),
         ];

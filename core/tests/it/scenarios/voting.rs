@@ -83,6 +83,12 @@ fn a_removal_that_overtakes_its_voter_set_takes_no_quorum() {
 }
 
 #[test]
+fn only_overload_takes_quorum_while_many_stalling_hosts_are_replaced() {
+    let report = replacements(3462, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}
+
+#[test]
 fn a_stale_member_list_does_not_supply_a_static_quorum() {
     let report = partitions(6131, Rule::Voting);
     assert_eq!(report.violation, None, "{}", report.log);

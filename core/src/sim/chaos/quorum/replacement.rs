@@ -1,10 +1,13 @@
 //! The availability trial: a connected cluster replaces a minority of its nodes at a time.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Report, Rule, Trial};
 use crate::config::SplitBrain;
 use crate::output::Event;
+use crate::sim::Burden;
+use crate::voting::NoQuorum;
 
 const ROUNDS: u32 = 4;
 
@@ -14,6 +17,22 @@ pub fn replacements(seed: u64, rule: Rule) -> Report {
     trial.burden(seed);
     let result = (0..ROUNDS).try_for_each(|_| replace_some(&mut trial));
     trial.finish(result)
+}
+
+/// Advances time. Returns the nodes that rightly withheld quorum: stalls as long as a probe timeout
+/// are an overload, under which several failures may hide a partition.
+fn pass(trial: &mut Trial, time: Duration) -> BTreeSet<usize> {
+    let world = &mut trial.world;
+    let may_overload = world.burdens.contains(&Burden::LONG_STALLS);
+    let (end, mut overloaded) = (world.now + time, BTreeSet::new());
+    while may_overload && world.now < end {
+        overloaded.extend(world.running().into_iter().filter(|&node| {
+            world.nodes[node].engine().quorum_status().reason() == Some(&NoQuorum::Overloaded)
+        }));
+        world.run_for(end.since(world.now).min(Duration::from_secs(1)));
+    }
+    world.run_for(end.since(world.now));
+    overloaded
 }
 
 fn replace_some(trial: &mut Trial) -> Result<(), String> {
@@ -44,10 +63,12 @@ fn replace_some(trial: &mut Trial) -> Result<(), String> {
         trial.world.run_for(pause);
         going.into_iter().for_each(|old| trial.stop(old));
     }
-    trial
-        .world
-        .run_for(config.suspicion_max * 2 + config.autoclean.unwrap_or_default());
+    let time = config.suspicion_max * 2 + config.autoclean.unwrap_or_default();
+    let overloaded = pass(trial, time);
     for node in trial.world.running() {
+        if overloaded.contains(&node) {
+            continue;
+        }
         let mut events = trial.world.nodes[node].events.iter();
         let lapse = events.find(|(at, event)| {
             *at >= began && matches!(event, Event::QuorumLost | Event::Downed(_))
