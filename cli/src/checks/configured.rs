@@ -41,7 +41,7 @@ impl Configured {
     }
 
     /// Applies a new configuration so that a fleet-wide change takes no service out of rotation. A
-    /// check with the same name and probe keeps its state. Any other begins anew, and until it has a
+    /// check with the same name and probe keeps its state. Any other starts over, and until it has a
     /// result keeps those of its tags that the node had `before`. Returns whether anything has changed.
     pub(crate) fn reload(&mut self, checks: &[Check], before: &Tags) -> bool {
         let inherited = Vec::from_iter(checks.iter().map(|it| self.inherited(it, before)));

@@ -1,7 +1,7 @@
 //! The members that a new node has met, and which of them keep restarting.
 //!
 //! A member declines the first vote while it waits for its seeds, and every restart begins that wait
-//! anew. A member in a crash loop would hold back all others for ever, so it counts as stopped.
+//! again. A member in a crash loop would hold back all others forever, so it counts as stopped.
 
 use std::collections::BTreeMap;
 
