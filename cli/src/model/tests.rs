@@ -1,7 +1,13 @@
-use super::*;
-use convoke::{Incarnation, Life};
-use convoke_core::{Admission, Instance};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
+
+use convoke::{
+    Downed, Event, Incarnation, Life, MemberEvent, Notice, PartitionKind, Profile, SplitBrain,
+};
+use convoke_core::{Admission, Instance, NodeName};
+
+use super::*;
 
 /// A status response, including a partition, in the form that scripts depend on.
 #[test]

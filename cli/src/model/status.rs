@@ -1,0 +1,214 @@
+//! The status document: the cluster as the local node sees it.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use convoke::{MemberView, Node, PartitionKind, SplitBrain, View};
+use convoke_core::NodeName;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::elections::Leader;
+use super::health::Health;
+use super::holds::CheckStatus;
+use super::lifecycle::Lifecycle;
+use super::maintenance::Maintenance;
+use super::voting::{Hazard, SeedFailure, Voting};
+use super::{hundredths, rfc3339};
+
+/// `GET /v1/status`: the cluster as the local node sees it.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Status {
+    pub(crate) cluster: Cluster,
+    #[schema(value_type = String)]
+    pub(crate) local: NodeName,
+    #[schema(value_type = Vec<String>)]
+    pub(crate) running_nodes: Vec<NodeName>,
+    #[schema(value_type = Vec<String>)]
+    pub(crate) stopped_nodes: Vec<NodeName>,
+    pub(crate) members: Vec<Member>,
+    /// Absent in version 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) health: Option<Health>,
+    /// Absent before version 0.1.2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) lifecycle: Option<Lifecycle>,
+    /// The leaders that the node knows of without asking a voter. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) leaders: Vec<Leader>,
+    /// Those of this node's tags that a process or a check holds. Absent if there are none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) held_tags: BTreeMap<String, String>,
+    /// This node's health checks, sorted by name. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) checks: Vec<CheckStatus>,
+    /// Absent while this node is in service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) maintenance: Option<Maintenance>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Cluster {
+    pub(crate) name: String,
+    pub(crate) id: String,
+    pub(crate) size: usize,
+    pub(crate) fingerprint: String,
+    pub(crate) quorum: bool,
+    pub(crate) partition: Option<Partition>,
+    /// Set while `cluster.split_brain` keeps the local node down.
+    #[serde(default)]
+    pub(crate) down: Option<Down>,
+    /// Absent in version 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) voting: Option<Voting>,
+    /// The conditions that need an operator.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hazards: Vec<Hazard>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Down {
+    pub(crate) policy: String,
+    /// Number of members on its side when it was downed, out of `all`.
+    pub(crate) present: usize,
+    pub(crate) all: usize,
+    pub(crate) since: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Partition {
+    pub(crate) kind: String,
+    #[schema(value_type = Vec<String>)]
+    pub(crate) unreachable: Vec<NodeName>,
+    pub(crate) share: f64,
+    pub(crate) since: String,
+}
+
+/// A member; also `GET /v1/members/{name}`.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Member {
+    #[schema(value_type = String)]
+    pub(crate) name: NodeName,
+    #[schema(value_type = String)]
+    pub(crate) address: SocketAddr,
+    pub(crate) state: String,
+    pub(crate) incarnation: u64,
+    pub(crate) since: String,
+    pub(crate) rtt_ms: Option<f64>,
+    pub(crate) version: String,
+    pub(crate) tags: BTreeMap<String, String>,
+}
+
+/// A member that was reaped since the local node started.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Forgotten {
+    #[schema(value_type = String)]
+    pub(crate) name: NodeName,
+    pub(crate) incarnation: u64,
+    pub(crate) at: String,
+}
+
+impl Status {
+    /// The node's current status.
+    pub(crate) fn of(
+        node: &Node,
+        seed_failures: Vec<SeedFailure>,
+        checks: Vec<CheckStatus>,
+    ) -> Self {
+        let (health, view) = (Health::of(node), node.view());
+        Self {
+            cluster: Cluster::of(&view, seed_failures),
+            local: view.local().clone(),
+            running_nodes: view.running().cloned().collect(),
+            stopped_nodes: view.stopped().cloned().collect(),
+            members: Member::all(node, &view),
+            health: Some(health),
+            lifecycle: Some(Lifecycle::of(node)),
+            leaders: Leader::all(&node.elections().leaders),
+            held_tags: node.held_tags(),
+            checks,
+            maintenance: Maintenance::of(node),
+        }
+    }
+}
+
+impl Cluster {
+    fn of(view: &View, seed_failures: Vec<SeedFailure>) -> Self {
+        Self {
+            name: view.cluster_name().to_owned(),
+            id: view.cluster_id().to_string(),
+            size: view.size(),
+            fingerprint: view.fingerprint().to_string(),
+            quorum: view.quorum(),
+            partition: view.partition().map(Partition::of),
+            down: view.down().map(Down::of),
+            voting: Some(Voting::of(view, seed_failures)),
+            hazards: view.hazards().iter().map(Hazard::of).collect(),
+        }
+    }
+}
+
+impl Partition {
+    fn of(partition: &convoke::Partition) -> Self {
+        Self {
+            kind: kind(partition.kind).to_owned(),
+            unreachable: partition.unreachable.clone(),
+            share: hundredths(partition.share),
+            since: rfc3339(partition.since),
+        }
+    }
+}
+
+impl Down {
+    fn of(down: &convoke::Down) -> Self {
+        Self {
+            policy: policy(down.policy).to_owned(),
+            present: down.present,
+            all: down.all,
+            since: rfc3339(down.since),
+        }
+    }
+}
+
+impl Member {
+    /// Every member of a view.
+    pub(crate) fn all(node: &Node, view: &View) -> Vec<Self> {
+        view.members()
+            .map(|member| Self::of(member, node.rtt(&member.name)))
+            .collect()
+    }
+
+    /// `rtt` is the round-trip time to the member, if it is known.
+    pub(crate) fn of(member: &MemberView, rtt: Option<Duration>) -> Self {
+        Self {
+            name: member.name.clone(),
+            address: member.address,
+            state: member.state.to_string(),
+            incarnation: member.incarnation.0,
+            since: rfc3339(member.since),
+            rtt_ms: rtt.map(|rtt| hundredths(rtt.as_secs_f64() * 1000.0)),
+            version: member.version.to_string(),
+            tags: member.tags().clone(),
+        }
+    }
+}
+
+/// The policy's keyword in `cluster.split_brain`.
+pub(super) fn policy(policy: SplitBrain) -> &'static str {
+    match policy {
+        SplitBrain::Off => "off",
+        SplitBrain::KeepMajority => "keep-majority",
+        SplitBrain::StaticQuorum(_) => "static-quorum",
+        SplitBrain::KeepOldest => "keep-oldest",
+        SplitBrain::DownAll => "down-all",
+    }
+}
+
+pub(super) fn kind(kind: PartitionKind) -> &'static str {
+    match kind {
+        PartitionKind::Cut => "cut",
+        PartitionKind::OneWay => "one-way",
+        PartitionKind::Isolated => "isolated",
+    }
+}
