@@ -146,17 +146,25 @@ fn in_tmux_a_background_command_that_reads_the_terminal_continues_after_fg() {
         let file = fleet.folder().join(format!("pid{index}"));
         let script = format!("echo $$ > {}; read it; echo got $it", file.display());
         terminal.press(&[&format!("$C {wrapper} -- sh -c '{script}' &"), "Enter"]);
-        eventually("the kernel stops the command", || {
-            let id = fs::read_to_string(&file).unwrap_or_default();
-            let stat = fs::read_to_string(format!("/proc/{}/stat", id.trim())).unwrap_or_default();
-            stat.contains(") T ").then_some(()).ok_or(stat)
-        });
+        let wait_for_state = |state: &str| {
+            eventually(&format!("the command is in state {state}"), || {
+                let id = fs::read_to_string(&file).unwrap_or_default();
+                let stat = fs::read_to_string(format!("/proc/{}/stat", id.trim()));
+                let (stat, field) = (stat.unwrap_or_default(), format!(") {state} "));
+                (!id.is_empty() && stat.contains(&field))
+                    .then_some(())
+                    .ok_or(stat)
+            });
+        };
+        wait_for_state("T");
         terminal.press(&[
             "fg; echo ended $?-$((40 + ",
             &index.to_string(),
             "))",
             "Enter",
         ]);
+        // While the shell edits a line, the terminal does not turn Enter into a newline.
+        wait_for_state("S");
         terminal.press(&[&format!("line{index}"), "Enter"]);
         terminal.shows(&format!("got line{index}"));
         terminal.shows(&format!("ended 0-4{index}"));
