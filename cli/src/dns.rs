@@ -2,8 +2,9 @@
 //!
 //! `names` says which records a member has, `zone` indexes them, `selection` covers the names that
 //! are not indexed, `message` is the wire format, `responder` answers from the node's view, and
-//! `sockets` carries the bytes.
+//! `sockets` and `datagrams` carry the bytes.
 
+mod datagrams;
 mod message;
 mod metrics;
 mod names;

@@ -9,10 +9,11 @@ use std::time::Duration;
 use axum::serve::Listener;
 use futures_util::{StreamExt as _, stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::datagrams::Socket;
 use super::message::{DATAGRAM_BYTES_MAX, Transport};
 use super::responder::Responder;
 use crate::exit::{Code, Exit};
@@ -28,7 +29,7 @@ const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The UDP and TCP sockets, bound but not yet serving.
 pub(crate) struct Sockets {
     pub(crate) address: SocketAddr,
-    udp: UdpSocket,
+    udp: Socket,
     tcp: TcpListener,
 }
 
@@ -39,7 +40,7 @@ impl Sockets {
         let bound = async {
             let tcp = TcpListener::bind(address).await?;
             let address = tcp.local_addr()?;
-            let udp = UdpSocket::bind(address).await?;
+            let udp = Socket::bind(address).await?;
             io::Result::Ok(Self { address, udp, tcp })
         };
         bound.await.map_err(|error| {
@@ -64,19 +65,19 @@ impl Sockets {
     }
 }
 
-async fn serve_udp(socket: UdpSocket, responder: Arc<Responder>) {
+async fn serve_udp(socket: Socket, responder: Arc<Responder>) {
     let (socket, responder) = (&socket, &*responder);
     let buffer = vec![0; DATAGRAM_BYTES_MAX.into()];
     let datagrams = stream::unfold(buffer, |mut buffer| async move {
-        let received = socket.recv_from(&mut buffer).await;
-        let datagram = received.map(|(length, client)| (buffer[..length].to_vec(), client));
+        let received = socket.receive(&mut buffer).await;
+        let datagram = received.map(|(length, path)| (buffer[..length].to_vec(), path));
         Some((datagram, buffer))
     });
     let serving = datagrams.for_each_concurrent(DATAGRAMS_MAX, |datagram| async move {
         let exchange = async {
-            let (query, client) = datagram?;
+            let (query, path) = datagram?;
             if let Some(response) = responder.respond(&query, Transport::Udp).await {
-                socket.send_to(&response, client).await?;
+                socket.reply(&response, &path).await?;
             }
             io::Result::Ok(())
         };

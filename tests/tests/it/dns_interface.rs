@@ -1,6 +1,7 @@
 //! The DNS interface, as `dig` and HAProxy see it.
 
 mod forwarding;
+mod wildcard;
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
