@@ -1,5 +1,7 @@
 //! Address choice and address changes, on hosts with their own interfaces and hosts files.
 
+mod changes;
+
 use std::fmt::Debug;
 
 use convoke_tests::{Fleet, Host, Launch, Network, Node, eventually};

@@ -4,7 +4,8 @@ use std::net::IpAddr;
 
 use convoke_core::{Host, NodeName};
 
-use super::interfaces::{Assigned, wildcard};
+use super::interfaces::wildcard;
+use super::rank::Rank;
 use super::{AddressError, Interface, Interfaces, lookup, serves_family};
 
 /// The address settings of a node.
@@ -46,15 +47,71 @@ impl Choice {
     }
 }
 
+/// What a choice is made from.
+#[derive(Clone, Copy)]
+struct Machine<'a> {
+    interfaces: &'a Interfaces,
+    /// Addresses that win over others of the same rank, best first.
+    preferred: &'a [IpAddr],
+}
+
+impl Machine<'_> {
+    fn can_use(self, ip: IpAddr) -> bool {
+        Rank::of(ip, self.interfaces, false).is_usable()
+    }
+}
+
 impl Policy {
-    /// Chooses from the current interfaces. Resolves the host name only if the settings need it.
+    /// Chooses from the current interfaces.
     pub(crate) async fn choose(&self) -> Result<Choice, AddressError> {
-        let interfaces = Interfaces::read();
-        let choice = match self.by_settings(&interfaces)? {
+        self.choose_from(&Interfaces::read(), &[]).await
+    }
+
+    /// Chooses from a snapshot, in which `preferred` addresses win ties. Resolves the host name only
+    /// if the settings need it.
+    pub(crate) async fn choose_from(
+        &self,
+        interfaces: &Interfaces,
+        preferred: &[IpAddr],
+    ) -> Result<Choice, AddressError> {
+        let machine = Machine {
+            interfaces,
+            preferred,
+        };
+        let choice = match self.by_settings(machine)? {
             Some(choice) => choice,
-            None => self.by_name(&interfaces, lookup(&self.name).await)?,
+            None => self.by_name(machine, lookup(&self.name).await)?,
         };
         choice.checked()
+    }
+
+    /// The address in `choice` that depends on the machine.
+    pub(super) fn derived(&self, choice: Choice) -> IpAddr {
+        match self.advertise {
+            Some(_) => choice.listen,
+            None => choice.advertise,
+        }
+    }
+
+    /// Whether a change of the machine could call for another choice.
+    pub(crate) fn may_change(&self, choice: Choice) -> bool {
+        let is_derived = match (self.advertise, choice.source) {
+            (Some(_), _) => self.listen.is_none() && !choice.listen.is_unspecified(),
+            (None, source) => source != Source::Configured,
+        };
+        // A host name may lead to loopback only until the machine has an address.
+        let is_stopgap =
+            choice.source == Source::HostName && self.advertise.is_none() && !self.is_named_local();
+        is_derived && (!choice.listen.is_loopback() || is_stopgap)
+    }
+
+    /// Whether the default route decides this choice.
+    pub(super) fn follows_route(&self, choice: Choice) -> bool {
+        choice.source == Source::Primary
+            || self
+                .interface
+                .as_ref()
+                .is_some_and(Interface::is_default_route)
     }
 
     /// What [`Policy::choose`] returns on every host, if the settings alone decide it.
@@ -97,15 +154,15 @@ impl Policy {
         }
     }
 
-    fn by_settings(&self, interfaces: &Interfaces) -> Result<Option<Choice>, AddressError> {
+    fn by_settings(&self, machine: Machine<'_>) -> Result<Option<Choice>, AddressError> {
         let (ip, source) = match (self.listen, &self.interface, self.advertise) {
             (Some(ip), _, advertise) if !ip.is_unspecified() || advertise.is_some() => {
                 (ip, Source::Configured)
             }
-            (_, Some(interface), _) => {
-                (self.on_interface(interface, interfaces)?, Source::Interface)
+            (_, Some(interface), _) => (self.on_interface(interface, machine)?, Source::Interface),
+            (_, _, Some(ip)) if !ip.is_loopback() && machine.can_use(ip) => {
+                (ip, Source::Configured)
             }
-            (_, _, Some(ip)) if !ip.is_loopback() && interfaces.has(ip) => (ip, Source::Configured),
             _ => return Ok(None),
         };
         Ok(Some(self.complete(ip, source)))
@@ -114,23 +171,27 @@ impl Policy {
     fn on_interface(
         &self,
         interface: &Interface,
-        interfaces: &Interfaces,
+        machine: Machine<'_>,
     ) -> Result<IpAddr, AddressError> {
-        let mut matching = Vec::from_iter(interfaces.0.iter().filter(|at| interface.matches(at)));
-        if interface.is_default_route() {
-            matching.retain(|at| !at.ip.is_loopback());
-            matching.sort_by_key(|at| (at.default_route.is_none(), at.default_route));
-        }
-        self.best(matching.iter().map(|at| at.ip))
+        let by_route = interface.is_default_route();
+        let matching = machine
+            .interfaces
+            .all
+            .iter()
+            .filter(|at| interface.matches(at));
+        let usable = matching
+            .map(|at| at.ip)
+            .filter(|ip| machine.can_use(*ip) && !(by_route && ip.is_loopback()));
+        self.best(machine, usable, by_route)
             .ok_or_else(|| AddressError::NoMatch {
                 interface: interface.clone(),
-                available: interfaces.to_string(),
+                available: machine.interfaces.to_string(),
             })
     }
 
     fn by_name(
         &self,
-        interfaces: &Interfaces,
+        machine: Machine<'_>,
         resolved: Result<Vec<IpAddr>, String>,
     ) -> Result<Choice, AddressError> {
         let (host, is_literal) = (self.host(), matches!(self.name.host(), Host::Ip(_)));
@@ -140,7 +201,7 @@ impl Policy {
             Source::HostName
         };
         let named = resolved.iter().flatten().copied();
-        let local = self.best(named.filter(|ip| interfaces.has(*ip)));
+        let local = self.best(machine, named.filter(|ip| machine.can_use(*ip)), false);
         if let Some(advertise) = self.advertise {
             let local = local.filter(|ip| !ip.is_loopback() || advertise.is_loopback());
             return Ok(self.complete(local.unwrap_or(wildcard(advertise)), source));
@@ -152,11 +213,11 @@ impl Policy {
         // Sort, so that round-robin DNS does not change the chosen address of a node behind NAT.
         resolved.sort_unstable();
         let address = local
-            .or_else(|| self.best(resolved.iter().copied()))
+            .or_else(|| self.best(machine, resolved.iter().copied(), false))
             .unwrap_or(resolved[0]);
         match self.listen {
             Some(_) if address.is_loopback() => {
-                Ok(self.complete(self.primary(interfaces, address)?, Source::Primary))
+                Ok(self.complete(self.primary(machine, address)?, Source::Primary))
             }
             None if local.is_none() && !is_literal => {
                 Err(AddressError::NotAssigned { host, address })
@@ -165,36 +226,44 @@ impl Policy {
         }
     }
 
-    /// The address on the interface with the default route, or on the only interface.
-    fn primary(&self, interfaces: &Interfaces, loopback: IpAddr) -> Result<IpAddr, AddressError> {
+    /// The address on the interface with the default route, or on the only interface. Container
+    /// bridges count only if there is nothing else.
+    fn primary(&self, machine: Machine<'_>, loopback: IpAddr) -> Result<IpAddr, AddressError> {
+        let Machine { interfaces, .. } = machine;
         let usable = interfaces
-            .0
+            .all
             .iter()
-            .filter(|at| !at.ip.is_loopback() && self.allows(at.ip));
-        let rank = |at: &&Assigned| {
-            (
-                at.default_route.is_none(),
-                at.ip.is_ipv6(),
-                at.default_route,
-            )
+            .filter(|at| !at.ip.is_loopback() && self.allows(at.ip) && machine.can_use(at.ip));
+        let best = self.best(machine, usable.clone().map(|at| at.ip), true);
+        let Some(best) = best.and_then(|ip| interfaces.find(ip)) else {
+            return Ok(loopback);
         };
-        let is_only = |best: &Assigned| usable.clone().all(|at| at.interface == best.interface);
-        match usable.clone().min_by_key(rank) {
-            Some(best) if best.default_route.is_some() || is_only(best) => Ok(best.ip),
-            Some(_) if !self.is_named_local() => Err(AddressError::Ambiguous {
+        let mut rivals = usable.filter(|at| at.is_internal() == best.is_internal());
+        if best.default_route.is_some() || rivals.all(|at| at.interface == best.interface) {
+            Ok(best.ip)
+        } else if self.is_named_local() {
+            Ok(loopback)
+        } else {
+            Err(AddressError::Ambiguous {
                 host: self.host(),
                 address: loopback,
                 available: interfaces.to_string(),
-            }),
-            _ => Ok(loopback),
+            })
         }
     }
 
-    /// Prefers addresses that other hosts can reach, then IPv4.
-    fn best(&self, addresses: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
-        addresses
-            .filter(|ip| self.allows(*ip))
-            .min_by_key(|ip| (ip.is_loopback(), ip.is_ipv6()))
+    /// The address with the best [`Rank`]. Of equal ones, a preferred one, or else the first.
+    fn best(
+        &self,
+        machine: Machine<'_>,
+        addresses: impl Iterator<Item = IpAddr>,
+        by_route: bool,
+    ) -> Option<IpAddr> {
+        addresses.filter(|ip| self.allows(*ip)).min_by_key(|ip| {
+            let preference = machine.preferred.iter().position(|it| it == ip);
+            let rank = Rank::of(*ip, machine.interfaces, by_route);
+            (rank, preference.unwrap_or(usize::MAX))
+        })
     }
 
     fn allows(&self, ip: IpAddr) -> bool {
@@ -230,32 +299,91 @@ impl Policy {
 mod tests {
     use super::*;
 
+    impl Policy {
+        /// Parses `listen advertise interface`, with `-` for none.
+        pub(in crate::address) fn parse(settings: &str) -> Self {
+            let words: Vec<_> = settings.split(' ').collect();
+            Self {
+                name: "a@box".parse().unwrap(),
+                listen: words[0].parse().ok(),
+                advertise: words[1].parse().ok(),
+                interface: words[2].parse().ok().filter(|_| words[2] != "-"),
+            }
+        }
+
+        /// Like [`Policy::choose_from`], with the result of the lookup given.
+        pub(in crate::address) fn choose_resolved(
+            &self,
+            interfaces: &Interfaces,
+            preferred: &[IpAddr],
+            resolved: Result<Vec<IpAddr>, String>,
+        ) -> Result<Choice, AddressError> {
+            let machine = Machine {
+                interfaces,
+                preferred,
+            };
+            let by_name = || self.by_name(machine, resolved);
+            self.by_settings(machine)?.map_or_else(by_name, Ok)
+        }
+    }
+
+    const ROUTED: &str = "lo 127.0.0.1, docker0 172.17.0.1, eth0 fd00::1 0, eth0 10.0.0.1 0";
+
     /// A row is `listen advertise interface resolved,...`, with `-` for none.
-    fn choose(row: &str, default_route: Option<u32>) -> Result<String, AddressError> {
-        let words: Vec<_> = row.split(' ').collect();
-        let policy = Policy {
-            name: "a@box".parse().unwrap(),
-            listen: words[0].parse().ok(),
-            advertise: words[1].parse().ok(),
-            interface: words[2].parse().ok().filter(|_| words[2] != "-"),
-        };
-        let machine = [
-            ("lo", "127.0.0.1"),
-            ("docker0", "172.17.0.1"),
-            ("eth0", "fd00::1"),
-            ("eth0", "10.0.0.1"),
-        ];
-        let interfaces = Interfaces(Vec::from(machine.map(|(name, ip)| Assigned {
-            interface: name.to_owned(),
-            ip: ip.parse().unwrap(),
-            default_route: default_route.filter(|_| name == "eth0"),
-        })));
-        let resolved = words[3]
+    fn choose(row: &str, machine: &str) -> Result<Choice, AddressError> {
+        let (settings, resolved) = row.rsplit_once(' ').unwrap();
+        let resolved = resolved
             .split(',')
             .map(|ip| ip.parse().map_err(|_| "unknown".to_owned()));
-        let by_name = || policy.by_name(&interfaces, resolved.collect());
-        let choice = policy.by_settings(&interfaces)?.map_or_else(by_name, Ok)?;
-        Ok(format!("{} {}", choice.listen, choice.advertise))
+        Policy::parse(settings).choose_resolved(
+            &Interfaces::parse(machine),
+            &[],
+            resolved.collect(),
+        )
+    }
+
+    #[test]
+    fn bridges_and_short_lived_addresses_are_chosen_last() {
+        let ipv6 = "eth0 fd00::4 0 tentative, eth0 fd00::3 0 deprecated, eth0 fd00::2 0 temporary";
+        let unrouted = "docker0 172.17.0.1, eth0 172.20.0.1";
+        for (row, machine, expected) in [
+            ("- - 0.0.0.0/0 -", unrouted, "172.20.0.1"),
+            ("- - 172.16.0.0/12 -", unrouted, "172.20.0.1"),
+            ("0.0.0.0 - - 127.0.1.1", unrouted, "172.20.0.1"),
+            ("- - - 172.17.0.1,172.20.0.1", unrouted, "172.20.0.1"),
+            ("- - docker0 -", unrouted, "172.17.0.1"),
+            ("- - eth0 -", ipv6, "fd00::2"),
+            ("- - - fd00::4,fd00::3", ipv6, "fd00::3"),
+            ("- - ::/0 -", &format!("{ipv6}, eth0 fd00::1 0"), "fd00::1"),
+            (
+                ":: - - 127.0.1.1",
+                &format!("{ipv6}, eth0 fd00::1 0"),
+                "fd00::1",
+            ),
+        ] {
+            assert_eq!(
+                choose(row, machine).unwrap().advertise.to_string(),
+                expected,
+                "{row}"
+            );
+        }
+    }
+
+    #[test]
+    fn configured_and_deliberately_local_addresses_never_change() {
+        for (row, expected) in [
+            ("10.0.0.1 - - -", false),
+            ("10.0.0.1 - eth0 -", false),
+            ("0.0.0.0 192.0.2.1 eth0 -", false),
+            ("- 192.0.2.1 - -", false),
+            ("- - lo -", false),
+            ("- 192.0.2.1 eth0 -", true),
+            ("- - - 127.0.1.1", true),
+            ("0.0.0.0 - - 192.0.2.1", true),
+        ] {
+            let choice = choose(row, ROUTED).unwrap();
+            assert_eq!(Policy::parse(row).may_change(choice), expected, "{row}");
+        }
     }
 
     #[test]
@@ -281,7 +409,10 @@ mod tests {
             (":: - ::/0 -", ":: fd00::1"),
             ("0.0.0.0 - 172.16.0.0/12 -", "0.0.0.0 172.17.0.1"),
         ] {
-            assert_eq!(choose(row, Some(0)).unwrap(), expected, "{row}");
+            let Choice {
+                listen, advertise, ..
+            } = choose(row, ROUTED).unwrap();
+            assert_eq!(format!("{listen} {advertise}"), expected, "{row}");
         }
     }
 
@@ -292,8 +423,10 @@ mod tests {
             ("- - - 10.9.9.9", "not an address of this machine"),
             ("0.0.0.0 - - 127.0.1.1", "correct /etc/hosts"),
             ("0.0.0.0 - fd00::/8 -", "10.0.0.1 (eth0)"),
+            ("- - fd00::/8 -", "fd00::1 (eth0, tentative)"),
         ] {
-            let error = choose(row, None).unwrap_err();
+            let error =
+                choose(row, "eth0 10.0.0.1, eth0 fd00::1 tentative, eth1 10.1.0.1").unwrap_err();
             assert!(
                 error.is_temporary() && error.to_string().contains(expected),
                 "{error}"

@@ -1,5 +1,6 @@
 //! This machine's network interfaces, and selection among them.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::str::FromStr;
@@ -70,34 +71,73 @@ impl fmt::Display for Interface {
 }
 
 /// A snapshot of this machine's addresses.
-#[derive(Debug)]
-pub(crate) struct Interfaces(pub(super) Vec<Assigned>);
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Interfaces {
+    /// In the system's order.
+    pub(super) all: Vec<Assigned>,
+    /// Positions in `all`. A Kubernetes host can have thousands of addresses.
+    positions: HashMap<IpAddr, usize>,
+}
 
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Assigned {
     pub(super) interface: String,
     pub(super) ip: IpAddr,
     /// The metric of the interface's default route in this family, if it has one.
     pub(super) default_route: Option<u32>,
+    pub(super) status: Status,
+}
+
+/// The status of an address, best first. Only Linux reports it, and only for IPv6.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Status {
+    Stable,
+    /// A privacy address, which is replaced about daily (RFC 8981).
+    Temporary,
+    /// About to expire.
+    Deprecated,
+    /// Duplicate address detection has not ended, or has failed. The address cannot be bound.
+    Tentative,
 }
 
 impl Interfaces {
+    fn new(all: Vec<Assigned>) -> Self {
+        let order = |at: &Assigned| (at.default_route.is_none(), at.default_route);
+        let mut positions = HashMap::new();
+        for (position, at) in all.iter().enumerate() {
+            let best = positions.entry(at.ip).or_insert(position);
+            if order(at) < order(&all[*best]) {
+                *best = position;
+            }
+        }
+        Self { all, positions }
+    }
+
     /// Lists the machine's addresses. The result is empty if a sandbox forbids listing them.
     pub(crate) fn read() -> Self {
         let table = |file| std::fs::read_to_string(file).unwrap_or_default();
         let (v4, v6) = (table("/proc/net/route"), table("/proc/net/ipv6_route"));
-        let found = if_addrs::get_if_addrs().unwrap_or_default().into_iter();
-        let assigned = found
-            .filter(|found| !found.is_link_local())
-            .map(|found| Assigned {
-                default_route: default_route(
-                    if found.ip().is_ipv4() { &v4 } else { &v6 },
-                    &found.name,
-                ),
-                ip: found.ip(),
+        let (v4, v6) = (default_routes(&v4), default_routes(&v6));
+        let mut found = if_addrs::get_if_addrs().unwrap_or_default();
+        found.retain(|found| !found.is_link_local());
+        let statuses = match found
+            .iter()
+            .any(|it| it.ip().is_ipv6() && !it.is_loopback())
+        {
+            true => statuses(&table("/proc/net/if_inet6")),
+            false => HashMap::new(),
+        };
+        let assigned = found.into_iter().map(|found| {
+            let ip = found.ip();
+            let routes = if ip.is_ipv4() { &v4 } else { &v6 };
+            Assigned {
+                default_route: routes.get(found.name.as_str()).copied(),
+                ip,
+                status: statuses.get(&ip).copied().unwrap_or(Status::Stable),
                 interface: found.name,
-            });
-        Self(assigned.collect())
+            }
+        });
+        Self::new(assigned.collect())
     }
 
     /// Whether the address belongs to this machine. Usually needs no snapshot.
@@ -114,15 +154,16 @@ impl Interfaces {
         ip.is_unspecified() || ip.is_loopback() || is_source() == Some(true) || Self::read().has(ip)
     }
 
-    pub(crate) fn addresses(&self) -> Vec<IpAddr> {
-        self.0.iter().map(|assigned| assigned.ip).collect()
+    /// Where the machine has this address. Of several interfaces, one with a default route is first.
+    pub(super) fn find(&self, ip: IpAddr) -> Option<&Assigned> {
+        self.positions.get(&ip).map(|position| &self.all[*position])
     }
 
     pub(super) fn has(&self, ip: IpAddr) -> bool {
         let missing = |error: std::io::Error| error.kind() == std::io::ErrorKind::AddrNotAvailable;
-        match self.0.as_slice() {
-            [] => !UdpSocket::bind((ip, 0)).is_err_and(missing),
-            all => ip.is_loopback() || all.iter().any(|assigned| assigned.ip == ip),
+        match self.all.is_empty() {
+            true => !UdpSocket::bind((ip, 0)).is_err_and(missing),
+            false => ip.is_loopback() || self.positions.contains_key(&ip),
         }
     }
 }
@@ -137,9 +178,15 @@ pub(super) fn wildcard(like: IpAddr) -> IpAddr {
 
 impl fmt::Display for Interfaces {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let external = self.0.iter().filter(|assigned| !assigned.ip.is_loopback());
+        let external = self
+            .all
+            .iter()
+            .filter(|assigned| !assigned.ip.is_loopback());
         let mut shown: Vec<_> = external
-            .map(|at| format!("{} ({})", at.ip, at.interface))
+            .map(|at| match at.status {
+                Status::Tentative => format!("{} ({}, tentative)", at.ip, at.interface),
+                _ => format!("{} ({})", at.ip, at.interface),
+            })
             .collect();
         if shown.len() > SHOWN_MAX {
             shown.truncate(SHOWN_MAX);
@@ -152,24 +199,84 @@ impl fmt::Display for Interfaces {
     }
 }
 
-/// The lowest metric of an interface's default routes, in either of Linux's routing table formats.
-fn default_route(table: &str, interface: &str) -> Option<u32> {
-    let metric = |line: &str| match line.split_whitespace().collect::<Vec<_>>()[..] {
-        [name, "00000000", _, _, _, _, metric, "00000000", ..] if name == interface => {
-            metric.parse().ok()
+/// The lowest metric of each interface's default routes, in either of Linux's routing table formats.
+fn default_routes(table: &str) -> HashMap<&str, u32> {
+    let mut routes = HashMap::new();
+    for line in table.lines() {
+        let (name, metric) = match line.split_whitespace().collect::<Vec<_>>()[..] {
+            [name, "00000000", _, _, _, _, metric, "00000000", ..] => (name, metric.parse::<u32>()),
+            // The kernel lists its "unreachable" entry as a default route on lo.
+            [_, "00", _, _, _, metric, _, _, _, name] if name != "lo" => {
+                (name, u32::from_str_radix(metric, 16))
+            }
+            _ => continue,
+        };
+        if let Ok(metric) = metric {
+            let lowest = routes.entry(name).or_insert(metric);
+            *lowest = metric.min(*lowest);
         }
-        // The kernel lists its "unreachable" entry as a default route on lo.
-        [_, "00", _, _, _, metric, _, _, _, name] if name == interface && name != "lo" => {
-            u32::from_str_radix(metric, 16).ok()
-        }
-        _ => None,
+    }
+    routes
+}
+
+/// Reads Linux's table of IPv6 addresses, whose fifth column has `IFA_F_*` flags.
+fn statuses(table: &str) -> HashMap<IpAddr, Status> {
+    let entry = |line: &str| {
+        let mut numbers = line
+            .split_whitespace()
+            .map(|word| u128::from_str_radix(word, 16).ok());
+        let ip = Ipv6Addr::from_bits(numbers.next()??);
+        let status = match numbers.nth(3)?? {
+            flags if flags & 0x40 != 0 => Status::Tentative,
+            flags if flags & 0x20 != 0 => Status::Deprecated,
+            flags if flags & 0x01 != 0 => Status::Temporary,
+            _ => Status::Stable,
+        };
+        Some((IpAddr::V6(ip), status))
     };
-    table.lines().filter_map(metric).min()
+    table.lines().filter_map(entry).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Interfaces {
+        /// Parses a list of `INTERFACE ADDRESS [METRIC OF ITS DEFAULT ROUTE] [STATUS]`.
+        pub(in crate::address) fn parse(list: &str) -> Self {
+            let assigned = list.split(',').filter_map(|entry| {
+                let words: Vec<_> = entry.split_whitespace().collect();
+                Some(Assigned {
+                    interface: (*words.first()?).to_owned(),
+                    ip: words[1].parse().unwrap(),
+                    default_route: words.get(2).and_then(|metric| metric.parse().ok()),
+                    status: match *words.last()? {
+                        "temporary" => Status::Temporary,
+                        "deprecated" => Status::Deprecated,
+                        "tentative" => Status::Tentative,
+                        _ => Status::Stable,
+                    },
+                })
+            });
+            Self::new(assigned.collect())
+        }
+    }
+
+    #[test]
+    fn the_status_of_an_ipv6_address_is_read_from_its_flags() {
+        for (flags, expected) in [
+            ("00", Status::Stable),
+            ("82", Status::Stable),
+            ("01", Status::Temporary),
+            ("21", Status::Deprecated),
+            ("41", Status::Tentative),
+            ("c8", Status::Tentative),
+        ] {
+            let table = format!("fd000000000000000000000000000001 03 40 00 {flags}     eth0\n");
+            let expected = HashMap::from([("fd00::1".parse().unwrap(), expected)]);
+            assert_eq!(statuses(&table), expected);
+        }
+    }
 
     #[test]
     fn selectors_round_trip_and_malformed_ones_are_refused() {
@@ -196,7 +303,8 @@ mod tests {
              {any} 00 {any} 00 {any} 00000400 00000001 00000000 00000001     eth2\n\
              {any} 00 {any} 00 {any} ffffffff 00000001 00000000 00200200       lo\n"
         );
-        let metrics = ["eth0", "eth1", "eth2", "lo"].map(|name| default_route(&table, name));
+        let routes = default_routes(&table);
+        let metrics = ["eth0", "eth1", "eth2", "lo"].map(|name| routes.get(name).copied());
         assert_eq!(metrics, [Some(100), None, Some(1024), None]);
     }
 }

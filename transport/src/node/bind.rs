@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use quinn::AsyncUdpSocket;
 
-use crate::address::{Choice, Policy};
+use crate::address::{Choice, Interfaces, Policy};
 use crate::error::StartError;
 use crate::network::Network;
 use crate::options::Options;
@@ -21,6 +21,8 @@ type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);
 pub(crate) struct Ports {
     pub(crate) policy: Policy,
     pub(crate) choice: Choice,
+    /// The snapshot from which the choice was made.
+    pub(crate) interfaces: Interfaces,
     pub(crate) sockets: Sockets,
     /// The gossip address that other members use.
     pub(crate) advertised: SocketAddr,
@@ -37,7 +39,8 @@ pub(crate) struct Sockets {
 impl Ports {
     pub(crate) async fn bind(options: &Options) -> Result<Self, StartError> {
         let policy = options.address_policy();
-        let choice = policy.choose().await?;
+        let interfaces = Interfaces::read();
+        let choice = policy.choose_from(&interfaces, &[]).await?;
         let mut warnings = Vec::from_iter(policy.warning(choice));
         let gossip = bind_gossip(options, choice.listen)?;
         let rpc = bind_rpc(options, gossip.1, &mut warnings)?;
@@ -54,6 +57,7 @@ impl Ports {
         Ok(Self {
             policy,
             choice,
+            interfaces,
             sockets: Sockets::new(gossip, rpc),
             advertised,
             warnings,

@@ -1,16 +1,17 @@
 //! Keeps a running node's addresses current, and checks that they lead to this process.
 //!
-//! The node keeps its address while that address is assigned to the machine, so a wrong DNS answer
-//! cannot move a working node.
+//! [`Tracker`] decides when to move. This task reads the machine for it, rebinds and announces.
 
+use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::{Contact, Target};
+use tokio::task::spawn_blocking;
 
 use super::bind::{Ports, Sockets};
-use crate::address::{Choice, Interfaces, Policy, Source};
+use crate::address::{Changes, Choice, Interfaces, SLOW_EVERY, Tracker};
 use crate::command::Command;
 use crate::crash_hints::Listener;
 use crate::error::StartError;
@@ -20,18 +21,16 @@ use crate::quic::input::Input;
 use crate::quic::node_state::Shared;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
+use crate::setting_names::renamed;
+use crate::view::publish::Published;
 
-/// While a condition lasts, such as being behind NAT, its lookups and handshakes are repeated only
-/// once every `SLOW_EVERY` checks.
-const SLOW_EVERY: u64 = 15;
 /// Time limit of the check for a cloned node in `is_taken`. Behind NAT, it can delay the start by
 /// this much.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(750);
 
 pub(super) struct Monitor {
     shared: Arc<Shared>,
-    policy: Policy,
-    choice: Choice,
+    published: Arc<Published>,
     advertised: SocketAddr,
     sockets: Sockets,
     hints: Option<Listener>,
@@ -43,77 +42,96 @@ pub(super) struct Monitor {
 
 impl Monitor {
     /// Starts the task, unless the node is configured for loopback.
-    pub(super) fn spawn(shared: &Arc<Shared>, ports: &Ports, hints: Option<Listener>) {
-        if ports.choice.listen.is_loopback() {
+    pub(super) fn spawn(
+        shared: &Arc<Shared>,
+        published: &Arc<Published>,
+        ports: &Ports,
+        hints: Option<Listener>,
+    ) {
+        let tracker = || Tracker::new(ports.policy.clone(), ports.choice, ports.interfaces.clone());
+        let tracker = ports.policy.may_change(ports.choice).then(tracker);
+        if tracker.is_none() && ports.choice.listen.is_loopback() {
             return;
         }
         let monitor = Self {
             shared: shared.clone(),
-            policy: ports.policy.clone(),
-            choice: ports.choice,
+            published: published.clone(),
             advertised: ports.advertised,
             sockets: ports.sockets.clone(),
             hints,
             previous: None,
             reported: None,
         };
-        shared.tasks.spawn(monitor.run());
+        shared.tasks.spawn(monitor.run(tracker));
     }
 
-    async fn run(mut self) {
-        let (mut missed, mut assigned) = (0, Vec::new());
+    async fn run(mut self, mut tracker: Option<Tracker>) {
+        let changes = tracker.as_ref().and_then(|_| {
+            let log =
+                |error: &io::Error| tracing::debug!("polling the network interfaces: {error}");
+            Changes::subscribe().inspect_err(log).ok()
+        });
         for check in 1..u64::MAX {
             self.shared.next_check().await;
-            missed = if self.has_address() { 0 } else { missed + 1 };
-            if missed > 0 {
-                // A change in the machine's addresses restarts the frequent lookups, because DNS
-                // may be updated late.
-                let current = Interfaces::read().addresses();
-                if std::mem::replace(&mut assigned, current) != assigned {
-                    missed = 1;
-                }
+            // The first turn also covers the time between the choice and the subscription.
+            let is_slow_turn = check == 1 || check.is_multiple_of(SLOW_EVERY);
+            if let Some(tracker) = &mut tracker {
+                let is_stale = match &changes {
+                    Some(changes) => changes.take() || check == 1 || tracker.is_blind(),
+                    None => {
+                        is_slow_turn
+                            || tracker.is_unsettled()
+                            || !Interfaces::is_local(tracker.address())
+                    }
+                };
+                self.follow(tracker, is_stale).await;
             }
-            let is_slow_turn = check.is_multiple_of(SLOW_EVERY);
-            // The default route may appear after the start.
-            let may_change = missed > 0 || self.choice.source == Source::Primary;
-            if (1..SLOW_EVERY).contains(&missed) || (may_change && is_slow_turn) {
-                let problem = self.refresh().await.err().map(|error| error.to_string());
-                self.report(problem);
-            }
-            if (check == 1 || is_slow_turn) && is_taken(&self.shared, self.advertised).await {
+            if is_slow_turn && is_taken(&self.shared, self.advertised).await {
                 let concede = Input::Command(Command::ConcedeName);
                 self.shared.submit(concede).await;
             }
         }
     }
 
-    fn has_address(&self) -> bool {
-        let ip = match self.policy.advertise {
-            Some(_) => self.choice.listen,
-            None => self.choice.advertise,
+    /// Runs one check of the address. Reads the machine's interfaces only if they may have changed.
+    async fn follow(&mut self, tracker: &mut Tracker, is_stale: bool) {
+        let snapshot = match is_stale {
+            // Not on the protocol's thread, because a router's tables take long to read.
+            true => spawn_blocking(Interfaces::read).await.ok(),
+            false => None,
         };
-        !ip.is_loopback() && Interfaces::is_local(ip)
+        if tracker.observe(snapshot) {
+            let error = self.refresh(tracker).await.err();
+            let error = error.filter(|_| tracker.is_unsettled());
+            self.report(error.map(|it| it.to_string()).or_else(|| tracker.problem()));
+        } else if !tracker.is_unsettled() {
+            self.report(tracker.problem());
+        }
     }
 
-    async fn refresh(&mut self) -> Result<(), StartError> {
-        let choice = self.policy.choose().await?;
-        // Never move to loopback, which may be the machine's only address between two DHCP leases.
-        if choice.advertise.is_loopback() || choice.advertise.is_unspecified() {
+    /// Chooses again, and moves if the tracker agrees.
+    async fn refresh(&mut self, tracker: &mut Tracker) -> Result<(), StartError> {
+        let fresh = tracker.choose().await;
+        let decision = {
+            let view = self.published.view.load();
+            let others = view.members().filter(|it| it.name != *view.local());
+            tracker.decide(
+                fresh.as_ref().ok().copied(),
+                others.map(|it| it.address.ip()),
+            )
+        };
+        fresh?;
+        let Some(choice) = decision else {
             return Ok(());
-        }
-        if self.has_address() && !Interfaces::is_local(choice.advertise) {
-            return Ok(());
-        }
-        if choice.listen != self.choice.listen {
+        };
+        if choice.listen != tracker.choice().listen {
             self.rebind(choice)?;
         }
-        let before = std::mem::replace(&mut self.choice, choice);
-        if (before.listen, before.advertise) != (choice.listen, choice.advertise) {
-            self.advertised.set_ip(choice.advertise);
-            tracing::info!(node = %self.shared.name(), listen = %choice.listen, advertise = %self.advertised, "address changed");
-            let announce = Command::SetAddress(self.advertised);
-            self.shared.submit(Input::Command(announce)).await;
-        }
+        tracker.moved(choice);
+        self.advertised.set_ip(choice.advertise);
+        tracing::info!(node = %self.shared.name(), listen = %choice.listen, advertise = %self.advertised, "address changed");
+        let announce = Command::SetAddress(self.advertised);
+        self.shared.submit(Input::Command(announce)).await;
         Ok(())
     }
 
@@ -139,7 +157,7 @@ impl Monitor {
 
     fn report(&mut self, problem: Option<String>) {
         if let Some(new) = problem.as_ref().filter(|_| problem != self.reported) {
-            tracing::warn!(node = %self.shared.name(), "keeping the address {}: {new}", self.advertised);
+            tracing::warn!(node = %self.shared.name(), "keeping the address {}: {}", self.advertised, renamed(new));
         }
         self.reported = problem;
     }
