@@ -6,6 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::clock::Stamp;
+use super::names;
 use crate::name::NodeName;
 use crate::services::context::RunId;
 use crate::services::output::Rejected;
@@ -23,6 +24,7 @@ pub struct Key {
     /// The key's text.
     pub name: Arc<str>,
     /// The node that owns it, or `None` for a cluster-wide key.
+    #[serde(default, deserialize_with = "names::owner")]
     pub owner: Option<NodeName>,
 }
 
@@ -84,11 +86,12 @@ pub struct Entry {
     /// `None` in a tombstone.
     pub(super) value: Option<Payload>,
     pub(super) stamp: Stamp,
+    #[serde(deserialize_with = "names::writer")]
     pub(super) writer: NodeName,
     pub(super) dot: Dot,
     /// The earlier writes to this key that this write replaces: the last one from each other run, most
     /// recent first.
-    pub(super) ancestors: Vec<Dot>,
+    pub(super) ancestors: Box<[Dot]>,
 }
 
 impl Entry {

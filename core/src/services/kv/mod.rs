@@ -13,6 +13,7 @@
 mod clock;
 mod entry;
 mod fetch;
+mod names;
 mod pending;
 mod record;
 mod replica;

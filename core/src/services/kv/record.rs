@@ -3,16 +3,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::clock::Stamp;
 use super::entry::{Entry, Key};
-use super::store::Progress;
+use super::store::{Progress, Store};
 use crate::services::context::RunId;
 use crate::services::wire::Malformed;
 
 /// A list of changes is replaced by a snapshot once it has this many more items than the state itself.
 const CHANGES_SLACK: usize = 1024;
+/// A chunk of an encoded record ends with the entry that takes it to this size.
+const CHUNK_BYTES: usize = 32 << 10;
 
 /// An atomic update to the stored key-value state. Any prefix of the records is a valid state.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,14 +43,104 @@ impl Record {
         postcard::to_stdvec(self).expect("a record is plain data")
     }
 
+    /// The bytes of [`Record::encode`] in chunks, so that a large state is not held twice.
+    pub fn encode_chunks(&self) -> impl Iterator<Item = Vec<u8>> {
+        let mut entries = self.entries.iter();
+        let body = std::iter::from_fn(move || {
+            let mut chunk = append(Vec::new(), entries.next()?);
+            while chunk.len() < CHUNK_BYTES
+                && let Some(entry) = entries.next()
+            {
+                chunk = append(chunk, entry);
+            }
+            Some(chunk)
+        });
+        let head = append(Vec::new(), &(self.is_complete, self.entries.len()));
+        let tail = append(Vec::new(), &(&self.removed, &self.runs, self.floor));
+        [head].into_iter().chain(body).chain([tail])
+    }
+
     /// Reads what [`Record::encode`] wrote.
     ///
     /// # Errors
     /// If the bytes are not a record, or hold an entry that other members would refuse.
     pub fn decode(bytes: &[u8]) -> Result<Self, Malformed> {
-        let record: Self = postcard::from_bytes(bytes).map_err(|_| Malformed)?;
-        let is_valid = record.entries.iter().all(|entry| entry.is_valid());
-        is_valid.then_some(record).ok_or(Malformed)
+        Self::decode_chunks(bytes.chunks(CHUNK_BYTES))
+    }
+
+    /// Like [`Record::decode`], for bytes that are split anywhere. Chunks after the end of the record
+    /// may stay unread.
+    ///
+    /// # Errors
+    /// The same as for [`Record::decode`].
+    pub fn decode_chunks(
+        chunks: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<Self, Malformed> {
+        let mut input = Window {
+            chunks: chunks.into_iter(),
+            bytes: Vec::new(),
+            taken: 0,
+        };
+        let (is_complete, count): (bool, usize) = input.take()?;
+        let entries = (0..count).map(|_| {
+            let entry: Entry = input.take()?;
+            entry.is_valid().then(|| Arc::new(entry)).ok_or(Malformed)
+        });
+        let entries = entries.collect::<Result<_, _>>()?;
+        let (removed, runs, floor) = input.take()?;
+        Ok(Self {
+            is_complete,
+            entries,
+            removed,
+            runs,
+            floor,
+        })
+    }
+
+    /// One complete record with the state that `records` leave. A replaced value is freed before
+    /// the next record is taken.
+    pub fn compact(records: impl IntoIterator<Item = Self>) -> Self {
+        Store::restore(records).snapshot()
+    }
+}
+
+fn append(bytes: Vec<u8>, part: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(part, bytes).expect("a record is plain data")
+}
+
+/// The part of an encoded record that is being decoded.
+struct Window<I> {
+    chunks: I,
+    bytes: Vec<u8>,
+    taken: usize,
+}
+
+impl<I: Iterator<Item: AsRef<[u8]>>> Window<I> {
+    fn take<T: DeserializeOwned>(&mut self) -> Result<T, Malformed> {
+        loop {
+            match postcard::take_from_bytes(&self.bytes[self.taken..]) {
+                Ok((part, rest)) => {
+                    self.taken = self.bytes.len() - rest.len();
+                    return Ok(part);
+                }
+                Err(postcard::Error::DeserializeUnexpectedEnd) => {}
+                Err(_) => return Err(Malformed),
+            }
+            self.widen()?;
+        }
+    }
+
+    /// At least doubles the undecoded bytes, so that the attempts on a large part take linear time.
+    /// Fails at the end of the input.
+    fn widen(&mut self) -> Result<(), Malformed> {
+        self.bytes.drain(..std::mem::take(&mut self.taken));
+        let before = self.bytes.len();
+        while self.bytes.len() <= 2 * before
+            && let Some(chunk) = self.chunks.next()
+        {
+            self.bytes.extend_from_slice(chunk.as_ref());
+        }
+        (self.bytes.len() > before).then_some(()).ok_or(Malformed)
     }
 }
 

@@ -3,6 +3,8 @@
 //! Invariant: the version vector covers every entry. A write that is covered but not held was
 //! replaced or deleted, so a deletion stays effective after its tombstone is collected.
 
+use std::borrow::Borrow;
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -53,7 +55,7 @@ pub struct KvUsage {
 
 #[derive(Debug, Default)]
 pub(super) struct Store {
-    entries: BTreeMap<Key, Arc<Entry>>,
+    entries: BTreeSet<ByKey>,
     /// Oldest first.
     tombstones: BTreeMap<(Stamp, Dot), Key>,
     runs: BTreeMap<RunId, Progress>,
@@ -70,19 +72,19 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn get(&self, key: &Key) -> Option<&Arc<Entry>> {
-        self.entries.get(key)
+        self.entries.get(key).map(|held| &held.0)
     }
 
     /// Values and tombstones, sorted by key.
     pub(super) fn entries(&self) -> impl Iterator<Item = &Arc<Entry>> {
-        self.entries.values()
+        self.entries.iter().map(|held| &held.0)
     }
 
     /// The entries with a value whose key starts with `prefix`.
     pub(super) fn values<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a Arc<Entry>> {
-        let from = self.entries.range(Key::from(prefix)..);
-        from.take_while(move |(key, _)| key.name.starts_with(prefix))
-            .map(|(_, entry)| entry)
+        let from = self.entries.range::<Key, _>(Key::from(prefix)..);
+        from.map(|held| &held.0)
+            .take_while(move |entry| entry.key.name.starts_with(prefix))
             .filter(|entry| !entry.is_deletion())
     }
 
@@ -144,12 +146,12 @@ impl Store {
                 *self.values_by_owner.entry(owner.clone()).or_default() += 1;
             }
         }
-        self.entries.insert(entry.key.clone(), entry);
+        self.entries.insert(ByKey(entry));
     }
 
     pub(super) fn remove(&mut self, key: &Key) {
         self.changes.note_key(key, self.entries.len());
-        let Some(entry) = self.entries.remove(key) else {
+        let Some(ByKey(entry)) = self.entries.take(key) else {
             return;
         };
         if entry.is_deletion() {
@@ -251,9 +253,9 @@ impl Store {
         let Changes::Listed { keys, runs } = self.changes.take()? else {
             return Some(self.snapshot());
         };
-        let held = |key| self.entries.get(key).cloned();
+        let held = |key| self.get(key).cloned();
         let progress = |run| (run, self.runs.get(&run).copied().unwrap_or_default());
-        let removed = keys.iter().filter(|key| !self.entries.contains_key(key));
+        let removed = keys.iter().filter(|key| !self.entries.contains(*key));
         Some(Record {
             is_complete: false,
             entries: keys.iter().filter_map(held).collect(),
@@ -282,6 +284,36 @@ impl Store {
         store
     }
 }
+
+/// An entry that is compared by its key. A map from keys would need five times the memory.
+#[derive(Debug)]
+struct ByKey(Arc<Entry>);
+
+impl Borrow<Key> for ByKey {
+    fn borrow(&self) -> &Key {
+        &self.0.key
+    }
+}
+
+impl Ord for ByKey {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.key.cmp(&other.0.key)
+    }
+}
+
+impl PartialOrd for ByKey {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for ByKey {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.key == other.0.key
+    }
+}
+
+impl Eq for ByKey {}
 
 fn count_down<K: Ord>(counts: &mut BTreeMap<K, usize>, key: &K) {
     match counts.get_mut(key) {
