@@ -119,6 +119,12 @@ impl Node {
             .expect("a process that runs holds memory")
     }
 
+    /// Its private resident memory, in bytes. A memory limit cannot reclaim this part.
+    pub fn private_memory(&self) -> u64 {
+        self.memory("RssAnon:")
+            .expect("a process that runs holds memory")
+    }
+
     /// The most memory that its process has held, in bytes. `None` once it has ended.
     pub fn resident_peak(&self) -> Option<u64> {
         self.memory("VmHWM:")

@@ -17,7 +17,7 @@ pub(crate) fn create(dir: &Path, mode: u32) -> io::Result<()> {
     let missing = dir.ancestors().take_while(|path| !path.exists()).count();
     DirBuilder::new().recursive(true).mode(mode).create(&dir)?;
     let mut parents = dir.ancestors().skip(1).take(missing.max(1));
-    parents.try_for_each(sync)
+    parents.try_for_each(sync_parent)
 }
 
 /// Extends a permission error with the owner and mode of `path`, and with the user and group of
@@ -40,15 +40,21 @@ pub(crate) fn explain_denial(path: &Path, error: io::Error) -> io::Error {
     io::Error::new(error.kind(), message)
 }
 
-/// Syncs a directory. Skips it if this user may not read it, or if its file system has nothing to
-/// sync, such as the read-only root around a container's volume.
-fn sync(parent: &Path) -> io::Result<()> {
-    let synced = File::open(parent).and_then(|parent| parent.sync_all());
+/// Makes the names in a directory durable. Some network file systems have no such operation, because
+/// their server completes a rename before it replies. Blocks.
+pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
+    let synced = File::open(dir)?.sync_all();
     synced.or_else(|error| match error.kind() {
-        ErrorKind::PermissionDenied
-        | ErrorKind::InvalidInput
-        | ErrorKind::Unsupported
-        | ErrorKind::ReadOnlyFilesystem => Ok(()),
+        ErrorKind::InvalidInput | ErrorKind::Unsupported => Ok(()),
+        _ => Err(error),
+    })
+}
+
+/// Skips a parent that this user may not read, or that is read-only, such as the root around a
+/// container's volume.
+fn sync_parent(parent: &Path) -> io::Result<()> {
+    sync_directory(parent).or_else(|error| match error.kind() {
+        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => Ok(()),
         _ => Err(error),
     })
 }

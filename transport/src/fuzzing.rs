@@ -39,7 +39,7 @@ pub fn kv_log_of(bodies: &[&[u8]]) -> Vec<u8> {
 
 /// The backup that a node writes of this state.
 pub fn kv_backup_of(state: &Record) -> String {
-    kv_backup::to_text(state)
+    kv_backup::to_text(state).collect()
 }
 
 /// Reads `input` as `tags.json`, and returns the node's tags unless the file is damaged.

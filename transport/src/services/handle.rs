@@ -55,12 +55,11 @@ impl Handle {
             observed: Feed::new(),
         });
         let is_damaged = stored.as_ref().is_some_and(|it| it.warning.is_some());
-        let (log, records) = stored.map(|stored| (stored.log, stored.records)).unzip();
+        let (log, state) = stored.map(|stored| (stored.log, stored.state)).unzip();
         let stored_cluster = log.as_ref().and_then(|log| log.cluster());
         let (seed, now) = (u64::from_le_bytes(random()), task::now(shared));
-        let records = records.into_iter().flatten();
         let drain_timeout = config.drain_timeout;
-        let mut machine = Services::new(config, shared.name().clone(), records, seed, now);
+        let mut machine = Services::new(config, shared.name().clone(), state.flatten(), seed, now);
         if log.is_some() {
             machine.confirm_stored();
         }

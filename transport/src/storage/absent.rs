@@ -81,7 +81,7 @@ async fn run(
         let write = health.begin(&tasks, DataFile::Absent);
         let replace = move || {
             let text = serde_json::to_vec(&*record).expect("a record is plain data");
-            whole_file::replace(&target, FILE, &[&text, b"\n"]).map(drop)
+            whole_file::replace(&target, FILE, [&text[..], b"\n"]).map(drop)
         };
         let result = attempt(&tasks, dir.join(FILE), replace).await;
         write.end(&result);

@@ -34,7 +34,7 @@ pub(super) fn set_aside(
 pub(super) fn copy(dir: &Path, name: &str, bytes: &[u8]) -> Result<String, StoreError> {
     let aside = name_for(dir, name, bytes);
     if !dir.join(&aside).exists() {
-        whole_file::replace(dir, &aside, &[bytes])?;
+        whole_file::replace(dir, &aside, [bytes])?;
     }
     Ok(aside)
 }

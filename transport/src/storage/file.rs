@@ -152,7 +152,7 @@ impl Store {
                 io::ErrorKind::FileTooLarge.into(),
             ));
         }
-        whole_file::replace(&self.dir, FILE, &[text.as_bytes()]).map(drop)
+        whole_file::replace(&self.dir, FILE, [text]).map(drop)
     }
 
     fn read(dir: &Path) -> Result<Found, StoreError> {

@@ -3,6 +3,7 @@
 //! The file is a JSON array of entries, in the form of the HTTP API.
 
 use std::fs;
+use std::iter::once;
 use std::path::Path;
 
 use base64::Engine as _;
@@ -29,7 +30,7 @@ pub(super) fn write(dir: &Path, state: &Record) -> Result<(), StoreError> {
     numbers.sort_unstable();
     let name = |number: u64| format!("kv-backup-{number}.json");
     let new = name(numbers.last().map_or(1, |last| last.saturating_add(1)));
-    whole_file::replace(dir, &new, &[to_text(state).as_bytes()])?;
+    whole_file::replace(dir, &new, to_text(state))?;
     tracing::warn!(keys = state.values().count(), backup = %dir.join(new).display(), "the key-value state was replaced by that of another cluster");
     for old in numbers.iter().rev().skip(BACKUPS_MAX - 1) {
         // If a deletion fails, it is tried again after the next backup.
@@ -38,13 +39,13 @@ pub(super) fn write(dir: &Path, state: &Record) -> Result<(), StoreError> {
     Ok(())
 }
 
-pub(crate) fn to_text(state: &Record) -> String {
-    let mut text = String::from("[");
-    for (index, entry) in state.values().enumerate() {
-        text += if index == 0 { "\n" } else { ",\n" };
-        text += &describe(entry).to_string();
-    }
-    text + "\n]\n"
+/// The file's text, one entry at a time.
+pub(crate) fn to_text(state: &Record) -> impl Iterator<Item = String> {
+    let entries = state.values().enumerate().map(|(index, entry)| {
+        let separator = if index == 0 { "" } else { "," };
+        format!("{separator}\n{}", describe(entry))
+    });
+    once("[".into()).chain(entries).chain(once("\n]\n".into()))
 }
 
 fn describe(entry: &Entry) -> Value {

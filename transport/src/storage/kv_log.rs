@@ -2,21 +2,24 @@
 //!
 //! ```text
 //! "convoke-kv\n" | format u32 | cluster id u128
-//! length u32 | !length u32 | first 8 bytes of SHA-256 | record      (repeated; little endian)
+//! frame of a record                                    (repeated; little endian)
 //! ```
 //!
 //! Changes are appended and fsynced. A snapshot replaces the file atomically, on the first write of a
 //! process and whenever the changes have outgrown the last snapshot. The file does not exist until
 //! the first key is written.
 
+mod frame;
+
 use std::fs::File;
-use std::io::Write;
+use std::io::{BufReader, ErrorKind, Read};
+use std::iter::once;
 use std::path::{Path, PathBuf};
 
 use convoke_core::ClusterId;
 use convoke_core::services::Record;
-use ring::digest;
 
+use self::frame::Frame;
 use super::health::DataFile;
 use super::{damaged, kv_backup, whole_file};
 use crate::error::{StoreError, failed};
@@ -24,6 +27,7 @@ use crate::error::{StoreError, failed};
 const FILE: &str = DataFile::Keys.name();
 const MAGIC: &[u8] = b"convoke-kv\n";
 const FORMAT: u32 = 1;
+const HEADER_BYTES: u64 = MAGIC.len() as u64 + 4 + 16;
 const FILE_BYTES_MAX: u64 = 4 << 30;
 /// How far the changes may outgrow the snapshot before they are compacted.
 const SLACK_BYTES: usize = 1 << 20;
@@ -44,7 +48,8 @@ pub(crate) struct KvLog {
 /// A log and what it held.
 pub(crate) struct Opened {
     pub(crate) log: KvLog,
-    pub(crate) records: Vec<Record>,
+    /// A complete record, unless there is no usable file.
+    pub(crate) state: Option<Record>,
     pub(crate) warning: Option<String>,
 }
 
@@ -53,24 +58,13 @@ impl KvLog {
     /// any intact record is set aside. Blocks.
     pub(crate) fn open(dir: &Path) -> Result<Opened, StoreError> {
         let path = dir.join(FILE);
-        let (mut cluster, mut records, mut warning) = (None, Vec::new(), None);
-        if let Some(bytes) = whole_file::read(&path, FILE_BYTES_MAX)? {
-            let rest;
-            (cluster, records, rest) = parse(&path, &bytes)?;
-            if records.is_empty() {
-                let done = damaged::set_aside(dir, FILE, &bytes, "no record is intact")?;
-                warning = Some(format!(
-                    "{done}: the keys are restored from other members if they have them"
-                ));
-            } else if !is_unfinished_append(rest) {
-                let copy = damaged::copy(dir, FILE, &bytes)?;
-                warning = Some(format!(
-                    "{} is damaged at byte {}: later changes are restored from other members if they have them. The file was copied to {copy}",
-                    path.display(),
-                    bytes.len() - rest.len(),
-                ));
-            }
-        }
+        let found = match File::open(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => None,
+            opened => Some(read(&path, opened.map_err(failed("read", &path))?)?),
+        };
+        let warning = found.as_ref().map(|found| keep_damaged(dir, found));
+        let warning = warning.transpose()?.flatten();
+        let (cluster, state) = found.and_then(|found| found.state).unzip();
         let log = Self {
             dir: dir.to_owned(),
             cluster,
@@ -81,7 +75,7 @@ impl KvLog {
         };
         Ok(Opened {
             log,
-            records,
+            state,
             warning,
         })
     }
@@ -109,47 +103,89 @@ impl KvLog {
             kv_backup::write(&self.dir, backup)?;
             self.unwritten_backups.remove(0);
         }
-        let frame = frame(&record.encode());
+        let (bytes, frame) = frame::encode(|| record.encode_chunks());
         let mut file = self.file.take();
         if record.is_complete() {
-            let parts = [&header(cluster)[..], &frame];
-            file = Some(whole_file::replace(&self.dir, FILE, &parts)?);
-            (self.cluster, self.room) = (Some(cluster), frame.len() + SLACK_BYTES);
+            let parts = once(header(cluster)).chain(frame);
+            file = Some(whole_file::replace(&self.dir, FILE, parts)?);
+            (self.cluster, self.room) = (Some(cluster), bytes + SLACK_BYTES);
         } else {
             let file = file
                 .as_mut()
                 .expect("a snapshot follows a start or a failure");
-            let appended = file.write_all(&frame).and_then(|()| file.sync_data());
+            let appended = whole_file::write_parts(file, frame).and_then(|()| file.sync_data());
             appended.map_err(failed("write", &self.dir.join(FILE)))?;
-            self.room = self.room.saturating_sub(frame.len());
+            self.room = self.room.saturating_sub(bytes);
         }
         (self.file, self.has_failed) = (file, false);
         Ok(())
     }
 }
 
-/// The cluster, the intact records, and the bytes after them.
-type Parsed<'a> = (Option<ClusterId>, Vec<Record>, &'a [u8]);
+/// What a file holds up to its first damaged record.
+struct Found {
+    /// `None` if no record is intact.
+    state: Option<(ClusterId, Record)>,
+    /// The offset of the first damaged record.
+    damage: Option<u64>,
+}
 
-fn parse<'a>(path: &Path, bytes: &'a [u8]) -> Result<Parsed<'a>, StoreError> {
-    let (cluster, rest) = read_header(path, bytes)?.unzip();
-    let (mut records, mut rest) = (Vec::new(), rest.unwrap_or_default());
-    while let Some((record, after)) = read_record(rest) {
-        records.push(record);
-        rest = after;
-    }
-    Ok((cluster.filter(|_| !records.is_empty()), records, rest))
+/// Applies each record as it is read, so that memory follows the state and not the file.
+fn read(path: &Path, input: impl Read) -> Result<Found, StoreError> {
+    let mut input = BufReader::new(input);
+    let header = frame::read_up_to(&mut input, HEADER_BYTES).map_err(failed("read", path))?;
+    let Some(cluster) = read_header(path, &header)? else {
+        let (state, damage) = (None, Some(0));
+        return Ok(Found { state, damage });
+    };
+    let (mut intact_bytes, mut is_damaged, mut failure) = (0, false, None);
+    let state = Record::compact(std::iter::from_fn(|| {
+        match frame::read(&mut input) {
+            Ok(Frame::Intact(record, bytes)) => {
+                intact_bytes += bytes;
+                return Some(record);
+            }
+            Ok(Frame::Unfinished) => {}
+            Ok(Frame::Damaged) => is_damaged = true,
+            Err(error) => failure = Some(error),
+        }
+        None
+    }));
+    failure.map_or(Ok(()), Err).map_err(failed("read", path))?;
+    Ok(Found {
+        state: (intact_bytes > 0).then_some((cluster, state)),
+        damage: is_damaged.then_some(HEADER_BYTES + intact_bytes),
+    })
+}
+
+/// Sets a damaged file aside, or copies it if a part stays in use. Returns the warning.
+fn keep_damaged(dir: &Path, found: &Found) -> Result<Option<String>, StoreError> {
+    let path = dir.join(FILE);
+    let bytes = || whole_file::read(&path, FILE_BYTES_MAX).map(Option::unwrap_or_default);
+    Ok(match (&found.state, found.damage) {
+        (Some(_), None) => None,
+        (Some(_), Some(offset)) => {
+            let copy = damaged::copy(dir, FILE, &bytes()?)?;
+            Some(format!(
+                "{} is damaged at byte {offset}: later changes are restored from other members if they have them. The file was copied to {copy}",
+                path.display(),
+            ))
+        }
+        (None, _) => {
+            let done = damaged::set_aside(dir, FILE, &bytes()?, "no record is intact")?;
+            Some(format!(
+                "{done}: the keys are restored from other members if they have them"
+            ))
+        }
+    })
 }
 
 fn header(cluster: ClusterId) -> Vec<u8> {
     [MAGIC, &FORMAT.to_le_bytes(), &cluster.0.to_le_bytes()].concat()
 }
 
-/// The cluster and the bytes after the header, or `None` if the header is damaged.
-fn read_header<'a>(
-    path: &Path,
-    bytes: &'a [u8],
-) -> Result<Option<(ClusterId, &'a [u8])>, StoreError> {
+/// `None` if the header is damaged.
+fn read_header(path: &Path, bytes: &[u8]) -> Result<Option<ClusterId>, StoreError> {
     let Some((format, rest)) = bytes
         .strip_prefix(MAGIC)
         .and_then(<[u8]>::split_first_chunk)
@@ -161,63 +197,40 @@ fn read_header<'a>(
         let (file, known) = (path.to_owned(), FORMAT);
         return Err(StoreError::Newer { file, found, known });
     }
-    let cluster = rest.split_first_chunk();
-    Ok(cluster.map(|(id, rest)| (ClusterId(u128::from_le_bytes(*id)), rest)))
-}
-
-fn frame(body: &[u8]) -> Vec<u8> {
-    let length = u32::try_from(body.len()).expect("the state is limited to about 1 GiB");
-    let (length, inverse) = (length.to_le_bytes(), (!length).to_le_bytes());
-    [&length[..], &inverse, &checksum(body), body].concat()
-}
-
-/// Reads a record's length fields. Returns the combined length of its checksum and body, and the bytes
-/// after the length fields.
-fn read_length(bytes: &[u8]) -> Option<(usize, &[u8])> {
-    let (length, rest) = bytes.split_first_chunk()?;
-    let (inverse, rest) = rest.split_first_chunk()?;
-    let length = u32::from_le_bytes(*length);
-    (length == !u32::from_le_bytes(*inverse)).then_some((8 + length as usize, rest))
-}
-
-fn read_record(bytes: &[u8]) -> Option<(Record, &[u8])> {
-    let (length, rest) = read_length(bytes)?;
-    let (record, rest) = rest.split_at_checked(length)?;
-    let (sum, body) = record.split_first_chunk()?;
-    let is_intact = *sum == checksum(body);
-    Some((Record::decode(is_intact.then_some(body)?).ok()?, rest))
-}
-
-/// Whether these trailing bytes are an append that a crash interrupted, and so was never acknowledged.
-fn is_unfinished_append(rest: &[u8]) -> bool {
-    rest.len() < 8 || read_length(rest).is_some_and(|(length, rest)| rest.len() < length)
-}
-
-fn checksum(body: &[u8]) -> [u8; 8] {
-    let sum = digest::digest(&digest::SHA256, body);
-    *sum.as_ref().first_chunk().expect("SHA-256 has 32 bytes")
+    let id = rest.first_chunk();
+    Ok(id.map(|id| ClusterId(u128::from_le_bytes(*id))))
 }
 
 /// A log of these record bodies, with valid checksums.
 pub(crate) fn fuzz_file(bodies: &[&[u8]]) -> Vec<u8> {
-    let frames = bodies.iter().flat_map(|body| frame(body));
-    header(ClusterId(7)).into_iter().chain(frames).collect()
+    let frames = (bodies.iter()).flat_map(|body| frame::encode(|| once(body.to_vec())).1);
+    once(header(ClusterId(7))).chain(frames).flatten().collect()
 }
 
 /// Returns the records of a log. Checks that they survive being written, and that an interrupted
 /// append loses only its own record.
 pub(crate) fn fuzz(input: &[u8]) -> Vec<Record> {
-    let Ok((_, records, _)) = parse(FILE.as_ref(), input) else {
+    let found = |bytes: &[u8]| read(FILE.as_ref(), bytes).ok();
+    let state = |found: Found| found.state.map(|(_, state)| state.encode());
+    let Some(stored) = found(input).and_then(state) else {
         return Vec::new();
     };
+    let mut rest = &input[HEADER_BYTES as usize..];
+    let records = Vec::from_iter(std::iter::from_fn(|| match frame::read(&mut rest) {
+        Ok(Frame::Intact(record, _)) => Some(record),
+        _ => None,
+    }));
+    assert_eq!(Record::compact(records.clone()).encode(), stored);
     let bodies: Vec<_> = records.iter().map(Record::encode).collect();
+    for (record, body) in records.iter().zip(&bodies) {
+        assert!(record.encode_chunks().flatten().eq(body.iter().copied()));
+    }
     let file = fuzz_file(&Vec::from_iter(bodies.iter().map(Vec::as_slice)));
-    for lost in 0..=bodies.len().min(1) {
-        let parsed = parse(FILE.as_ref(), &file[..file.len() - lost]);
-        let (_, again, rest) = parsed.expect("the current format");
-        let again: Vec<_> = again.iter().map(Record::encode).collect();
-        assert_eq!(again, bodies[..bodies.len() - lost]);
-        assert!(is_unfinished_append(rest));
+    for lost in 0..=1 {
+        let again = found(&file[..file.len() - lost]).expect("the current format");
+        let kept = &records[..records.len() - lost];
+        let expected = (!kept.is_empty()).then(|| Record::compact(kept.to_vec()).encode());
+        assert_eq!((again.damage, state(again)), (None, expected));
     }
     records
 }
@@ -249,6 +262,29 @@ mod tests {
         values.map(write).collect()
     }
 
+    /// The first byte of the stored value.
+    fn stored(opened: &Opened) -> Option<u8> {
+        Some(opened.state.as_ref()?.values().next()?.value()[0])
+    }
+
+    #[test]
+    fn a_record_is_the_same_in_chunks_of_any_size() {
+        let (instant, wall_ms) = (Instant::ORIGIN, 1);
+        let (now, name) = (Now { instant, wall_ms }, "a@10.0.0.1".parse().unwrap());
+        let mut machine = Services::new(ServicesConfig::default(), name, [], 1, now);
+        for n in 0..200 {
+            let value = (n % 7 > 0).then(|| vec![n as u8; n * n].into());
+            machine.write(now, format!("k{n}").into(), value).unwrap();
+        }
+        let record = machine.take_record().unwrap();
+        let (bytes, chunks) = (record.encode(), Vec::from_iter(record.encode_chunks()));
+        assert!(chunks.concat() == bytes && chunks.iter().all(|it| it.len() < 80_000));
+        for size in [1, 7, 4096, bytes.len()] {
+            assert!(Record::decode_chunks(bytes.chunks(size)).unwrap().encode() == bytes);
+            assert!(Record::decode_chunks(bytes[..bytes.len() - 1].chunks(size)).is_err());
+        }
+    }
+
     #[test]
     fn a_log_cut_anywhere_keeps_its_whole_records_and_damage_is_reported() {
         let dir = tempfile::tempdir().unwrap();
@@ -258,8 +294,8 @@ mod tests {
         for cut in ends[0]..=ends[2] {
             std::fs::write(&path, &bytes[..cut]).unwrap();
             let opened = KvLog::open(dir).unwrap();
-            let whole = ends.iter().filter(|end| **end <= cut).count();
-            assert_eq!((opened.records.len(), opened.warning), (whole, None));
+            let whole = ends.iter().filter(|end| **end <= cut).count() as u8;
+            assert_eq!((stored(&opened), opened.warning), (Some(whole - 1), None));
         }
         for (at, copy) in [
             (ends[0] + 1, "kv.log.damaged"),
@@ -269,7 +305,9 @@ mod tests {
             damaged[at] ^= 1;
             std::fs::write(&path, &damaged).unwrap();
             let opened = KvLog::open(dir).unwrap();
-            assert!(opened.records.len() == 1 && opened.warning.is_some());
+            assert_eq!(stored(&opened), Some(0));
+            let offset = format!("at byte {}:", ends[0]);
+            assert!(opened.warning.unwrap().contains(&offset));
             assert_eq!(std::fs::read(dir.join(copy)).unwrap(), damaged);
         }
         std::fs::write(&path, [MAGIC, &[2, 0, 0, 0]].concat()).unwrap();
@@ -286,7 +324,7 @@ mod tests {
         for damaged in cuts.chain([vec![0; bytes.len()]]) {
             std::fs::write(&path, &damaged).unwrap();
             let opened = KvLog::open(dir).unwrap();
-            assert!(opened.records.is_empty() && opened.warning.is_some());
+            assert!(opened.state.is_none() && opened.warning.is_some());
             assert!(opened.log.cluster().is_none() && !path.exists());
         }
     }
@@ -296,12 +334,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (dir, path) = (dir.path(), dir.path().join(FILE));
         write_log(dir, [vec![1]].into_iter());
-        let mut body = KvLog::open(dir).unwrap().records[0].encode();
+        let mut body = KvLog::open(dir).unwrap().state.unwrap().encode();
         let key = body.windows(3).position(|it| it == b"key").unwrap();
         body[key] = b'\n';
         std::fs::write(&path, fuzz_file(&[&body])).unwrap();
         let opened = KvLog::open(dir).unwrap();
-        assert!(opened.records.is_empty() && opened.warning.is_some());
+        assert!(opened.state.is_none() && opened.warning.is_some());
     }
 
     #[test]
@@ -309,8 +347,6 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let sizes = write_log(dir.path(), (0..50).map(|n| vec![n; 60_000]));
         assert!(sizes.iter().all(|size| *size < SLACK_BYTES + 200_000));
-        let records = KvLog::open(dir.path()).unwrap().records;
-        let last = records.last().unwrap().values().next().unwrap();
-        assert_eq!(last.value()[0], 49);
+        assert_eq!(stored(&KvLog::open(dir.path()).unwrap()), Some(49));
     }
 }

@@ -3,7 +3,7 @@
 //! The file's existence is the state, so damage to its content loses only the reason and the time.
 //! The functions block.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown, lchown};
 use std::path::Path;
@@ -47,7 +47,7 @@ pub(crate) fn read(dir: &Path) -> Result<Option<Maintenance>, StoreError> {
 pub(crate) fn write(dir: &Path, state: Option<&Maintenance>) -> Result<(), StoreError> {
     let path = dir.join(FILE);
     let written = state.map_or_else(|| remove(&path), |state| replace(dir, state));
-    let synced = written.and_then(|()| File::open(dir)?.sync_all());
+    let synced = written.and_then(|()| filesystem::sync_directory(dir));
     synced.map_err(failed("write", &path))
 }
 

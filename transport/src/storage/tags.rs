@@ -6,9 +6,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use convoke_core::member::{TAGS_BYTES_MAX, tags_fit};
+
 use super::health::DataFile;
 use super::{damaged, whole_file};
 use crate::error::StoreError;
+use crate::excerpt;
 
 const FILE: &str = DataFile::Tags.name();
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -57,20 +60,59 @@ impl StoredTags {
         apply(self.configured.clone(), &self.changes)
     }
 
-    /// Ignores the stored changes, and returns a warning that says why.
-    pub(crate) fn discard_as_too_large(&mut self) -> String {
-        self.changes.clear();
-        format!(
-            "the tags in {FILE} are ignored, because together with the configured tags they exceed the size limit: set them again"
-        )
+    /// The warning that a start with these configured tags would give about their size. Changes
+    /// nothing, and leaves an unusable file to the start. Blocks.
+    pub(crate) fn check(dir: &Path, configured: Tags) -> Option<String> {
+        let bytes = whole_file::read(&dir.join(FILE), FILE_BYTES_MAX).ok()??;
+        let mut tags = Self {
+            dir: None,
+            configured,
+            changes: serde_json::from_slice(&bytes).ok()?,
+        };
+        tags.trim()
     }
 
+    /// Leaves out the stored values that do not fit beside the configured tags, and returns a warning
+    /// that names them. No key returns to its configured value, because that could undo a drain.
+    pub(crate) fn trim(&mut self) -> Option<String> {
+        let mut values = Vec::new();
+        for (key, value) in &mut self.changes {
+            values.extend(value.take().map(|value| (key.clone(), value)));
+        }
+        // A replaced tag matters more than an added one.
+        values.sort_by_key(|(key, _)| !self.configured.contains_key(key));
+        let (mut tags, mut left_out) = (self.tags(), Vec::new());
+        for (key, value) in values {
+            tags.insert(key.clone(), value.clone());
+            if tags_fit(&tags) {
+                self.changes.insert(key, Some(value));
+                continue;
+            }
+            tags.remove(&key);
+            if !self.configured.contains_key(&key) {
+                self.changes.remove(&key);
+            }
+            left_out.push(key);
+        }
+        (!left_out.is_empty()).then(|| {
+            format!(
+                "these tags in {FILE} are left out, because with the configured tags they exceed the limit of {TAGS_BYTES_MAX} bytes: {}. Shorten or delete other tags, and set them again",
+                excerpt::quoted(&left_out.join(", "))
+            )
+        })
+    }
+
+    /// A key that is changed to its configured state follows the configuration again. The other keys
+    /// keep their changes, even those that the configuration matches for now.
     #[must_use]
     pub(crate) fn with(&self, changes: &Changes) -> Self {
         let mut next = self.clone();
-        next.changes.extend(changes.clone());
-        next.changes
-            .retain(|key, value| self.configured.get(key) != value.as_ref());
+        for (key, value) in changes {
+            match self.configured.get(key) == value.as_ref() {
+                true => next.changes.remove(key),
+                false => next.changes.insert(key.clone(), value.clone()),
+            };
+        }
         next
     }
 
@@ -93,7 +135,7 @@ impl StoredTags {
         let Some(dir) = &self.dir else {
             return Ok(());
         };
-        whole_file::replace(dir, FILE, &[&self.to_bytes(), b"\n"]).map(drop)
+        whole_file::replace(dir, FILE, [&self.to_bytes()[..], b"\n"]).map(drop)
     }
 
     fn to_bytes(&self) -> Vec<u8> {
@@ -122,5 +164,58 @@ pub(crate) fn fuzz(input: &[u8]) -> Option<Tags> {
     let written = stored(Changes::new()).with(&read.changes).to_bytes();
     let again = stored(serde_json::from_slice(&written).expect("a written file is valid"));
     assert_eq!(again.tags(), read.tags());
-    Some(read.tags())
+    let mut trimmed = read.clone();
+    assert_eq!(trimmed.trim().is_none(), tags_fit(&read.tags()));
+    let (kept, wanted) = (trimmed.tags(), read.tags());
+    assert!(tags_fit(&kept) && kept.iter().all(|it| wanted.get(it.0) == Some(it.1)));
+    Some(wanted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tags(pairs: &[(&str, &str)]) -> Tags {
+        let pairs = pairs.iter().map(|it| (it.0.into(), it.1.into()));
+        pairs.collect()
+    }
+
+    fn change(key: &str, value: Option<&str>) -> Changes {
+        [(key.into(), value.map(Into::into))].into()
+    }
+
+    #[test]
+    fn a_value_that_does_not_fit_is_left_out_and_never_reverts() {
+        let (long, pad) = ("v".repeat(100), "p".repeat(450));
+        let configured = tags(&[
+            ("pad", &pad),
+            ("role", "web"),
+            ("state", "up"),
+            ("zone", "a"),
+        ]);
+        let (mut stored, _) = StoredTags::open(None, configured).unwrap();
+        for (key, value) in [
+            ("build", Some(&*long)),
+            ("note", Some("1")),
+            ("role", None),
+            ("state", Some(&long)),
+            ("zone", Some("b")),
+        ] {
+            stored = stored.with(&change(key, value));
+        }
+        assert!(stored.trim().unwrap().contains("state, build"));
+        let expected = tags(&[("note", "1"), ("pad", &pad), ("zone", "b")]);
+        assert_eq!((stored.tags(), stored.trim()), (expected, None));
+    }
+
+    #[test]
+    fn a_deletion_outlasts_a_configuration_without_its_key() {
+        let web = tags(&[("role", "web")]);
+        let (stored, _) = StoredTags::open(None, web.clone()).unwrap();
+        let (stored, _) = stored.with(&change("role", None)).reconfigured(tags(&[]));
+        let (stored, _) = stored.with(&change("a", Some("1"))).reconfigured(web);
+        assert_eq!(stored.tags(), tags(&[("a", "1")]));
+        let restored = stored.with(&change("role", Some("web")));
+        assert_eq!(restored.changes, change("a", Some("1")));
+    }
 }

@@ -1,20 +1,25 @@
 //! Whole-file reads, and atomic replacement: write a new file, fsync, rename, fsync the directory.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{Read, Write};
+use std::io::{self, BufWriter, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use crate::error::{StoreError, failed};
+use crate::filesystem;
 
 /// Writes `parts` as the file `name` with mode 0600. Returns the open file, positioned at its end. Blocks.
-pub(crate) fn replace(dir: &Path, name: &str, parts: &[&[u8]]) -> Result<File, StoreError> {
+pub(crate) fn replace(
+    dir: &Path,
+    name: &str,
+    parts: impl IntoIterator<Item = impl AsRef<[u8]>>,
+) -> Result<File, StoreError> {
     let (path, beside) = (dir.join(name), dir.join(format!("{name}.new")));
     let write = || {
         let mut options = OpenOptions::new();
         options.write(true).create(true).truncate(true).mode(0o600);
-        let mut file = options.open(&beside)?;
-        parts.iter().try_for_each(|part| file.write_all(part))?;
+        let file = options.open(&beside)?;
+        write_parts(&file, parts)?;
         file.sync_all().map(|()| file)
     };
     let file = write().map_err(|cause| {
@@ -23,15 +28,24 @@ pub(crate) fn replace(dir: &Path, name: &str, parts: &[&[u8]]) -> Result<File, S
         failed("write", &beside)(cause)
     })?;
     fs::rename(&beside, &path).map_err(failed("replace", &path))?;
-    let synced = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(failed("write", dir))?;
+    filesystem::sync_directory(dir).map_err(failed("write", dir))?;
     Ok(file)
+}
+
+/// Writes `parts` at the file's position, small ones together. Blocks.
+pub(super) fn write_parts(
+    file: &File,
+    parts: impl IntoIterator<Item = impl AsRef<[u8]>>,
+) -> io::Result<()> {
+    let mut file = BufWriter::new(file);
+    (parts.into_iter()).try_for_each(|part| file.write_all(part.as_ref()))?;
+    file.flush()
 }
 
 /// Reads a whole file, or returns `None` if it does not exist.
 pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<Option<Vec<u8>>, StoreError> {
     let file = match File::open(path) {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         opened => opened.map_err(failed("read", path))?,
     };
     let mut bytes = Vec::new();

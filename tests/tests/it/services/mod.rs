@@ -2,6 +2,7 @@
 
 mod handlers;
 mod kv;
+mod memory;
 mod messaging;
 mod serf;
 mod storage;

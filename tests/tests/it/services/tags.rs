@@ -73,3 +73,48 @@ fn owners_prefer_the_local_zone_on_request_and_fall_back() {
     nodes[2].kill();
     wait_for_output(&nodes[0], &preferring, &a);
 }
+
+#[test]
+fn a_deleted_tag_stays_deleted_when_the_configuration_outgrows_the_limit() {
+    let fleet = Fleet::new();
+    let file = fleet.folder().join("c.toml");
+    let configure = |labels: usize| {
+        let labels = (0..labels).map(|n| format!("label{n:02}=vvvvvvvvvvv"));
+        let tags = Vec::from_iter(labels.chain(["role=web".into()]));
+        let (name, tags) = (fleet.name(1), json!(tags));
+        std::fs::write(&file, format!("[node]\nname = {name:?}\ntags = {tags}")).unwrap();
+    };
+    let path = file.to_str().unwrap();
+    let launch = fleet.launch(1).args(&["--config", path]);
+    configure(30);
+    launch
+        .run_to_end()
+        .expect_code(78)
+        .expect_complaint(&["512"]);
+    configure(20);
+    let mut node = launch.start();
+    output(
+        &node,
+        &["tags", "set", &format!("build={}", "b".repeat(95))],
+    );
+    output(&node, &["tags", "delete", "role"]);
+
+    configure(21);
+    let left_out = ["build", "left out", "512"];
+    (node.convoke(&["config", "check", path]).expect_code(0)).expect_complaint(&left_out);
+    node.reload();
+    node.wait_for_log(&["cannot apply node.tags", "512"]);
+    assert!(!output(&node, &["tags", "list"]).contains("role"));
+    // The second start reads the file that `tags set` rewrote.
+    for count in [21, 22] {
+        node.kill();
+        node.restart();
+        let tags = output(&node, &["tags", "list"]);
+        assert!(
+            !tags.contains("role") && tags.lines().count() == count,
+            "{tags}"
+        );
+        output(&node, &["tags", "set", "x=1"]);
+    }
+    node.wait_for_log(&left_out);
+}

@@ -120,7 +120,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
         fs::rename(&temporary, &path)
     };
     write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    File::open(directory)?.sync_all()
+    crate::filesystem::sync_directory(directory)
 }
 
 /// Excludes other processes that update files in the same directory, until the result is dropped.
