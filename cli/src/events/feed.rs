@@ -50,7 +50,7 @@ pub(crate) fn merged(
 ) -> BoxStream<'static, Item> {
     let mut seq = journal.position();
     let membership = stream::unfold(journal, |mut journal| async {
-        let event = EventObject::clone(&*journal.next().await?);
+        let event = journal.next().await?;
         Some((Item { event, query: None }, journal))
     });
     let mut streams = vec![membership.boxed()];

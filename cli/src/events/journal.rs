@@ -3,16 +3,20 @@
 //! One task appends the node's notices to a bounded log. Each reader follows it at its own pace,
 //! and resumes from the sequence number of the last event that it saw. A reader that has fallen
 //! behind the start of the log is told how many events it missed.
+//!
+//! A process counts on from its start time in microseconds. The numbers of two processes therefore
+//! do not overlap, and a number from another process is reported as a gap.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::SystemTime;
 
 use convoke::{Event, Notice, Received, Subscription};
 use convoke_core::NodeName;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::model::{EventObject, Forgotten, rfc3339};
+use crate::model::{Detail, EventObject, Forgotten, rfc3339};
 
 /// Events kept for readers that reconnect.
 const EVENTS_MAX: usize = 4096;
@@ -22,14 +26,17 @@ const FORGOTTEN_MAX: usize = 1024;
 /// The log, shared by the writer and its readers. It is not on the packet path, so a lock is
 /// acceptable.
 #[derive(Clone, Debug)]
-pub(crate) struct Journal {
+pub struct Journal {
+    /// The number before that of the first event.
+    origin: u64,
     log: Arc<Mutex<Log>>,
     latest: watch::Receiver<u64>,
 }
 
 #[derive(Debug, Default)]
 struct Log {
-    events: VecDeque<Arc<EventObject>>,
+    /// Each event's number and JSON. An [`EventObject`] takes six times the memory.
+    events: VecDeque<(u64, Arc<str>)>,
     forgotten: BTreeMap<NodeName, Forgotten>,
 }
 
@@ -38,30 +45,33 @@ struct Log {
 pub(crate) struct Reader {
     journal: Journal,
     last: u64,
+    /// Whether the reader has yet to be told that its position was not from this process.
+    is_foreign: bool,
 }
 
 impl Journal {
     /// Starts recording a node's notices. The task ends with the node.
-    pub(crate) fn keep(mut subscription: Subscription) -> (Self, JoinHandle<()>) {
-        let (journal, latest) = Self::new();
+    pub fn keep(mut subscription: Subscription) -> (Self, JoinHandle<()>) {
+        let started = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let (journal, latest) = Self::new(started.as_micros() as u64);
         let writer = journal.clone();
         let task = tokio::spawn(async move {
             while let Some(received) = subscription.next().await {
                 // Notices that this task misses leave a gap in the numbers, which readers then
                 // report.
                 if let Received::Notice(notice) = received {
-                    writer.write(&notice);
-                    latest.send_replace(notice.seq);
+                    latest.send_replace(writer.write(&notice));
                 }
             }
         });
         (journal, task)
     }
 
-    fn new() -> (Self, watch::Sender<u64>) {
-        let (sender, latest) = watch::channel(0);
+    fn new(origin: u64) -> (Self, watch::Sender<u64>) {
+        let (sender, latest) = watch::channel(origin);
         (
             Self {
+                origin,
                 log: Arc::default(),
                 latest,
             },
@@ -69,14 +79,16 @@ impl Journal {
         )
     }
 
-    /// A reader that starts after event `last`, or by default after the latest one. If `last` is
-    /// beyond the latest event, it dates from before a restart, and the reader gets every event.
+    /// A reader that starts after event `last`, or by default after the latest one. With 0, it gets
+    /// every event. With a number from another process, it gets `missed` and then every event.
     pub(crate) fn read_after(&self, last: Option<u64>) -> Reader {
         let latest = *self.latest.borrow();
-        let last = last.map_or(latest, |last| if last > latest { 0 } else { last });
+        let last = last.unwrap_or(latest);
+        let is_own = (self.origin..=latest).contains(&last);
         Reader {
             journal: self.clone(),
-            last,
+            last: if is_own { last } else { self.origin },
+            is_foreign: !is_own && last != 0,
         }
     }
 
@@ -85,13 +97,21 @@ impl Journal {
         self.lock().forgotten.values().cloned().collect()
     }
 
-    fn write(&self, notice: &Notice) {
+    /// Returns the event's number.
+    fn write(&self, notice: &Notice) -> u64 {
+        let seq = self.origin + notice.seq;
+        let event = EventObject {
+            seq,
+            ..EventObject::of(notice)
+        };
+        let json = serde_json::to_string(&event).expect("an event is plain data");
         let mut log = self.lock();
-        log.events.push_back(Arc::new(EventObject::of(notice)));
-        if log.events.len() > EVENTS_MAX {
+        if log.events.len() == EVENTS_MAX {
             log.events.pop_front();
         }
+        log.events.push_back((seq, json.into()));
         log.remember(notice);
+        seq
     }
 
     fn lock(&self) -> MutexGuard<'_, Log> {
@@ -134,7 +154,7 @@ impl Reader {
     /// The next event, or a report of missed ones. `None` once the node has stopped.
     ///
     /// Cancel safe.
-    pub(crate) async fn next(&mut self) -> Option<Arc<EventObject>> {
+    pub(crate) async fn next(&mut self) -> Option<EventObject> {
         loop {
             if let Some(event) = self.try_next() {
                 return Some(event);
@@ -148,17 +168,25 @@ impl Reader {
         }
     }
 
-    fn try_next(&mut self) -> Option<Arc<EventObject>> {
-        let log = self.journal.lock();
-        let next = log.events.partition_point(|event| event.seq <= self.last);
-        let event = log.events.get(next)?;
-        let missed = event.seq - self.last - 1;
-        if missed > 0 {
-            self.last = event.seq - 1;
-            return Some(Arc::new(EventObject::missed(self.last, missed)));
+    fn try_next(&mut self) -> Option<EventObject> {
+        if std::mem::take(&mut self.is_foreign) {
+            // Without a count, because the other process's events are unknown.
+            let missed = EventObject::unnumbered("missed", Detail::default());
+            let seq = self.last;
+            return Some(EventObject { seq, ..missed });
         }
-        self.last = event.seq;
-        Some(event.clone())
+        let (seq, json) = {
+            let log = self.journal.lock();
+            let next = log.events.partition_point(|(seq, _)| *seq <= self.last);
+            log.events.get(next)?.clone()
+        };
+        let missed = seq - self.last - 1;
+        if missed > 0 {
+            self.last = seq - 1;
+            return Some(EventObject::missed(self.last, missed));
+        }
+        self.last = seq;
+        Some(serde_json::from_str(&json).expect("an event reads as it was written"))
     }
 }
 
@@ -166,7 +194,9 @@ impl Reader {
 mod tests {
     use super::*;
     use convoke::MemberEvent;
-    use std::time::{Duration, SystemTime};
+    use std::time::Duration;
+
+    const ORIGIN: u64 = 1000;
 
     fn notice(seq: u64) -> Notice {
         let at = SystemTime::UNIX_EPOCH + Duration::from_secs(seq);
@@ -179,10 +209,9 @@ mod tests {
     }
 
     fn journal(seqs: impl IntoIterator<Item = u64>) -> (Journal, watch::Sender<u64>) {
-        let (journal, latest) = Journal::new();
+        let (journal, latest) = Journal::new(ORIGIN);
         for seq in seqs {
-            journal.write(&notice(seq));
-            latest.send_replace(seq);
+            latest.send_replace(journal.write(&notice(seq)));
         }
         (journal, latest)
     }
@@ -191,7 +220,7 @@ mod tests {
         let mut seen = Vec::new();
         for _ in 0..count {
             let event = reader.next().await.expect("the writer lives");
-            seen.push((event.seq, event.event.clone(), event.detail.count));
+            seen.push((event.seq - ORIGIN, event.event, event.detail.count));
         }
         seen
     }
@@ -200,7 +229,7 @@ mod tests {
     async fn a_reader_resumes_at_its_position() {
         let (journal, _latest) = journal(1..=5);
         let lost = || "quorum_lost".to_owned();
-        let found = seen(&mut journal.read_after(Some(3)), 2).await;
+        let found = seen(&mut journal.read_after(Some(ORIGIN + 3)), 2).await;
         assert_eq!(found, [(4, lost(), None), (5, lost(), None)]);
     }
 
@@ -208,8 +237,7 @@ mod tests {
     async fn a_new_reader_sees_what_happens_from_now_on() {
         let (journal, latest) = journal(1..=5);
         let mut reader = journal.read_after(None);
-        journal.write(&notice(6));
-        latest.send_replace(6);
+        latest.send_replace(journal.write(&notice(6)));
         assert_eq!(seen(&mut reader, 1).await[0].0, 6);
         drop(latest);
         assert_eq!(reader.next().await, None);
@@ -219,21 +247,29 @@ mod tests {
     async fn a_reader_that_was_away_too_long_is_told_how_many_it_missed() {
         let last = EVENTS_MAX as u64 + 10;
         let (journal, _latest) = journal(1..=last);
-        let mut reader = journal.read_after(Some(4));
+        let mut reader = journal.read_after(Some(ORIGIN + 4));
         assert_eq!(seen(&mut reader, 1).await, [(10, "missed".into(), Some(6))]);
         assert_eq!(seen(&mut reader, 1).await[0].0, 11);
         assert_eq!(journal.lock().events.len(), EVENTS_MAX);
     }
 
     #[tokio::test]
-    async fn a_reader_from_before_a_restart_sees_everything() {
+    async fn a_number_from_another_process_is_reported_before_the_replay() {
         let (journal, _latest) = journal(1..=2);
-        assert_eq!(seen(&mut journal.read_after(Some(900)), 2).await[1].0, 2);
+        let lost = |seq| (seq, "quorum_lost".to_owned(), None);
+        for foreign in [1, ORIGIN - 1, ORIGIN + 3, u64::MAX] {
+            let found = seen(&mut journal.read_after(Some(foreign)), 3).await;
+            assert_eq!(found, [(0, "missed".into(), None), lost(1), lost(2)]);
+        }
+        for start in [0, ORIGIN] {
+            let found = seen(&mut journal.read_after(Some(start)), 2).await;
+            assert_eq!(found, [lost(1), lost(2)]);
+        }
     }
 
     #[test]
     fn forgotten_members_are_remembered_within_a_limit() {
-        let (journal, _latest) = Journal::new();
+        let (journal, _latest) = Journal::new(ORIGIN);
         for number in 1..=FORGOTTEN_MAX as u64 + 1 {
             let name = format!("n{number}@127.0.0.1").parse().unwrap();
             let event = Event::MemberForgotten(MemberEvent {

@@ -476,7 +476,7 @@ fn the_control_socket_serves_the_api_to_its_owner_alone() {
     let request = "GET /v1/events HTTP/1.1\r\nLast-Event-ID: 0";
     let answer = http(&socket, request, |answer| answer.contains("member_joined"));
     assert!(
-        answer.contains("id: 1\n") && answer.contains("event: "),
+        answer.contains("\nid: ") && answer.contains("event: "),
         "{answer}"
     );
 }

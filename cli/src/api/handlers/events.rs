@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{Stream, StreamExt as _};
@@ -25,7 +25,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 /// Stream membership events, changes of leaders, user events and queries
 #[utoipa::path(get, path = "/v1/events",
     params(
-        ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained"),
+        ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained. An ID from another process gets `missed`, and then that replay"),
         ("filter" = Option<String>, Query, description = "Comma-separated: `*`, `membership` (the default), an event kind, `leader[:NAME]`, `user[:NAME]` or `query[:NAME]`"),
         ("reply" = Option<bool>, Query, description = "Give each query an `id`, and make its sender wait for `POST /v1/replies/{id}`. Needs the operator token"),
     ),
@@ -56,9 +56,10 @@ pub(in crate::api) async fn events(
         ));
     }
     let permit = service.streams.acquire(caller.role)?;
-    let last = headers
-        .get("last-event-id")
-        .and_then(|id| id.to_str().ok()?.parse().ok());
+    // An ID that is not a number is not from this process either.
+    let number = |id: &HeaderValue| id.to_str().ok()?.parse().ok();
+    let last = headers.get("last-event-id").filter(|id| !id.is_empty());
+    let last = last.map(|id| number(id).unwrap_or(u64::MAX));
     let holder = replies.then(|| service.held_queries.holder());
     let filter = filter.unwrap_or_else(EventFilter::membership);
     let queries = match replies {

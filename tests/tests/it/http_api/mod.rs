@@ -10,6 +10,7 @@ mod listening;
 mod listings;
 mod proxy;
 mod remote;
+mod resuming;
 mod routes;
 mod services;
 mod stalled;
