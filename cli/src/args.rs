@@ -30,7 +30,7 @@ pub(crate) use operate::{HealthArgs, LocalArgs, RemoteArgs, StopArgs};
 pub(crate) use run::RunArgs;
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{
-    CallArgs, EventArgs, KvCommand, MonitorArgs, OwnerArgs, QueryArgs, TagsCommand,
+    CallArgs, EventArgs, KeyFormat, KvCommand, MonitorArgs, OwnerArgs, QueryArgs, TagsCommand,
 };
 pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share, word};
 

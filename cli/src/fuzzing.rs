@@ -3,13 +3,13 @@
 use convoke_core::services::Record;
 
 pub use crate::config::fuzzing::{configuration, hocon};
-use crate::key_backup::{Backup, STATE_BYTES_MAX};
+use crate::key_backup::{Backup, Choices, STATE_BYTES_MAX};
 use crate::{escape, exit};
 
 /// Reads `input` as a file for `kv import`, both unchanged and converted to UTF-16. If `input` is a
 /// stored record, also reads the backup that a node would write for that record.
 pub fn key_backups(input: &[u8]) {
-    let read = |bytes: &[u8]| Backup::read(bytes, STATE_BYTES_MAX);
+    let read = |bytes: &[u8]| Backup::read(bytes, STATE_BYTES_MAX, &Choices::default());
     let backup = read(input).inspect_err(|error| {
         let message = escape::messages(&exit::describe(error));
         assert!(message.len() < 2000 && !message.contains(char::is_control));

@@ -3,20 +3,24 @@
 //!
 //! The whole file is checked before a key is written. It is parsed as a stream, and reading stops at
 //! the first limit that it exceeds, so memory is bounded by what the node could store.
+//!
+//! `value` is text in Convoke's format and base64 in Consul's. A file has one format, which the other
+//! fields of any entry show. Without such a field, it is Convoke's only if Consul would refuse it.
+
+mod entry;
 
 use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
 
-use anyhow::{Context as _, anyhow, ensure};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+use anyhow::{Context as _, anyhow, bail, ensure};
 use convoke::excerpt;
-use convoke::services::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
-use serde::{Deserialize, Deserializer};
+use convoke::services::VALUE_BYTES_MAX;
 
+use self::entry::FileEntry;
+use crate::args::KeyFormat;
 use crate::client::elements;
 use crate::encoding;
-use crate::model::services::KvEntry;
 
 /// The largest size limit that can be configured for the key-value state.
 pub(crate) const STATE_BYTES_MAX: usize = 256 << 20;
@@ -26,6 +30,18 @@ const FILE_BYTES_MAX: usize = 2 * STATE_BYTES_MAX;
 const ENTRY_BYTES_MAX: usize = 8 * VALUE_BYTES_MAX;
 /// Bytes that each entry adds to the size of the state, besides its key and value.
 const OVERHEAD_BYTES: usize = 128;
+/// How many namespaces a message names.
+const NAMESPACES_MAX: usize = 8;
+const FORMAT_FLAGS: &str =
+    "pass `--format consul` to decode the values, or `--format convoke` to store them as written";
+
+/// What the user has said about a file.
+#[derive(Debug, Default)]
+pub(crate) struct Choices {
+    pub(crate) format: Option<KeyFormat>,
+    /// The only Consul namespace to import.
+    pub(crate) namespace: Option<String>,
+}
 
 /// The content of a file.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -34,53 +50,43 @@ pub(crate) struct Backup {
     pub(crate) writes: Vec<(String, Vec<u8>)>,
     /// The number of node-owned keys.
     pub(crate) owned: usize,
-    /// The number of keys with nonzero Consul flags. Convoke has no equivalent of these flags.
-    pub(crate) flagged: usize,
-    bytes: usize,
-}
-
-#[derive(Deserialize)]
-#[serde(expecting = "struct KvEntry")]
-struct FileEntry {
-    #[serde(flatten)]
-    entry: KvEntry,
-    /// Only Consul writes this field. Its `value` is then base64, and may be null if empty.
-    #[serde(default, deserialize_with = "flags")]
-    flags: Option<u64>,
-}
-
-/// Reads a null as `Some(0)`, because the mere presence of the field shows that the file is Consul's.
-fn flags<'de, D: Deserializer<'de>>(field: D) -> Result<Option<u64>, D::Error> {
-    Ok(Some(Option::deserialize(field)?.unwrap_or(0)))
+    /// What the import drops or assumes.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl Backup {
     /// # Errors
-    /// If the input is malformed, or its keys would take more than `state_bytes_max`.
-    pub(crate) fn read(input: impl Read, state_bytes_max: usize) -> anyhow::Result<Self> {
-        let (mut backup, entry_bytes) = (Self::default(), Cell::new(0));
-        let json = Limited {
-            input: encoding::to_utf8(input)?,
-            file_bytes: 0,
-            entry_bytes: &entry_bytes,
+    /// If the input is malformed or ambiguous, or its keys would take more than `state_bytes_max`.
+    pub(crate) fn read(
+        input: impl Read,
+        state_bytes_max: usize,
+        choices: &Choices,
+    ) -> anyhow::Result<Self> {
+        let file = Entries::read(input, state_bytes_max, choices.namespace.as_deref())?;
+        let mut warnings = Vec::new();
+        let format = match choices.format {
+            Some(format) => format,
+            None => file.format(&mut warnings)?,
         };
-        let parsed = elements::for_each(json, |entry| {
-            entry_bytes.set(0);
-            let number = backup.writes.len() + backup.owned + 1;
-            (backup.add(entry)).with_context(|| format!("entry {number}"))?;
-            ensure!(
-                backup.bytes <= state_bytes_max,
-                "the file is too large: its first {number} entries exceed the limit of {state_bytes_max} bytes (kv.total_bytes_max)"
-            );
-            Ok(())
-        });
-        parsed.map_err(|error| match error.is_io() {
-            true => anyhow!(error),
-            false => anyhow!(error).context(
-                "it is not a backup or the output of `kv list --json` or `consul kv export`",
-            ),
-        })??;
-        Ok(backup)
+        file.check_keys(choices.namespace.as_deref(), &mut warnings)?;
+        let flagged = file.wanted.iter().filter(|it| it.1.has_flags()).count();
+        if flagged > 0 {
+            warnings.push(format!(
+                "Consul's flags have no equivalent, and were dropped from {flagged} keys"
+            ));
+        }
+        let (mut writes, mut size) = (Vec::new(), Size::new(state_bytes_max));
+        for (number, entry) in file.wanted {
+            let value = entry.decode(format);
+            let value = value.with_context(|| format!("entry {number}"))?;
+            size.add(number, &entry.key, value.len())?;
+            writes.push((entry.key, value));
+        }
+        Ok(Self {
+            writes,
+            owned: file.owned,
+            warnings,
+        })
     }
 
     /// # Errors
@@ -98,34 +104,154 @@ impl Backup {
             None => Ok(()),
         }
     }
+}
 
-    fn add(&mut self, FileEntry { entry, flags }: FileEntry) -> anyhow::Result<()> {
-        if entry.owner.is_some() {
-            self.owned += 1;
-            return Ok(());
-        }
-        let key = &entry.key;
-        ensure!(
-            (1..=KEY_BYTES_MAX).contains(&key.len()) && !key.contains(char::is_control),
-            "invalid key {:?}: use 1 to {KEY_BYTES_MAX} bytes of text without control characters",
-            excerpt::value(key)
-        );
-        let value = match flags {
-            None => entry.value().with_context(|| {
-                format!("the key {key:?} needs text in `value`, or base64 in `value_base64`")
-            })?,
-            Some(_) => STANDARD.decode(entry.value().unwrap_or_default()).with_context(|| {
-                format!("the key {key:?} has `flags`, as in Consul's export, so it needs base64 in `value`")
-            })?,
+/// A file whose values are not decoded yet. Entries are numbered from 1.
+#[derive(Default)]
+struct Entries {
+    wanted: Vec<(usize, FileEntry)>,
+    count: usize,
+    owned: usize,
+    /// The first entry with a field that only Convoke writes, and the same for Consul.
+    first_of_convoke: Option<usize>,
+    first_of_consul: Option<usize>,
+    namespaces: BTreeSet<String>,
+}
+
+impl Entries {
+    fn read(input: impl Read, bytes_max: usize, namespace: Option<&str>) -> anyhow::Result<Self> {
+        let (mut file, mut size, entry_bytes) =
+            (Self::default(), Size::new(bytes_max), Cell::new(0));
+        let json = Limited {
+            input: encoding::to_utf8(input)?,
+            file_bytes: 0,
+            entry_bytes: &entry_bytes,
         };
-        self.flagged += usize::from(flags.is_some_and(|flags| flags != 0));
+        let parsed = elements::for_each(json, |entry: FileEntry| {
+            entry_bytes.set(0);
+            let number = file.note(&entry);
+            if !entry.is_owned() && namespace.is_none_or(|it| it == entry.namespace()) {
+                entry.check().with_context(|| format!("entry {number}"))?;
+                size.add(number, &entry.key, entry.value_bytes_min())?;
+                file.wanted.push((number, entry));
+            }
+            anyhow::Ok(())
+        });
+        parsed.map_err(|error| match error.is_io() {
+            true => anyhow!(error),
+            false => anyhow!(error).context(
+                "it is not a backup or the output of `kv list --json` or `consul kv export`",
+            ),
+        })??;
+        Ok(file)
+    }
+
+    /// Records what an entry shows about the file, and returns its number.
+    fn note(&mut self, entry: &FileEntry) -> usize {
+        self.count += 1;
+        self.owned += usize::from(entry.is_owned());
+        if entry.has_fields_of(KeyFormat::Convoke) {
+            self.first_of_convoke.get_or_insert(self.count);
+        }
+        if entry.has_fields_of(KeyFormat::Consul) {
+            self.first_of_consul.get_or_insert(self.count);
+        }
+        if self.namespaces.len() < NAMESPACES_MAX {
+            self.namespaces.insert(excerpt::quoted(&entry.namespace()));
+        }
+        self.count
+    }
+
+    fn format(&self, warnings: &mut Vec<String>) -> anyhow::Result<KeyFormat> {
+        match (self.first_of_convoke, self.first_of_consul) {
+            (Some(_), None) => return Ok(KeyFormat::Convoke),
+            (None, Some(_)) => return Ok(KeyFormat::Consul),
+            (Some(convoke), Some(consul)) => bail!(
+                "entry {convoke} has Convoke's fields, and entry {consul} has Consul's: split the file, or {FORMAT_FLAGS}"
+            ),
+            (None, None) => {}
+        }
+        let decoded = (self.wanted.iter()).map(|it| (it.0, it.1.decode(KeyFormat::Consul).ok()));
+        let plain = decoded.clone().find(|(_, value)| value.is_none());
+        let mut encoded = decoded.filter_map(|(number, value)| Some((number, value?)));
+        let Some((plain, _)) = plain else {
+            ensure!(
+                encoded.all(|(_, value)| value.is_empty()),
+                "every value could be text or Consul's base64: {FORMAT_FLAGS}"
+            );
+            return Ok(KeyFormat::Convoke);
+        };
+        let is_text = |value: &[u8]| !value.is_empty() && str::from_utf8(value).is_ok();
+        if let Some((encoded, _)) = encoded.find(|(_, value)| is_text(value)) {
+            warnings.push(format!(
+                "entry {encoded} looks like Consul's base64, but entry {plain} does not, so all values were stored as written: pass --format to choose"
+            ));
+        }
+        Ok(KeyFormat::Convoke)
+    }
+
+    /// Checks that the chosen namespace exists, and that no key replaces that of another namespace.
+    fn check_keys(&self, chosen: Option<&str>, warnings: &mut Vec<String>) -> anyhow::Result<()> {
+        let namespaces = Vec::from_iter(self.namespaces.iter().map(String::as_str)).join(", ");
+        if let Some(chosen) = chosen.filter(|_| self.wanted.is_empty()) {
+            let chosen = excerpt::quoted(chosen);
+            bail!("no key is in the namespace {chosen}: the file has [{namespaces}]");
+        }
+        let (mut latest, mut replaced) = (BTreeMap::new(), Vec::new());
+        for (number, entry) in &self.wanted {
+            let Some((before, earlier)) = latest.insert(&entry.key, (number, entry)) else {
+                continue;
+            };
+            let (first, second) = (earlier.namespace(), entry.namespace());
+            ensure!(
+                first == second,
+                "entries {before} and {number} have the key {} in the Consul namespaces {} and {}, and Convoke has no namespaces: choose one with --namespace, or rename the keys",
+                excerpt::quoted(&entry.key),
+                excerpt::quoted(&first),
+                excerpt::quoted(&second),
+            );
+            replaced.push((before, number, &entry.key));
+        }
+        if let Some((before, number, key)) = replaced.first() {
+            warnings.push(format!(
+                "{} entries were replaced by later ones with the same key, such as {key:?} in entries {before} and {number}",
+                replaced.len()
+            ));
+        }
+        if chosen.is_none() && self.namespaces.len() > 1 {
+            warnings.push(format!(
+                "the keys of the Consul namespaces {namespaces} were imported together: --namespace imports one"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// The size that the entries so far would have in the state.
+struct Size {
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Size {
+    fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes: 0,
+            bytes_max,
+        }
+    }
+
+    fn add(&mut self, number: usize, key: &str, value_bytes: usize) -> anyhow::Result<()> {
         ensure!(
-            value.len() <= VALUE_BYTES_MAX,
-            "the value of {key:?} is too large: {} bytes, and the limit is {VALUE_BYTES_MAX}",
-            value.len()
+            value_bytes <= VALUE_BYTES_MAX,
+            "entry {number}: the value of {key:?} is too large: the limit is {VALUE_BYTES_MAX} bytes"
         );
-        self.bytes += key.len() + value.len() + OVERHEAD_BYTES;
-        self.writes.push((entry.key, value));
+        self.bytes += key.len() + value_bytes + OVERHEAD_BYTES;
+        ensure!(
+            self.bytes <= self.bytes_max,
+            "the file is too large: its first {number} entries exceed the limit of {} bytes (kv.total_bytes_max)",
+            self.bytes_max
+        );
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use convoke::services::KEY_BYTES_MAX;
 use convoke_core::NodeName;
 use convoke_core::services::check_name;
@@ -137,11 +137,26 @@ pub(crate) enum KvCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Write the cluster-wide keys of a join's backup, or of `kv list --json`
+    /// Write the cluster-wide keys of a join's backup, `kv list --json` or `consul kv export`
     Import {
         /// The JSON file, such as kv-backup-1.json in the data directory, or - for standard input
         file: PathBuf,
+        /// The file's format, if its fields do not show it
+        #[arg(long)]
+        format: Option<KeyFormat>,
+        /// Import only this Consul namespace, as NAME or PARTITION/NAME
+        #[arg(long, value_name = "NAME")]
+        namespace: Option<String>,
     },
+}
+
+/// How a file of keys holds its values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum KeyFormat {
+    /// `value` is text
+    Convoke,
+    /// `value` is base64
+    Consul,
 }
 
 #[derive(Clone, Debug, Args)]

@@ -15,7 +15,7 @@ use super::{Wanted, payload, print_json};
 use crate::args::KvCommand;
 use crate::client::{Client, Url};
 use crate::escape;
-use crate::key_backup::{Backup, STATE_BYTES_MAX};
+use crate::key_backup::{Backup, Choices, STATE_BYTES_MAX};
 use crate::logging::print_error;
 use crate::model::Details;
 use crate::model::services::{Accepted, KvConflict, KvEntry, KvEvent};
@@ -86,7 +86,11 @@ pub(super) async fn run(
                 .with("stale", stale.then_some(true));
             watch(&client, &url, json, out).await?;
         }
-        KvCommand::Import { file } => import(&client, &file, out).await?,
+        KvCommand::Import {
+            file,
+            format,
+            namespace,
+        } => import(&client, &file, &Choices { format, namespace }, out).await?,
     }
     Ok(())
 }
@@ -151,15 +155,20 @@ async fn watch(client: &Client, url: &Url, json: bool, out: &mut dyn Write) -> a
     Ok(())
 }
 
-async fn import(client: &Client, path: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
+async fn import(
+    client: &Client,
+    path: &Path,
+    choices: &Choices,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
     let node: Details = client.get("/v1/node").await?;
     let limit = node.kv_total_bytes_max.unwrap_or(STATE_BYTES_MAX);
     let backup = if path.as_os_str() == "-" {
-        Backup::read(io::stdin().lock(), limit).context("cannot import standard input")?
+        Backup::read(io::stdin().lock(), limit, choices).context("cannot import standard input")?
     } else {
         let shown = path.display();
         let file = File::open(path).with_context(|| format!("cannot open {shown}"))?;
-        Backup::read(file, limit).with_context(|| format!("cannot import {shown}"))?
+        Backup::read(file, limit, choices).with_context(|| format!("cannot import {shown}"))?
     };
     let checked = backup.check_values(node.kv_value_bytes_max.unwrap_or(usize::MAX));
     checked.context("nothing was imported")?;
@@ -168,11 +177,8 @@ async fn import(client: &Client, path: &Path, out: &mut dyn Write) -> anyhow::Re
         let written = write(client, &key, false, Some(value)).await;
         written.with_context(|| format!("stopped at {key:?}, after {done} of {total} keys"))?;
     }
-    if backup.flagged > 0 {
-        let keys = backup.flagged;
-        print_error(&format!(
-            "convoke: warning: Consul's flags have no equivalent, and were dropped from {keys} keys\n"
-        ));
+    for warning in &backup.warnings {
+        print_error(&format!("convoke: warning: {}\n", escape::line(warning)));
     }
     Ok(writeln!(
         out,

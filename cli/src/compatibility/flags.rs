@@ -65,6 +65,7 @@ const COMMANDS: &[&str] = &[
     "kv watch prefix --json",
     "kv conflicts --json",
     "kv import backup.json",
+    "kv import keys.json --namespace shop --format convoke|consul",
     "event deploy",
     "query load",
     "event deploy payload|-|-1",

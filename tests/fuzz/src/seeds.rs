@@ -99,6 +99,7 @@ fn key_backups() -> Vec<Vec<u8>> {
         marked.encode_utf16().flat_map(u16::to_le_bytes).collect(),
         marked.into(),
         br#"[{"key": "a\"]", "value_base64": "/wA=", "written_at": "", "x": [{}]}]"#.to_vec(),
+        br#"[{"key": "a", "value": "MQ=="}, {"key": "b", "flags": 1, "namespace": "n"}]"#.to_vec(),
     ];
     [files, super::stored::record_seeds()].concat()
 }

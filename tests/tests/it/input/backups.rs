@@ -9,9 +9,13 @@ use serde_json::json;
 use super::write;
 
 fn import(fleet: &Fleet, node: &Node, content: impl AsRef<[u8]>) -> Run {
+    import_with(fleet, node, content, &[])
+}
+
+fn import_with(fleet: &Fleet, node: &Node, content: impl AsRef<[u8]>, flags: &[&str]) -> Run {
     write(fleet, "keys.json", content);
     let file = fleet.folder().join("keys.json");
-    node.convoke(&["kv", "import", file.to_str().expect("UTF-8")])
+    node.convoke(&[&["kv", "import", file.to_str().expect("UTF-8")], flags].concat())
 }
 
 /// Writes `start` to the stdin of `kv import`, and then `repeated` until the command exits. Returns
@@ -191,4 +195,84 @@ fn an_export_of_consul_is_decoded() {
     refused
         .expect_code(1)
         .expect_complaint(&["entry 1", "Consul", "base64"]);
+}
+
+#[test]
+fn a_file_has_one_format_and_an_ambiguous_one_needs_the_flag() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let listed = || node.convoke(&["kv", "list"]).stdout;
+    let (a, b) = ("aGVsbG8sIHNob3A=", "MjUw");
+    let file = |mut first: serde_json::Value| {
+        (first["key"], first["value"]) = ("a".into(), a.into());
+        json!([{"key": "b", "value": b}, first]).to_string()
+    };
+    let (bare, mixed) = (file(json!({})), file(json!({"owner": null, "flags": 0})));
+    for ambiguous in [&bare, &mixed] {
+        import(&fleet, &node, ambiguous)
+            .expect_code(1)
+            .expect_complaint(&["--format consul", "--format convoke"]);
+    }
+    assert_eq!(listed(), "");
+
+    let (decoded, written) = (
+        "a = hello, shop\nb = 250\n",
+        &*format!("a = {a}\nb = {b}\n"),
+    );
+    let api =
+        json!([{"Key": "a", "Flags": 0, "Value": "aGVsbG8s\nIHNob3A="}, {"Key": "b", "Value": b}]);
+    for (text, flags, expected) in [
+        (&bare, &["--format", "consul"][..], decoded),
+        (&bare, &["--format", "convoke"], written),
+        (&file(json!({"flags": 0})), &[], decoded),
+        (&file(json!({"owner": null})), &[], written),
+        (&file(json!({"namespace": "default"})), &[], decoded),
+        (&mixed, &["--format", "convoke"], written),
+        (&api.to_string(), &[], decoded),
+    ] {
+        let imported = import_with(&fleet, &node, text, flags);
+        assert_eq!(imported.expect_code(0).stderr, "", "{text}");
+        assert_eq!(listed(), expected, "{text}");
+    }
+
+    let unpadded = json!([{"key": "a", "value": "MQ"}, {"key": "b", "value": b}]);
+    import(&fleet, &node, unpadded.to_string())
+        .expect_code(0)
+        .expect_complaint(&["entry 2 looks like", "entry 1 does not", "--format"]);
+    assert_eq!(listed(), "a = MQ\nb = MjUw\n");
+}
+
+#[test]
+fn no_entry_replaces_another_in_silence() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let listed = || node.convoke(&["kv", "list"]).stdout;
+    let export = json!([
+        {"key": "limit", "flags": 0, "value": "MQ=="},
+        {"key": "limit", "flags": 0, "value": "Mg==", "namespace": "shop"},
+        {"key": "limit", "flags": 0, "value": "Mw==", "namespace": "shop", "partition": "eu"},
+    ])
+    .to_string();
+    import(&fleet, &node, &export)
+        .expect_code(1)
+        .expect_complaint(&["entries 1 and 2", "limit", "default", "shop", "--namespace"]);
+    import_with(&fleet, &node, &export, &["--namespace", "shpo"])
+        .expect_code(1)
+        .expect_complaint(&["shpo", "eu/shop"]);
+    assert_eq!(listed(), "");
+    for (namespace, value) in [("default", 1), ("shop", 2), ("eu/shop", 3)] {
+        let imported = import_with(&fleet, &node, &export, &["--namespace", namespace]);
+        assert_eq!(imported.expect_code(0).stderr, "");
+        assert_eq!(listed(), format!("limit = {value}\n"));
+    }
+
+    let apart = json!([
+        {"key": "a", "value": "MQ==", "namespace": "one"},
+        {"key": "b", "value": "MQ==", "namespace": "two"},
+        {"key": "b", "value": "Mg==", "namespace": "two"},
+    ]);
+    import(&fleet, &node, apart.to_string())
+        .expect_code(0)
+        .expect_complaint(&["imported together", "entries 2 and 3"]);
+    assert_eq!(listed(), "a = 1\nb = 2\nlimit = 3\n");
 }
