@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use convoke::excerpt;
+use convoke::{BootstrapSeed, Host, excerpt};
 use convoke_core::name::{GOSSIP_PORT_BASE, HTTP_PORT_BASE};
 
 use self::source::{Open, Setting, Source, is_within};
@@ -19,6 +19,7 @@ use super::syntax::hocon::NULL;
 use super::value::{parse_duration, show_duration, unquote};
 use super::{Discovery, Origin, Parse, Raw, Settings, emqx, key, unused};
 use crate::escape;
+use crate::target::Target;
 
 /// How many sections outside `node` and `cluster` the report names.
 const SECTIONS_MAX: usize = 100;
@@ -73,6 +74,7 @@ pub(super) fn convert(document: &Document, open: Open) -> Result<Imported, Confi
         }
     }
     conversion.add_emqx_defaults();
+    conversion.note_emqx_name();
     conversion.note_emqx_conflicts();
     let mut imported = conversion.finish("EMQX");
     imported.skipped.extend(summarize(&source.other_sections));
@@ -145,6 +147,36 @@ impl Conversion {
                 self.values.entry(path).or_insert(default);
             }
         }
+    }
+
+    /// Adds a note if the node name is missing, or is on loopback while its peers are on other hosts.
+    /// EMQX often gets its real name from the environment.
+    fn note_emqx_name(&mut self) {
+        let (name, cluster) = (&self.settings.node.name, &self.settings.cluster);
+        let is_remote = |seed: &&Target| match seed.bootstrap_seed() {
+            BootstrapSeed::Name(name) => !is_loopback(&name.host()),
+            BootstrapSeed::Address(address) => !is_loopback(&Host::Ip(address.ip())),
+            _ => true,
+        };
+        let peers = match cluster.discovery {
+            Discovery::Manual => None,
+            Discovery::Static => (cluster.seeds.iter().find(is_remote))
+                .map(|seed| format!("the seed {seed} is elsewhere")),
+            _ => Some("discovery looks for nodes on other hosts".to_owned()),
+        };
+        let (origin, fault) = match (self.values.get("node.name"), peers) {
+            (None, _) => (
+                Origin::Default,
+                format!("is missing, so the node would be {name}"),
+            ),
+            (Some((_, origin)), Some(peers)) if is_loopback(&name.host()) => (
+                origin.clone(),
+                format!("{name} is on loopback, but {peers}"),
+            ),
+            _ => return,
+        };
+        let fix = "on each host, set it or CONVOKE_NODE_NAME to a name with that host's address. EMQX may get its name from EMQX_NODE__NAME or another file";
+        self.note(origin, "node.name", format!("{fault}: {fix}"));
     }
 
     /// Adds a note for each port or etcd prefix that would conflict if EMQX keeps running beside Convoke.
@@ -250,6 +282,15 @@ fn translate(path: &str, raw: &Raw) -> Raw {
         ("cluster.discovery", "singleton", _) => "manual".into(),
         _ => text.into(),
     })
+}
+
+fn is_loopback(host: &Host) -> bool {
+    match host {
+        Host::Ip(ip) => ip.to_canonical().is_loopback(),
+        Host::Domain(domain) => {
+            domain == "localhost.localdomain" || domain.rsplit('.').next() == Some("localhost")
+        }
+    }
 }
 
 fn has_placeholder(raw: &Raw) -> bool {

@@ -87,6 +87,43 @@ fn ports_that_emqx_needs_are_named_with_the_key_that_frees_them() {
 }
 
 #[test]
+fn a_node_name_that_other_hosts_cannot_use_is_reported() {
+    let seeds = |seeds| format!("cluster.discovery = static\ncluster.static.seeds = [{seeds}]");
+    let (remote, local) = (
+        seeds(r#""emqx@127.0.0.1", "emqx@192.0.2.2""#),
+        seeds(r#""emqx@127.0.0.1", "emqx2@localhost""#),
+    );
+    let (manual, dns) = (
+        "cluster.name = shop",
+        "cluster.discovery = dns\ncluster.dns.name = shop.example",
+    );
+    let missing = Some("node.name: is missing");
+    let elsewhere = Some("on loopback, but the seed emqx@192.0.2.2 is elsewhere");
+    for (name, cluster, note) in [
+        ("null", &*remote, missing),
+        ("null", manual, missing),
+        (r#""${NAME}""#, &remote, missing),
+        (r#""emqx@127.0.0.1""#, &remote, elsewhere),
+        (r#""emqx@localhost""#, &remote, elsewhere),
+        (r#""emqx@::1""#, &remote, elsewhere),
+        (
+            r#""emqx@127.0.0.1""#,
+            dns,
+            Some("on loopback, but discovery"),
+        ),
+        (r#""emqx@127.0.0.1""#, &local, None),
+        (r#""emqx@127.0.0.1""#, manual, None),
+        (r#""emqx@192.0.2.1""#, &remote, None),
+    ] {
+        let imported = import(&format!("node.name = {name}\n{cluster}"));
+        let has_fix = imported.expect_code(0).stderr.contains("CONVOKE_NODE_NAME");
+        assert_eq!(has_fix, note.is_some(), "{name}, {cluster}: {imported:?}");
+        imported.expect_complaint(note.as_slice());
+    }
+    import(&remote).expect_complaint(&["node.name: is missing"]);
+}
+
+#[test]
 fn seed_lists_are_read_in_every_form() {
     for seeds in [
         "a@h,b@h",
