@@ -99,8 +99,13 @@ pub(crate) fn control_socket(name: &NodeName, data_dir: &Path, run_dir: &Path) -
     let beside = data_dir.join("control.sock");
     match beside.as_os_str().len() <= SOCKET_PATH_BYTES_MAX {
         true => beside,
-        false => run_dir.join(format!("{}.sock", name.id())),
+        false => runtime_socket(name, run_dir),
     }
+}
+
+/// The path of a control socket that cannot be in the data directory.
+pub(crate) fn runtime_socket(name: &NodeName, run_dir: &Path) -> PathBuf {
+    run_dir.join(format!("{}.sock", name.id()))
 }
 
 #[cfg(test)]

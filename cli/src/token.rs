@@ -159,7 +159,9 @@ fn read_regular(path: &Path) -> anyhow::Result<Token> {
     let is_shared = |of: std::fs::Metadata| of.permissions().mode() & 0o002 != 0;
     ensure!(
         !path.metadata().is_ok_and(is_shared),
-        "all users can write the token file {0}: run `chmod 600 {0}`",
+        "all users can write the token file {0}: run `chmod 600 {0}`. If its file system \
+         ignores modes, as some shares do, mount it without write access for others, or set \
+         http.token_file, http.read_token_file and http.service_token_file to files elsewhere",
         path.display()
     );
     Token::read(path)

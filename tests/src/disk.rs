@@ -13,12 +13,14 @@ use tempfile::TempDir;
 use crate::fleet::Launch;
 use crate::program::run;
 
-/// The file `CONDITION` holds the delay of a flush in milliseconds, or -1 for an I/O error. The
-/// path of each flushed file is appended to `FLUSHED`.
+/// The file `CONDITION` holds the delay of a flush in milliseconds, -1 for an I/O error, or -2 for
+/// a share. The path of each flushed file is appended to `FLUSHED`.
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <errno.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -45,8 +47,15 @@ static int flush(long call, int fd) {
     long ms;
     record(fd);
     for (long waited = 0; waited < (ms = delay_ms()); waited += 20) usleep(20000);
-    if (ms >= 0) return syscall(call, fd);
-    errno = EIO;
+    struct stat file;
+    if (ms >= 0 || (ms == -2 && !fstat(fd, &file) && !S_ISDIR(file.st_mode))) return syscall(call, fd);
+    errno = ms == -2 ? EINVAL : EIO;
+    return -1;
+}
+
+int bind(int fd, const char *address, unsigned length) {
+    if (!memmem(address, length, "/control.sock", 13) || delay_ms() != -2) return syscall(SYS_bind, fd, address, length);
+    errno = EPERM;
     return -1;
 }
 
@@ -94,6 +103,11 @@ impl Disk {
     /// Fails every flush with an I/O error.
     pub fn fail(&self) {
         self.set("-1");
+    }
+
+    /// Acts like a network share, which can neither flush a directory nor hold `control.sock`.
+    pub fn share(&self) {
+        self.set("-2");
     }
 
     /// Lets flushes complete normally, including those that are waiting.

@@ -19,7 +19,7 @@ use super::routes;
 use super::service::Service;
 use crate::exit::{Code, Exit};
 use crate::model::Details;
-use crate::paths::{Places, control_socket};
+use crate::paths::{Places, control_socket, runtime_socket};
 use crate::registry::{Entry, REPAIR_INTERVAL, Registration, Registry};
 
 /// Lets a cleanup job finish with a directory before files reappear in it.
@@ -53,17 +53,24 @@ impl ControlSocket {
             let usable = fallbacks.find(|it| Registry::new(it.clone()).prepare().is_ok());
             run_dir = usable.ok_or_else(|| failed("use the directory", &run_dir, error))?;
         }
+        let mut socket = absolute(control_socket(&node.name, &node.data_dir, &run_dir))?;
+        let mut bound = bind(&socket);
+        if bound.is_err() {
+            // Some shares cannot hold a socket.
+            socket = absolute(runtime_socket(&node.name, &run_dir))?;
+            bound = bind(&socket);
+        }
+        let listener = bound.map_err(|error| failed("open the control socket", &socket, error))?;
         let entry = Entry {
             name: node.name.clone(),
             pid: node.pid,
-            socket: absolute(control_socket(&node.name, &node.data_dir, &run_dir))?,
+            socket,
             data_dir: absolute(&node.data_dir)?,
             gossip: node.gossip,
         };
         let registry = Registry::new(run_dir.clone());
         Ok(Self {
-            listener: bind(&entry.socket)
-                .map_err(|error| failed("open the control socket", &entry.socket, error))?,
+            listener,
             registration: registry
                 .register(entry)
                 .map_err(|error| failed("register this node in", &run_dir, error))?,

@@ -1,10 +1,12 @@
 //! Disks that hang or fail, and damaged files in the data directory.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::Stdio;
 
 use convoke_tests::{Disk, Fleet, Node, eventually};
 
-use super::{cluster, json, output, wait_for_output};
+use super::{Background, cluster, json, output, wait_for_output};
 
 /// Waits until `health` and `cluster status` report a storage problem with `file`. With `None`,
 /// waits until the node is ready and has no such problem.
@@ -161,4 +163,59 @@ fn the_parents_of_a_new_data_directory_are_synced_before_its_files() {
         flushed[..3],
         [root.join("new"), root, dir.join("state.json.new")]
     );
+}
+
+#[test]
+fn a_share_without_sockets_or_directory_flushes_keeps_the_keys() {
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    disk.share();
+    let launch = fleet.launch(1).on_disk(&disk);
+    for (command, expected) in [
+        (&["put", "k", "v"][..], "Stored k.\n"),
+        (&["get", "k"], "v"),
+    ] {
+        let output = fleet.folder().join("agent.log");
+        let log = fs::File::create(&output).unwrap();
+        let mut start = launch.start_command();
+        let child = start.stdout(Stdio::null()).stderr(log).spawn().unwrap();
+        let agent = Background { child, output };
+        eventually("the node is ready", || {
+            match fleet.convoke(&["health"]).code {
+                Some(0) => Ok(()),
+                _ => Err(fs::read_to_string(&agent.output).unwrap()),
+            }
+        });
+        let run = fleet.convoke(&[&["kv"], command].concat());
+        assert_eq!(run.expect_code(0).stdout, expected);
+        assert!(!launch.data_dir().join("control.sock").exists());
+    }
+}
+
+#[test]
+fn the_advice_for_tokens_that_stay_world_writable_restores_http() {
+    let fleet = Fleet::new();
+    let mut node = fleet.start(1);
+    output(&node, &["kv", "put", "k", "v"]);
+    node.terminate();
+    let moved = fleet.folder().join("moved dir");
+    fs::rename(node.data_dir(), &moved).unwrap();
+    for file in ["http.token", "http.read-token", "http.service-token"] {
+        fs::set_permissions(moved.join(file), fs::Permissions::from_mode(0o777)).unwrap();
+    }
+    node.restart_as(|launch| launch.env("CONVOKE_NODE_DATA_DIR", moved.to_str().unwrap()));
+    let keys = [
+        "http.token_file",
+        "http.read_token_file",
+        "http.service_token_file",
+    ];
+    node.wait_for_log(&[&["HTTP is off", "ignores modes"][..], &keys].concat());
+    node.terminate();
+    let settings = keys.map(|key| {
+        let file = fleet.folder().join(key).display().to_string();
+        (fleet.convoke(&["secret", "generate", "--token", "--out", &file])).expect_code(0);
+        format!("--set={key}={file}")
+    });
+    node.restart_as(|launch| launch.args(&settings.each_ref().map(String::as_str)));
+    assert!(node.api().json("/v1/node").unwrap()["http"].is_string());
+    wait_for_output(&node, &["kv", "get", "k"], "v");
 }
