@@ -236,11 +236,17 @@ impl Timers {
     /// The next wake-up. There is no slack while a detection timer is pending, because a local
     /// pause is measured by how late the wake-up is.
     pub(crate) fn next(&self) -> Option<Instant> {
-        let may_wait = |timer: Timer| timer.is_deferrable() && self.others.detecting == 0;
-        self.candidates().fold(None, |next, (at, timer)| {
-            let latest = if may_wait(timer) { at + SLACK } else { at };
-            Some(next.map_or(latest, |next| latest.min(next)))
-        })
+        // This runs after every input. Comparing instants instead of options avoids most branches.
+        const NEVER: Instant = Instant::from_micros(u64::MAX);
+        let earliest = |is_deferrable: bool| {
+            let slots = self.slots.iter().zip(Timer::SINGLE);
+            let slots = slots.filter(|(_, timer)| timer.is_deferrable() == is_deferrable);
+            slots.fold(NEVER, |next, (at, _)| next.min(at.unwrap_or(NEVER)))
+        };
+        let slack = SLACK * u32::from(self.others.detecting == 0);
+        let queued = self.others.order.first().map_or(NEVER, |&(at, _)| at);
+        let next = earliest(false).min(earliest(true) + slack).min(queued);
+        (next != NEVER).then_some(next)
     }
 
     /// Takes a due deferrable timer. Returns `None` if a regular wake-up is due, because queued
