@@ -267,7 +267,11 @@ impl Engine {
         }
         let cx = &mut self.shared.at(now);
         match request.purpose {
-            Purpose::Leave if direct => self.lifecycle.on_leave_ack(cx, id),
+            Purpose::Leave if direct => {
+                if self.lifecycle.on_leave_ack(cx, id) {
+                    self.vote(now, |voting, fleet| voting.on_leave_known(fleet, id));
+                }
+            }
             Purpose::NameCheck => self.lifecycle.on_name_check_ack(cx, from),
             _ => {
                 let decisions = self.detector.on_ack(cx, id, request, ack);

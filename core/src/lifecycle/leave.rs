@@ -51,11 +51,12 @@ impl Leaving {
         }
     }
 
-    pub(super) fn on_ack(&mut self, cx: &mut Context<'_>, from: NodeId) {
-        self.acked.insert(from);
+    pub(super) fn on_ack(&mut self, cx: &mut Context<'_>, from: NodeId) -> bool {
+        let is_first = self.acked.insert(from);
         if self.acked.len() >= self.acks_needed {
             cx.timers.set(Timer::Leave, cx.now);
         }
+        is_first
     }
 
     /// Sends the leave message to one random member per missing ack.

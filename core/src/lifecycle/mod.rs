@@ -488,9 +488,11 @@ impl Lifecycle {
         self.phase = Phase::Leaving(Leaving::begin(cx, departure, neighbors));
     }
 
-    pub(crate) fn on_leave_ack(&mut self, cx: &mut Context<'_>, from: NodeId) {
-        if let Phase::Leaving(leaving) = &mut self.phase {
-            leaving.on_ack(cx, from);
+    /// Returns whether it is the member's first acknowledgment.
+    pub(crate) fn on_leave_ack(&mut self, cx: &mut Context<'_>, from: NodeId) -> bool {
+        match &mut self.phase {
+            Phase::Leaving(leaving) => leaving.on_ack(cx, from),
+            _ => false,
         }
     }
 

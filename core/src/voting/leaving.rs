@@ -50,6 +50,14 @@ impl Leaving {
         (self.neighbors, self.retry_at) = (None, now);
     }
 
+    /// Discards an answer that a neighbor may have given before it knew of the leave.
+    pub(super) fn ask_again(&mut self, now: Instant, id: NodeId) {
+        if self.answers.get(&id) == Some(&false) {
+            self.answers.remove(&id);
+            self.retry_at = now;
+        }
+    }
+
     /// The query to send now, and to whom.
     pub(super) fn retry(&mut self, now: Instant, neighbors: &[NodeId]) -> (Body, Vec<NodeId>) {
         (self.neighbors, self.retry_at) = (Some(neighbors.to_vec()), now + RETRY_INTERVAL);

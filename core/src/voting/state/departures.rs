@@ -25,6 +25,13 @@ impl VotingState {
         self.leaving = Some(Leaving::new(fleet.now, self.rng.u64(..)));
     }
 
+    /// A member has acknowledged the leave, and so starts no more votes that seat this node.
+    pub(crate) fn on_leave_known(&mut self, fleet: Fleet<'_>, by: NodeId) {
+        if let Some(leaving) = &mut self.leaving {
+            leaving.ask_again(fleet.now, by);
+        }
+    }
+
     /// The node granted a join. The joiner appears in the member list a little later.
     pub(crate) fn on_granted(&mut self, fleet: Fleet<'_>) {
         self.joiner_due = fleet.now + fleet.config.leave_linger;

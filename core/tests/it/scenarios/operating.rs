@@ -1,5 +1,7 @@
 //! Quorum under routine operations: stops, restarts, failing disks and removals.
 
+use std::time::Duration;
+
 use convoke_core::config::{QuorumRule, SplitBrain};
 use convoke_core::sim::Disk;
 use convoke_core::voting::{QuorumStatus, Removal, UnsafeStop};
@@ -92,10 +94,37 @@ fn the_only_voter_may_stop_at_any_moment_after_it_granted_a_join() {
         let mut world = seeded::new(micros);
         world.add_many(2);
         world.begin_join(1, 0);
-        world.run_for(std::time::Duration::from_micros(micros));
+        world.run_for(Duration::from_micros(micros));
         world.shut_down(0);
         world.run_for(s(30));
         assert_eq!(with_quorum(&world), [1], "after {micros} µs");
+    }
+}
+
+/// The seed may be storing the vote that seats the joiner, and any one packet may be lost.
+#[test]
+fn a_joiner_may_stop_at_any_moment() {
+    for seed in 0..600 {
+        let (mut rng, mut world) = (seeded::rng(seed), seeded::new(seed));
+        world.add_many(2);
+        let write = rng.choice([2, 20, 70]).unwrap();
+        world.set_disk(0, Disk::Slow(ms(write)));
+        world.join(1, 0).unwrap();
+        world.run_for(ms(rng.u64(..30 + 2 * write)));
+        // Only the packets that the leave begins with are at risk.
+        world.network.loss = rng.choice([0.0, 0.4]).unwrap();
+        let stop = world.tell(1, |engine, now| engine.leave(now, Departure::Shutdown));
+        stop.unwrap();
+        world.run_for(Duration::from_micros(1));
+        world.network.loss = 0.0;
+        let has_ended = |world: &World| {
+            let mut signals = world.nodes[1].signals.iter();
+            signals.any(|(_, signal)| *signal == convoke_core::Signal::LeaveEnded)
+        };
+        world.run_until(s(2), has_ended).expect("the leave ends");
+        world.kill(1);
+        world.run_for(s(15));
+        assert_eq!(with_quorum(&world), [0], "seed {seed}");
     }
 }
 
