@@ -31,9 +31,15 @@ impl Clocks {
 
     /// Whether the local clock is ahead of all others that the node has seen, if it has seen any.
     pub(super) fn is_local_ahead(&self, fleet: Fleet<'_>) -> bool {
+        self.supported(fleet) < fleet.now
+    }
+
+    /// The local clock, or the latest of the others if the local one is ahead of them all.
+    pub(super) fn supported(&self, fleet: Fleet<'_>) -> Instant {
         let others = self.0.iter().filter(|&(&id, _)| id != fleet.me());
-        let latest = others.map(|(_, &(reading, arrived))| reading + fleet.now.since(arrived));
-        latest.max().is_some_and(|it| it + SKEW_MAX < fleet.now)
+        let clocks = others.map(|(_, &(reading, arrived))| reading + fleet.now.since(arrived));
+        let latest = clocks.max().filter(|&it| it + SKEW_MAX < fleet.now);
+        latest.unwrap_or(fleet.now)
     }
 
     /// The median of the other clocks and the local clock. Of two middle ones it is the earlier, because a

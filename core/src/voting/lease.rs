@@ -44,7 +44,7 @@ pub(super) use campaign::{Campaign, Circumstances, recipients};
 pub(super) use consents::{Consent, Consents};
 pub use floor::TOKEN_FLOOR_MAX;
 pub(super) use floor::{
-    DERIVED_FLOOR_MAX, Demands, SKEW_MAX, age_if_ahead, clock_floor, clock_seconds, recovery_floor,
+    DERIVED_FLOOR_MAX, Demands, SKEW_MAX, age_if_ahead, clock_floor, clock_seconds, parting_floor,
 };
 pub(super) use grantor::Grantor;
 pub(super) use ledger::Ledger;

@@ -216,11 +216,11 @@ impl VoteRecord {
         }
     }
 
-    /// The ledger that `me` starts with in its next cluster.
-    pub(super) fn ledger_to_move(&self, me: &NodeName) -> Ledger {
+    /// The ledger that `me` starts with in its next cluster. `floor` bounds the tokens of this one.
+    pub(super) fn ledger_to_move(&self, me: &NodeName, floor: u64) -> Ledger {
         let mut ledger = self.ledger.held_by(me);
         if self.ledger.is_used() {
-            ledger.raise_floor(self.version().tokens().end);
+            ledger.raise_floor(floor);
         }
         ledger
     }
@@ -229,13 +229,6 @@ impl VoteRecord {
     pub(super) fn adopt(&mut self, set: Arc<VoterSet>) -> bool {
         let newer = set.version > self.version();
         if newer {
-            // In a merge, other voters of the old history may have given tokens that this node has
-            // not seen.
-            let version = self.version();
-            let may_have_tokens = version.epoch > 0 || self.ledger.is_used();
-            if set.version.founded != version.founded && may_have_tokens {
-                self.ledger.leave_history(version.tokens().end);
-            }
             (self.generation, self.basis) = (set.version.generation, Basis::Voters(set));
             (self.promised, self.accepted) = Default::default();
             self.ledger.forget_tokens();

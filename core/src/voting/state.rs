@@ -362,12 +362,16 @@ impl VotingState {
         if let Some((set, seat)) = seated {
             self.tally.count(fleet, seat, &set.voters[seat]);
         }
+        let is_voter = seated.is_some();
+        if is_voter {
+            self.on_voter_changed(fleet, id);
+        }
         if let Some(leaving) = self.leaving.as_mut().filter(|_| fleet.is_healthy(id)) {
             leaving.on_member_added(fleet.now);
         }
         self.review_soon(
             fleet,
-            seated.is_some() && fleet.state(id) == Some(State::Left),
+            is_voter && fleet.state(id) == Some(State::Left),
         );
     }
 

@@ -37,21 +37,21 @@ pub(in crate::voting) fn clock_seconds(now: Instant) -> Option<u64> {
 
 /// A bound on the tokens that the history of `record` can have given until `now`.
 pub(in crate::voting) fn clock_floor(record: &VoteRecord, now: Instant) -> u64 {
-    floor_after(record.earlier().last, record, now)
-}
-
-/// The same, even if other voters have gone on to use their whole range.
-pub(in crate::voting) fn recovery_floor(record: &VoteRecord, now: Instant) -> u64 {
-    let tokens = record.version().tokens();
-    floor_after(tokens.start, record, now).max(tokens.end)
-}
-
-fn floor_after(last: u64, record: &VoteRecord, now: Instant) -> u64 {
     // The tokens may be ahead of the clock, as after an operator has raised them.
     let age = record.set().and_then(|_| age(record, now)).unwrap_or(0);
-    let by_age = (last / TOKENS_PER_SET + age).saturating_mul(TOKENS_PER_SET);
+    let by_age = (record.earlier().last / TOKENS_PER_SET + age).saturating_mul(TOKENS_PER_SET);
     let by_clock = clock_seconds(now).unwrap_or(0) * TOKENS_PER_SET;
     by_clock.max(by_age.min(DERIVED_FLOOR_MAX))
+}
+
+/// The same for voters that this node parts from, and that may have given tokens a moment ago. It is
+/// at most a second ahead of the clock or of the known tokens, wherever votes have put the range.
+pub(in crate::voting) fn parting_floor(record: &VoteRecord, now: Instant) -> u64 {
+    let in_range = record.version().tokens().start;
+    let highest = record.ledger().highest_token().unwrap_or(in_range);
+    let known = highest.max(record.earlier().last) / TOKENS_PER_SET;
+    let next_second = known.max(clock_seconds(now).unwrap_or(0)) + 1;
+    clock_floor(record, now).max(next_second.saturating_mul(TOKENS_PER_SET))
 }
 
 /// The age of the voter set in seconds, if its tokens began ahead of the clock. Nodes must agree on

@@ -116,7 +116,7 @@ pub(crate) struct Handover {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) struct Earlier {
     /// No voter consents to a token up to this. It is where the last vote that skipped epochs left
-    /// the range.
+    /// the range, or a floor that a node has brought from another history since.
     pub(in crate::voting) floor: u64,
     /// No earlier set gave a higher token. Voters may know different bounds.
     pub(in crate::voting) last: u64,

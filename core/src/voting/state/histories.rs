@@ -106,6 +106,9 @@ impl VotingState {
         // like receiving it late.
         let is_bystander =
             same_history && !self.record.may_seat(fleet.me()) && set.seat(fleet.me()).is_none();
+        if !same_history && set.version > self.record.version() {
+            self.on_merging(fleet);
+        }
         if !self.record.adopt(set) {
             return;
         }

@@ -41,6 +41,9 @@ impl VotingState {
             self.spread
                 .on_told(voters.filter(|&id| fleet.is_healthy(id)));
         }
+        if matches!(&body, Body::Chosen(set) if set.version == before) {
+            self.on_chosen_again(handover);
+        }
         if self.disks.merge(fleet, &packet.disks) {
             self.on_disks_changed(fleet);
         }

@@ -171,7 +171,7 @@ impl VotingState {
                     self.outcome.confirmed |= !self.has_voters();
                     let base = self.record.set().cloned();
                     // The leases came with the acceptances.
-                    let handover = Handover::of_tokens(self.tokens_before(set.version));
+                    let handover = Handover::of_tokens(self.tokens_before(fleet, set.version));
                     self.adopt(fleet, set.clone(), true, Some(&handover));
                     let told = told
                         .into_iter()

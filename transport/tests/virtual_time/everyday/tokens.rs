@@ -1,13 +1,17 @@
-//! Fencing tokens through a quick rebuild, and beside one wrong clock.
+//! Fencing tokens through a quick rebuild or restore, and beside one wrong clock.
 
+use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use convoke::Node;
 use convoke::testing::{Cluster, Host};
+use fastrand::Rng;
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::{PATIENCE, Setup, token};
-use crate::common::secs;
+use crate::common::{address, secs};
 
 const YEAR: Duration = secs(365 * 24 * 3600);
 /// The tokens of one hour.
@@ -75,6 +79,82 @@ async fn tokens_rise_through_a_quick_rebuild_after_a_lost_disk_or_beside_a_wrong
         start(&cluster).await;
         let after = token(&cluster[0]).await;
         assert!(after > before, "{loses_disk}: {before}, then {after}");
+    }
+}
+
+/// The content of every file in the data directories.
+fn back_up(cluster: &Cluster) -> Vec<(PathBuf, Vec<u8>)> {
+    let directories = (cluster.hosts().iter()).map(|host| host.options().data_dir.unwrap());
+    let files = directories.flat_map(|directory| fs::read_dir(directory).unwrap());
+    let paths = files.map(|file| file.unwrap().path());
+    paths
+        .map(|it| (it.clone(), fs::read(it).unwrap()))
+        .collect()
+}
+
+async fn leave_and_join(host: &Host, seed: &Host) {
+    host.node().leave().await.unwrap();
+    sleep(secs(1)).await;
+    let seed = address(&seed.node());
+    host.node().join(&seed).await.unwrap();
+}
+
+/// Loses two of three hosts, removes them on `survivor`, and replaces them.
+async fn recover(cluster: &Cluster, survivor: &Host) {
+    let others = (cluster.hosts().iter()).filter(|host| host.name() != survivor.name());
+    join_all(others.clone().map(Host::kill)).await;
+    let node = survivor.node();
+    let has_no_quorum = |node: &Node| !node.view().quorum();
+    (cluster.wait_for(PATIENCE, has_no_quorum).await).unwrap();
+    for host in others {
+        node.force_leave(&host.name()).await.unwrap();
+        host.erase();
+    }
+    token(survivor).await;
+    for host in cluster.hosts().iter().filter(|it| it.running().is_none()) {
+        let seed = address(&node);
+        // Discovery may have admitted the node already.
+        let _ = host.start().await.unwrap().join(&seed).await;
+    }
+}
+
+/// The restarts put the range most of a minute ahead of the clock. No later operation may move the
+/// tokens there, or a cluster that has lost its history would give lower ones.
+#[tokio::test(start_paused = true)]
+async fn tokens_rise_through_a_quick_restore_or_rebuild_whatever_came_before() {
+    for seed in 0..16 {
+        let (mut rng, cluster) = (Rng::with_seed(seed), Setup::Seeds.running(3).await);
+        let mut tokens = vec![token(&cluster[0]).await];
+        for host in cluster.hosts().iter().cycle().take(24) {
+            host.stop().await;
+            start(&cluster).await;
+        }
+        sleep(secs(1)).await;
+        let backup = back_up(&cluster);
+        let steps = [seed % 4, rng.u64(..4)];
+        for step in steps {
+            let n = rng.usize(..3);
+            match step {
+                0 => leave_and_join(&cluster[n], &cluster[(n + 1) % 3]).await,
+                1 => recover(&cluster, &cluster[n]).await,
+                2 => crash_and_start(&cluster, &[n]).await,
+                _ => crash_and_start(&cluster, &[0, 1, 2]).await,
+            }
+            cluster.converged(PATIENCE).await.unwrap();
+            sleep(secs(1)).await;
+            tokens.push(token(&cluster[rng.usize(..3)]).await);
+        }
+        join_all(cluster.hosts().iter().map(Host::kill)).await;
+        sleep(secs(2)).await;
+        let restores = seed < 8;
+        match restores {
+            true => (backup.iter()).for_each(|(path, bytes)| fs::write(path, bytes).unwrap()),
+            false => cluster.hosts().iter().for_each(Host::erase),
+        }
+        start(&cluster).await;
+        tokens.push(token(&cluster[0]).await);
+        let is_rising = tokens.is_sorted_by(|a, b| a < b);
+        assert!(is_rising, "seed {seed}, steps {steps:?}: {tokens:?}");
     }
 }
 

@@ -6,6 +6,7 @@
 
 use super::VotingState;
 use crate::member::Profile;
+use crate::name::NodeId;
 use crate::services::is_at_least;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{Earlier, Handover};
@@ -57,13 +58,15 @@ impl VotingState {
 
     /// The bounds for the successor that this node's proposal has made the voters choose. `None` if
     /// it begins a history or skips epochs, which raises the floor to the start of its range.
-    pub(in crate::voting::state) fn tokens_before(&self, chosen: Version) -> Option<Earlier> {
+    pub(in crate::voting::state) fn tokens_before(
+        &self,
+        fleet: Fleet<'_>,
+        chosen: Version,
+    ) -> Option<Earlier> {
+        let lost = self.recovery_floor(fleet).unwrap_or(0);
         self.is_followed_by(chosen).then(|| Earlier {
-            floor: self.record.earlier().floor,
-            last: match self.tally.is_overridden() {
-                true => UNKNOWN,
-                false => self.leases.succession.last_token,
-            },
+            floor: (self.record.earlier().floor).max(self.record.ledger().floor()),
+            last: self.leases.succession.last_token.max(lost),
         })
     }
 
@@ -80,8 +83,28 @@ impl VotingState {
         handover: Option<&Handover>,
     ) {
         let earlier = handover.and_then(|it| it.earlier);
-        let earlier = earlier.filter(|_| carries_tokens(fleet.local));
+        let earlier = earlier.filter(|_| self.voters_carry_tokens(fleet));
         self.record.ledger_mut().set_earlier(earlier);
+    }
+
+    /// The node is told of its own set again. Two proposers can complete one vote, and only one of
+    /// them may have brought a floor from another history.
+    pub(in crate::voting::state) fn on_chosen_again(&mut self, handover: Option<&Handover>) {
+        let ours = self.record.earlier();
+        let theirs = handover.and_then(|it| it.earlier);
+        if let Some(Earlier { floor, .. }) = theirs.filter(|it| it.floor > ours.floor) {
+            (self.record.ledger_mut()).set_earlier(Some(Earlier { floor, ..ours }));
+            self.outbox.on_record_changed();
+        }
+    }
+
+    /// A voter that returns with an earlier release moves the tokens to the range. The record must
+    /// show that, because a restore or a forced recovery relies on it alone.
+    pub(in crate::voting::state) fn on_voter_changed(&mut self, fleet: Fleet<'_>, id: NodeId) {
+        let member = fleet.roster.member(id);
+        if member.is_some_and(|it| !carries_tokens(&it.profile)) {
+            self.record.ledger_mut().set_earlier(None);
+        }
     }
 
     fn voters_carry_tokens(&self, fleet: Fleet<'_>) -> bool {

@@ -6,7 +6,7 @@ use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
     Campaign, DERIVED_FLOOR_MAX, ElectionError, LEASE_MIN, LeaseMessage, TOKEN_FLOOR_MAX,
-    clock_seconds, recovery_floor,
+    clock_seconds, parting_floor,
 };
 use crate::voting::record::VoteRecord;
 use crate::voting::voters::VoterSet;
@@ -105,22 +105,27 @@ impl VotingState {
 
     /// Gives a proposed set its range of tokens. After a `force-leave` without quorum, the removed
     /// voters may have kept granting leases, so the range starts above any token that they can have
-    /// given.
+    /// given. A floor below the range is carried to the set by [`Self::tokens_before`].
     pub(in crate::voting::state) fn with_range(
         &self,
         fleet: Fleet<'_>,
         mut set: VoterSet,
     ) -> VoterSet {
-        let is_recovery = self.tally.is_overridden() && fleet.extends_leases(fleet.me());
-        let lost = is_recovery.then(|| recovery_floor(&self.record, fleet.now));
-        let firm = self.firm_floor();
-        let floor = self.leases.wish.floor.max(firm.max(lost).unwrap_or(0));
-        set.version = set.version.above(floor);
-        // Only a vote that skips an epoch binds all voters to the start of the range.
-        if firm.is_some() && self.is_followed_by(set.version) {
+        let others = self.firm_floor().max(self.recovery_floor(fleet));
+        set.version = (set.version).above(self.leases.wish.floor.max(others.unwrap_or(0)));
+        // An operator is told that the floor holds. Only a vote that skips an epoch binds every voter
+        // at once, whichever node completes it.
+        let is_commanded = self.leases.wish.firm > self.record.earlier().floor;
+        if is_commanded && self.is_followed_by(set.version) {
             set.version = set.version.next();
         }
         set
+    }
+
+    /// During a forced recovery, a bound on the tokens that the removed voters can have given.
+    pub(super) fn recovery_floor(&self, fleet: Fleet<'_>) -> Option<u64> {
+        let is_recovery = self.tally.is_overridden() && fleet.extends_leases(fleet.me());
+        is_recovery.then(|| parting_floor(&self.record, fleet.now))
     }
 
     /// A node with quorum has seen the vote on its set, or has been told the set's age.
@@ -148,8 +153,24 @@ impl VotingState {
     /// The node has left the cluster of `former`, which continues without it. Of that cluster's
     /// leases, it keeps only those that it holds itself.
     pub(in crate::voting::state) fn on_moved(&mut self, fleet: Fleet<'_>, former: &VoteRecord) {
-        *self.record.ledger_mut() = former.ledger_to_move(&fleet.local.name);
+        let floor = self.floor_of_former(fleet, former);
+        *self.record.ledger_mut() = former.ledger_to_move(&fleet.local.name, floor);
         self.forget_leases();
+    }
+
+    /// The node is about to adopt a set of another history. Other voters of its own may have given
+    /// tokens that it has not seen.
+    pub(in crate::voting::state) fn on_merging(&mut self, fleet: Fleet<'_>) {
+        if self.record.version().epoch > 0 || self.record.ledger().is_used() {
+            let floor = self.floor_of_former(fleet, &self.record);
+            self.record.ledger_mut().leave_history(floor);
+        }
+    }
+
+    /// A bound on the tokens of a history that the node leaves.
+    fn floor_of_former(&self, fleet: Fleet<'_>, former: &VoteRecord) -> u64 {
+        let now = self.clocks.supported(fleet);
+        parting_floor(former, now).min(former.version().tokens().end)
     }
 
     /// The node has moved to another history. Its leases end, but block new claims until they expire.
