@@ -9,7 +9,7 @@ use super::peers::failure_quorum;
 use super::port_check::PortChecks;
 use crate::config::Config;
 use crate::context::Context;
-use crate::members::OBSERVERS_MAX;
+use crate::members::SMALL_CLUSTER_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -80,7 +80,7 @@ impl Observations {
         // Small clusters are exempt: they have little load to shed, and their quorum depends on
         // prompt suspicions.
         let needs_proof = cx.overload.is_slowed()
-            && cx.roster.present() > OBSERVERS_MAX + 1
+            && cx.roster.present() > SMALL_CLUSTER_MAX
             && self.awareness.silence(cx.now) < cx.config.silence_max;
         if cx.overload.is_saturated(cx.now)
             || (needs_proof && !self.awareness.has_reply_since(since))

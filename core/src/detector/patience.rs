@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::observations::Observations;
 use super::suspects::Suspects;
 use crate::context::Context;
-use crate::members::OBSERVERS_MAX;
+use crate::members::SMALL_CLUSTER_MAX;
 
 /// Number of long-silent suspects that suggests a partition.
 const SEVERAL: usize = 3;
@@ -35,7 +35,7 @@ pub(super) fn with_suspects(
 /// How long a starved member may be silent. It is zero in a small cluster, where no member has
 /// enough work to fall far behind.
 pub(super) fn length(cx: &Context<'_>, seen: &Observations) -> Duration {
-    match seen.has_ample_quorum && cx.roster.present() > OBSERVERS_MAX + 1 {
+    match seen.has_ample_quorum && cx.roster.present() > SMALL_CLUSTER_MAX {
         true => cx.overload.patience(cx.config),
         false => Duration::ZERO,
     }

@@ -9,7 +9,7 @@ use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
 use crate::name::NodeId;
 use crate::output::{Class, Event, MemberEvent};
 use crate::partition::is_deaf;
-use crate::services::is_current_release;
+use crate::services::is_since_0_1_2;
 use crate::time::Instant;
 
 impl Engine {
@@ -31,7 +31,7 @@ impl Engine {
         let nearest = cx.rings().nearest().iter();
         nearest
             .filter_map(|&id| Some(&roster.member(id)?.profile))
-            .filter(|profile| is_current_release(&profile.version))
+            .filter(|profile| is_since_0_1_2(&profile.version))
             .cloned()
             .collect()
     }
@@ -49,7 +49,7 @@ impl Engine {
         while self.config().crash_hints {
             let (id, roster) = (self.detector.take_host_check()?, &self.shared.roster);
             let member = roster.member(id);
-            if member.is_some_and(|it| is_current_release(&it.profile.version)) {
+            if member.is_some_and(|it| is_since_0_1_2(&it.profile.version)) {
                 return roster.contact(id);
             }
         }

@@ -6,7 +6,7 @@ use super::{Engine, Start};
 use crate::config::{Config, QuorumRule};
 use crate::context::Context;
 use crate::formation::resumes_alone;
-use crate::members::OBSERVERS_MAX;
+use crate::members::SMALL_CLUSTER_MAX;
 use crate::message::Contact;
 use crate::name::NodeId;
 use crate::quorum::{Evidence, Quorum};
@@ -227,7 +227,7 @@ impl Engine {
     pub(super) fn sweep_votes(&mut self, now: Instant) {
         // If not every member is a neighbor, a node on a small side takes long to probe the voters.
         // The silence of its neighbors shows sooner that it may be in a minority.
-        if self.size() > OBSERVERS_MAX + 1 && self.detector.may_be_cut_off(&self.shared.at(now)) {
+        if self.size() > SMALL_CLUSTER_MAX && self.detector.may_be_cut_off(&self.shared.at(now)) {
             self.vote(now, VotingState::on_neighbours_silent);
         }
         // Pass no neighbors while the rings are stale or the node is slowed or bootstrapping,

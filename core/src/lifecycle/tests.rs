@@ -1,7 +1,11 @@
 use super::*;
+use crate::context::Timer;
 use crate::context::fixture::{CLUSTER, Fixture, contact, id, profile};
+use crate::formation::Formation;
 use crate::member::{Admission, Incarnation, Instance};
 use crate::message::ClusterId;
+use crate::message::{Intent, JoinRequest, Message, SeqNo};
+use crate::output::{Change, LeaveError, Target};
 
 fn idle() -> Lifecycle {
     Lifecycle::default()

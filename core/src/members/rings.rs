@@ -29,6 +29,8 @@ const RINGS: usize = 3;
 const REACH: [usize; RINGS] = [1, 1, 3];
 /// Maximum number of observers of a member.
 pub(crate) const OBSERVERS_MAX: usize = 10;
+/// Up to this many members, one member can observe all others, and so know their states first-hand.
+pub(crate) const SMALL_CLUSTER_MAX: usize = OBSERVERS_MAX + 1;
 /// Number of primary observers, which are the first entries that [`observers`] returns. Nearly all
 /// of a member's primary observers are neighbors of each other.
 pub(crate) const PRIMARY_OBSERVERS: usize = 4;

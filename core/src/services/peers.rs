@@ -29,7 +29,7 @@ pub fn may_hold_keys(version: &str) -> bool {
 }
 
 /// Whether a member with this version runs 0.1.2 or later.
-pub(crate) fn is_current_release(version: &str) -> bool {
+pub(crate) fn is_since_0_1_2(version: &str) -> bool {
     matches!(Release::of(version), Some(Release::Current { .. }))
 }
 
@@ -173,7 +173,7 @@ impl Peers {
     }
 
     /// Whether a member understands the messages that release 0.1.2 added.
-    pub(super) fn is_current(&self, id: NodeId) -> bool {
+    pub(super) fn is_since_0_1_2(&self, id: NodeId) -> bool {
         (self.get(id)).is_some_and(|peer| peer.release != Release::Old)
     }
 

@@ -154,7 +154,7 @@ impl Search {
                 return true;
             }
             let has_keys = inventory.writes.is_some_and(|writes| !writes.is_empty());
-            self.has_old_copy |= has_keys && !cx.peers.is_current(peer);
+            self.has_old_copy |= has_keys && !cx.peers.is_since_0_1_2(peer);
             if self.merged.insert(peer) {
                 self.ask_at = None;
             }

@@ -8,7 +8,7 @@ use crate::member::{Member, Profile, State};
 use crate::members::Roster;
 use crate::message::ClusterTag;
 use crate::name::{NodeId, NodeName};
-use crate::services::{is_at_least, is_current_release};
+use crate::services::{is_at_least, is_since_0_1_2};
 use crate::time::Instant;
 
 #[derive(Clone, Copy)]
@@ -79,9 +79,9 @@ impl Fleet<'_> {
     }
 
     /// Whether a member understands the messages that version 0.1.2 added.
-    pub(super) fn is_current(&self, id: NodeId) -> bool {
+    pub(super) fn is_since_0_1_2(&self, id: NodeId) -> bool {
         let member = self.roster.member(id);
-        member.is_some_and(|member| is_current_release(&member.profile.version))
+        member.is_some_and(|member| is_since_0_1_2(&member.profile.version))
     }
 
     /// Whether this node and a member both run 0.1.3 or later, which extended the lease protocol.

@@ -6,11 +6,11 @@ mod founding;
 mod histories;
 mod leases;
 mod messages;
+mod outcome;
 mod paxos;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
 use super::change::Change;
@@ -23,21 +23,20 @@ use super::leaving::Leaving;
 use super::message::VotePacket;
 use super::outbox::Outbox;
 use super::proposer::Proposer;
-use super::record::{Basis, Origin, VoteRecord};
+use super::record::{Basis, VoteRecord};
 use super::removals::Removals;
 use super::renewal::Renewal;
 use super::spread::Spread;
-use super::status::{NoQuorum, QuorumStatus};
 use super::tally::Tally;
-use super::voters::{Seats, Version, Voter, VoterSet};
-use crate::config::{Config, QuorumRule, SplitBrain};
+use super::voters::{Version, Voter, VoterSet};
+use crate::config::{QuorumRule, SplitBrain};
 use crate::hazard::Hazard;
 use crate::member::{Life, State};
-use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
 use leases::Leases;
+pub(crate) use outcome::Outcome;
 
 #[derive(Debug)]
 pub(crate) struct VotingState {
@@ -51,52 +50,38 @@ pub(crate) struct VotingState {
     rng: fastrand::Rng,
     tally: Tally,
     outcome: Outcome,
-    /// Runs while the tally shows a quorum that is not yet confirmed.
-    inquiry: Option<Inquiry>,
-    renewal: Renewal,
     /// Limits how often a node with a bad link makes the cluster vote.
     demand_after: Instant,
-    proposer: Proposer,
-    spread: Spread,
     outbox: Outbox,
-    /// Members that cannot vote. While there are any, voting is suspended.
-    non_voting: BTreeSet<NodeId>,
     disks: Disks,
-    /// The greatest version of another history that this node has refused to adopt.
-    rival: Option<Version>,
     disputes: Disputes,
-    removals: Removals,
-    leaving: Option<Leaving>,
-    resigning: bool,
     /// Until when a node that was granted a join may still appear.
     joiner_due: Instant,
     leases: Leases,
+    per_set: PerSet,
+    per_cluster: PerCluster,
 }
 
-/// The quorum state of this node's side.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Outcome {
-    /// This side holds a quorum of the voter set. No other side does.
-    pub(crate) confirmed: bool,
-    /// That quorum is a majority, as it always is except under `keep-oldest`.
-    pub(crate) majority: bool,
-    /// The member list shows a quorum that the voters have not confirmed.
-    pub(crate) doubtful: bool,
-    /// Another node is known to have this voter set.
-    pub(crate) shared: bool,
-    /// How long the node should stay, counted from when it began to leave or resign.
-    pub(crate) hand_over: Duration,
-    missing: Seats,
-    healthy: Seats,
-    unwritable: Seats,
-    version: Version,
+/// What lasts until the node has another voter set.
+#[derive(Debug, Default)]
+struct PerSet {
+    /// Runs while the tally shows a quorum that is not yet confirmed.
+    inquiry: Option<Inquiry>,
+    renewal: Renewal,
+    proposer: Proposer,
+    spread: Spread,
 }
 
-impl Outcome {
-    /// How many voters are not on this side.
-    pub(crate) fn missing(&self) -> usize {
-        self.missing.len()
-    }
+/// What lasts until the node is in another cluster.
+#[derive(Debug, Default)]
+struct PerCluster {
+    /// Members that cannot vote. While there are any, voting is suspended.
+    non_voting: BTreeSet<NodeId>,
+    /// The greatest version of another history that this node has refused to adopt.
+    rival: Option<Version>,
+    removals: Removals,
+    leaving: Option<Leaving>,
+    resigning: bool,
 }
 
 impl VotingState {
@@ -127,20 +112,13 @@ impl VotingState {
             rng: fastrand::Rng::with_seed(seed),
             tally: Tally::default(),
             outcome: Outcome::default(),
-            inquiry: None,
-            renewal: Renewal::Unneeded,
             demand_after: fleet.now,
-            proposer: Proposer::default(),
-            spread: Spread::default(),
             outbox: Outbox::default(),
-            non_voting: BTreeSet::new(),
             disks: Disks::default(),
-            rival: None,
             disputes: Disputes::default(),
-            removals: Removals::default(),
-            leaving: None,
-            resigning: false,
             joiner_due: fleet.now,
+            per_set: PerSet::default(),
+            per_cluster: PerCluster::default(),
         };
         voting.forget_founding();
         let suffices = voting.bootstrap.is_met_by(fleet.local);
@@ -172,42 +150,23 @@ impl VotingState {
         &self.record
     }
 
-    /// `None` while voting is suspended and the engine counts members.
-    pub(crate) fn outcome(&self) -> Option<Outcome> {
-        (!matches!(self.record.basis(), Basis::Members)).then_some(self.outcome)
-    }
-
     pub(crate) fn is_bootstrapping(&self) -> bool {
         matches!(self.record.basis(), Basis::Bootstrap)
     }
 
-    /// Whether `keep-oldest` keeps this side. If the voter set has another policy, as during a change
-    /// of configuration, the tally decides without confirmation by the voters.
-    pub(crate) fn wins_by_age(&self) -> bool {
-        let base = self.tally.base();
-        match self.record.set() {
-            Some(set) if !set.keep_oldest => {
-                set.wins_by_age(base.without(self.outcome.missing), base)
-            }
-            _ => self.outcome.confirmed,
-        }
-    }
-
     /// Whether the node needs this member's answer, for a vote or to regain quorum.
     pub(crate) fn is_canvassing(&self, id: NodeId) -> bool {
-        let is_asking =
-            self.proposer.is_attempting() || self.inquiry.as_ref().is_some_and(Inquiry::has_polled);
+        let is_asking = self.per_set.proposer.is_attempting()
+            || self
+                .per_set
+                .inquiry
+                .as_ref()
+                .is_some_and(Inquiry::has_polled);
         is_asking && (!self.has_voters() || self.seated_at(id).is_some())
     }
 
     pub(crate) fn has_voters(&self) -> bool {
         self.record.set().is_some()
-    }
-
-    /// Whether so many voters are healthy that quorum depends on no few of them.
-    pub(crate) fn is_ample(&self) -> bool {
-        let set = self.record.set();
-        set.is_some_and(|set| !set.is_near_loss(self.tally.healthy(), self.tally.base()))
     }
 
     /// The member version that a voter had when it was voted in.
@@ -220,53 +179,21 @@ impl VotingState {
     }
 
     pub(crate) fn hazards(&self, fleet: Fleet<'_>) -> impl Iterator<Item = Hazard> {
-        let too_old = self.non_voting.iter().find_map(|&id| fleet.name(id));
+        let too_old = self
+            .per_cluster
+            .non_voting
+            .iter()
+            .find_map(|&id| fleet.name(id));
         let disputes = self.disputes.hazards(fleet);
         disputes.chain(too_old.map(Hazard::VotingSuspended))
-    }
-
-    /// `awaited`: why a new node abstains from the first vote, if it does.
-    pub(crate) fn status(
-        &self,
-        config: &Config,
-        roster: &Roster,
-        me: NodeId,
-        awaited: Option<NoQuorum>,
-    ) -> QuorumStatus {
-        let mut status = QuorumStatus {
-            set: self.record.set().cloned(),
-            missing: self.outcome.missing,
-            unwritable: self.outcome.unwritable,
-            working: self.outcome.healthy.without(self.outcome.unwritable),
-            ..QuorumStatus::default()
-        };
-        if self.outcome.confirmed {
-            let mut others = roster.present_ids().filter(|&id| id != me);
-            let has_heir = roster.present() <= 1
-                || others.any(|id| roster.is_healthy(id) && !self.disks.fails(id));
-            status.assess(config, me, has_heir);
-        }
-        status.awaited = match self.record.basis() {
-            _ if self.outcome.majority => None,
-            Basis::Members => None,
-            Basis::Bootstrap if self.record.origin() != Origin::Joined => {
-                Some(NoQuorum::bootstrap(&self.bootstrap, roster, awaited))
-            }
-            Basis::Bootstrap | Basis::Joined => Some(NoQuorum::NoVoterSet),
-            Basis::Voters(_) if self.outcome.doubtful => {
-                Some(NoQuorum::Unconfirmed(status.unreachable()))
-            }
-            Basis::Voters(_) => Some(NoQuorum::VotersUnreachable(status.unreachable())),
-        };
-        status
     }
 
     pub(crate) fn deadline(&self, fleet: Fleet<'_>) -> Option<Instant> {
         let others = [
             self.tally.expires(),
-            self.renewal.deadline(fleet),
-            self.proposer.deadline(),
-            self.removals.deadline(),
+            self.per_set.renewal.deadline(fleet),
+            self.per_set.proposer.deadline(),
+            self.per_cluster.removals.deadline(),
             self.query_at(),
             self.leases.deadline(),
         ];
@@ -275,11 +202,12 @@ impl VotingState {
 
     /// When [`Self::on_timer`] next needs the ring neighbours.
     pub(crate) fn query_at(&self) -> Option<Instant> {
-        self.inquiry
+        self.per_set
+            .inquiry
             .iter()
             .map(Inquiry::retry_at)
-            .chain(self.spread.due())
-            .chain(self.leaving.as_ref().map(Leaving::retry_at))
+            .chain(self.per_set.spread.due())
+            .chain(self.per_cluster.leaving.as_ref().map(Leaving::retry_at))
             .min()
     }
 
@@ -328,9 +256,7 @@ impl VotingState {
         let record = VoteRecord::new(fleet.local.life.incarnation, basis);
         let former = std::mem::replace(&mut self.record, record);
         self.on_moved(fleet, &former);
-        self.non_voting.clear();
-        (self.rival, self.removals, self.leaving) = Default::default();
-        (self.outcome.confirmed, self.resigning) = (confirmed, false);
+        (self.per_cluster, self.outcome.confirmed) = (PerCluster::default(), confirmed);
         self.on_basis_changed(fleet);
     }
 
@@ -345,7 +271,7 @@ impl VotingState {
 
     pub(crate) fn on_member_changed(&mut self, fleet: Fleet<'_>, id: NodeId) {
         if fleet.roster.member(id).is_some_and(cannot_vote) {
-            self.non_voting.insert(id);
+            self.per_cluster.non_voting.insert(id);
             if self.outcome().is_some() {
                 let Version {
                     generation, epoch, ..
@@ -357,7 +283,7 @@ impl VotingState {
             }
             return;
         }
-        self.non_voting.remove(&id);
+        self.per_cluster.non_voting.remove(&id);
         let seated = self.record.set().and_then(|set| Some((set, set.seat(id)?)));
         if let Some((set, seat)) = seated {
             self.tally.count(fleet, seat, &set.voters[seat]);
@@ -366,18 +292,20 @@ impl VotingState {
         if is_voter {
             self.on_voter_changed(fleet, id);
         }
-        if let Some(leaving) = self.leaving.as_mut().filter(|_| fleet.is_healthy(id)) {
+        if let Some(leaving) = self
+            .per_cluster
+            .leaving
+            .as_mut()
+            .filter(|_| fleet.is_healthy(id))
+        {
             leaving.on_member_added(fleet.now);
         }
-        self.review_soon(
-            fleet,
-            is_voter && fleet.state(id) == Some(State::Left),
-        );
+        self.review_soon(fleet, is_voter && fleet.state(id) == Some(State::Left));
     }
 
     /// The node was paused for long enough to have been declared failed.
     pub(crate) fn on_pause(&mut self) {
-        (self.outcome.confirmed, self.inquiry) = (false, None);
+        (self.outcome.confirmed, self.per_set.inquiry) = (false, None);
     }
 
     /// Nearly all of the node's recent probes went unanswered, so it asks for a vote to prove its
@@ -400,12 +328,12 @@ impl VotingState {
     }
 
     fn on_disks_changed(&mut self, fleet: Fleet<'_>) {
-        self.spread.announce(fleet.now);
+        self.per_set.spread.announce(fleet.now);
         self.review_soon(fleet, false);
     }
 
     pub(crate) fn on_stored(&mut self, fleet: Fleet<'_>, revision: u64) {
-        self.proposer.on_progress(fleet);
+        self.per_set.proposer.on_progress(fleet);
         self.outbox.on_stored(revision);
     }
 
@@ -417,30 +345,34 @@ impl VotingState {
             self.tally
                 .recount(fleet, self.record.set().map(Arc::as_ref));
         }
-        if let Some(leaving) = &mut self.leaving
+        if let Some(leaving) = &mut self.per_cluster.leaving
             && leaving.retry_at() <= fleet.now
         {
             let (query, targets) = leaving.retry(fleet.now, neighbours);
             self.send(fleet, targets, &query);
         }
-        if is_due(self.renewal.deadline(fleet)) {
-            self.renewal.escalate();
+        if is_due(self.per_set.renewal.deadline(fleet)) {
+            self.per_set.renewal.escalate();
             self.review_soon(fleet, true);
-            self.spread.announce(fleet.now);
+            self.per_set.spread.announce(fleet.now);
         }
-        if is_due(self.spread.due()) {
-            let targets = self.spread.targets(neighbours);
+        if is_due(self.per_set.spread.due()) {
+            let targets = self.per_set.spread.targets(neighbours);
             self.query(fleet, targets);
         }
-        if let (Some(inquiry), Some(set)) = (&mut self.inquiry, self.record.set())
+        if let (Some(inquiry), Some(set)) = (&mut self.per_set.inquiry, self.record.set())
             && inquiry.retry_at() <= fleet.now
         {
             inquiry.expire(fleet);
             let targets = inquiry.retry(fleet, set, neighbours, self.tally.is_overridden());
             self.query(fleet, targets);
         }
-        if is_due(self.proposer.deadline()) {
-            let attempt = self.proposer.take(fleet.now).or_else(|| self.review(fleet));
+        if is_due(self.per_set.proposer.deadline()) {
+            let attempt = self
+                .per_set
+                .proposer
+                .take(fleet.now)
+                .or_else(|| self.review(fleet));
             attempt
                 .into_iter()
                 .for_each(|attempt| self.drive(fleet, attempt, true));
@@ -456,11 +388,11 @@ impl VotingState {
             self.on_disks_changed(fleet);
         }
         if let Some(neighbours) = neighbours {
-            let targets = self.spread.targets(neighbours);
+            let targets = self.per_set.spread.targets(neighbours);
             self.query(fleet, targets);
         }
         if !self.has_voters()
-            || self.renewal.is_overdue()
+            || self.per_set.renewal.is_overdue()
             || (self.outcome.confirmed && self.outcome.missing() > 0)
         {
             self.review_soon(fleet, false);
@@ -474,7 +406,7 @@ impl VotingState {
             while let Some((me, packet)) = self.outbox.pop_own(fleet.me()) {
                 self.on_vote(fleet, &me, packet);
             }
-            self.removals.expire(fleet.now);
+            self.per_cluster.removals.expire(fleet.now);
             self.count(fleet);
             self.settle_leases(fleet);
             if !self.outbox.has_own(fleet.me()) {
@@ -482,61 +414,6 @@ impl VotingState {
             }
         }
         self.outcome.hand_over = self.hand_over(fleet);
-    }
-
-    fn count(&mut self, fleet: Fleet<'_>) {
-        let (me, version) = (self.sender(fleet), self.record.version());
-        let Some(set) = self.record.set() else {
-            let confirmed = me.confirmed && self.tally.is_learning(fleet);
-            self.outcome = Outcome {
-                confirmed,
-                majority: confirmed,
-                version,
-                ..Outcome::default()
-            };
-            return;
-        };
-        let (side, base, tie) = (
-            self.tally.side(fleet, set),
-            self.tally.base(),
-            fleet.config.quorum_tie,
-        );
-        let looks_quorate = set.is_quorum(side, base, tie);
-        let is_quorum = looks_quorate && self.renewal != Renewal::Expired;
-        let mut confirmed = is_quorum && me.confirmed;
-        if is_quorum && !confirmed {
-            let inquiry = self
-                .inquiry
-                .get_or_insert_with(|| Inquiry::new(fleet.now, self.rng.u64(..)));
-            inquiry.expire(fleet);
-            inquiry.on_answer(fleet.me(), me);
-            confirmed = inquiry.confirms(fleet, set, base);
-        }
-        if confirmed || !is_quorum {
-            self.inquiry = None;
-        }
-        let mut unwritable = Seats::default();
-        for seat in self.disks.failing().filter_map(|id| set.seat(id)) {
-            unwritable.set(seat, true);
-        }
-        let was_doubtful = self.outcome.doubtful;
-        let majority = confirmed && set.is_majority(side, base, tie);
-        self.outcome = Outcome {
-            confirmed,
-            majority,
-            doubtful: looks_quorate && !confirmed,
-            shared: self.outcome.shared,
-            hand_over: Duration::ZERO,
-            missing: base.without(side),
-            healthy: self.tally.healthy().and(side),
-            unwritable,
-            version,
-        };
-        let needs_vote = self.outcome.doubtful && !is_quorum && !was_doubtful;
-        if needs_vote || (confirmed && !me.confirmed) {
-            self.spread.announce(fleet.now);
-            self.review_soon(fleet, false);
-        }
     }
 
     // ---- changing the voter set ----
@@ -552,23 +429,24 @@ impl VotingState {
         let mut voters = set.iter().flat_map(|set| &set.voters);
         let leaving = voters.any(|voter| fleet.state(voter.id()) == Some(State::Left));
         self.tally = self.tally.next(fleet, set);
-        (self.inquiry, self.renewal, self.proposer, self.spread) = Default::default();
+        self.per_set = PerSet::default();
         self.outcome.shared = false;
         let version = self.record.version();
-        self.rival
+        self.per_cluster
+            .rival
             .take_if(|rival| *rival < version || !rival.is_foreign_to(version));
-        if let Some(leaving) = &mut self.leaving {
+        if let Some(leaving) = &mut self.per_cluster.leaving {
             leaving.restart(fleet.now);
         }
         if self.record.needs_successor(fleet.me()) {
             self.require_renewal(fleet, fleet.now);
-            self.spread.announce(fleet.now);
+            self.per_set.spread.announce(fleet.now);
         }
         self.outbox.drop_held();
         self.on_grantors_changed(fleet, self.outbox.revision());
         self.review_soon(
             fleet,
-            leaving || self.resigning || !self.removals.is_empty(),
+            leaving || self.per_cluster.resigning || !self.per_cluster.removals.is_empty(),
         );
     }
 
@@ -579,14 +457,14 @@ impl VotingState {
             tally: &self.tally,
             bootstrap: &self.bootstrap,
             disks: &self.disks,
-            removals: &self.removals,
-            rival: self.rival,
-            resigning: self.resigning,
+            removals: &self.per_cluster.removals,
+            rival: self.per_cluster.rival,
+            resigning: self.per_cluster.resigning,
             abstains: self.abstains(fleet),
             restarting: &self.restarting,
             clocks: &self.clocks,
-            waited: self.proposer.waited(fleet.now),
-            renewing: self.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
+            waited: self.per_set.proposer.waited(fleet.now),
+            renewing: self.per_set.renewal != Renewal::Unneeded || self.needs_tokens(fleet),
         }
     }
 }

@@ -410,6 +410,6 @@ fn future_voters(
 pub(in crate::voting) fn recipients(fleet: Fleet<'_>, set: Option<&VoterSet>) -> Vec<NodeId> {
     let voters = set.iter().flat_map(|set| &set.voters).map(Voter::id);
     voters
-        .filter(|&id| fleet.may_answer(id) && fleet.is_current(id))
+        .filter(|&id| fleet.may_answer(id) && fleet.is_since_0_1_2(id))
         .collect()
 }

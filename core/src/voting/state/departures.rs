@@ -22,12 +22,12 @@ impl VotingState {
 
     /// The node has announced its leave.
     pub(crate) fn on_leaving(&mut self, fleet: Fleet<'_>) {
-        self.leaving = Some(Leaving::new(fleet.now, self.rng.u64(..)));
+        self.per_cluster.leaving = Some(Leaving::new(fleet.now, self.rng.u64(..)));
     }
 
     /// A member has acknowledged the leave, and so starts no more votes that seat this node.
     pub(crate) fn on_leave_known(&mut self, fleet: Fleet<'_>, by: NodeId) {
-        if let Some(leaving) = &mut self.leaving {
+        if let Some(leaving) = &mut self.per_cluster.leaving {
             leaving.ask_again(fleet.now, by);
         }
     }
@@ -39,25 +39,25 @@ impl VotingState {
 
     /// Proposes a set without this node, which is about to join another cluster.
     pub(crate) fn resign(&mut self, fleet: Fleet<'_>) {
-        self.resigning = true;
+        self.per_cluster.resigning = true;
         self.review_soon(fleet, true);
     }
 
     pub(crate) fn is_resigning(&self) -> bool {
-        self.resigning
+        self.per_cluster.resigning
     }
 
     /// How long a node that is leaving or resigning should stay for the others' sake, counted from
     /// when it began.
     pub(super) fn hand_over(&self, fleet: Fleet<'_>) -> Duration {
         let (config, me) = (fleet.config, fleet.me());
-        if self.leaving.is_none() && !self.resigning {
+        if self.per_cluster.leaving.is_none() && !self.per_cluster.resigning {
             return Duration::ZERO;
         }
         if fleet.roster.present() == usize::from(fleet.roster.is_present(me)) {
             return config.leave_linger * u32::from(fleet.now < self.joiner_due);
         }
-        let has_side = self.outcome.confirmed || self.inquiry.is_some();
+        let has_side = self.outcome.confirmed || self.per_set.inquiry.is_some();
         let seated = self
             .record
             .set()
@@ -67,24 +67,28 @@ impl VotingState {
         // A voter that restarted may have lost its record. It then counts only if all other voters
         // answer too.
         let is_unheard = |voter: &Voter| {
-            let leaving = self.leaving.as_ref();
+            let leaving = self.per_cluster.leaving.as_ref();
             fleet.restarted(voter).is_some() && leaving.is_some_and(|it| it.awaits(voter.id()))
         };
         let depends_on_unheard = seated.is_some_and(|set| {
             let healthy = change.healthy(set);
             !is_needed && !set.serves(healthy.without(set.seats(is_unheard)), config)
         });
-        let is_due = self.record.accepted().is_some() || self.renewal != Renewal::Unneeded;
+        let is_due = self.record.accepted().is_some() || self.per_set.renewal != Renewal::Unneeded;
         let is_voting = (has_side && is_due)
             || depends_on_unheard
-            || !self.removals.is_empty()
-            || self.leaving.as_ref().is_some_and(Leaving::sees_vote);
+            || !self.per_cluster.removals.is_empty()
+            || self
+                .per_cluster
+                .leaving
+                .as_ref()
+                .is_some_and(Leaving::sees_vote);
         let wanted = seated.and_then(|_| change.wanted(0));
         let has_left = |voter: &Voter| fleet.state(voter.id()) == Some(State::Left);
         let is_one_of_many =
             seated.is_some_and(|set| set.seats(has_left).len() > CONCURRENT_LEAVES_MAX);
         let usual = config.leave_linger.saturating_mul(2);
-        match &self.leaving {
+        match &self.per_cluster.leaving {
             _ if is_voting || (is_needed && wanted.is_some()) => config.leave_max(),
             _ if is_one_of_many || wanted.is_some_and(|set| set.seat(me).is_none()) => usual,
             Some(leaving) if !leaving.is_answered(fleet) => config.leave_linger,
@@ -95,7 +99,7 @@ impl VotingState {
 
     /// Whether a member that left may still be needed for a vote, and so must not be reaped yet.
     pub(crate) fn is_handing_over(&self, fleet: Fleet<'_>, id: NodeId) -> bool {
-        let is_voting = self.leaving.is_some() || self.record.promised().round > 0;
+        let is_voting = self.per_cluster.leaving.is_some() || self.record.promised().round > 0;
         is_voting && self.seated_at(id).is_some() && fleet.may_answer(id)
     }
 
@@ -117,16 +121,16 @@ impl VotingState {
     /// Proposes a set without a voter. [`Self::take_removal`] returns the voter once that set is chosen.
     pub(crate) fn dismiss(&mut self, fleet: Fleet<'_>, id: NodeId, life: Life) {
         let deadline = fleet.now + fleet.config.suspicion_max;
-        self.removals.insert(id, life, deadline);
+        self.per_cluster.removals.insert(id, life, deadline);
         self.review_soon(fleet, true);
     }
 
     pub(crate) fn is_dismissing(&self, id: NodeId) -> bool {
-        self.removals.contains(id)
+        self.per_cluster.removals.contains(id)
     }
 
     pub(crate) fn take_removal(&mut self) -> Option<(NodeId, Life)> {
-        self.removals.take_unseated(&self.record)
+        self.per_cluster.removals.take_unseated(&self.record)
     }
 
     /// An operator removed a member without a vote, and so asserts that no other side has quorum.
@@ -140,7 +144,7 @@ impl VotingState {
             }
             Basis::Voters(set) if set.seat(id).is_some() => {
                 self.tally.override_base(fleet, set);
-                self.proposer.abandon(fleet.now);
+                self.per_set.proposer.abandon(fleet.now);
                 self.review_soon(fleet, true);
             }
             _ => {}

@@ -52,7 +52,7 @@ impl VotingState {
             Body::Chosen(set) if is_rival && !self.record.is_known_to(set, fleet.me()) => {}
             Body::Chosen(set) => self.adopt(fleet, set.clone(), sender.confirmed, handover),
             _ if theirs.founded.is_none() => self.suspend(fleet, theirs.generation),
-            _ if self.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
+            _ if self.per_set.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
             _ => {}
         }
     }
@@ -71,7 +71,7 @@ impl VotingState {
     }
 
     fn on_rival(&mut self, fleet: Fleet<'_>, from: &Contact, version: Version) {
-        self.rival = self.rival.max(Some(version));
+        self.per_cluster.rival = self.per_cluster.rival.max(Some(version));
         self.review_soon(fleet, false);
         // A voter in another history has forgotten its votes in this one.
         if self.seated_at(from.id()).is_some() {
@@ -126,7 +126,8 @@ impl VotingState {
         self.follow_basis(fleet);
         // The proposer tells the voters; other members hear from their neighbours.
         if outnumbered && same_history {
-            self.spread
+            self.per_set
+                .spread
                 .announce(fleet.now + fleet.config.gossip_interval.mul_f64(self.rng.f64()));
         }
     }

@@ -14,7 +14,7 @@ use super::VotingState;
 use crate::config::QuorumRule;
 use crate::member::Member;
 use crate::name::NodeId;
-use crate::services::is_current_release;
+use crate::services::is_since_0_1_2;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
@@ -280,14 +280,16 @@ impl VotingState {
         let voters = self.record.set().into_iter().flat_map(|set| &set.voters);
         let voters = voters
             .map(|voter| voter.id())
-            .chain(self.non_voting.iter().copied());
+            .chain(self.per_cluster.non_voting.iter().copied());
         let old = voters
             .filter_map(|id| fleet.roster.member(id))
             .find(|it| is_old(it));
         let is_alone = self.has_voters() && self.record.version().epoch == 0;
         match (old, self.known_leases(fleet.me())) {
             (Some(member), _) => Some(WaitReason::OldMember(member.profile.name.clone())),
-            _ if self.leaving.is_some() || self.resigning => Some(WaitReason::Leaving),
+            _ if self.per_cluster.leaving.is_some() || self.per_cluster.resigning => {
+                Some(WaitReason::Leaving)
+            }
             _ if is_alone && !self.leases.may_stand_alone => Some(WaitReason::Alone),
             (_, Some((_, true))) => Some(WaitReason::RecentUpgrade),
             (_, Some(_)) if self.outcome.confirmed && self.has_voters() => {
@@ -314,5 +316,5 @@ impl VotingState {
 
 fn is_old(member: &Member) -> bool {
     let version = &*member.profile.version;
-    !version.is_empty() && !is_current_release(version)
+    !version.is_empty() && !is_since_0_1_2(version)
 }

@@ -21,7 +21,7 @@ impl VotingState {
             let full = self.record.set().and_then(|set| amendment.apply(set));
             packet.vote.body = full.unwrap_or(Body::Query(0));
         }
-        if !self.non_voting.is_empty() || !packet.vote.is_consistent() {
+        if !self.per_cluster.non_voting.is_empty() || !packet.vote.is_consistent() {
             return;
         }
         let (Vote { sender, body }, before) = (packet.vote, self.record.version());
@@ -38,7 +38,8 @@ impl VotingState {
             && self.record.version() != before
         {
             let voters = set.voters.iter().map(Voter::id);
-            self.spread
+            self.per_set
+                .spread
                 .on_told(voters.filter(|&id| fleet.is_healthy(id)));
         }
         if matches!(&body, Body::Chosen(set) if set.version == before) {
@@ -50,13 +51,13 @@ impl VotingState {
         let agrees = sender.version == self.record.version();
         if agrees && from.id() != fleet.me() {
             self.on_agreement(fleet, from.id(), sender, &body);
-            if sender.overdue == self.renewal.is_overdue()
+            if sender.overdue == self.per_set.renewal.is_overdue()
                 && (packet.disks == *self.disks.reports() || fleet.ignores_disks(from.id()))
             {
-                self.spread.on_agreed(from.id());
+                self.per_set.spread.on_agreed(from.id());
             }
         }
-        if agrees && matches!(body, Body::Accepted(_)) && self.proposer.is_attempting() {
+        if agrees && matches!(body, Body::Accepted(_)) && self.per_set.proposer.is_attempting() {
             self.inherit_leases(fleet, handover);
             self.on_tokens_stated(handover);
         }
@@ -69,7 +70,7 @@ impl VotingState {
             Body::Fetch => self.offer(sender).map(Body::Chosen),
             // A member declined the first vote, for example because it is still waiting for its seeds.
             Body::Status(None) if agrees && self.is_bootstrapping() => {
-                self.proposer.restart_wait(fleet);
+                self.per_set.proposer.restart_wait(fleet);
                 None
             }
             Body::Status(_) => None,
@@ -93,13 +94,13 @@ impl VotingState {
         } else if !sender.intact {
             self.require_renewal(fleet, fleet.now);
         }
-        if let Some(leaving) = &mut self.leaving {
+        if let Some(leaving) = &mut self.per_cluster.leaving {
             leaving.on_message(from, sender, body);
         }
         if !std::mem::replace(&mut self.outcome.shared, true) {
             self.review_soon(fleet, false);
         }
-        match &mut self.inquiry {
+        match &mut self.per_set.inquiry {
             Some(inquiry) if *body == Body::Status(Some(inquiry.nonce())) => {
                 inquiry.on_answer(from, sender);
             }
@@ -119,12 +120,12 @@ impl VotingState {
             confirmed: self.outcome.confirmed,
             intact: self.record.is_intact(fleet.me()),
             pending: self.record.accepted().is_some(),
-            overdue: self.renewal.is_overdue(),
+            overdue: self.per_set.renewal.is_overdue(),
         }
     }
 
     pub(super) fn query(&mut self, fleet: Fleet<'_>, targets: Vec<NodeId>) {
-        let nonce = self.inquiry.as_ref().map_or(0, Inquiry::nonce);
+        let nonce = self.per_set.inquiry.as_ref().map_or(0, Inquiry::nonce);
         self.send(fleet, targets, &Body::Query(nonce));
     }
 
@@ -143,7 +144,7 @@ impl VotingState {
     }
 
     pub(super) fn reply(&mut self, fleet: Fleet<'_>, to: &Contact, body: Body) {
-        if self.non_voting.is_empty() {
+        if self.per_cluster.non_voting.is_empty() {
             let sender = self.sender(fleet);
             let handover = body.hands_over().then(|| self.handover_with_tokens(fleet));
             let vote = Vote { sender, body };

@@ -31,32 +31,34 @@ impl VotingState {
         body: Body,
     ) -> Option<Body> {
         if let Body::Rejected(ballot) = body {
-            self.proposer.on_ballot(fleet, ballot);
+            self.per_set.proposer.on_ballot(fleet, ballot);
             return None;
         }
         let before = self.record.clone();
         let Some(vote) = self.record.vote(&body) else {
-            let mut attempt = self.proposer.take(fleet.now)?;
+            let mut attempt = self.per_set.proposer.take(fleet.now)?;
             attempt.round.on_answer(from, sender.intact, body);
             self.drive(fleet, attempt, false);
             return None;
         };
         if self.record != before {
             self.outbox.on_record_changed();
-            self.proposer.on_progress(fleet);
+            self.per_set.proposer.on_progress(fleet);
         }
         if self.record.accepted().is_some() {
             self.require_renewal(fleet, fleet.now);
         }
         // If the proposer dies, this node finishes the vote.
-        self.proposer.on_ballot(fleet, self.record.promised());
+        self.per_set
+            .proposer
+            .on_ballot(fleet, self.record.promised());
         self.review_soon(fleet, false);
         Some(vote)
     }
 
     pub(super) fn require_renewal(&mut self, fleet: Fleet<'_>, since: Instant) {
         if self.has_voters() {
-            self.renewal.require(since);
+            self.per_set.renewal.require(since);
             self.review_soon(fleet, false);
         }
     }
@@ -73,25 +75,26 @@ impl VotingState {
         let may_propose = !self.has_voters()
             || self.seated_at(fleet.me()).is_some()
             || self.is_commanded()
-            || self.rival.is_some()
+            || self.per_cluster.rival.is_some()
             || self.needs_tokens(fleet);
-        if may_propose && self.non_voting.is_empty() {
-            self.proposer
-                .review_soon(fleet, urgent || self.renewal.is_overdue());
+        if may_propose && self.per_cluster.non_voting.is_empty() {
+            self.per_set
+                .proposer
+                .review_soon(fleet, urgent || self.per_set.renewal.is_overdue());
         }
     }
 
     /// Whether an operator asked this node for a change, of which no other node knows.
     fn is_commanded(&self) -> bool {
-        !self.removals.is_empty() || self.tally.is_overridden()
+        !self.per_cluster.removals.is_empty() || self.tally.is_overridden()
     }
 
     /// Whether the next vote must not be delayed, because quorum or an operator's command depends on it.
     pub(super) fn is_vote_urgent(&self) -> bool {
-        self.renewal != Renewal::Unneeded
-            || self.resigning
+        self.per_set.renewal != Renewal::Unneeded
+            || self.per_cluster.resigning
             || self.is_commanded()
-            || self.rival.is_some()
+            || self.per_cluster.rival.is_some()
     }
 
     /// Starts a vote if one is needed, can succeed, and is this node's to start.
@@ -101,25 +104,29 @@ impl VotingState {
             // A lone voter waits, because the members that it meets may belong to a cluster whose
             // set is on its way.
             let waits = set.voters.len() == 1
-                && !(self.outcome.shared || self.is_commanded() || self.rival.is_some());
+                && !(self.outcome.shared
+                    || self.is_commanded()
+                    || self.per_cluster.rival.is_some());
             change.renewing || (!waits && (self.outcome.confirmed || set.version.epoch == 0))
         });
         let wanted = may_change.then(|| change.wanted(0)).flatten();
-        let needed = self.non_voting.is_empty() && (pending || wanted.is_some());
+        let needed = self.per_cluster.non_voting.is_empty() && (pending || wanted.is_some());
         let Some(electorate) = needed.then(|| change.electorate()).flatten() else {
-            self.proposer.rest();
+            self.per_set.proposer.rest();
             self.forget_new_voters();
             return None;
         };
         let is_growth = !pending && wanted.as_ref().is_some_and(|it| change.is_growth(it));
         if let Some(set) = self.record.set().filter(|_| is_growth)
-            && self.proposer.defers_growth(fleet, set.voters.len())
+            && self.per_set.proposer.defers_growth(fleet, set.voters.len())
         {
             return None;
         }
         let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
-            _ if self.resigning || self.is_commanded() || self.needs_tokens_alone() => 0,
-            rank if self.rival.is_some() => rank.min(RIVAL_RANK_MAX),
+            _ if self.per_cluster.resigning || self.is_commanded() || self.needs_tokens_alone() => {
+                0
+            }
+            rank if self.per_cluster.rival.is_some() => rank.min(RIVAL_RANK_MAX),
             rank if !self.record.has_set() && fleet.roster.present() <= FOUNDERS_AT_ONCE_MAX => {
                 rank.min(1)
             }
@@ -130,10 +137,11 @@ impl VotingState {
             }
             rank => rank,
         };
-        let is_turn =
-            self.proposer.is_turn(fleet, rank) && !self.awaits_new_voters(fleet, wanted.as_ref());
+        let is_turn = self.per_set.proposer.is_turn(fleet, rank)
+            && !self.awaits_new_voters(fleet, wanted.as_ref());
         is_turn.then(|| {
-            self.proposer
+            self.per_set
+                .proposer
                 .begin(fleet, self.record.promised(), self.rng.u64(..), electorate)
         })
     }
@@ -159,7 +167,7 @@ impl VotingState {
             match attempt.round.advance(|| wanted().or_else(accepted)) {
                 Progress::Proposed => is_proposed = true,
                 // The next vote need not wait for this ballot to time out.
-                Progress::Abandoned => return self.proposer.abandon(fleet.now),
+                Progress::Abandoned => return self.per_set.proposer.abandon(fleet.now),
                 Progress::Chosen(set) => {
                     let told: BTreeSet<_> = set
                         .voters
@@ -181,14 +189,14 @@ impl VotingState {
             }
         }
         if is_proposed {
-            self.proposer.on_progress(fleet);
+            self.per_set.proposer.on_progress(fleet);
         }
         if send || is_proposed {
             let (request, targets) = attempt.requests(fleet);
             let base = self.record.set().cloned();
             self.send_as_proposer(fleet, targets, &request, base.as_deref());
         }
-        self.proposer.resume(attempt);
+        self.per_set.proposer.resume(attempt);
     }
 
     /// Sends a message about the successor of `base`, in its short form where that is understood.
@@ -202,7 +210,7 @@ impl VotingState {
         let amendment = base.and_then(|base| Amendment::of(body, base));
         let short = amendment.map(|amendment| Body::Amended(Box::new(amendment)));
         for id in targets {
-            let short = short.as_ref().filter(|_| fleet.is_current(id));
+            let short = short.as_ref().filter(|_| fleet.is_since_0_1_2(id));
             self.send(fleet, [id], short.unwrap_or(body));
         }
     }

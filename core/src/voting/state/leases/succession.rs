@@ -90,7 +90,7 @@ impl VotingState {
             return false;
         }
         (self.leases.succession.waiting_since).get_or_insert(fleet.now);
-        self.proposer.postpone(next_request(fleet));
+        self.per_set.proposer.postpone(next_request(fleet));
         self.send_lease(fleet, unready, LeaseMessage::Standby(self.handover(fleet)));
         true
     }

@@ -1,0 +1,98 @@
+//! How the node answers another node's join request in each phase.
+
+use crate::context::Context;
+use crate::formation::Formation;
+use crate::lifecycle::admit::{Applicant, Conditions};
+use crate::lifecycle::{Lifecycle, Phase};
+use crate::message::{Contact, Intent, JoinRequest, Message, Refusal};
+use crate::name::NodeId;
+use crate::output::{Class, Target};
+
+impl Lifecycle {
+    /// Returns the applicant if it is to be granted now. `closed`: see [`Conditions::closed`].
+    pub(crate) fn on_join_request(
+        &mut self,
+        cx: &mut Context<'_>,
+        formation: &mut Formation,
+        from: &Contact,
+        request: JoinRequest,
+        closed: bool,
+    ) -> Option<Applicant> {
+        if request.profile.name != from.name {
+            cx.stats.unbelieved += 1;
+            return None;
+        }
+        let contact = from.clone();
+        let applicant = self.screen(cx, formation, Applicant { contact, request }, closed)?;
+        if applicant.request.intent == Intent::Return
+            && applicant.request.cluster != cx.local.cluster()
+        {
+            cx.reply(from, Class::Reliable, [Message::WrongCluster]);
+            return None;
+        }
+        if applicant.is_on_other_side(cx) {
+            return None;
+        }
+        let Some(holder) = applicant.name_holder(cx) else {
+            return Some(applicant);
+        };
+        self.name_checks.start(cx, applicant, holder);
+        None
+    }
+
+    pub(crate) fn on_name_check_ack(&mut self, cx: &mut Context<'_>, from: &Contact) {
+        self.name_checks.on_ack(cx, from);
+    }
+
+    /// Returns the applicant to grant, now that its name's holder has not answered.
+    pub(crate) fn on_name_check_timer(
+        &mut self,
+        cx: &mut Context<'_>,
+        formation: &mut Formation,
+        id: NodeId,
+        closed: bool,
+    ) -> Option<Applicant> {
+        let applicant = self.name_checks.take(id)?;
+        self.screen(cx, formation, applicant, closed)
+    }
+
+    /// Refuses the applicant if there is a reason to, and otherwise returns it.
+    fn screen(
+        &mut self,
+        cx: &mut Context<'_>,
+        formation: &mut Formation,
+        applicant: Applicant,
+        closed: bool,
+    ) -> Option<Applicant> {
+        let Applicant { contact, request } = &applicant;
+        let (busy, yields) = match &self.phase {
+            Phase::Idle | Phase::CatchingUp(_) => (false, false),
+            Phase::Joining(joining) => {
+                // When nodes join each other in a cycle, the one with the lowest cluster id admits
+                // its applicant.
+                let yields = joining.yields_to(cx, contact, request);
+                let is_lower = request.cluster < cx.local.cluster();
+                (is_lower && !yields && joining.awaited().is_none(), yields)
+            }
+            Phase::PreparingJoin(_) | Phase::PreparingLeave | Phase::Leaving(_) => (true, false),
+        };
+        let Some(refusal) = applicant.refusal(
+            cx,
+            Conditions {
+                busy,
+                yields,
+                closed,
+            },
+        ) else {
+            return Some(applicant);
+        };
+        let joins_instead =
+            refusal == Refusal::SmallerCluster && request.intent == Intent::Discovered;
+        applicant.refuse(cx, refusal);
+        if joins_instead && self.is_idle() {
+            let target = Target::Node(applicant.contact);
+            formation.requests.ask(cx, target, false);
+        }
+        None
+    }
+}

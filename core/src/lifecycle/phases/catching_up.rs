@@ -1,0 +1,94 @@
+//! From a grant until the member list is complete.
+
+use crate::context::{Context, Timer};
+use crate::lifecycle::catch_up::CatchUp;
+use crate::lifecycle::join::Joining;
+use crate::lifecycle::{Grant, Lifecycle, Phase};
+use crate::message::Message;
+use crate::name::NodeId;
+use crate::output::{Class, Target};
+use crate::time::Instant;
+
+impl Lifecycle {
+    /// Whether a large member list is being fetched. Any other sync would fetch the same records.
+    pub(crate) fn is_fetching(&self, cx: &Context<'_>) -> bool {
+        matches!(&self.phase, Phase::CatchingUp(catch_up) if catch_up.is_large(cx))
+    }
+
+    /// Starts catching up, unless the grant is automatic and a command is in progress. The caller
+    /// then merges the grant's members and calls [`Self::on_grant_merged`].
+    pub(crate) fn begin_catch_up(
+        &mut self,
+        grant: &Grant,
+        changed_cluster: bool,
+        now: Instant,
+    ) -> bool {
+        let begins = grant.is_explicit() || self.is_idle();
+        if begins {
+            self.phase = Phase::CatchingUp(Box::new(CatchUp::new(grant, changed_cluster, now)));
+        }
+        begins
+    }
+
+    pub(crate) fn on_grant_merged(&mut self, cx: &mut Context<'_>) {
+        if let Phase::CatchingUp(catch_up) = &mut self.phase {
+            catch_up.on_grant_merged(cx);
+            cx.reply(
+                catch_up.seed(),
+                Class::Reliable,
+                [Message::Rumor(cx.local.alive_rumor())],
+            );
+            cx.timers.set(Timer::Join, cx.now);
+        }
+    }
+
+    /// The member to sync with next, preferably one of `peers`.
+    pub(crate) fn next_source(
+        &mut self,
+        cx: &mut Context<'_>,
+        peers: Option<&[NodeId]>,
+    ) -> Option<NodeId> {
+        let Phase::CatchingUp(catch_up) = &mut self.phase else {
+            return None;
+        };
+        Some(catch_up.next_source(cx, peers)).filter(|&source| source != cx.me)
+    }
+
+    pub(crate) fn ping_seed(&self, cx: &mut Context<'_>) {
+        if let Phase::CatchingUp(catch_up) = &self.phase {
+            catch_up.ping_seed(cx);
+        }
+    }
+
+    pub(crate) fn on_member_added(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        match &mut self.phase {
+            Phase::CatchingUp(catch_up) => catch_up.on_member_added(cx),
+            Phase::Joining(joining) if joining.awaited() == Some(id) => self.end_join(cx, Ok(())),
+            _ => {}
+        }
+    }
+
+    /// Handles a peer that showed the local fingerprint.
+    pub(crate) fn on_agreement(&mut self, cx: &mut Context<'_>, peer: NodeId) {
+        if matches!(&self.phase, Phase::CatchingUp(catch_up) if catch_up.seed().id() == peer) {
+            self.end_catch_up(cx, true);
+        }
+    }
+
+    /// Follows the seed of an explicit join if it has moved to another cluster.
+    pub(crate) fn on_peer_moved(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        if let Phase::CatchingUp(catch_up) = &self.phase
+            && let Some(deadline) = catch_up.deadline().filter(|_| catch_up.seed().id() == id)
+        {
+            catch_up.resume(cx);
+            let seed = Target::Node(catch_up.seed().clone());
+            self.phase = Phase::Joining(Joining::begin(cx, seed, deadline));
+        }
+    }
+
+    pub(super) fn end_catch_up(&mut self, cx: &mut Context<'_>, complete: bool) {
+        if let Phase::CatchingUp(catch_up) = std::mem::take(&mut self.phase) {
+            catch_up.finish(cx, complete);
+        }
+    }
+}

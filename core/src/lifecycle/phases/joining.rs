@@ -1,0 +1,167 @@
+//! From a join request to its grant or refusal.
+
+use crate::context::{Context, Timer};
+use crate::formation::{Formation, is_member};
+use crate::lifecycle::join::Joining;
+use crate::lifecycle::{Grant, Lifecycle, Phase, stays_apart};
+use crate::member::Fingerprint;
+use crate::message::{Contact, JoinGranted, JoinRefused, Refusal, SeqNo};
+use crate::name::NodeId;
+use crate::output::{Change, JoinError, Signal, Target};
+use crate::time::Instant;
+
+impl Lifecycle {
+    pub(crate) fn join(&mut self, cx: &mut Context<'_>, target: Target) -> Result<(), JoinError> {
+        if self.is_busy() {
+            return Err(JoinError::Busy);
+        }
+        if cx.local.is(&target) {
+            return Err(JoinError::Myself);
+        }
+        if is_member(cx, &target) {
+            return Err(JoinError::AlreadyInCluster);
+        }
+        self.end_catch_up(cx, true);
+        self.phase = Phase::Joining(Joining::begin(cx, target, cx.now + cx.config.join_timeout));
+        Ok(())
+    }
+
+    pub(crate) fn on_unreachable(&mut self, cx: &mut Context<'_>, to: &Target, cause: &str) {
+        self.step_join(cx, |joining, cx| joining.on_unreachable(cx, to, cause));
+    }
+
+    /// Advances an explicit join, and ends it on an error.
+    fn step_join(
+        &mut self,
+        cx: &mut Context<'_>,
+        step: impl FnOnce(&mut Joining, &mut Context<'_>) -> Result<(), JoinError>,
+    ) {
+        if let Phase::Joining(joining) = &mut self.phase
+            && let Err(error) = step(joining, cx)
+        {
+            self.end_join(cx, Err(error));
+        }
+    }
+
+    pub(super) fn end_join(&mut self, cx: &mut Context<'_>, result: Result<(), JoinError>) {
+        if let Phase::Joining(joining) = std::mem::take(&mut self.phase) {
+            cx.requests.close(joining.seq());
+        }
+        cx.timers.stop(Timer::Join);
+        cx.signal(Signal::JoinEnded(result));
+    }
+
+    /// The deadline of the explicit join that `seq` belongs to.
+    fn explicit_deadline(&self, seq: SeqNo) -> Option<Instant> {
+        match &self.phase {
+            Phase::Joining(joining) if joining.seq() == seq => Some(joining.deadline()),
+            _ => None,
+        }
+    }
+
+    /// Returns a grant for the current cluster, to be applied at once. A grant for another cluster
+    /// waits for [`Self::on_prepared`].
+    pub(crate) fn on_granted(
+        &mut self,
+        cx: &mut Context<'_>,
+        formation: &mut Formation,
+        from: &Contact,
+        fingerprint: Fingerprint,
+        message: JoinGranted,
+    ) -> Option<Grant> {
+        let Some(request) = cx
+            .requests
+            .close(message.seq)
+            .filter(|_| !cx.local.is_leaving())
+        else {
+            cx.stats.unbelieved += 1;
+            return None;
+        };
+        let is_early = formation.awaits_discovery(cx.now);
+        let requests = &mut formation.requests;
+        let proposal = requests.take(message.seq);
+        let grant = Grant {
+            deadline: self.explicit_deadline(message.seq),
+            message,
+            seed: from.clone(),
+            latency: cx.now.since(request.sent),
+            fingerprint,
+        };
+        let (explicit, is_idle) = (grant.is_explicit(), self.is_idle());
+        if proposal.is_some_and(|asked| {
+            !requests.on_granted(cx, asked, from, &grant.message, is_idle, is_early)
+        }) {
+            return None;
+        }
+        let changes_sides = explicit && is_from_removed_side(cx, &grant);
+        if grant.message.cluster == cx.local.cluster() && !changes_sides {
+            return (explicit || !stays_apart(cx, from.id())).then_some(grant);
+        }
+        if explicit || (proposal.is_some() && cx.local.has_discovery() && is_idle) {
+            self.phase = Phase::PreparingJoin(Box::new(grant));
+            cx.timers.stop(Timer::Join);
+            cx.signal(Signal::Prepare(Change::Join));
+        }
+        None
+    }
+
+    /// Whether a refusal of an automatic rejoin says that the local node was removed. A node that was
+    /// itself removed here has no say: it is on a side that removed this one.
+    pub(crate) fn is_removal(
+        &self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        refused: &JoinRefused,
+    ) -> bool {
+        matches!(refused.refusal, Refusal::Removed { admission }
+            if self.explicit_deadline(refused.seq).is_none()
+                && cx.requests.close(refused.seq).is_some()
+                && cx.roster.tombstone(from).is_none()
+                && admission >= cx.local.life().admission)
+    }
+
+    pub(crate) fn on_refused(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &Contact,
+        refused: JoinRefused,
+    ) {
+        let JoinRefused { seq, refusal } = refused;
+        let explicit = self.explicit_deadline(seq).is_some();
+        if explicit {
+            self.step_join(cx, |joining, cx| joining.on_refused(cx, from, &refusal));
+        }
+        if explicit || !refusal.is_ordinary() {
+            let (peer, by_us) = (from.clone(), false);
+            cx.signal(Signal::Refused {
+                peer,
+                by_us,
+                refusal,
+            });
+        }
+    }
+
+    /// Returns whether catching up needs another sync: see [`Self::next_source`].
+    pub(crate) fn on_join_timer(&mut self, cx: &mut Context<'_>) -> bool {
+        let Phase::CatchingUp(catch_up) = &self.phase else {
+            self.step_join(cx, Joining::on_timer);
+            return false;
+        };
+        let outcome = catch_up.outcome(cx);
+        outcome
+            .map(|complete| self.end_catch_up(cx, complete))
+            .is_none()
+    }
+}
+
+/// Whether the seed's side and the local side have removed each other. Such sides are separate
+/// clusters, although they share an id. A seed that joined its side after the removals has no tombstone
+/// here, so the grant's admission and members are checked too.
+fn is_from_removed_side(cx: &Context<'_>, grant: &Grant) -> bool {
+    let (seed, granted) = (grant.seed.id(), &grant.message);
+    let was_removed_there = granted.admission > cx.local.life().admission;
+    let lists_removed_member = (granted.members.iter())
+        .any(|member| cx.roster.tombstone(member.id()) >= Some(member.life.admission));
+    !cx.roster.is_present(seed)
+        && (cx.roster.tombstone(seed).is_some() || (was_removed_there && lists_removed_member))
+}

@@ -1,0 +1,6 @@
+//! The transitions of [`Lifecycle`](super::Lifecycle), by the phase in which they happen.
+
+mod admitting;
+mod catching_up;
+mod joining;
+mod leaving;
