@@ -1,4 +1,5 @@
-//! Renders `docs/configuration.md` from the key table and checks that the committed page matches.
+//! Renders the configuration and tuning references from the key table, and checks that the committed
+//! pages match.
 
 use std::fs;
 use std::path::Path;
@@ -141,18 +142,39 @@ error and keeps its current settings. Keys that `convoke tags` has changed [over
 without a signal, within 3 s of a change.
 "#;
 
+const TUNING_LINK: &str = "
+The other `detector` keys are in the [tuning reference](../../core/docs/tuning.md).
+";
+
+const TUNING_INTRODUCTION: &str = "# Tuning reference
+
+These keys set single timers and limits of the [protocol](protocol.md). Most clusters need none of them:
+`detector.profile`, `detect_within` and `tolerate_pause` in the [configuration](../../cli/docs/configuration.md#detector) derive consistent values.
+";
+
 const TABLE_HEADER: &str = "\
 | Key and environment variable | Type | Default | Reloadable | Description |
 |---|---|---|---|---|
 ";
 
-fn page() -> String {
+/// Whether only someone who knows the protocol would set the key.
+fn is_tuning(key: &Key) -> bool {
+    let everyday = [
+        detector::PROFILE,
+        detector::DETECT_WITHIN,
+        detector::TOLERATE_PAUSE,
+        "detector.crash_hints",
+    ];
+    key.split().0 == "detector" && !everyday.contains(&key.path)
+}
+
+fn page(introduction: &str, keys: &[&Key]) -> String {
     let mut page = format!(
-        "<!-- Generated from src/config. To update: {UPDATE}=1 {TEST_COMMAND} -->\n\n{INTRODUCTION}"
+        "<!-- Generated from cli/src/config. To update: {UPDATE}=1 {TEST_COMMAND} -->\n\n{introduction}"
     );
-    for keys in key::all().chunk_by(|a, b| a.split().0 == b.split().0) {
+    for keys in keys.chunk_by(|a, b| a.split().0 == b.split().0) {
         page += &format!("\n## `[{}]`\n\n{TABLE_HEADER}", keys[0].split().0);
-        page.extend(keys.iter().map(row));
+        page.extend(keys.iter().copied().map(row));
     }
     page
 }
@@ -225,11 +247,20 @@ fn markdown(text: &str) -> String {
 }
 
 #[test]
-fn the_reference_page_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
-    let expected = page();
+fn the_reference_pages_are_up_to_date() {
+    let (tuning, others): (Vec<_>, Vec<_>) = key::all().iter().partition(|key| is_tuning(key));
+    let configuration = page(INTRODUCTION, &others) + TUNING_LINK;
+    assert_page("docs/configuration.md", &configuration);
+    assert_page(
+        "../core/docs/tuning.md",
+        &page(TUNING_INTRODUCTION, &tuning),
+    );
+}
+
+fn assert_page(path: &str, expected: &str) {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     if std::env::var_os(UPDATE).is_some() {
-        fs::write(&path, &expected).unwrap();
+        fs::write(&path, expected).unwrap();
     }
     assert!(
         fs::read_to_string(&path).is_ok_and(|found| found == expected),
