@@ -110,6 +110,54 @@ pub trait Strategy: Send + Sync + 'static {
     }
 }
 
+/// For a strategy that is chosen at run time, or to which the application keeps a handle.
+#[warn(clippy::missing_trait_methods)]
+impl<S: Strategy + ?Sized> Strategy for Arc<S> {
+    fn name(&self) -> &'static str {
+        (**self).name()
+    }
+
+    fn source(&self) -> String {
+        (**self).source()
+    }
+
+    fn remark(&self) -> Option<String> {
+        (**self).remark()
+    }
+
+    fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
+        (**self).discover()
+    }
+
+    fn addresses_of(&self, name: &NodeName) -> Vec<IpAddr> {
+        (**self).addresses_of(name)
+    }
+
+    fn invalidate_cache(&self) {
+        (**self).invalidate_cache();
+    }
+
+    fn set_local_address(&self, address: SocketAddr) {
+        (**self).set_local_address(address);
+    }
+
+    fn register(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
+        (**self).register()
+    }
+
+    fn withdraw(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
+        (**self).withdraw()
+    }
+
+    fn changed(&self) -> BoxFuture<'_, ()> {
+        (**self).changed()
+    }
+
+    fn is_settled(&self) -> bool {
+        (**self).is_settled()
+    }
+}
+
 /// Why a discovery pass or a registration failed. The node's membership is unaffected.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum DiscoverError {
