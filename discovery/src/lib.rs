@@ -5,9 +5,8 @@
 //! errors, and passes each seed to the node. Discovery never adds or removes members itself, so a
 //! stale or wrong seed only costs a connection attempt.
 //!
-//! An application that embeds a node passes its strategy to `Node::discover` in the `convoke` crate,
-//! which runs the loop, pauses it after a leave and withdraws the registration at shutdown. It
-//! should also set `Options::bootstrap`, or a new node that finds no seed has quorum on its own.
+//! An application that embeds a node passes its strategy to `Node::start_discovering` in the `convoke`
+//! crate, which runs the loop, pauses it after a leave and withdraws the registration at shutdown.
 //!
 //! For sources that require registration, the same loop keeps the local node registered: see
 //! [`Strategy::register`].
@@ -46,7 +45,7 @@
 //! }
 //!
 //! # #[tokio::main(flavor = "current_thread")] async fn main() {
-//! // With a node, this is `node.discover(Environment)`.
+//! // A node runs this loop itself: see `Node::start_discovering`.
 //! let discovery = watch(Arc::new(Environment), WatchOptions::default(), |seed| {
 //!     Box::pin(async move { println!("try {seed}") })
 //! });

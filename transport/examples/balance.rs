@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use convoke::{EngineConfig, MemberView, Node, Options, Peer, Secret};
+use convoke::discovery::{Seed, Static};
+use convoke::{Bootstrap, EngineConfig, MemberView, Node, Options, Secret};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tower::balance::p2c::Balance;
@@ -17,7 +18,7 @@ const REQUESTS: usize = 100;
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let secret = Secret::generate();
-    let client = start("client", &secret).await?;
+    let client = start("client", &secret, Vec::new()).await?;
     let web = BTreeMap::from([("role".to_owned(), "web".to_owned())]);
     let endpoints = client.endpoints(web.clone(), |member| {
         let port = member.tags().get("web_port")?.parse().ok()?;
@@ -44,17 +45,16 @@ async fn main() -> Result<(), BoxError> {
         Ok::<_, BoxError>(())
     };
 
-    let mut servers = Vec::new();
+    let (mut servers, mut held_tags) = (Vec::new(), Vec::new());
     for name in ["web1", "web2", "web3"] {
-        let node = start(name, &secret).await?;
-        node.join(&Peer::Address(client.gossip_address())).await?;
+        let node = start(name, &secret, vec![Seed::Address(client.gossip_address())]).await?;
         let mut tags = web.clone();
         tags.insert("web_port".into(), serve(name).await?.to_string());
-        node.set_tags(tags).await?;
+        held_tags.push(node.hold_tags(tags).await?);
         servers.push(node);
     }
     send_requests("all have joined", 3).await?;
-    servers[0].set_tags(BTreeMap::new()).await?;
+    drop(held_tags.remove(0));
     send_requests("web1 drains", 2).await?;
     servers[1].abort();
     send_requests("web2 crashes", 1).await?;
@@ -66,12 +66,12 @@ async fn main() -> Result<(), BoxError> {
     Ok(())
 }
 
-async fn start(name: &str, secret: &Secret) -> Result<Node, BoxError> {
+async fn start(name: &str, secret: &Secret, seeds: Vec<Seed>) -> Result<Node, BoxError> {
     let mut options = Options::new(format!("{name}@127.0.0.1").parse()?, secret.clone());
     options.listen = Some("127.0.0.1:0".parse()?);
     options.rpc_listen = options.listen;
     options.engine = EngineConfig::local();
-    Ok(Node::start(options).await?)
+    Ok(Node::start_discovering(options, Bootstrap::Expect(4), |_| Static::new(seeds)).await?)
 }
 
 /// Starts a server that replies with its name, and returns its port.

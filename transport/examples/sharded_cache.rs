@@ -7,10 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use convoke::discovery::{Seed, Static};
-use convoke::{Call, CallError, EngineConfig, Node, Options, Secret};
+use convoke::{Bootstrap, Call, CallError, EngineConfig, Node, Options, Secret};
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
+const NODES: u32 = 4;
 const COPIES: usize = 2;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -27,11 +28,11 @@ impl Cache {
             listen: any_port,
             rpc_listen: any_port,
             engine: EngineConfig::local(),
-            discovery: true,
             ..Options::new(name.parse()?, secret.clone())
         };
+        let strategy = Static::new(seeds);
         let cache = Self {
-            node: Node::start(options).await?,
+            node: Node::start_discovering(options, Bootstrap::Expect(NODES), |_| strategy).await?,
             shard: Arc::default(),
         };
         let (writer, reader) = (cache.clone(), cache.clone());
@@ -41,7 +42,6 @@ impl Cache {
         cache.node.handle_calls("get", move |call| {
             std::future::ready(reader.serve_get(&call))
         })?;
-        cache.node.discover(Static::new(seeds));
         tokio::spawn(cache.clone().rebalance_on_changes());
         Ok(cache)
     }
@@ -134,7 +134,7 @@ async fn main() -> Result<(), Error> {
     let secret = Secret::generate();
     let mut caches = vec![Cache::start("cache1@127.0.0.1", &secret, Vec::new()).await?];
     let seed = Seed::Address(caches[0].node.gossip_address());
-    for n in 2..=4 {
+    for n in 2..=NODES {
         caches
             .push(Cache::start(&format!("cache{n}@127.0.0.1"), &secret, vec![seed.clone()]).await?);
     }

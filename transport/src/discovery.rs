@@ -1,4 +1,4 @@
-//! Discovery strategies, to attach with [`Node::discover`](crate::Node::discover).
+//! Discovery strategies, for [`Node::start_discovering`](crate::Node::start_discovering).
 //!
 //! This module re-exports `convoke-discovery`. [`Static`] is always available; the Cargo features
 //! `dns`, `mcast`, `etcd`, `k8s` and `epmd` add the others.

@@ -15,7 +15,13 @@ use thiserror::Error;
 use crate::address::AddressError;
 use crate::peer::ResolveError;
 use crate::port_map::PortError;
-use crate::security::CredentialError;
+use crate::security::{CredentialError, NotPermitted};
+use crate::setting_names::{Setting, renamed, uses_agent_keys};
+
+const ADVERTISE: Setting = Setting("node.advertise");
+const CLUSTER_NAME: Setting = Setting("cluster.name");
+const DATA_DIR: Setting = Setting("node.data_dir");
+const NAME: Setting = Setting("node.name");
 
 /// Why a node did not start. After any of these, no port is bound and the data directory is
 /// unlocked.
@@ -24,35 +30,36 @@ use crate::security::CredentialError;
 pub enum StartError {
     /// The number that ends the node name is too large for the [port rule](crate::PortRule), and no
     /// port was configured.
-    #[error(transparent)]
-    Offset(#[from] OffsetError),
+    #[error("{}", renamed(.0))]
+    Offset(OffsetError),
     /// The host in the node name does not resolve.
-    #[error("{}", own_host(.0))]
+    #[error("{}", renamed(&own_host(.0)))]
     Host(ResolveError),
     /// The machine has no address that fits the settings.
-    #[error(transparent)]
+    #[error("{}", renamed(.0))]
     Address(AddressError),
     /// Another process with this node's name answers at the address to advertise.
     #[error(
-        "name conflict: another process with this node's name answers at {0}. If this machine is a clone, give it its own node.name and delete the copied data directory"
+        "name conflict: another process with this node's name answers at {0}. If this machine is a clone, give it its own {NAME} and delete the copied data directory"
     )]
     NameConflict(SocketAddr),
     /// A port is in use.
     #[error(
-        "the {purpose} port {address} is in use by another program, or by a node whose name ends in the same number: stop that process, or set {setting}"
+        "the {purpose} port {address} is in use by another program, or by a node whose name ends in the same number: stop that process, or set {}", renamed(.setting)
     )]
     PortTaken {
         /// The port's purpose, such as `gossip` or `RPC`.
         purpose: &'static str,
         /// The address that could not be bound.
         address: SocketAddr,
-        /// The agent's configuration key that selects another port.
+        /// The agent's configuration key that selects another port. The message names the field.
         setting: &'static str,
     },
     /// Every port in the range of [`PortMap::gossip_ports`](crate::PortMap::gossip_ports) is in
     /// use.
     #[error(
-        "the gossip ports {first} to {last} on {host} are all in use: stop a node, or widen the range from node.dist_listen_min to node.dist_listen_max"
+        "the gossip ports {first} to {last} on {host} are all in use: stop a node, or widen the range {}",
+        port_range()
     )]
     PortsTaken {
         /// The IP address on which the ports were tried.
@@ -67,7 +74,7 @@ pub enum StartError {
     PortMap(PortError),
     /// The address to advertise is a wildcard, to which other nodes cannot connect.
     #[error(
-        "other nodes cannot reach {address}: use a routable address of this host in node.advertise or node.name"
+        "other nodes cannot reach {address}: use a routable address of this host in {ADVERTISE} or {NAME}"
     )]
     Unreachable {
         /// The address that would be advertised.
@@ -75,14 +82,14 @@ pub enum StartError {
     },
     /// A socket cannot be bound, for a reason other than a port in use.
     #[error(
-        "cannot listen on {address} for {purpose} ({cause}): set {setting} to an address of this machine"
+        "cannot listen on {address} for {purpose} ({cause}): set {} to an address of this machine", renamed(.setting)
     )]
     Bind {
         /// The socket's purpose, such as `gossip` or `RPC`.
         purpose: &'static str,
         /// The address that could not be bound.
         address: SocketAddr,
-        /// The agent's configuration key that selects another address.
+        /// The agent's configuration key that selects another address. The message names the field.
         setting: &'static str,
         /// The operating system's error.
         cause: io::Error,
@@ -122,6 +129,12 @@ impl StartError {
     }
 }
 
+impl From<OffsetError> for StartError {
+    fn from(error: OffsetError) -> Self {
+        Self::Offset(error)
+    }
+}
+
 impl From<AddressError> for StartError {
     fn from(error: AddressError) -> Self {
         match error {
@@ -131,6 +144,13 @@ impl From<AddressError> for StartError {
             }
             other => Self::Address(other),
         }
+    }
+}
+
+fn port_range() -> &'static str {
+    match uses_agent_keys() {
+        true => "from node.dist_listen_min to node.dist_listen_max",
+        false => "of Options::port_map",
     }
 }
 
@@ -147,7 +167,7 @@ fn own_host(error: &ResolveError) -> String {
 #[non_exhaustive]
 pub enum StoreError {
     /// Another process has locked the directory.
-    #[error("the data directory {} is in use by another process{}: stop that process, or change node.data_dir", dir.display(), .holder.map_or_else(String::new, |pid| format!(" (pid {pid})")))]
+    #[error("the data directory {} is in use by another process{}: stop that process, or change {DATA_DIR}", dir.display(), .holder.map_or_else(String::new, |pid| format!(" (pid {pid})")))]
     InUse {
         /// The data directory.
         dir: PathBuf,
@@ -156,7 +176,7 @@ pub enum StoreError {
     },
     /// The directory belongs to a node with a different name.
     #[error(
-        "the data directory {} belongs to the node {found}, not to {wanted}, and a node cannot be renamed. Start it as {found}, or use a different node.data_dir for {wanted}", dir.display()
+        "the data directory {} belongs to the node {found}, not to {wanted}, and a node cannot be renamed. Start it as {found}, or use a different {DATA_DIR} for {wanted}", dir.display()
     )]
     OtherName {
         /// The data directory.
@@ -168,7 +188,7 @@ pub enum StoreError {
     },
     /// The directory was used with a different cluster name.
     #[error(
-        "the data directory {} was used in a cluster named {found:?}, but cluster.name is now {wanted:?}: restore cluster.name, or remove {} to start with empty state", dir.display(), dir.join("state.json").display()
+        "the data directory {} was used in a cluster named {found:?}, but {CLUSTER_NAME} is now {wanted:?}: restore {CLUSTER_NAME}, or remove {} to start with empty state", dir.display(), dir.join("state.json").display()
     )]
     OtherCluster {
         /// The data directory.
@@ -202,7 +222,7 @@ pub enum StoreError {
         known: u32,
     },
     /// A file system operation failed.
-    #[error("cannot {action} {} ({cause}): {}", path.display(), remedy(cause))]
+    #[error("cannot {action} {} ({cause}): {}", path.display(), renamed(&remedy(cause)))]
     Io {
         /// The operation, as a verb for the error message.
         action: &'static str,
@@ -212,7 +232,7 @@ pub enum StoreError {
         cause: io::Error,
     },
     /// A write did not finish in time. It may still succeed.
-    #[error("the state file was not written within {0:?}: check the disk that holds node.data_dir")]
+    #[error("the state file was not written within {0:?}: check the disk that holds {DATA_DIR}")]
     Timeout(Duration),
     /// The node ended before it confirmed the write.
     #[error("the node has stopped")]
@@ -251,14 +271,20 @@ pub enum JoinError {
     /// The peer was unreachable, refused this node or did not respond in time, or the join could
     /// not start. The node is still in its previous cluster, except after
     /// [`Incomplete`](convoke_core::output::JoinError::Incomplete).
-    #[error(transparent)]
-    Cluster(#[from] output::JoinError),
+    #[error("{}", renamed(.0))]
+    Cluster(output::JoinError),
     /// The peer's address could not be determined. Nothing has changed.
     #[error(transparent)]
     Resolve(#[from] ResolveError),
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
+}
+
+impl From<output::JoinError> for JoinError {
+    fn from(error: output::JoinError) -> Self {
+        Self::Cluster(error)
+    }
 }
 
 impl JoinError {
@@ -279,18 +305,57 @@ pub enum LeaveError {
     Stopped,
 }
 
-/// Why [`Node::force_leave`](crate::Node::force_leave) or [`Node::remove`](crate::Node::remove)
-/// failed.
+/// Why [`Node::remove_member`](crate::Node::remove_member) failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum ForceLeaveError {
-    /// The name is the local node's, or is reported as unknown. A known name is also reported as unknown
-    /// if this node may not remove members or, for `force_leave`, if the voters did not confirm the
-    /// removal. No member was removed.
+#[non_exhaustive]
+pub enum RemoveError {
+    /// The name is the local node's.
+    #[error("this node cannot remove itself: use leave instead")]
+    Myself,
+    /// No running, stopped or reaped member has this name.
+    #[error("{0} is not in the cluster")]
+    Unknown(NodeName),
+    /// This node may not remove members.
     #[error(transparent)]
-    Cluster(#[from] output::ForceLeaveError),
+    NotPermitted(#[from] NotPermitted),
+    /// The voters did not vote this member out in time. It is still a member.
+    #[error(
+        "{0} was not removed: a quorum of the voters did not confirm it. Check this node's quorum before you try again, because without quorum it takes no vote"
+    )]
+    Unconfirmed(NodeName),
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,
+}
+
+/// Why [`Node::force_leave`](crate::Node::force_leave) or [`Node::remove`](crate::Node::remove)
+/// failed. [`RemoveError`] tells more causes apart.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+pub enum ForceLeaveError {
+    /// No member was removed. `NotInCluster` stands for an unknown name, for a node that may not
+    /// remove members and, from `force_leave`, for a removal that the voters did not confirm.
+    #[error("{}", not_removed(.0))]
+    Cluster(output::ForceLeaveError),
+    /// The node has stopped.
+    #[error("the node has stopped")]
+    Stopped,
+}
+
+impl From<output::ForceLeaveError> for ForceLeaveError {
+    fn from(error: output::ForceLeaveError) -> Self {
+        Self::Cluster(error)
+    }
+}
+
+fn not_removed(error: &output::ForceLeaveError) -> String {
+    match error {
+        output::ForceLeaveError::Myself => error.to_string(),
+        output::ForceLeaveError::NotInCluster => {
+            "no member was removed: the name is not in the cluster, this node may not remove \
+             members, or the voters did not confirm the removal. Node::remove_member tells which"
+                .to_owned()
+        }
+    }
 }
 
 /// Why a set of tags was rejected. The previous tags remain.

@@ -6,36 +6,28 @@
 //! local snapshot, and follow changes through a [`Subscription`].
 //!
 //! ```no_run
-//! use convoke::discovery::Static;
-//! use convoke::{Bootstrap, Node, Options, Received, Secret};
+//! use convoke::discovery::{Seed, Static};
+//! use convoke::{Bootstrap, Node, Options, Secret};
 //!
 //! /// Runs one of three nodes until `stop` completes. The others differ only in their names.
-//! async fn run(stop: impl Future) -> Result<(), Box<dyn std::error::Error>> {
+//! async fn run(seeds: Vec<Seed>, stop: impl Future) -> Result<(), Box<dyn std::error::Error>> {
 //!     // Every node needs a copy of this file. `convoke secret generate` creates one.
 //!     let secret = Secret::load("/etc/my-program/secret".as_ref())?;
 //!     let options = Options {
 //!         // Keep the cluster and this node's votes across restarts.
 //!         data_dir: Some("/var/lib/my-program/convoke".into()),
-//!         // Report no quorum until two of the three nodes have met.
-//!         bootstrap: Bootstrap::Expect(3),
-//!         discovery: true,
 //!         ..Options::new("app@10.0.0.1".parse()?, secret)
 //!     };
-//!     let (node, mut events) = Node::start_subscribed(options).await?;
-//!     node.discover(Static::new(vec![
-//!         "app@10.0.0.1".parse()?,
-//!         "app@10.0.0.2".parse()?,
-//!         "app@10.0.0.3".parse()?,
-//!     ]));
+//!     // A new node has no quorum until two of the three have met.
+//!     let node = Node::start_discovering(options, Bootstrap::Expect(3), |_| Static::new(seeds)).await?;
 //!
+//!     let mut events = node.subscribe();
 //!     let follow = async {
-//!         while let Some(received) = events.next().await {
-//!             match received {
-//!                 Received::Notice(notice) => println!("{:?}", notice.event),
-//!                 Received::Missed(count) => println!("missed {count} events"),
-//!             }
+//!         loop {
 //!             let view = node.view();
 //!             println!("{} members, quorum: {}", view.size(), view.quorum());
+//!             let Some(event) = events.next().await else { break };
+//!             println!("{event:?}");
 //!         }
 //!     };
 //!     tokio::select! {
@@ -48,6 +40,7 @@
 //! }
 //! ```
 //!
+//! [`Node`] begins with the dozen methods that most programs need.
 //! Views are eventually consistent, and [quorum](View::quorum) is not a lock. The guides
 //! `docs/embedding.md` and `docs/services.md` in this package cover the library in more detail.
 //!
@@ -112,6 +105,8 @@ mod rpc;
 mod runtime;
 pub mod seeds;
 pub mod services;
+#[doc(hidden)]
+pub mod setting_names;
 pub mod stats;
 mod storage;
 #[cfg(feature = "testing")]
@@ -139,7 +134,8 @@ pub use credentials::identity::Identity;
 pub use credentials::secret::{Secret, SecretError};
 pub use credentials::{ca, identity, secret, security};
 pub use error::{
-    ForceLeaveError, JoinError, LeaveError, RpcError, StartError, StoreError, TagsError,
+    ForceLeaveError, JoinError, LeaveError, RemoveError, RpcError, StartError, StoreError,
+    TagsError,
 };
 pub use events::{Notice, Received, Subscription};
 pub use health::Health;
@@ -169,7 +165,7 @@ struct Readme;
 #[doc = include_str!("../docs/architecture.md")]
 struct ArchitectureGuide;
 
-#[cfg(all(doctest, feature = "mcast"))]
+#[cfg(all(doctest, feature = "mcast", feature = "testing"))]
 #[doc = include_str!("../docs/embedding.md")]
 struct EmbeddingGuide;
 

@@ -56,18 +56,34 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Clones refer to the same node. Dropping the last one stops the node like [`Node::abort`], so its
 /// peers report a failure. Call [`Node::shutdown`] to stop gracefully.
 ///
+/// # What most programs need
+///
 /// | To | Use |
 /// |---|---|
-/// | Join or leave a cluster | [`discover`](Node::discover), [`join`](Node::join), [`leave`](Node::leave), [`force_leave`](Node::force_leave) |
-/// | Read the membership | [`view`](Node::view), [`wait_for`](Node::wait_for), [`subscribe`](Node::subscribe) |
-/// | Share data | [`kv`](Node::kv), [`update_tags`](Node::update_tags), [`send_event`](Node::send_event), [`query`](Node::query), [`call`](Node::call) |
-/// | Advertise a service while it works | [`hold_tags`](Node::hold_tags), [`reserve_tags`](Node::reserve_tags) |
-/// | Run something on one node | [`campaign`](Node::campaign), [`leader`](Node::leader), [`observe_elections`](Node::observe_elections) |
+/// | Start a node that finds its cluster | [`start_discovering`](Node::start_discovering) |
+/// | Wait until it holds the cluster's keys | [`ready`](Node::ready) |
+/// | Read the members and quorum | [`view`](Node::view) |
+/// | Wait for a condition on them | [`wait_for`](Node::wait_for) |
+/// | Follow their changes | [`subscribe`](Node::subscribe) |
+/// | Advertise a service while it works | [`hold_tags`](Node::hold_tags) |
+/// | Read and write shared keys | [`kv`](Node::kv) |
+/// | Send a request to a member, and serve one | [`call`](Node::call), [`handle_calls`](Node::handle_calls) |
+/// | Run something on one node | [`campaign`](Node::campaign) |
+/// | Find that node | [`leader`](Node::leader) |
+/// | Stop the node | [`shutdown`](Node::shutdown) |
+///
+/// # Other tasks
+///
+/// | To | Use |
+/// |---|---|
+/// | Change the membership explicitly | [`start`](Node::start), [`join`](Node::join), [`leave`](Node::leave), [`remove_member`](Node::remove_member) |
+/// | Label the node permanently | [`update_tags`](Node::update_tags) |
+/// | Address many members | [`send_event`](Node::send_event), [`query`](Node::query) |
+/// | Follow the leaders | [`observe_elections`](Node::observe_elections) |
 /// | Take the node out of service | [`enable_maintenance`](Node::enable_maintenance), [`disable_maintenance`](Node::disable_maintenance) |
-/// | Check the node | [`ready`](Node::ready), [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
+/// | Check the node | [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
 /// | Benchmark the cluster | [`measure`](Node::measure) |
 /// | Investigate a failure | [`why`](Node::why), [`diagnose`](Node::diagnose), [`seed_failures`](Node::seed_failures) |
-/// | Stop the node | [`shutdown`](Node::shutdown), [`halt`](Node::halt), [`abort`](Node::abort) |
 #[derive(Clone)]
 pub struct Node(Arc<Inner>);
 
@@ -91,11 +107,12 @@ struct Inner {
 }
 
 impl Node {
-    /// Starts a node on the current Tokio runtime.
+    /// Starts a node on the current Tokio runtime, without a discovery strategy. Prefer
+    /// [`Node::start_discovering`], unless the node runs alone or joins explicitly.
     ///
     /// Binds the node's ports and locks its data directory. If that directory records a cluster,
     /// the node begins to rejoin it in the background. Otherwise the node is alone until it
-    /// [joins](Node::join) or [discovers](Node::discover) others.
+    /// [joins](Node::join) others, and by default has quorum as a cluster of one.
     ///
     /// Dropping the future leaves no node running, but the data directory may have been created.
     ///
@@ -111,7 +128,7 @@ impl Node {
 
     /// Like [`Node::start`], and also returns a subscription that begins with the node's first event.
     /// [`Node::subscribe`] can miss the first events, because a restarted node may rejoin its cluster
-    /// before that call.
+    /// before that call. Prefer to subscribe and then read [`Node::view`], unless you need each event.
     ///
     /// # Errors
     /// The same as for [`Node::start`].
@@ -186,7 +203,7 @@ impl Node {
 
     /// Writes the node's state to its data directory, if it has one. Cancel safe.
     ///
-    /// [`Node::join`], [`Node::leave`], [`Node::force_leave`] and [`Node::set_discovery`] take effect
+    /// [`Node::join`], [`Node::leave`], [`Node::remove_member`] and [`Node::set_discovery`] take effect
     /// even if the disk fails. Call this afterwards to learn whether they will survive a restart.
     ///
     /// # Errors

@@ -20,18 +20,18 @@ use crate::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
 use crate::security::{Limits, NameBinding, Security};
 
-/// The settings for [`Node::start`](crate::Node::start).
+/// The settings for [`Node::start_discovering`](crate::Node::start_discovering) and
+/// [`Node::start`](crate::Node::start).
 ///
 /// [`Options::new`] gives the defaults. An application that relies on quorum should also set
-/// [`Options::data_dir`] and [`Options::bootstrap`]:
+/// [`Options::data_dir`]:
 ///
 /// ```
-/// use convoke::{Bootstrap, NodeName, Options, Secret};
+/// use convoke::{NodeName, Options, Secret};
 ///
 /// fn options(name: NodeName, secret: Secret) -> Options {
 ///     Options {
 ///         data_dir: Some("/var/lib/my-program/convoke".into()),
-///         bootstrap: Bootstrap::Expect(3),
 ///         ..Options::new(name, secret)
 ///     }
 /// }
@@ -93,7 +93,8 @@ pub struct Options {
     pub tags: BTreeMap<String, String>,
     /// Whether the node starts with discovery enabled. A node without stored state then derives its
     /// cluster ID from the cluster name, so nodes that start together need not merge separate
-    /// clusters. Attach a strategy with [`Node::discover`](crate::Node::discover). Default `false`.
+    /// clusters. [`Node::start_discovering`](crate::Node::start_discovering) sets this field and
+    /// the next. Default `false`.
     pub discovery: bool,
     /// The condition for the first quorum of a node that has never been in a cluster.
     ///

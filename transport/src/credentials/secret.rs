@@ -9,7 +9,7 @@ mod keyring;
 mod keys;
 
 use std::fmt;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
@@ -20,6 +20,8 @@ use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 use ring::rand::{SecureRandom, SystemRandom};
 use thiserror::Error;
 use zeroize::Zeroizing;
+
+use crate::setting_names::Setting;
 
 pub use keyring::{Keyring, KeyringError, SECRETS_MAX};
 pub(crate) use keys::DerivedKeys;
@@ -70,7 +72,7 @@ pub enum SecretError {
         path: PathBuf,
     },
     /// The file cannot be read or created.
-    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions, or set security.secret_file", path.display())]
+    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions, or set {}", path.display(), Setting("security.secret_file"))]
     Io {
         /// The operation that failed: `read` or `create`.
         action: &'static str,
@@ -169,7 +171,7 @@ impl Secret {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
             Err(error) => Err(error),
             Ok(()) => removed
-                .and_then(|()| File::open(folder)?.sync_all())
+                .and_then(|()| crate::filesystem::sync_directory(folder))
                 .map(|()| true),
         }
     }

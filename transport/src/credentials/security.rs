@@ -29,6 +29,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::secret::{Keyring, KeyringError};
+use crate::setting_names::renamed;
 pub use binding::{NameBinding, NameBindingError};
 pub use concern::{Concern, ConcernKind};
 pub use rotation::{Obstacle, Progress, Rotated, RotationError, Stage};
@@ -153,7 +154,7 @@ pub enum CredentialError {
     #[error(transparent)]
     Secret(#[from] KeyringError),
     /// A PEM file is unusable.
-    #[error("cannot use {} as {purpose}: {problem}", path.display())]
+    #[error("cannot use {} as {}: {}", path.display(), renamed(.purpose), renamed(.problem))]
     File {
         /// What the file is for, with its configuration key.
         purpose: &'static str,
@@ -163,7 +164,7 @@ pub enum CredentialError {
         problem: String,
     },
     /// [`Security::pki`] is required and missing.
-    #[error("certificates are required: set security.ca, security.cert and security.key")]
+    #[error("{}", renamed(&"certificates are required: set security.ca, security.cert and security.key"))]
     NoPkiFiles,
     /// The certificate library failed.
     #[error("cannot generate the node certificate: {0}")]

@@ -6,7 +6,9 @@ use convoke_core::output;
 
 use crate::error::{StartError, StoreError, TagsError};
 use crate::options::Options;
+use crate::setting_names::renamed;
 use crate::storage::file::Store;
+use crate::storage::tags::StoredTags;
 
 impl Options {
     /// Checks the engine and services settings, the cluster name and the tags, as a start does.
@@ -46,19 +48,24 @@ impl Options {
                 setting: "node.rpc_listen",
             });
         }
-        Ok(choice.and_then(|choice| policy.warning(choice)))
+        let warning = choice.and_then(|choice| policy.warning(choice));
+        Ok(warning.as_ref().map(renamed))
     }
 
     /// Reads the state file of [`Options::data_dir`], even if a running node has locked the
-    /// directory. Returns a warning if a start would set the file aside as damaged. Blocks.
+    /// directory. Returns a warning if a start would set the file aside as damaged, or would
+    /// leave out stored tags. Blocks.
     ///
     /// # Errors
     /// If the file is unreadable, belongs to another node, cluster or program, or was written by a
     /// newer release.
     pub fn check_data_dir(&self) -> Result<Option<String>, StoreError> {
-        match &self.data_dir {
-            Some(dir) => Store::check(dir, &self.name, &self.cluster_name),
-            None => Ok(None),
-        }
+        let Some(dir) = &self.data_dir else {
+            return Ok(None);
+        };
+        let state = Store::check(dir, &self.name, &self.cluster_name)?;
+        let tags = StoredTags::check(dir, self.tags.clone());
+        let warnings = state.into_iter().chain(tags);
+        Ok(warnings.reduce(|first, second| format!("{first}; {second}")))
     }
 }

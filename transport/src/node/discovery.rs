@@ -10,12 +10,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use convoke_core::voting::Bootstrap;
 use convoke_core::{DiscoveryStep, Host, Uncertainty};
 use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
 use tokio::time::sleep;
 
 use super::{Node, WeakNode};
 use crate::command::Command;
+use crate::error::StartError;
+use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
 use crate::quic::input::Input;
 use crate::quic::node_state::Shared;
@@ -41,21 +44,57 @@ pub struct Discovery {
 }
 
 impl Node {
-    /// Runs a discovery strategy until this node stops, and joins the nodes that it finds.
+    /// Starts a node that finds its cluster with a discovery strategy. Most programs start this way.
     ///
     /// ```no_run
-    /// # fn example(node: &convoke::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// node.discover(convoke::discovery::Static::new(vec!["app1@10.0.0.1".parse()?]));
+    /// use convoke::discovery::Static;
+    /// use convoke::{Bootstrap, Node};
+    ///
+    /// # async fn example(options: convoke::Options) -> Result<(), Box<dyn std::error::Error>> {
+    /// let seeds = vec!["app@10.0.0.1".parse()?, "app@10.0.0.2".parse()?, "app@10.0.0.3".parse()?];
+    /// let node = Node::start_discovering(options, Bootstrap::Expect(3), |_| Static::new(seeds)).await?;
+    /// node.ready().await;
     /// # Ok(())
     /// # }
     /// ```
     ///
-    /// Before a new node forms a cluster of its own, it waits up to 30 s for the strategy's first
-    /// answer. It then waits for the seeds to report that they know of no cluster.
+    /// A new node joins the cluster of its seeds. If they have none, it forms one with them once
+    /// `bootstrap` is met, and has no quorum until then. Pass [`Bootstrap::Expect`] with the number of
+    /// nodes that you start initially, or [`Bootstrap::JoinOnly`] on a node that is added later. This
+    /// call sets [`Options::bootstrap`] and [`Options::discovery`], and does not wait for other nodes.
     ///
-    /// After this node leaves or is removed, the strategy pauses until [`Node::set_discovery`] enables it
-    /// again. If many nodes start together, also set [`Options::discovery`](crate::Options::discovery): they
-    /// then begin with the same cluster id, instead of forming separate clusters that have to merge.
+    /// `strategy` is given the new node, because some strategies need its
+    /// [identity](Node::discovery_identity). The strategy runs until the node stops. After the node leaves
+    /// or is removed, it pauses until [`Node::set_discovery`] enables it again.
+    ///
+    /// Dropping the future leaves no node running, but the data directory may have been created.
+    ///
+    /// # Errors
+    /// The same as for [`Node::start`]. A strategy that fails is logged and retried.
+    ///
+    /// # Panics
+    /// Outside a Tokio runtime with I/O and timers enabled.
+    pub async fn start_discovering<S: Strategy>(
+        options: Options,
+        bootstrap: Bootstrap,
+        strategy: impl FnOnce(&Self) -> S,
+    ) -> Result<Self, StartError> {
+        let options = Options {
+            discovery: true,
+            bootstrap,
+            ..options
+        };
+        let node = Self::start(options).await?;
+        node.discover(strategy(&node));
+        Ok(node)
+    }
+
+    /// Adds a discovery strategy to a running node. Prefer [`Node::start_discovering`], unless you
+    /// need a second strategy or the returned handle.
+    ///
+    /// For its first strategy, a new node waits only if it was started with [`Options::discovery`],
+    /// and only for 5 s. Otherwise, under the default [`Options::bootstrap`], it has already formed a
+    /// cluster of its own. It still joins the nodes that it finds, but this call logs a warning.
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -63,8 +102,9 @@ impl Node {
         self.discover_with(Arc::new(strategy), WatchOptions::default())
     }
 
-    /// Like [`Node::discover`], with a shared strategy and chosen intervals. If `options.enabled` is
-    /// false, this call does not change [whether discovery is enabled](Node::set_discovery).
+    /// Like [`Node::discover`], with chosen intervals; prefer [`Node::start_discovering`] if the
+    /// defaults do. If `options.enabled` is false, this call does not change [whether discovery is
+    /// enabled](Node::set_discovery).
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -79,6 +119,9 @@ impl Node {
         options.enabled = self.discovery_enabled();
         let (address, interval) = (self.discovery_identity().address, options.interval);
         strategy.set_local_address(address);
+        if (turn_on || options.enabled) && lock(&self.0.watches).is_empty() {
+            self.warn_if_founded();
+        }
         let proposer = (self.downgrade(), strategy.clone());
         let mut watches = lock(&self.0.watches);
         let watch = Arc::new(watch(strategy.clone(), options, move |seed| {
@@ -137,8 +180,8 @@ impl Node {
         self.0.started.published.discovery.load(Ordering::Relaxed)
     }
 
-    /// Offers a peer as a seed, as a discovery strategy does. If the peer is in another cluster
-    /// with the same name, one of the two nodes joins the other's cluster.
+    /// Offers a peer as a seed, once; prefer a [strategy](Node::start_discovering), which retries. If
+    /// the peer is in another cluster with the same name, one of the two nodes joins the other's cluster.
     ///
     /// Returns without waiting for the outcome; see [`Node::seed_failures`]. The peer is ignored if
     /// it is a running member, if discovery is disabled, or during a join or leave. Cancel safe.
@@ -166,6 +209,20 @@ impl Node {
                 Target::Peer(Peer::Address(address)) if !is_unlisted => Some(*address),
                 _ => None,
             })
+    }
+
+    /// Warns if the first strategy comes too late to keep the node from forming its own cluster.
+    fn warn_if_founded(&self) {
+        let view = self.view();
+        let status = view.quorum_status();
+        let is_alone = view.members().nth(1).is_none() && status.voters().nth(1).is_none();
+        let has_founded = is_alone && view.quorum() && status.awaited().is_none();
+        if has_founded && !self.0.started.resumed_discovery {
+            tracing::warn!(
+                node = %self.name(),
+                "this node formed a cluster of its own before discovery began, so it may have quorum beside another cluster: start it with Node::start_discovering"
+            );
+        }
     }
 
     /// Stops every strategy and withdraws its registration.

@@ -104,6 +104,8 @@ impl Node {
     /// The leaders of all elections, sorted by name. A voter answers at once, and another member
     /// asks a voter. The answer may be out of date by up to one lease duration. Cancel safe.
     ///
+    /// For one election, prefer [`Node::leader`].
+    ///
     /// # Errors
     /// If the node has no quorum or reaches no voter for 2 s, or has stopped.
     pub async fn leaders(&self) -> Result<Vec<Leader>, ElectionError> {
@@ -120,19 +122,22 @@ impl Node {
     }
 
     /// The leaders that this node knows of, and its own campaigns. Never waits and sends nothing.
+    ///
+    /// To find a leader, prefer [`Node::leader`]: a member that is not a voter may know of none.
     pub fn elections(&self) -> Arc<Elections> {
         self.0.started.shared.elections.borrow().clone()
     }
 
     /// [`Node::elections`], now and after each change, until the node stops. A slow reader skips to the
     /// latest state. The stream sends no requests, so on a member that is not a voter, leaders may be
-    /// missing from it.
+    /// missing from it. Prefer [`Node::observe_elections`], unless you follow only this node's campaigns.
     pub fn election_changes(&self) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
         self.follow_elections(None)
     }
 
-    /// Like [`Node::election_changes`], but also current on a member that is not a voter: while the
-    /// stream is polled, such a member asks a voter once a second.
+    /// The leaders and this node's campaigns, now and after each change, until the node stops. A slow
+    /// reader skips to the latest state. While the stream is polled, a member that is not a voter asks
+    /// a voter once a second.
     pub fn observe_elections(&self) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
         self.follow_elections(Some(Instant::now()))
     }

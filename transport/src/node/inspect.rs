@@ -11,6 +11,7 @@ use crate::error::RpcError;
 use crate::health::Health;
 use crate::peer::Peer;
 use crate::quic::peers::Port;
+use crate::setting_names::renamed;
 use crate::stats::NodeStats;
 use crate::why::{self, Witness};
 
@@ -32,7 +33,7 @@ impl Node {
     /// last write to one of its files failed, or a write has been in progress for 5 s. The node keeps
     /// trying, and this returns `None` again once it succeeds. Never waits for the disk.
     pub fn storage_problem(&self) -> Option<String> {
-        self.0.started.shared.disk.problem()
+        self.0.started.shared.disk.problem().as_ref().map(renamed)
     }
 
     /// Asks every running member, including this node, for its [membership

@@ -53,7 +53,9 @@ impl Node {
         self.0.started.services.confirm_replicated(limit).await
     }
 
-    /// The first step of [`Node::shutdown`]. From now on the node refuses new writes, events, queries
+    /// The first step of [`Node::shutdown`]. Prefer that, unless you have work to do between the two.
+    ///
+    /// From now on the node refuses new writes, events, queries
     /// and calls. It hands its keys and events to another member, and lets the queries and calls in
     /// progress finish. It stays a member, and still serves reads. It withdraws its [held
     /// tags](crate::HeldTags) first, and keeps its other tags.
@@ -127,6 +129,8 @@ impl Node {
     /// declare it failed, and it keeps counting as a voter. It logs a warning if other members may not
     /// have received some user events.
     ///
+    /// Prefer [`Node::shutdown`], unless the others should take the stop for a failure.
+    ///
     /// Waits up to 2 s for the disk, and returns when the ports are free.
     ///
     /// Not cancel safe: if the future is dropped, the node may or may not keep running.
@@ -145,6 +149,8 @@ impl Node {
 
     /// Stops the node immediately, as a crash would: it sends nothing more, and the other members
     /// declare it failed. Await [`Node::closed`] before reusing its ports.
+    ///
+    /// Prefer [`Node::shutdown`], except to test a crash or to end a shutdown that was cancelled.
     #[doc(alias = "kill")]
     pub fn abort(&self) {
         self.0.end();

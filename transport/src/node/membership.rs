@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use convoke_core::output::ForceLeaveError as Refused;
 use convoke_core::voting::{Bootstrap, Removal};
 use convoke_core::{Departure, NodeName, Uncertainty};
 use tokio::sync::oneshot;
@@ -9,7 +10,7 @@ use tokio::sync::oneshot;
 use super::{Node, answer_or_end};
 use crate::command::{Command, Reply};
 use crate::elections::Loss;
-use crate::error::{ForceLeaveError, JoinError, LeaveError};
+use crate::error::{ForceLeaveError, JoinError, LeaveError, RemoveError};
 use crate::peer::Peer;
 use crate::quic::input::Input;
 use crate::seeds::{Target, TargetError};
@@ -32,7 +33,8 @@ impl Node {
     /// [`Node::leave`]. That adds to the time of the join. Its waiting campaigns continue in the
     /// new cluster.
     ///
-    /// This makes one attempt. To join at every start and keep retrying, use [`Node::discover`].
+    /// This makes one attempt. To join at every start and keep retrying, prefer
+    /// [`Node::start_discovering`].
     ///
     /// Dropping the future does not stop a join that has begun.
     ///
@@ -112,45 +114,49 @@ impl Node {
     /// [`Node::flush`] for disk failures. If no other member is running, the others learn of the
     /// removal when they return, unless this node leaves first.
     ///
-    /// On a node without quorum, this removes a voter without a vote. Do that on only one side of a
-    /// partition, or both sides can gain quorum.
+    /// On a node with quorum, a voter is voted out first, and the result is [`Removal::Done`]. A node
+    /// without quorum takes no vote, and the result is [`Removal::Asserted`]. Do that on only one side
+    /// of a partition, or both sides can gain quorum.
     ///
     /// Dropping the future does not stop the removal.
     ///
     /// # Errors
-    /// If the name is unknown or is this node's, or the node has stopped. The name is also reported
-    /// as unknown if this node is not permitted to remove members (see
-    /// [`Node::check_force_leave`]), or if the voters did not confirm the removal (see
-    /// [`Node::remove`]).
-    pub async fn force_leave(&self, name: &NodeName) -> Result<(), ForceLeaveError> {
-        match self.remove(name).await? {
-            Removal::Unconfirmed => Err(convoke_core::output::ForceLeaveError::NotInCluster.into()),
-            _ => Ok(()),
+    /// If the name is unknown or is this node's, this node is not [permitted](Node::check_force_leave)
+    /// to remove members, the voters do not confirm the removal within
+    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s), or the node has stopped.
+    #[doc(alias("force-leave", "evict"))]
+    pub async fn remove_member(&self, name: &NodeName) -> Result<Removal, RemoveError> {
+        if name != self.name() {
+            self.check_force_leave()?;
+        }
+        let removed = self.command(|reply| Command::ForceLeave(name.clone(), reply));
+        match removed.await.ok_or(RemoveError::Stopped)? {
+            Ok(Removal::Unconfirmed) => Err(RemoveError::Unconfirmed(name.clone())),
+            Ok(removal) => Ok(removal),
+            Err(Refused::Myself) => Err(RemoveError::Myself),
+            Err(Refused::NotInCluster) => Err(RemoveError::Unknown(name.clone())),
         }
     }
 
-    /// Like [`Node::force_leave`], and also returns how the removal ended.
-    ///
-    /// On a node with quorum, a voter is voted out first. If that does not succeed within
-    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s), the result is
-    /// [`Removal::Unconfirmed`] and the member stays. The result is never [`Removal::Pending`].
-    ///
-    /// Dropping the future does not stop the removal.
+    /// Prefer [`Node::remove_member`], which does the same and has an error for each cause.
     ///
     /// # Errors
-    /// If the name is unknown or is this node's, this node is not permitted to remove members, or
-    /// the node has stopped.
+    /// In the same cases. A forbidden or unconfirmed removal shares its error with an unknown name,
+    /// so its cause is logged.
+    pub async fn force_leave(&self, name: &NodeName) -> Result<(), ForceLeaveError> {
+        self.remove_member(name).await.map(drop).map_err(coarsen)
+    }
+
+    /// Prefer [`Node::remove_member`]. This does the same, but returns an unconfirmed removal as
+    /// `Ok(Removal::Unconfirmed)`, although the member stays.
+    ///
+    /// # Errors
+    /// In the other cases of [`Node::force_leave`].
     pub async fn remove(&self, name: &NodeName) -> Result<Removal, ForceLeaveError> {
-        if let Err(error) = self.check_force_leave() {
-            tracing::warn!("{error}");
-            return Err(convoke_core::output::ForceLeaveError::NotInCluster.into());
+        match self.remove_member(name).await {
+            Err(RemoveError::Unconfirmed(_)) => Ok(Removal::Unconfirmed),
+            other => other.map_err(coarsen),
         }
-        let removed = self
-            .command(|reply| Command::ForceLeave(name.clone(), reply))
-            .await;
-        removed
-            .ok_or(ForceLeaveError::Stopped)?
-            .map_err(ForceLeaveError::Cluster)
     }
 
     /// Sets how long a failed or left member stays listed before it is reaped; `None` disables
@@ -185,5 +191,18 @@ impl Node {
             shared.submit(command).await;
         });
         answer_or_end(outcome, self.closed()).await
+    }
+}
+
+/// The nearest [`ForceLeaveError`], which cannot gain variants. Logs a cause that it cannot express.
+fn coarsen(error: RemoveError) -> ForceLeaveError {
+    match error {
+        RemoveError::Myself => Refused::Myself.into(),
+        RemoveError::Unknown(_) => Refused::NotInCluster.into(),
+        RemoveError::Stopped => ForceLeaveError::Stopped,
+        error @ (RemoveError::NotPermitted(_) | RemoveError::Unconfirmed(_)) => {
+            tracing::warn!("{error}");
+            Refused::NotInCluster.into()
+        }
     }
 }

@@ -66,7 +66,8 @@ impl Node {
     }
 
     /// Subscribes to the queries that arrive after this call, for logging or display. Unlike with
-    /// [`Node::queries`], a listener that is not read never keeps a sender waiting.
+    /// [`Node::queries`], a listener that is not read never keeps a sender waiting. To answer
+    /// queries, use that method.
     pub fn observe_queries(&self) -> Listener<ObservedQuery> {
         self.0.started.services.observe_queries()
     }

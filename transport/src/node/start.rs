@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use convoke_core::member::tags_fit;
 use convoke_core::services::announced_version;
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::{StreamExt, stream};
@@ -37,6 +36,7 @@ use crate::runtime::tasks::Tasks;
 use crate::seeds::bootstrap::BootstrapSeeds;
 use crate::seeds::status::SeedTable;
 use crate::services;
+use crate::setting_names::renamed;
 use crate::storage::absent::{AbsentWriter, StoredAbsentees};
 use crate::storage::checkpoint::Checkpointer;
 use crate::storage::file::{Store, StoredState};
@@ -71,6 +71,8 @@ pub(crate) struct Started {
     /// Whether attaching a strategy turns discovery on. True if discovery is off only because
     /// `Options::discovery` was not set.
     pub(crate) may_enable_discovery: AtomicBool,
+    /// Whether the node started with discovery, on the state of an earlier run.
+    pub(crate) resumed_discovery: bool,
 }
 
 /// Starts a node. The returned subscription includes its first event. After a failure, no task is
@@ -115,8 +117,9 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let stopped = remembered
         .as_ref()
         .is_some_and(|remembered| remembered.discovery_stopped);
-    let mut records = kv.iter().flat_map(|kv| &kv.records);
-    let has_keys = records.any(|record| record.values().next().is_some());
+    let resumed_discovery = options.discovery && remembered.is_some();
+    let state = kv.as_ref().and_then(|kv| kv.state.as_ref());
+    let has_keys = state.is_some_and(|state| state.values().next().is_some());
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, has_keys);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
     let mut checkpointer = Checkpointer::new(&options, stopped);
@@ -177,10 +180,10 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         .spawn(absent::follow(shared.clone(), published.clone()));
     shared.tasks.spawn(credentials::maintain(shared.clone()));
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
-    Monitor::spawn(&shared, &ports, hints.clone());
+    Monitor::spawn(&shared, &published, &ports, hints.clone());
     shared.tasks.spawn(Box::new(driver).run(inputs));
     unwind.0 = None;
-    warnings.extend(ports.warnings);
+    warnings.extend(ports.warnings.iter().map(renamed));
     let started = Started {
         campaigns,
         shared,
@@ -196,6 +199,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         tags: LocalTags::new(tags),
         maintenance,
         may_enable_discovery: may_enable_discovery.into(),
+        resumed_discovery,
     };
     Ok((started, notices))
 }
@@ -250,9 +254,7 @@ async fn open_other_files(
         let reaped = dir.as_deref().map(StoredAbsentees::read).transpose()?;
         let (reaped, warning) = reaped.unwrap_or_default();
         warnings.extend(warning);
-        if !tags_fit(&tags.tags()) {
-            warnings.push(tags.discard_as_too_large());
-        }
+        warnings.extend(tags.trim());
         Ok((tags, kv, reaped, warnings))
     };
     match options.data_dir {

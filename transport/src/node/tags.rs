@@ -51,9 +51,10 @@ impl Node {
         own.map(|member| member.tags().clone()).unwrap_or_default()
     }
 
-    /// Replaces all of this node's tags and gossips them. The change is lost at a restart;
-    /// [`Node::update_tags`] makes changes that persist. Keys that a [`HeldTags`] has reserved are
-    /// not affected.
+    /// Replaces all of this node's tags and gossips them. The change is lost at a restart. Keys
+    /// that a [`HeldTags`] has reserved are not affected.
+    ///
+    /// Prefer [`Node::hold_tags`] for a service, and [`Node::update_tags`] for a label.
     ///
     /// Dropping the future does not undo the change.
     ///
@@ -71,6 +72,8 @@ impl Node {
     /// Sets each tag that is paired with a value, deletes each that is paired with `None`, and
     /// returns all tags. The changes are stored in the data directory, and override
     /// [`Options::tags`] after a restart. Dropping the future does not undo them.
+    ///
+    /// For a service, prefer [`Node::hold_tags`], whose tags end with it.
     ///
     /// # Errors
     /// If a key is empty, contains `=` or is held, the tags would exceed 512 bytes, the disk fails, or the
@@ -95,6 +98,8 @@ impl Node {
 
     /// Replaces [`Options::tags`], as a restart with these tags would: the changes of
     /// [`Node::update_tags`] still override them. Returns all tags. Cancel safe.
+    ///
+    /// Prefer [`Node::update_tags`], unless you are reloading a configuration.
     ///
     /// # Errors
     /// If a changed key is held, the tags would exceed 512 bytes, or the node has stopped.

@@ -14,7 +14,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use super::network::HostNetwork;
 use super::seeds::SeedSource;
-use crate::discovery::{Seed, Strategy, WatchOptions};
+use crate::discovery::{Seed, Strategy};
 use crate::error::StartError;
 use crate::network::Network;
 use crate::node::Node;
@@ -96,18 +96,17 @@ impl Host {
     /// The same as for [`Node::start`]. Its port and its data directory are in use while the previous node runs.
     pub async fn start(&self) -> Result<Node, StartError> {
         self.start_with(async |options| {
-            let discovers = options.discovery;
-            let node = Node::start(options).await?;
-            if discovers {
-                node.discover_with(self.discovery(), WatchOptions::default());
+            let bootstrap = options.bootstrap.clone();
+            match options.discovery {
+                true => Node::start_discovering(options, bootstrap, |_| self.discovery()).await,
+                false => Node::start(options).await,
             }
-            Ok(node)
         })
         .await
     }
 
     /// Like [`Host::start`], for an application that starts its node itself from the given
-    /// options. The application also attaches a strategy, such as [`Host::discovery`].
+    /// options. The application also chooses a strategy, such as [`Host::discovery`].
     ///
     /// # Errors
     /// Those of `start`.
@@ -129,7 +128,7 @@ impl Host {
         Ok(node)
     }
 
-    /// The strategy that finds this host's seeds, for [`Node::discover_with`].
+    /// The strategy that finds this host's seeds, for [`Node::start_discovering`].
     pub fn discovery(&self) -> Arc<dyn Strategy> {
         self.seeds.clone()
     }
@@ -222,7 +221,7 @@ impl Host {
     }
 
     /// Delays each later discovery pass of this host. A pass fails if the delay exceeds the default
-    /// [`WatchOptions::timeout`].
+    /// [`WatchOptions::timeout`](crate::discovery::WatchOptions::timeout).
     pub fn set_discovery_delay(&self, delay: Duration) {
         self.seeds.change(|answer| answer.delay = delay);
     }

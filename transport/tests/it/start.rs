@@ -27,14 +27,14 @@ async fn a_taken_port_is_an_error_but_a_default_rpc_port_gives_way() {
         .unwrap_err()
         .to_string();
     assert!(
-        error.contains(&holder.to_string()) && error.contains("node.listen"),
+        error.contains(&holder.to_string()) && error.contains("Options::listen"),
         "{error}"
     );
     let error = taken("a", Some(at(0)), Some(holder))
         .await
         .unwrap_err()
         .to_string();
-    assert!(error.contains("node.rpc_listen"), "{error}");
+    assert!(error.contains("Options::rpc_listen"), "{error}");
 
     let _default = UdpSocket::bind(at(5375)).unwrap();
     let node = taken("a5", None, None).await.unwrap();
@@ -42,11 +42,11 @@ async fn a_taken_port_is_an_error_but_a_default_rpc_port_gives_way() {
     assert_ne!(node.rpc_address().port(), 5375);
     assert!(node.warnings()[0].contains("5375"), "{:?}", node.warnings());
     let error = Node::start(defaults("a1000")).await;
-    assert!(error.unwrap_err().to_string().contains("node.listen"));
+    assert!(error.unwrap_err().to_string().contains("Options::listen"));
     let foreign = Options::new(name("a@192.0.2.1"), secret.clone());
     let error = Node::start(foreign).await.unwrap_err().to_string();
     assert!(
-        error.contains("192.0.2.1:4370") && error.contains("node.listen"),
+        error.contains("192.0.2.1:4370") && error.contains("Options::listen"),
         "{error}"
     );
 }

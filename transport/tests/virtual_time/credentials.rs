@@ -9,7 +9,7 @@ use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, server_name};
 use convoke::secret::Keyring;
 use convoke::security::{PkiFiles, RotationError, Secrets, Security, Stage};
 use convoke::testing::Cluster;
-use convoke::{CallError, Identity, MemberState, Node, Options, Payload, Secret};
+use convoke::{CallError, Identity, MemberState, Node, Options, Payload, RemoveError, Secret};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -325,7 +325,12 @@ async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list()
     .await;
     let refusal = nodes[1].check_force_leave().unwrap_err().to_string();
     assert!(refusal.contains("n0@*"), "{refusal}");
-    assert!(nodes[1].force_leave(nodes[2].name()).await.is_err());
+    let forbidden = nodes[1].remove_member(nodes[2].name()).await;
+    assert!(matches!(forbidden, Err(RemoveError::NotPermitted(_))));
+    let error = nodes[1].force_leave(nodes[2].name()).await.unwrap_err();
+    assert!(error.to_string().contains("may not remove"), "{error}");
+    let myself = nodes[1].remove_member(nodes[1].name()).await;
+    assert_eq!(myself, Err(RemoveError::Myself));
 
     nodes[4].force_leave(nodes[2].name()).await.unwrap();
     until(ms(100), "the victim has ignored the removal", || {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use convoke::engine::output;
 use convoke::{
     Callbacks, Event, ForceLeaveError, JoinError, MemberState, Node, Peer, Received, SplitBrain,
 };
@@ -66,7 +67,7 @@ async fn a_removed_node_continues_alone_and_stays_out() {
     assert!(!nodes[3].discovery_enabled());
     converged(ms(100), &nodes[..3]).await;
     let unknown = nodes[0].force_leave(&removed).await.unwrap_err();
-    assert_eq!(unknown.to_string(), "not in the cluster");
+    assert_eq!(unknown, output::ForceLeaveError::NotInCluster.into());
     let myself = nodes[0].force_leave(nodes[0].name()).await.unwrap_err();
     assert!(matches!(myself, ForceLeaveError::Cluster(_)));
 }

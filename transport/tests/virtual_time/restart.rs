@@ -100,7 +100,8 @@ async fn a_data_directory_serves_one_process_and_one_name() {
     let node = cluster[0].start().await.unwrap();
     let second = cluster[0].start().await.unwrap_err();
     assert!(
-        matches!(second, StartError::Store(StoreError::InUse { .. })),
+        matches!(second, StartError::Store(StoreError::InUse { .. }))
+            && second.to_string().ends_with("change Options::data_dir"),
         "{second}"
     );
     node.shutdown().await;

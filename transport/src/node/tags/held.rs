@@ -52,6 +52,8 @@ impl Node {
     /// Like [`Node::hold_tags`], but the guard begins inactive. It reserves the keys and their share
     /// of the 512 bytes, so that [`HeldTags::set_active`] cannot fail.
     ///
+    /// Prefer [`Node::hold_tags`], unless the tags follow a condition such as a health check.
+    ///
     /// # Errors
     /// If a key is empty or contains `=`, is set as a plain tag, or is held with another value that
     /// is not a port; if all plain and reserved tags would exceed 512 bytes; or if the node is draining

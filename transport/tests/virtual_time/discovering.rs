@@ -1,0 +1,84 @@
+//! Starting a node with a discovery strategy, in one call or in separate steps.
+#![allow(clippy::unwrap_used)] // Tests fail by panicking.
+
+use convoke::discovery::{Seed, Static};
+use convoke::testing::{Cluster, Host};
+use convoke::{Bootstrap, Node};
+use tokio::time::sleep;
+
+use crate::common::*;
+
+const WARNING: &str = "formed a cluster of its own before discovery began";
+
+fn all_hosts(cluster: &Cluster) -> Static {
+    let seed = |host: &Host| Seed::Name(host.name());
+    Static::new(cluster.hosts().iter().map(seed).collect())
+}
+
+/// Starts a node that expects all hosts. The options of [`hosts`] alone would let it run by itself.
+async fn start(cluster: &Cluster, n: usize) -> Node {
+    let expect = Bootstrap::Expect(cluster.hosts().len().try_into().unwrap());
+    let start =
+        async |options| Node::start_discovering(options, expect, |_| all_hosts(cluster)).await;
+    cluster[n].start_with(start).await.unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_call_forms_a_cluster_only_with_a_majority() {
+    let (cluster, log) = (hosts(3), Log::capture());
+    cluster.cut_off([0]);
+    let lone = start(&cluster, 0).await;
+    start(&cluster, 1).await;
+    start(&cluster, 2).await;
+    let quorum = tokio::time::timeout(secs(120), lone.wait_for(|view| view.quorum()));
+    assert!(quorum.await.is_err(), "a minority has formed a cluster");
+    assert!(cluster[1].node().view().quorum());
+    cluster.heal();
+    cluster.converged(secs(60)).await.unwrap();
+    assert_eq!(lone.view().hazards().len(), 0);
+    assert!(!log.text().contains(WARNING), "{}", log.text());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strategy_that_comes_after_the_founding_warns_and_still_joins() {
+    for (discovery, delay) in [(false, ms(0)), (true, secs(6))] {
+        let (cluster, log) = (hosts(2), Log::capture());
+        cluster.configure(|options| options.discovery = discovery);
+        for host in cluster.hosts() {
+            host.start_with(Node::start).await.unwrap();
+        }
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
+        for node in cluster.nodes() {
+            node.discover(all_hosts(&cluster));
+        }
+        for node in cluster.nodes() {
+            log.says(&["WARN", WARNING, node.name().as_str()]).await;
+        }
+        cluster.converged(secs(30)).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_separate_steps_form_a_cluster_without_a_warning() {
+    let (cluster, log) = (Cluster::new(3), Log::capture());
+    for host in cluster.hosts() {
+        let node = host.start_with(Node::start).await.unwrap();
+        node.discover(all_hosts(&cluster));
+    }
+    cluster.converged(secs(5)).await.unwrap();
+    assert!(!log.text().contains(WARNING), "{}", log.text());
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_intended_cluster_of_one_restarts_without_a_warning() {
+    let (cluster, log) = (hosts(1), Log::capture());
+    for _ in 0..2 {
+        let node = start(&cluster, 0).await;
+        within(secs(2), node.wait_for(|view| view.quorum())).await;
+        node.discover(Static::new(Vec::new()));
+        cluster[0].stop().await;
+    }
+    assert!(!log.text().contains(WARNING), "{}", log.text());
+}
