@@ -264,6 +264,14 @@ fn a_different_secret_is_reported_with_the_local_fingerprint() {
     joined
         .expect_code(1)
         .expect_complaint(&["secret", &own, fix[0]]);
+
+    // The fix needs no restart.
+    let secret = |home: &str| fleet.folder().join(home).join("config/convoke/secret");
+    std::fs::copy(secret(""), secret("stranger")).unwrap();
+    eventually("the stranger uses the copied secret", || {
+        let joined = node.convoke(&["cluster", "join", &stranger.name]);
+        (joined.code == Some(0)).then_some(()).ok_or(joined.stderr)
+    });
 }
 
 #[test]

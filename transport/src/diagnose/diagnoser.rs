@@ -233,7 +233,7 @@ impl Diagnoser<'_> {
                 findings.bad(
                     Check::Secret,
                     format!("the peer uses a different secret (local fingerprint {fingerprint}): {words}"),
-                    "compare `convoke secret fingerprint` on both hosts, copy the correct secret file to the other host (mode 0600), and restart that node",
+                    "compare `convoke secret fingerprint` on both hosts, and copy the correct secret file to the other host (mode 0600). A running agent reads it within 3 s",
                 );
             }
             Refused::Certificate(rejection) => {
