@@ -2,7 +2,6 @@
 
 mod banner;
 pub(crate) mod credentials;
-mod former_names;
 mod start;
 
 use std::path::{Path, PathBuf};
@@ -20,6 +19,7 @@ use tracing::{error, info, warn};
 use self::credentials::Credentials;
 use crate::api::{Api, Service};
 use crate::checks;
+use crate::conditions::{Expected, UnusedDirectories};
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
 use crate::discovery::Discovery;
 use crate::dns;
@@ -123,7 +123,7 @@ impl Agent {
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
-        let former_names = former_names::warnings(&settings.node.name, &data_dir);
+        let unused_directories = UnusedDirectories::follow(&settings.node.name, &data_dir);
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
             Some(address) => Some(dns::Sockets::bind(address).await?),
@@ -154,12 +154,13 @@ impl Agent {
             dns: dns.as_ref().map(|sockets| sockets.address),
             kv_total_bytes_max: Some(settings.services.kv_bytes_max),
             kv_value_bytes_max: Some(settings.services.value_bytes_max),
-            warnings: [node.warnings(), &former_names].concat(),
             ..details(&node, &data_dir, &discovery, epmd.as_deref())
         });
         let dns = dns.map(|sockets| dns::Server::start(sockets, &node, &settings.dns));
         let mut service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         service.dns = dns.as_ref().map(|server| server.metrics.clone());
+        service.expected.send_replace(Expected::of(settings));
+        service.unused_directories = unused_directories;
         let holders = service.holders.clone();
         // Both come first, so that the API never reports readiness without them.
         holders.expect_clients(data_dir.clone()).await;
@@ -278,6 +279,7 @@ impl Agent {
             || reloaded.cluster.discovery == running.cluster.discovery
         {
             self.node.set_bootstrap(reloaded.bootstrap()).await;
+            self.api.set_expected(Expected::of(reloaded));
         }
     }
 
@@ -323,7 +325,7 @@ impl Agent {
         info!("configuration reloaded: applied {taken}; autoclean is {autoclean}");
         for key in ["cluster.expect", "cluster.founder"] {
             if changed.contains(&key) {
-                info!("applied {key}; it has no effect once the cluster has formed");
+                info!("applied {key}; it does not affect quorum once the cluster has formed");
             }
         }
         // A new profile changes many detector keys, so only the profile is reported.

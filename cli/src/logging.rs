@@ -12,7 +12,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
-pub(crate) use self::output::{FlushOnExit, dropped_lines, print, print_error};
+pub(crate) use self::output::{FlushOnExit, dropped_lines, is_blocked, print, print_error};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogFormat {

@@ -1,6 +1,7 @@
 //! The JSON types of the API. Commands read and print the same types, so the API and `--json`
 //! cannot drift apart. Scripts depend on the keys and their order.
 
+pub(crate) mod conditions;
 pub(crate) mod credentials;
 mod details;
 pub(crate) mod diagnosis;

@@ -7,8 +7,10 @@ use axum::Router;
 
 use super::connections::Server;
 use super::control::ControlSocket;
+use super::report;
 use super::service::Service;
 use super::tcp::Endpoint;
+use crate::conditions::Expected;
 use crate::config::http::Http;
 use crate::model::Details;
 use crate::paths::Places;
@@ -60,9 +62,14 @@ impl Api {
         })
     }
 
-    /// The node's details at startup, including the HTTP address and warnings.
-    pub(crate) fn details(&self) -> &Details {
-        &self.service.details
+    /// The node's details, including the HTTP address and warnings.
+    pub(crate) fn details(&self) -> Details {
+        report::details(&self.service)
+    }
+
+    /// Applies the cluster size of a reloaded configuration.
+    pub(crate) fn set_expected(&self, expected: Expected) {
+        self.service.expected.send_replace(expected);
     }
 
     pub(crate) fn socket(&self) -> &Path {

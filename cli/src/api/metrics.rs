@@ -1,5 +1,5 @@
-//! The body of `GET /metrics`: the library's metrics, and those of discovery, HTTPS, DNS, checks,
-//! logging and the process.
+//! The body of `GET /metrics`: the library's metrics, and those of the conditions, discovery,
+//! HTTPS, DNS, checks, logging and the process.
 
 mod process;
 
@@ -10,15 +10,20 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
+use super::report;
 use super::service::Service;
 use super::tls::Tls;
+use crate::conditions::Kind;
 use crate::discovery::Discovery;
 use crate::logging;
+use crate::model::conditions::Condition;
 use crate::model::holds::CheckStatus;
 
-/// Does not wait for the engine, so a stalled node can still be scraped.
-pub(crate) fn render(service: &Service) -> String {
+/// A stalled node can still be scraped.
+pub(crate) async fn render(service: &Service) -> String {
+    let conditions = report::status(service, false).await.conditions;
     let mut registry = Registry::default();
+    register_conditions(&mut registry, &conditions.unwrap_or_default());
     registry.register_collector(Box::new(NodeCollector::new(&service.node)));
     register_discovery(
         registry.sub_registry_with_prefix("convoke_discovery"),
@@ -38,6 +43,18 @@ pub(crate) fn render(service: &Service) -> String {
     register_checks(&mut registry, service);
     process::register(&mut registry);
     convoke::metrics::encode(&registry).expect("the agent's metrics always encode")
+}
+
+/// Every kind has a series, so that one can be graphed before it first holds.
+pub(crate) fn register_conditions(registry: &mut Registry, conditions: &[Condition]) {
+    let family = Family::<[(&str, &str); 2], Gauge>::default();
+    for kind in Kind::all() {
+        let labels = [("id", kind.id()), ("severity", kind.severity().as_str())];
+        let holds = conditions.iter().any(|it| it.id == kind.id());
+        family.get_or_create(&labels).set(holds.into());
+    }
+    let help = "1 while the node reports this condition";
+    registry.register("convoke_condition", help, family);
 }
 
 /// Checks with the same name share a series, which passes if all of them do.
@@ -78,7 +95,7 @@ fn register_https(registry: &mut Registry, tls: &Tls) {
     registry.register(
         "reload_failing",
         "1 if the changed certificate files of the HTTP API cannot be loaded",
-        ConstGauge::new(usize::from(tls.is_reload_failing())),
+        ConstGauge::new(usize::from(tls.reload_error().is_some())),
     );
 }
 

@@ -14,6 +14,7 @@ mod limits;
 mod listeners;
 mod metrics;
 mod openapi;
+mod report;
 mod routes;
 mod service;
 pub(crate) mod tcp;
@@ -21,4 +22,6 @@ pub(crate) mod tls;
 mod write_timeout;
 
 pub(crate) use listeners::Api;
+#[cfg(test)]
+pub(crate) use metrics::register_conditions;
 pub(crate) use service::Service;

@@ -10,6 +10,7 @@ use super::campaigns::Campaigns;
 use super::http_addresses::HttpAddresses;
 use super::limits::StreamLimits;
 use super::tls::Tls;
+use crate::conditions::{Expected, UnusedDirectories};
 use crate::discovery::Discovery;
 use crate::dns;
 use crate::epmd::Epmd;
@@ -38,6 +39,9 @@ pub(crate) struct Service {
     pub(super) held_queries: Arc<HeldQueries>,
     pub(super) campaigns: Campaigns,
     pub(crate) holders: Holders,
+    /// Follows reloads.
+    pub(crate) expected: watch::Sender<Expected>,
+    pub(crate) unused_directories: UnusedDirectories,
     stop: Arc<Notify>,
     changes: Arc<AtomicUsize>,
 }
@@ -64,6 +68,8 @@ impl Service {
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),
             held_queries: Arc::default(),
+            expected: watch::Sender::default(),
+            unused_directories: UnusedDirectories::default(),
             stop: Arc::default(),
             changes: Arc::default(),
         }

@@ -71,7 +71,6 @@ impl Endpoint {
     ) -> anyhow::Result<Self> {
         let address = listener.local_addr()?;
         let tls = Tls::load(settings).map_err(|it| anyhow!("{}: {}", it.key, it.message))?;
-        warnings.extend(tls.as_ref().and_then(Tls::warning));
         Ok(Self {
             listener,
             address,

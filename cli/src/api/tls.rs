@@ -104,9 +104,11 @@ impl Tls {
         }
     }
 
-    /// Whether the files have changed and cannot be loaded.
-    pub(crate) fn is_reload_failing(&self) -> bool {
-        self.state.borrow().failure.is_some()
+    /// Why the files cannot be loaded, if they have changed.
+    pub(crate) fn reload_error(&self) -> Option<String> {
+        let state = self.state.borrow();
+        let failure = state.failure.as_ref()?;
+        Some(format!("{}: {}", failure.key, failure.message))
     }
 
     /// Triggers an immediate reload of the files.

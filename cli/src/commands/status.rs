@@ -9,13 +9,13 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::print_json;
 use crate::args::StatusArgs;
 use crate::client::{Channel, NoResponse};
-use crate::escape;
 use crate::exit::{Code, Exit};
+use crate::model::conditions::Condition;
 use crate::model::elections::Leader;
-use crate::model::health::Health;
 use crate::model::holds::show_tags;
 use crate::model::voting::Voting;
-use crate::model::{Details, DiscoveryState, Fingerprints, Status, Trouble};
+use crate::model::{Details, DiscoveryState, Fingerprints, Status};
+use crate::{conditions, escape};
 
 /// The polling interval while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
@@ -50,7 +50,7 @@ fn join(names: &[NodeName]) -> String {
     names.join(", ")
 }
 
-fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Result<()> {
+pub(super) fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Result<()> {
     let cluster = &status.cluster;
     writeln!(out, "{}", line(status))?;
     writeln!(
@@ -75,23 +75,14 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
         status.local, details.gossip, details.rpc
     )?;
     if let Some(lifecycle) = &status.lifecycle {
-        let reason = lifecycle.reason.as_ref().map(|it| format!(": {it}"));
-        let phase = format!("{}{}", lifecycle.phase, reason.unwrap_or_default());
-        writeln!(out, "Phase:       {}", escape::line(&phase))?;
+        writeln!(out, "Phase:       {}", escape::line(&lifecycle.phase))?;
     }
-    if let Some(maintenance) = &status.maintenance {
-        writeln!(
-            out,
-            "Maintenance: {}",
-            escape::line(&maintenance.to_string())
-        )?;
-    }
-    if let Some(epmd) = &details.epmd {
+    if let Some(epmd) = details.epmd.as_ref().filter(|epmd| epmd.registered) {
         writeln!(out, "epmd:        {}", escape::line(&epmd.to_string()))?;
     }
     write_discovery(&details.discovery, out)?;
     if let Some(voting) = &cluster.voting {
-        write_voting(voting, cluster.quorum, out)?;
+        write_voting(voting, out)?;
     }
     for Leader {
         name,
@@ -108,35 +99,35 @@ fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Res
     for check in &status.checks {
         writeln!(out, "Check:       {}", escape::line(&check.to_string()))?;
     }
-    if let Some(partition) = &cluster.partition {
-        let (kind, since, share) = (&partition.kind, &partition.since, partition.share * 100.0);
-        let unreachable = join(&partition.unreachable);
-        writeln!(
-            out,
-            "Partition:   {kind} since {since}, {share:.0} % unreachable: [{unreachable}]"
-        )?;
+    Ok(write_conditions(
+        &conditions::reported(status, Some(details)),
+        out,
+    )?)
+}
+
+fn write_conditions(conditions: &[Condition], out: &mut dyn Write) -> io::Result<()> {
+    if conditions.is_empty() {
+        return writeln!(out, "Conditions:  none");
     }
-    if let Some(down) = &cluster.down {
-        writeln!(
-            out,
-            "DOWN:        since {}: split_brain = {:?}, with {} of {} members on this side. \
-             Do not route traffic to this node; it recovers automatically when the partition \
-             heals. If the unreachable members are permanently gone, run \
-             `convoke cluster force-leave NODE` for each, on this side only",
-            down.since, down.policy, down.present, down.all
-        )?;
-    }
-    if let Some(health) = &status.health {
-        write_health(health, out)?;
-    }
-    let hazards = cluster.hazards.iter().map(|hazard| &hazard.detail);
-    for warning in hazards.chain(&details.warnings) {
-        writeln!(out, "Warning:     {}", escape::line(warning))?;
+    for condition in conditions {
+        let mut label = match condition.severity.as_str() {
+            "critical" => "CRITICAL:",
+            "info" => "Info:",
+            _ => "Warning:",
+        };
+        for line in condition.lines() {
+            writeln!(
+                out,
+                "{:12} {}",
+                std::mem::take(&mut label),
+                escape::line(&line)
+            )?;
+        }
     }
     Ok(())
 }
 
-fn write_voting(voting: &Voting, has_quorum: bool, out: &mut dyn Write) -> io::Result<()> {
+fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
     if let Some(epoch) = voting.epoch {
         write!(out, "Voters:      {} (epoch {epoch})", voting.voters)?;
         match voting.unreachable.as_slice() {
@@ -151,35 +142,7 @@ fn write_voting(voting: &Voting, has_quorum: bool, out: &mut dyn Write) -> io::R
             names => writeln!(out, ", cannot write: [{}]", join(names))?,
         }
     }
-    if let Some(reason) = &voting.reason {
-        let label = if has_quorum { "Waiting:" } else { "No quorum:" };
-        writeln!(out, "{label:12} {}", escape::line(reason))?;
-        for line in voting.seed_lines() {
-            writeln!(out, "             {line}")?;
-        }
-    }
     Ok(())
-}
-
-fn write_health(health: &Health, out: &mut dyn Write) -> io::Result<()> {
-    for reason in health
-        .reason
-        .iter()
-        .chain(&health.storage)
-        .chain(&health.keys)
-    {
-        writeln!(out, "UNHEALTHY:   {}", escape::line(reason))?;
-    }
-    if let Some(warning) = health.lateness_warning() {
-        writeln!(out, "Warning:     {warning}")?;
-    }
-    match health.log_lines_dropped {
-        0 => Ok(()),
-        count => writeln!(
-            out,
-            "Warning:     dropped {count} log lines: stderr was blocked or not writable"
-        ),
-    }
 }
 
 fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Result<()> {
@@ -187,13 +150,7 @@ fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Resul
     match (strategy, discovery.enabled, &discovery.failing) {
         ("manual", ..) => return Ok(()),
         (_, false, _) => writeln!(out, "Discovery:   {strategy}, disabled")?,
-        (_, true, Some(Trouble { reason, since })) => {
-            writeln!(
-                out,
-                "Discovery:   {strategy}, FAILING since {since}: {}",
-                escape::line(reason)
-            )?;
-        }
+        (_, true, Some(_)) => writeln!(out, "Discovery:   {strategy}, FAILING")?,
         (_, true, None) => match discovery.found {
             Some(1) => writeln!(out, "Discovery:   {strategy}, 1 seed found")?,
             Some(found) => writeln!(out, "Discovery:   {strategy}, {found} seeds found")?,
@@ -202,13 +159,6 @@ fn write_discovery(discovery: &DiscoveryState, out: &mut dyn Write) -> io::Resul
     }
     if let Some(remark) = &discovery.remark {
         writeln!(out, "             {}", escape::line(remark))?;
-    }
-    if let Some(Trouble { reason, since }) = &discovery.unregistered {
-        writeln!(
-            out,
-            "             registration of this node FAILING since {since}: {}",
-            escape::line(reason)
-        )?;
     }
     Ok(())
 }
@@ -322,6 +272,7 @@ mod tests {
             lifecycle: None,
             leaders: Vec::new(),
             maintenance: None,
+            conditions: None,
             held_tags: Default::default(),
             checks: Vec::new(),
         }

@@ -69,6 +69,11 @@ pub(crate) fn dropped_lines() -> u64 {
     STDERR.get().map_or(0, Queue::dropped)
 }
 
+/// Whether lines were lost since the log last caught up.
+pub(crate) fn is_blocked() -> bool {
+    STDERR.get().is_some_and(Queue::is_blocked)
+}
+
 /// A second handle to the stream. It bypasses the standard library's lock, which a blocked write
 /// would hold forever.
 fn duplicate(stream: impl AsFd) -> io::Result<File> {

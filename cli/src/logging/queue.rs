@@ -28,6 +28,8 @@ struct Counters {
     /// Bytes accepted and not yet written.
     pending: AtomicUsize,
     dropped: AtomicU64,
+    /// The value of `dropped` when the stream last accepted all queued lines.
+    dropped_when_drained: AtomicU64,
 }
 
 impl Queue {
@@ -46,7 +48,9 @@ impl Queue {
     }
 
     pub(super) fn push(&self, line: &[u8]) {
-        let Counters { pending, dropped } = &*self.counters;
+        let Counters {
+            pending, dropped, ..
+        } = &*self.counters;
         let fits = pending.fetch_add(line.len(), SeqCst) + line.len() <= BYTES_MAX;
         if !fits || self.lines.send(line.to_vec()).is_err() {
             pending.fetch_sub(line.len(), SeqCst);
@@ -57,6 +61,11 @@ impl Queue {
     /// Lines lost to a full queue or a write error.
     pub(super) fn dropped(&self) -> u64 {
         self.counters.dropped.load(SeqCst)
+    }
+
+    /// Whether lines were lost since the stream last accepted all queued lines.
+    pub(super) fn is_blocked(&self) -> bool {
+        self.dropped() > self.counters.dropped_when_drained.load(SeqCst)
     }
 
     /// Waits until the queue is empty, for at most `limit`.
@@ -99,6 +108,9 @@ fn write_lines(
         {
             (reported, reported_at) = (reported + unreported, Instant::now());
         }
+        if is_last {
+            counters.dropped_when_drained.store(reported, SeqCst);
+        }
         counters.pending.fetch_sub(line.len(), SeqCst);
     }
 }
@@ -138,5 +150,16 @@ mod tests {
         }
         queue.drain(Duration::from_secs(40));
         assert_eq!(queue.dropped(), 2);
+        assert!(queue.is_blocked());
+    }
+
+    #[test]
+    fn a_queue_is_no_longer_blocked_once_it_has_caught_up() {
+        let queue = Queue::start(io::sink(), |count| count.to_string()).unwrap();
+        queue.push(&vec![0; BYTES_MAX + 1]);
+        assert!(queue.is_blocked());
+        queue.push(b"fits\n");
+        queue.drain(Duration::from_secs(40));
+        assert_eq!((queue.dropped(), queue.is_blocked()), (1, false));
     }
 }

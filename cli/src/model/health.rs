@@ -6,9 +6,6 @@ use utoipa::ToSchema;
 
 use crate::logging;
 
-/// The lateness from which the status warns. The alert `ConvokeTimersLate` has the same limit.
-const LATENESS_HIGH_MS: u64 = 10;
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Health {
     /// `running`, `stalled`, `panicked` or `stopped`.
@@ -56,17 +53,6 @@ impl Health {
             log_lines_dropped: logging::dropped_lines(),
             timer_lateness_ms: node.stats().timer_lateness.as_millis() as u64,
         }
-    }
-
-    /// A warning if the node usually waits for the CPU.
-    pub(crate) fn lateness_warning(&self) -> Option<String> {
-        let late = self.timer_lateness_ms;
-        (late >= LATENESS_HIGH_MS).then(|| {
-            format!(
-                "timers are {late} ms late on average, so frozen members are detected later: \
-                 give the agent more CPU, or a limit that it does not share with an application"
-            )
-        })
     }
 }
 

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use convoke::{MemberView, Node, PartitionKind, SplitBrain, View};
+use convoke::{MemberState, MemberView, Node, PartitionKind, SplitBrain, View};
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::conditions::Condition;
 use super::elections::Leader;
 use super::health::Health;
 use super::holds::CheckStatus;
@@ -46,6 +47,9 @@ pub(crate) struct Status {
     /// Absent while this node is in service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) maintenance: Option<Maintenance>,
+    /// What needs attention, the most severe first. Absent before version 0.1.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) conditions: Option<Vec<Condition>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -62,7 +66,7 @@ pub(crate) struct Cluster {
     /// Absent in version 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) voting: Option<Voting>,
-    /// The conditions that need an operator.
+    /// The threats to the quorum guarantee. Each is also a condition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) hazards: Vec<Hazard>,
 }
@@ -110,26 +114,36 @@ pub(crate) struct Forgotten {
 }
 
 impl Status {
-    /// The node's current status.
-    pub(crate) fn of(
+    /// The node's current status, without the conditions and the lists that grow with the cluster.
+    pub(crate) fn without_members(
         node: &Node,
+        view: &View,
+        health: Health,
         seed_failures: Vec<SeedFailure>,
         checks: Vec<CheckStatus>,
     ) -> Self {
-        let (health, view) = (Health::of(node), node.view());
         Self {
-            cluster: Cluster::of(&view, seed_failures),
+            cluster: Cluster::of(view, seed_failures),
             local: view.local().clone(),
-            running_nodes: view.running().cloned().collect(),
-            stopped_nodes: view.stopped().cloned().collect(),
-            members: Member::all(node, &view),
+            running_nodes: Vec::new(),
+            stopped_nodes: match view.count(MemberState::Failed) {
+                0 => Vec::new(),
+                _ => view.stopped().cloned().collect(),
+            },
+            members: Vec::new(),
             health: Some(health),
             lifecycle: Some(Lifecycle::of(node)),
             leaders: Leader::all(&node.elections().leaders),
             held_tags: node.held_tags(),
             checks,
             maintenance: Maintenance::of(node),
+            conditions: None,
         }
+    }
+
+    pub(crate) fn add_members(&mut self, node: &Node, view: &View) {
+        self.running_nodes = view.running().cloned().collect();
+        self.members = Member::all(node, view);
     }
 }
 

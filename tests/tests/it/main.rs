@@ -4,6 +4,7 @@ mod addresses;
 mod bad_input;
 mod clocks;
 mod compatibility;
+mod conditions;
 mod crash_hints;
 mod dashboard;
 mod deploy;

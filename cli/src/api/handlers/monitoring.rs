@@ -19,7 +19,7 @@ use crate::api::service::Service;
     (status = 200, description = "The Prometheus text format", body = String, content_type = "text/plain"),
 ))]
 pub(in crate::api) async fn metrics(State(service): State<Service>) -> impl IntoResponse {
-    let text = crate::api::metrics::render(&service);
+    let text = crate::api::metrics::render(&service).await;
     (
         [(header::CONTENT_TYPE, crate::api::metrics::CONTENT_TYPE)],
         text,

@@ -4,16 +4,16 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 
+use crate::api::report;
 use crate::api::service::Service;
 use crate::model::{Details, Done, Status};
 
 /// Get the cluster as this node sees it
 #[utoipa::path(get, path = "/v1/status", responses(
-    (status = 200, description = "Members, quorum, partition and health", body = Status),
+    (status = 200, description = "Members, quorum, partition, health and conditions", body = Status),
 ))]
 pub(in crate::api) async fn status(State(service): State<Service>) -> Json<Status> {
-    let (seeds, checks) = (service.discovery.seed_failures(), service.holders.checks());
-    Json(Status::of(&service.node, seeds, checks))
+    Json(report::status(&service, true).await)
 }
 
 /// Get the details of this node
@@ -21,13 +21,7 @@ pub(in crate::api) async fn status(State(service): State<Service>) -> Json<Statu
     (status = 200, description = "Addresses, discovery state and warnings", body = Details),
 ))]
 pub(in crate::api) async fn node(State(service): State<Service>) -> Json<Details> {
-    Json(Details {
-        gossip: service.node.gossip_address(),
-        rpc: service.node.rpc_address(),
-        discovery: service.discovery.state(),
-        epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
-        ..Details::clone(&service.details)
-    })
+    Json(report::details(&service))
 }
 
 /// Leave gracefully and exit, as on SIGTERM

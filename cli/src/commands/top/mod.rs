@@ -7,7 +7,7 @@ mod feed;
 mod screen;
 mod state;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 use std::io::{self, IsTerminal};
 

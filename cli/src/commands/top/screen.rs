@@ -10,43 +10,59 @@ use ratatui::widgets::{Block, Borders, Paragraph, Row, Table, TableState, Wrap};
 
 use super::state::{Mode, Sort, State, tags};
 use crate::commands::monitor;
-use crate::escape;
+use crate::model::conditions::Condition;
 use crate::model::holds::CheckStatus;
 use crate::model::{EventObject, Member, Status};
+use crate::{conditions, escape};
 
 /// Minimum terminal width at which addresses and versions are shown.
 const WIDE: u16 = 110;
 
 pub(super) fn draw(frame: &mut Frame<'_>, state: &mut State, now: Timestamp) {
     let mut lines = summary(&state.status);
-    let alerts = alerts(state, now).into_iter();
-    lines.extend(alerts.map(|alert| Line::from(text(&alert).red().bold())));
+    let conditions = conditions::reported(&state.status, None);
+    if let Some(reason) = &state.disconnected {
+        let headline = "DISCONNECTED: showing the last known state, and retrying";
+        lines.extend([headline, reason.as_str()].map(|it| Line::from(text(it).red().bold())));
+    }
+    if !matches!(state.mode, Mode::Conditions { .. }) {
+        lines.extend(headlines(&conditions, frame.area().height));
+    }
     lines.extend(checks(&state.status, frame.area().height, now));
     let layout = Layout::vertical([Length(lines.len() as u16), Fill(1), Length(1)]);
     let [header, body, footer] = layout.areas(frame.area());
     frame.render_widget(Paragraph::new(lines), header);
     frame.render_widget(keys(state), footer);
 
+    if let Mode::Conditions { scroll } = &mut state.mode {
+        return draw_page(frame, body, "Conditions", in_full(&conditions), scroll);
+    }
     if let Mode::Why {
         name,
         text: why,
         scroll,
     } = &mut state.mode
     {
-        *scroll = (*scroll).min(why.lines().count().saturating_sub(1));
-        let lines: Vec<Line<'_>> = why
-            .lines()
-            .skip(*scroll)
-            .map(|line| text(line).into())
-            .collect();
-        let paragraph = Paragraph::new(lines).wrap(Wrap { trim: false });
-        frame.render_widget(paragraph.block(section(&format!("Why {name}"))), body);
-        return;
+        let lines = why.lines().map(|line| text(line).into()).collect();
+        return draw_page(frame, body, &format!("Why {name}"), lines, scroll);
     }
     let [members, events] = Layout::vertical([Fill(2), Fill(1)]).areas(body);
     draw_members(frame, members, state, now);
     let lines: Vec<_> = state.events.iter().map(event_line).collect();
     frame.render_widget(Paragraph::new(lines).block(section("Events (UTC)")), events);
+}
+
+/// Draws wrapped text from its line `scroll` on.
+fn draw_page(
+    frame: &mut Frame<'_>,
+    area: Rect,
+    title: &str,
+    mut lines: Vec<Line<'_>>,
+    scroll: &mut usize,
+) {
+    *scroll = (*scroll).min(lines.len().saturating_sub(1));
+    let paragraph = Paragraph::new(lines.split_off(*scroll)).wrap(Wrap { trim: false });
+    frame.render_widget(paragraph.block(section(title)), area);
 }
 
 fn summary(status: &Status) -> Vec<Line<'static>> {
@@ -108,38 +124,37 @@ fn checks(status: &Status, height: u16, now: Timestamp) -> Vec<Line<'static>> {
     lines
 }
 
-fn alerts(state: &State, now: Timestamp) -> Vec<String> {
-    if let Some(reason) = &state.disconnected {
-        let headline = "DISCONNECTED: showing the last known state, and retrying";
-        return vec![headline.to_owned(), reason.clone()];
+/// One line for each condition. They take at most a quarter of the screen.
+fn headlines(conditions: &[Condition], height: u16) -> Vec<Line<'static>> {
+    let mut lines = Vec::from_iter(conditions.iter().flat_map(|it| condition_lines(it).next()));
+    let room = usize::from(height / 4).max(2);
+    if lines.len() > room {
+        let more = lines.drain(room - 1..).count();
+        lines.push(format!("and {more} more conditions: press c").into());
     }
-    let Status {
-        cluster, health, ..
-    } = &state.status;
-    let problem = health.as_ref().and_then(|health| {
-        let problems = [&health.reason, &health.storage, &health.keys];
-        problems.into_iter().find_map(Option::as_ref)
+    lines
+}
+
+fn in_full(conditions: &[Condition]) -> Vec<Line<'static>> {
+    if conditions.is_empty() {
+        return vec!["None".into()];
+    }
+    let paragraph = |condition| condition_lines(condition).chain([Line::default()]);
+    conditions.iter().flat_map(paragraph).collect()
+}
+
+/// The first line has the symbol and the color of the severity.
+fn condition_lines(condition: &Condition) -> impl Iterator<Item = Line<'static>> {
+    let (symbol, color) = appearance(match condition.severity.as_str() {
+        "critical" => "failed",
+        "info" => "left",
+        _ => "suspect",
     });
-    let voting = cluster.voting.as_ref().filter(|_| !cluster.quorum);
-    let quorum = voting.and_then(|voting| voting.reason.as_ref());
-    let alerts = [
-        problem.map(|reason| format!("UNHEALTHY: {reason}")),
-        cluster
-            .down
-            .as_ref()
-            .map(|down| format!("DOWNED by the {} policy", down.policy)),
-        cluster.partition.as_ref().map(|partition| {
-            let (count, age) = (partition.unreachable.len(), age(&partition.since, now));
-            format!(
-                "PARTITION ({}): {count} unreachable for {age}",
-                partition.kind
-            )
-        }),
-        quorum.map(|reason| format!("NO QUORUM: {reason}")),
-        (state.status.maintenance.as_ref()).map(|it| format!("IN MAINTENANCE {it}")),
-        (cluster.hazards.first()).map(|hazard| format!("WARNING: {}", hazard.detail)),
-    ];
-    alerts.into_iter().flatten().collect()
+    let style = move |(index, line): (usize, String)| match index {
+        0 => text(&format!("{symbol} {line}")).fg(color).bold().into(),
+        _ => text(&line).into(),
+    };
+    condition.lines().enumerate().map(style)
 }
 
 /// Draws the member table. Only the rows on the cursor's page are built.
@@ -238,11 +253,14 @@ fn keys(state: &State) -> Line<'static> {
         Mode::Members => &[
             ("↑↓", "select"),
             ("Enter", "why"),
+            ("c", "conditions"),
             ("/", "search"),
             ("s", "sort"),
             ("q", "quit"),
         ],
-        Mode::Why { .. } => &[("↑↓", "scroll"), ("Esc", "back"), ("q", "quit")],
+        Mode::Why { .. } | Mode::Conditions { .. } => {
+            &[("↑↓", "scroll"), ("Esc", "back"), ("q", "quit")]
+        }
         Mode::Search => {
             line.push_span(text(&format!("Search: {}_   ", state.search)));
             &[("Enter", "apply"), ("Esc", "clear")]

@@ -34,6 +34,10 @@ pub(super) struct State {
 pub(super) enum Mode {
     Members,
     Search,
+    /// The conditions in full, with their remedies.
+    Conditions {
+        scroll: usize,
+    },
     Why {
         name: NodeName,
         text: String,
@@ -105,8 +109,13 @@ impl State {
         match (&mut self.mode, key.code) {
             (Mode::Search, code) | (Mode::Members, code @ KeyCode::Esc) => self.edit_search(code),
             (_, KeyCode::Char('q')) => return Some(Effect::Quit),
-            (Mode::Why { .. }, KeyCode::Esc | KeyCode::Enter) => self.mode = Mode::Members,
-            (Mode::Why { scroll, .. }, code) => *scroll = moved(*scroll, code, self.page),
+            (Mode::Why { .. } | Mode::Conditions { .. }, KeyCode::Esc | KeyCode::Enter) => {
+                self.mode = Mode::Members;
+            }
+            (Mode::Why { scroll, .. } | Mode::Conditions { scroll }, code) => {
+                *scroll = moved(*scroll, code, self.page);
+            }
+            (Mode::Members, KeyCode::Char('c')) => self.mode = Mode::Conditions { scroll: 0 },
             (Mode::Members, KeyCode::Enter) => return self.explain(),
             (Mode::Members, KeyCode::Char('/')) => self.mode = Mode::Search,
             (Mode::Members, KeyCode::Char('s')) => {

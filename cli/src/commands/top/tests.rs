@@ -21,7 +21,7 @@ fn status(count: usize, failed: usize) -> Status {
     };
     let status = json!({
         "cluster": {"name": "prod", "id": "", "size": count, "fingerprint": "", "quorum": true},
-        "local": "n1@h", "running_nodes": [], "stopped_nodes": [],
+        "local": "n1@h", "running_nodes": [], "stopped_nodes": [], "conditions": [],
         "members": (1..=count).map(member).collect::<Vec<_>>(),
     });
     serde_json::from_value(status).unwrap()
@@ -34,6 +34,14 @@ fn render(state: &mut State, width: u16, height: u16) -> String {
         .draw(|frame| screen::draw(frame, state, now))
         .unwrap();
     terminal.backend().to_string()
+}
+
+/// The main screen and the page of conditions, at 80x24.
+pub(in crate::commands) fn screens(status: Status) -> [String; 2] {
+    let mut state = State::new(status);
+    let main = render(&mut state, 80, 24);
+    press(&mut state, "c");
+    [main, render(&mut state, 80, 24)]
 }
 
 /// Compares words, ignoring the padding between them.
@@ -76,6 +84,27 @@ fn checks_that_do_not_pass_come_first_and_their_output_is_escaped() {
     let mut state = State::new(status);
     assert_shows(&mut state, r"× check c9 failing for 30s \u{1b}[2J");
     assert_shows(&mut state, "and 4 more checks");
+}
+
+#[test]
+fn conditions_that_do_not_fit_are_counted_and_have_their_own_page() {
+    let mut status = status(3, 0);
+    let condition = |n| {
+        json!({
+            "id": format!("c{n}"), "severity": "warning", "title": "", "message": "\u{1b}[2J",
+            "remedy": format!("remedy {n}"),
+        })
+    };
+    status.conditions = serde_json::from_value((1..=9).map(condition).collect()).unwrap();
+    let mut state = State::new(status);
+    assert_shows(&mut state, r"▲ c1: \u{1b}[2J");
+    assert_shows(&mut state, "and 4 more conditions");
+    press(&mut state, "cG");
+    render(&mut state, 80, 24);
+    press(&mut state, "k");
+    assert_shows(&mut state, "Remedy: remedy 9");
+    state.handle_key(KeyCode::Esc.into());
+    assert_shows(&mut state, "Members 1-3 of 3");
 }
 
 #[test]

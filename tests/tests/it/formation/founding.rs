@@ -80,7 +80,7 @@ fn a_replacement_without_a_quorum_rule_is_not_ready_before_it_has_the_keys() {
     nodes[2].restart();
     expect_unreached(&nodes[2..]);
     let status = nodes[2].convoke(&["cluster", "status"]).stdout;
-    assert!(status.contains("Waiting:     waiting to join"), "{status}");
+    assert!(status.contains("not_reached: waiting to join"), "{status}");
     network.mend();
     eventually("the replacement is ready", || nodes[2].ready());
     // No wait: the key must be there from the moment that the node is ready.

@@ -60,7 +60,8 @@ fn expect_unreached(nodes: &[Node]) {
 /// Waits until the log, the status and the metrics report a hazard, with these words.
 fn wait_for_hazard(node: &Node, kind: &str, words: &str) {
     node.wait_for_log(&["WARN", kind, words]);
-    node.wait_for_status_line(&["Warning:", words]);
+    let status = node.wait_for_status_line(&[&format!(" {kind}: ")]);
+    assert!(status.contains(words), "{status}");
     let metric = format!("convoke_hazard{{kind=\"{kind}\"}}");
     node.wait_for_metric(&metric, 1..=1);
 }

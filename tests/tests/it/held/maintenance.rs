@@ -35,7 +35,7 @@ fn beside_a_released_member_the_node_gives_up_its_tags_and_leaders_until_it_is_d
     node.kill();
     node.restart();
     node.convoke(&["health", "--wait", "55s"]).expect_code(0);
-    node.wait_for_status_line(&["Maintenance:", "since", r"new \u{1b}[2Jdisk"]);
+    node.wait_for_status_line(&["maintenance: since", r"new \u{1b}[2Jdisk"]);
     assert_eq!(node.metric("convoke_maintenance"), Ok(1));
     assert_eq!(node.api().get("/v1/tags").unwrap(), r#"{"zone":"a"}"#);
     let once = node.convoke(&["lead", "other", "--wait", "0", "--", "true"]);

@@ -84,7 +84,7 @@ fn a_node_that_cannot_fetch_the_keys_says_so_and_denies_none() {
     stale.expect_code(1).expect_complaint(&["has no value"]);
     eventually("the keys are reported as out of sync", || {
         let status = nodes[1].convoke(&["cluster", "status"]).stdout;
-        let is_reported = status.contains("UNHEALTHY:   this node's keys have not matched");
+        let is_reported = status.contains("keys_out_of_sync: this node's keys have not matched");
         is_reported.then_some(()).ok_or(status)
     });
     let page = nodes[1].api().send("GET /metrics", "").unwrap().body;

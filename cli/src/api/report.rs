@@ -1,0 +1,72 @@
+//! Gathers what the node reports about itself: its status with the conditions, and its details.
+
+use std::time::Duration;
+
+use convoke_core::NodeName;
+use tokio::time::timeout;
+
+use super::service::Service;
+use crate::conditions::{self, Facts};
+use crate::logging;
+use crate::model::health::Health;
+use crate::model::{Details, Status};
+
+/// How long the engine may take to list the absent members.
+const ABSENT_WAIT: Duration = Duration::from_secs(1);
+
+/// The status with its conditions. Answers even if the engine has stalled. Without `with_members`,
+/// `members` and `running_nodes` are empty.
+pub(super) async fn status(service: &Service, with_members: bool) -> Status {
+    let (seeds, checks) = (service.discovery.seed_failures(), service.holders.checks());
+    // Health is read first, so that the view of a stalled engine has no quorum.
+    let (health, view) = (Health::of(&service.node), service.node.view());
+    let mut status = Status::without_members(&service.node, &view, health, seeds, checks);
+    let mut facts = facts(service);
+    // This needs quorum, so a stalled engine is not asked.
+    if conditions::needs_absent_members(&status.cluster, facts.expected) {
+        let absent = timeout(ABSENT_WAIT, service.node.absent_members()).await;
+        facts.absent = absent.unwrap_or_default();
+        // A member may have stopped since the view was taken, and must not count twice.
+        let runs = |name: &NodeName| view.member(name).is_some_and(|it| it.state.is_running());
+        facts.absent.retain(|name| !runs(name));
+    }
+    status.conditions = Some(conditions::list(&status, &facts));
+    if with_members {
+        status.add_members(&service.node, &view);
+    }
+    status
+}
+
+/// The details, with the warnings that still hold.
+pub(super) fn details(service: &Service) -> Details {
+    let mut details = Details {
+        gossip: service.node.gossip_address(),
+        rpc: service.node.rpc_address(),
+        discovery: service.discovery.state(),
+        epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
+        ..Details::clone(&service.details)
+    };
+    let unused = service.unused_directories.current();
+    (details.warnings).extend(unused.iter().map(ToString::to_string));
+    (details.warnings).extend(service.tls.as_ref().and_then(|tls| tls.warning()));
+    details
+}
+
+fn facts(service: &Service) -> Facts {
+    let (node, tls) = (&service.node, service.tls.as_ref());
+    let concerns = node.credential_concerns().into_iter();
+    Facts {
+        expected: *service.expected.borrow(),
+        absent: Vec::new(),
+        is_overloaded: node.stats().slowdown > 1,
+        concerns: concerns.map(|it| (it.kind, it.message)).collect(),
+        credentials_error: node.credentials().reload_error,
+        https_warning: tls.and_then(|tls| tls.warning()),
+        https_error: tls.and_then(|tls| tls.reload_error()),
+        is_log_blocked: logging::is_blocked(),
+        discovery: Some(service.discovery.state()),
+        epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
+        unused_directories: service.unused_directories.current(),
+        startup_warnings: service.details.warnings.clone(),
+    }
+}

@@ -1,0 +1,90 @@
+//! Takes every condition from its cause to `cluster status`, `top` and the metric. The cluster
+//! tests take the same examples on to the dashboard and the alerts.
+
+use prometheus_client::registry::Registry;
+use serde_json::json;
+
+use super::{status, top};
+use crate::api::register_conditions;
+use crate::conditions::{Kind, examples, list};
+use crate::model::{Details, Status};
+
+fn printed(status: &Status, warnings: &[&str]) -> String {
+    let details = json!({
+        "name": "a@h", "version": "0.1.3", "pid": 1, "data_dir": "/", "warnings": warnings,
+        "gossip": "192.0.2.1:4370", "rpc": "192.0.2.1:5370",
+        "discovery": {"strategy": "manual", "enabled": false},
+    });
+    let details: Details = serde_json::from_value(details).unwrap();
+    let mut out = Vec::new();
+    status::print(&mut out, status, &details).unwrap();
+    String::from_utf8(out).unwrap()
+}
+
+/// Removes what wrapping and the test terminal add to a text.
+fn letters(text: &str) -> String {
+    text.replace([' ', '\n', '"'], "")
+}
+
+#[test]
+fn every_condition_is_in_the_status_in_top_and_in_the_metric() {
+    for kind in Kind::all() {
+        let (mut status, facts) = examples::cause(kind);
+        let conditions = list(&status, &facts);
+        let ids = Vec::from_iter(conditions.iter().map(|it| it.id.as_str()));
+        assert_eq!(ids, [kind.id()]);
+        status.conditions = Some(conditions.clone());
+
+        let text = printed(&status, &[]);
+        let [main, page] = top::tests::screens(status);
+        assert!(main.contains(&format!(" {}: ", kind.id())), "{main}");
+        for line in conditions[0].lines() {
+            assert!(text.contains(&line), "{line}:\n{text}");
+            assert!(letters(&page).contains(&letters(&line)), "{line}:\n{page}");
+        }
+        let label = format!("\n{}:", conditions[0].severity);
+        assert!(text.to_lowercase().contains(&label), "{text}");
+
+        let mut registry = Registry::default();
+        register_conditions(&mut registry, &conditions);
+        let metrics = convoke::metrics::encode(&registry).unwrap();
+        let raised = Vec::from_iter(metrics.lines().filter(|line| line.ends_with("} 1")));
+        let (id, severity) = (kind.id(), &conditions[0].severity);
+        let series = format!(r#"convoke_condition{{id="{id}",severity="{severity}"}} 1"#);
+        assert_eq!(raised, [series]);
+    }
+}
+
+#[test]
+fn the_commands_derive_nothing_beside_the_agents_list() {
+    for kind in Kind::all() {
+        let (mut status, _) = examples::cause(kind);
+        status.conditions = Some(Vec::new());
+        let text = printed(&status, &["a port is in use"]);
+        assert!(text.ends_with("\nConditions:  none\n"), "{text}");
+        let [main, _] = top::tests::screens(status);
+        assert!(!main.contains(&format!("{}: ", kind.id())), "{main}");
+    }
+}
+
+#[test]
+fn an_agent_without_a_list_is_never_shown_as_healthy() {
+    let text = printed(&examples::healthy(), &[]);
+    assert!(text.contains("Warning:     older_agent: "), "{text}");
+    let [main, _] = top::tests::screens(examples::healthy());
+    assert!(
+        main.contains("▲ older_agent: problems may be missing"),
+        "{main}"
+    );
+
+    let (status, _) = examples::cause(Kind::NoQuorum);
+    let text = printed(&status, &["a port is in use"]);
+    for line in [
+        "no_quorum: waiting for",
+        "startup_warning: a port is in use",
+    ] {
+        assert!(text.contains(line), "{text}");
+    }
+    let [main, _] = top::tests::screens(status);
+    assert!(main.contains("× no_quorum: waiting for"), "{main}");
+}

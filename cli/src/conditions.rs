@@ -1,0 +1,104 @@
+//! The one list of what needs an operator's attention.
+//!
+//! The agent computes the list from its current state for each request, so a condition lasts as
+//! long as its cause. `cluster status`, `top`, the dashboard and the metric `convoke_condition`
+//! only show it, and the alert rules follow that metric.
+//!
+//! `kind` is the catalogue. `cluster`, `size` and `node` decide which conditions hold.
+
+mod cluster;
+#[cfg(test)]
+pub(crate) mod examples;
+mod kind;
+mod node;
+mod size;
+#[cfg(test)]
+mod tests;
+mod unused_directories;
+
+use convoke::security::ConcernKind;
+use convoke_core::NodeName;
+
+pub(crate) use self::kind::Kind;
+use self::kind::Severity;
+pub(crate) use self::size::{Expected, needs_absent_members};
+pub(crate) use self::unused_directories::{UnusedDirectories, UnusedDirectory};
+use crate::model::conditions::Condition;
+use crate::model::{Details, DiscoveryState, EpmdState, Status};
+
+/// The most members that one message names.
+const NAMED_MAX: usize = 8;
+
+/// What the conditions depend on, besides the status document. The default has no problem.
+#[derive(Debug, Default)]
+pub(crate) struct Facts {
+    pub(crate) expected: Expected,
+    /// The members that are not running and were never removed, including reaped ones. Needed only
+    /// if [`needs_absent_members`].
+    pub(crate) absent: Vec<NodeName>,
+    pub(crate) is_overloaded: bool,
+    /// The problems of the node's certificate files, with their messages.
+    pub(crate) concerns: Vec<(ConcernKind, String)>,
+    /// Why changed credential files cannot be loaded.
+    pub(crate) credentials_error: Option<String>,
+    /// Why clients refuse the certificate of the HTTP API.
+    pub(crate) https_warning: Option<String>,
+    /// Why its changed files cannot be loaded.
+    pub(crate) https_error: Option<String>,
+    pub(crate) is_log_blocked: bool,
+    pub(crate) discovery: Option<DiscoveryState>,
+    pub(crate) epmd: Option<EpmdState>,
+    pub(crate) unused_directories: Vec<UnusedDirectory>,
+    pub(crate) startup_warnings: Vec<String>,
+}
+
+/// The conditions that hold, the most severe first. Does not read `status.members`.
+pub(crate) fn list(status: &Status, facts: &Facts) -> Vec<Condition> {
+    let mut all = node::conditions(status, facts);
+    all.extend(cluster::conditions(status));
+    all.extend(size::conditions(status, facts));
+    all.sort_by_key(|it| Kind::named(&it.id));
+    all
+}
+
+/// The list that a command shows for an agent's responses.
+///
+/// An agent before version 0.1.4 sends none. The result is then a warning that says so, and the
+/// conditions that its responses reveal.
+pub(crate) fn reported(status: &Status, details: Option<&Details>) -> Vec<Condition> {
+    if let Some(conditions) = &status.conditions {
+        return conditions.clone();
+    }
+    let facts = Facts {
+        is_log_blocked: true,
+        discovery: details.map(|it| it.discovery.clone()),
+        epmd: details.and_then(|it| it.epmd.clone()),
+        startup_warnings: details.map(|it| it.warnings.clone()).unwrap_or_default(),
+        ..Facts::default()
+    };
+    let mut all = list(status, &facts);
+    let critical = all.partition_point(|it| it.severity == Severity::Critical.as_str());
+    all.insert(critical, incomplete());
+    all
+}
+
+fn incomplete() -> Condition {
+    Condition {
+        id: "older_agent".into(),
+        severity: Severity::Warning.as_str().into(),
+        title: "This list is incomplete".into(),
+        message: "problems may be missing here: the agent runs an earlier release, which does not \
+                  report conditions such as missing members or an expiring certificate"
+            .into(),
+        details: Vec::new(),
+        remedy: "Upgrade the agent, or ask an upgraded member".into(),
+    }
+}
+
+fn name_some(names: &[NodeName]) -> String {
+    let named = Vec::from_iter(names.iter().take(NAMED_MAX).map(NodeName::as_str)).join(", ");
+    match names.len().saturating_sub(NAMED_MAX) {
+        0 => named,
+        more => format!("{named} and {more} more"),
+    }
+}

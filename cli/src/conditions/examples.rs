@@ -1,0 +1,143 @@
+//! A healthy node, and a cause for each kind of condition.
+
+use convoke::Hazard;
+use convoke::security::ConcernKind;
+use convoke_core::NodeName;
+use convoke_core::voting::NoQuorum;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::{Expected, Facts, Kind, UnusedDirectory};
+use crate::model::Status;
+use crate::model::health::PANICKED;
+use crate::model::voting::{self, SeedFailure};
+
+const SINCE: &str = "2026-01-01T00:00:00.000Z";
+
+/// One of five members, without a list of conditions.
+pub(crate) fn healthy() -> Status {
+    parse(json!({
+        "cluster": {
+            "name": "prod", "id": "", "size": 5, "fingerprint": "", "quorum": true,
+            "voting": {"epoch": 1, "voters": 5, "unreachable": [], "margin": 2, "seed_failures": []},
+        },
+        "local": "a@h", "running_nodes": [], "stopped_nodes": [], "members": [],
+        "health": {"engine": "running", "log_lines_dropped": 0, "timer_lateness_ms": 9},
+        "lifecycle": {"phase": "ready", "keys_received": 0, "bytes_received": 0},
+    }))
+}
+
+/// A node that differs from a healthy one by the cause of this condition alone.
+pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
+    let (mut status, mut facts) = (healthy(), Facts::default());
+    let health = status.health.as_mut().unwrap();
+    let voting = status.cluster.voting.as_mut().unwrap();
+    let mut hazard = |it| status.cluster.hazards.push(voting::Hazard::of(&it));
+    let mut concern = |kind, text: &str| facts.concerns.push((kind, text.into()));
+    let phase = |phase, reason| {
+        parse(json!({"phase": phase, "reason": reason, "keys_received": 0, "bytes_received": 0}))
+    };
+    let peer: NodeName = "c@h".parse().unwrap();
+    match kind {
+        Kind::EngineStalled => health.reason = Some(PANICKED.into()),
+        Kind::Downed => {
+            let down = json!({"policy": "keep-oldest", "present": 2, "all": 5, "since": SINCE});
+            status.cluster.down = parse(down);
+        }
+        Kind::NoQuorum => {
+            (status.cluster.quorum, voting.margin) = (false, None);
+            voting.reason = Some(NoQuorum::VotersUnreachable(vec![peer]).to_string());
+        }
+        Kind::Partition => {
+            let cut =
+                json!({"kind": "cut", "unreachable": ["c@h", "d@h"], "share": 0.4, "since": SINCE});
+            status.cluster.partition = parse(cut);
+        }
+        Kind::StorageFailing => health.storage = Some("cannot write kv.log".into()),
+        Kind::TwoHistories => hazard(Hazard::TwoHistories(peer)),
+        Kind::CertificateInvalid => concern(
+            ConcernKind::InvalidCertificate,
+            "it is revoked: issue a new one",
+        ),
+        Kind::CertificateExpiring => concern(
+            ConcernKind::ExpiringCertificate,
+            "it expires in 3 days: renew it",
+        ),
+        Kind::CrlIneffective => concern(ConcernKind::IneffectiveCrl, "no known CA signed the CRL"),
+        Kind::NotReached => {
+            voting.reason = Some(NoQuorum::JoinOnly.to_string());
+            let (seed, reason) = ("c@h".into(), "c@h uses a <s>different</s> secret".into());
+            voting.seed_failures.push(SeedFailure { seed, reason });
+        }
+        Kind::Withdrawn => hazard(Hazard::Withdrawn),
+        Kind::NoMargin => {
+            (status.cluster.size, voting.voters, voting.margin) = (2, 2, Some(0));
+            facts.absent.push(peer);
+        }
+        Kind::MembersMissing => facts.expected = Expected::Stated(6),
+        Kind::MembersFailed => status.stopped_nodes.push(peer),
+        Kind::ForeignSeed => hazard(Hazard::ForeignSeed(peer)),
+        Kind::NameInUse => hazard(Hazard::NameInUse("192.0.2.1:4370".parse().unwrap())),
+        Kind::RulesDiffer => hazard(Hazard::RulesDiffer(peer)),
+        // Only the engine can construct this hazard.
+        Kind::StaticQuorum => {
+            let detail = "both sides of a partition may serve: raise cluster.quorum";
+            status.cluster.hazards = parse(json!([{"kind": "static_quorum", "detail": detail}]));
+        }
+        Kind::VotingSuspended => hazard(Hazard::VotingSuspended(peer)),
+        Kind::KeysOutOfSync => health.keys = Some("the keys differ: check the RPC port".into()),
+        Kind::Overloaded => facts.is_overloaded = true,
+        Kind::TimersLate => health.timer_lateness_ms = 10,
+        Kind::DiscoveryFailing => {
+            let failing = json!({"reason": "no such name", "since": SINCE});
+            facts.discovery =
+                parse(json!({"strategy": "dns", "enabled": true, "failing": failing}));
+        }
+        Kind::EpmdUnregistered => {
+            let reason = "connection refused. Start epmd";
+            facts.epmd = parse(json!({"registered": false, "embedded": false, "reason": reason}));
+        }
+        Kind::CheckFailing => {
+            let check = |name, state| json!({"name": name, "state": state, "since": SINCE, "output": "", "tags": {}, "falls": 0});
+            let checks = [
+                ("a", "passing"),
+                ("b", "starting"),
+                ("c", "failing"),
+                ("d", "damped"),
+            ];
+            status.checks = parse(
+                checks
+                    .iter()
+                    .map(|(name, state)| check(*name, *state))
+                    .collect(),
+            );
+        }
+        Kind::CredentialsNotReloading => {
+            facts.credentials_error = Some("the secret file is empty".into())
+        }
+        Kind::CrlOutdated => concern(ConcernKind::OutdatedCrl, "the CRL is past its next update"),
+        Kind::HttpsCertificateInvalid => facts.https_warning = Some("it expired: renew it".into()),
+        Kind::HttpsNotReloading => facts.https_error = Some("http.key: no key".into()),
+        Kind::LogBlocked => (facts.is_log_blocked, health.log_lines_dropped) = (true, 7),
+        Kind::UnusedDataDirectory => {
+            let (name, path) = (peer, "/var/lib/convoke/c@h".into());
+            facts
+                .unused_directories
+                .push(UnusedDirectory { name, path });
+        }
+        Kind::StartupWarning => facts.startup_warnings.push("port 5370 is in use".into()),
+        Kind::Maintenance => {
+            status.maintenance = parse(json!({"reason": "new disk", "since": SINCE}))
+        }
+        Kind::Synchronizing => {
+            status.lifecycle = Some(phase("synchronizing", "fetching the cluster's keys"))
+        }
+        Kind::Stopping => status.lifecycle = Some(phase("draining", "the node is stopping")),
+        Kind::PemBlockUnused => concern(ConcernKind::UnusedBlock, "the second key has no effect"),
+    }
+    (status, facts)
+}
+
+fn parse<T: DeserializeOwned>(value: Value) -> T {
+    serde_json::from_value(value).unwrap()
+}

@@ -1,0 +1,238 @@
+//! The catalogue of conditions. Identifiers and severities are part of the API and of the metrics.
+
+use crate::model::conditions::Condition;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Severity {
+    /// The node or the cluster does not serve or is about to stop serving, or a guarantee is broken.
+    Critical,
+    /// It serves, but needs an operator if this lasts.
+    Warning,
+    /// An intended or passing state.
+    Info,
+}
+
+/// A kind of condition. The order is that of the list, so it descends in severity.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Kind {
+    EngineStalled,
+    Downed,
+    NoQuorum,
+    Partition,
+    StorageFailing,
+    TwoHistories,
+    CertificateInvalid,
+    CertificateExpiring,
+    CrlIneffective,
+    NotReached,
+    Withdrawn,
+    NoMargin,
+    MembersMissing,
+    MembersFailed,
+    ForeignSeed,
+    NameInUse,
+    RulesDiffer,
+    StaticQuorum,
+    VotingSuspended,
+    KeysOutOfSync,
+    Overloaded,
+    TimersLate,
+    DiscoveryFailing,
+    EpmdUnregistered,
+    CheckFailing,
+    CredentialsNotReloading,
+    CrlOutdated,
+    HttpsCertificateInvalid,
+    HttpsNotReloading,
+    LogBlocked,
+    UnusedDataDirectory,
+    StartupWarning,
+    Maintenance,
+    Synchronizing,
+    Stopping,
+    PemBlockUnused,
+}
+
+/// The identifier, the severity and the title of every kind, in the order of [`Kind`].
+#[rustfmt::skip]
+const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
+    (Kind::EngineStalled, "engine_stalled", Severity::Critical, "This node is unhealthy"),
+    (Kind::Downed, "downed", Severity::Critical, "This node is downed"),
+    (Kind::NoQuorum, "no_quorum", Severity::Critical, "No quorum"),
+    (Kind::Partition, "partition", Severity::Critical, "Network partition"),
+    (Kind::StorageFailing, "storage_failing", Severity::Critical, "This node cannot write to its disk"),
+    (Kind::TwoHistories, "two_histories", Severity::Critical, "Two clusters have met"),
+    (Kind::CertificateInvalid, "certificate_invalid", Severity::Critical, "Peers refuse this node's certificate"),
+    (Kind::CertificateExpiring, "certificate_expiring", Severity::Critical, "This node's certificate expires soon"),
+    (Kind::CrlIneffective, "crl_ineffective", Severity::Critical, "A revocation list has no effect"),
+    (Kind::NotReached, "not_reached", Severity::Warning, "This node has not reached its cluster"),
+    (Kind::Withdrawn, "withdrawn", Severity::Warning, "This node is out of its cluster"),
+    (Kind::NoMargin, "no_margin", Severity::Warning, "One more failure ends quorum"),
+    (Kind::MembersMissing, "members_missing", Severity::Warning, "Fewer members than expected"),
+    (Kind::MembersFailed, "members_failed", Severity::Warning, "Members have failed"),
+    (Kind::ForeignSeed, "foreign_seed", Severity::Warning, "The seeds are in two clusters"),
+    (Kind::NameInUse, "name_in_use", Severity::Warning, "This node's name is in use"),
+    (Kind::RulesDiffer, "rules_differ", Severity::Warning, "Quorum rules differ"),
+    (Kind::StaticQuorum, "static_quorum", Severity::Warning, "The static quorum is too small"),
+    (Kind::VotingSuspended, "voting_suspended", Severity::Warning, "Voting is suspended"),
+    (Kind::KeysOutOfSync, "keys_out_of_sync", Severity::Warning, "This node's keys are out of sync"),
+    (Kind::Overloaded, "overloaded", Severity::Warning, "This node is overloaded"),
+    (Kind::TimersLate, "timers_late", Severity::Warning, "This node waits for the CPU"),
+    (Kind::DiscoveryFailing, "discovery_failing", Severity::Warning, "Discovery is failing"),
+    (Kind::EpmdUnregistered, "epmd_unregistered", Severity::Warning, "This node is not registered with epmd"),
+    (Kind::CheckFailing, "check_failing", Severity::Warning, "Checks are failing"),
+    (Kind::CredentialsNotReloading, "credentials_not_reloading", Severity::Warning, "Changed credentials cannot be loaded"),
+    (Kind::CrlOutdated, "crl_outdated", Severity::Warning, "A revocation list is outdated"),
+    (Kind::HttpsCertificateInvalid, "https_certificate_invalid", Severity::Warning, "Clients refuse the HTTPS certificate"),
+    (Kind::HttpsNotReloading, "https_not_reloading", Severity::Warning, "The changed HTTPS certificate cannot be loaded"),
+    (Kind::LogBlocked, "log_blocked", Severity::Warning, "Log lines are being dropped"),
+    (Kind::UnusedDataDirectory, "unused_data_directory", Severity::Warning, "Another data directory is unused"),
+    (Kind::StartupWarning, "startup_warning", Severity::Warning, "A warning from this node's start"),
+    (Kind::Maintenance, "maintenance", Severity::Info, "This node is in maintenance"),
+    (Kind::Synchronizing, "synchronizing", Severity::Info, "This node is synchronizing"),
+    (Kind::Stopping, "stopping", Severity::Info, "This node is stopping"),
+    (Kind::PemBlockUnused, "pem_block_unused", Severity::Info, "A credential file has unused content"),
+];
+
+impl Severity {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Info => "info",
+        }
+    }
+}
+
+impl Kind {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        CATALOGUE.iter().map(|entry| entry.0)
+    }
+
+    pub(super) fn named(id: &str) -> Option<Self> {
+        Self::all().find(|kind| kind.id() == id)
+    }
+
+    pub(crate) fn id(self) -> &'static str {
+        CATALOGUE[self as usize].1
+    }
+
+    pub(crate) fn severity(self) -> Severity {
+        CATALOGUE[self as usize].2
+    }
+
+    /// A condition with this kind's general remedy.
+    pub(super) fn with(self, message: impl Into<String>) -> Condition {
+        Condition {
+            id: self.id().into(),
+            severity: self.severity().as_str().into(),
+            title: CATALOGUE[self as usize].3.into(),
+            message: message.into(),
+            details: Vec::new(),
+            remedy: self.remedy().into(),
+        }
+    }
+
+    /// A condition from one of the library's messages, which give their remedy after the last
+    /// `separator`. A text without one gets the general remedy.
+    pub(super) fn with_advice(self, text: &str, separator: &str) -> Condition {
+        let Some((message, advice)) = text.rsplit_once(separator) else {
+            return self.with(text);
+        };
+        let mut remedy = advice.to_owned();
+        if let Some(initial) = remedy.get_mut(..1) {
+            initial.make_ascii_uppercase();
+        }
+        Condition {
+            remedy,
+            ..self.with(message)
+        }
+    }
+
+    pub(super) fn remedy(self) -> &'static str {
+        match self {
+            Self::EngineStalled => "Restart the node",
+            Self::Downed => {
+                "Route no traffic to this node: it recovers when the partition heals. If the \
+                 unreachable members are permanently gone, run `convoke cluster force-leave \
+                 NODE` for each, on this side only"
+            }
+            Self::NoQuorum | Self::NotReached => {
+                "Start the nodes that it waits for, or test the path to them with `convoke \
+                 diagnose NODE`"
+            }
+            Self::Partition => {
+                "Check that those hosts run, and test the path with `convoke diagnose NODE`. \
+                 The sides merge by themselves, so restart nothing that runs"
+            }
+            Self::StorageFailing => {
+                "Repair the disk: the node recovers without a restart. Do not delete its data \
+                 directory"
+            }
+            Self::CertificateInvalid => "Issue a new certificate",
+            Self::CertificateExpiring => "Renew it",
+            Self::CrlIneffective => {
+                "Correct the file: the node reloads it. Until then, it may accept revoked peers"
+            }
+            Self::NoMargin => {
+                "Start or repair the missing members, or add one. If a member is permanently \
+                 gone, run `convoke cluster force-leave NODE`; if the cluster is meant to be \
+                 this small, also set cluster.expect and reload"
+            }
+            Self::MembersMissing => {
+                "Start the missing members. If the cluster is meant to be smaller, set \
+                 cluster.expect to its size and reload"
+            }
+            Self::MembersFailed => {
+                "See `convoke why NODE`. Restart each, or remove it with `convoke cluster \
+                 force-leave NODE`"
+            }
+            Self::KeysOutOfSync => "Check the RPC port with `convoke diagnose NODE`",
+            Self::Overloaded => {
+                "Free CPU or bandwidth. The node recovers by itself, and a restart only adds \
+                 work"
+            }
+            Self::TimersLate => {
+                "Give the agent more CPU, or a limit that it does not share with an application"
+            }
+            Self::DiscoveryFailing => {
+                "Correct the cause, and confirm with `convoke cluster discovery run`. Until \
+                 then, new nodes may not find the cluster"
+            }
+            Self::EpmdUnregistered => "Start epmd on this host, or set node.epmd_embedded = true",
+            Self::CheckFailing => {
+                "Repair the service: its tags are withdrawn until the check passes. For a \
+                 blocked check, resolve the collision that its output names"
+            }
+            Self::CredentialsNotReloading => {
+                "Correct the file: the node keeps its previous credentials meanwhile, but may \
+                 not survive a restart"
+            }
+            Self::CrlOutdated => "Check the job that copies it from the CA",
+            Self::HttpsCertificateInvalid => "Replace the certificate in http.cert",
+            Self::HttpsNotReloading => {
+                "Correct the file: the node keeps its previous certificate meanwhile, but may \
+                 not survive a restart"
+            }
+            Self::LogBlocked => "Unblock the reader of the agent's stderr",
+            Self::UnusedDataDirectory => "Delete it if it is obsolete",
+            Self::StartupWarning => {
+                "Correct the cause if that is needed. The warning lasts until the node restarts"
+            }
+            Self::Maintenance => {
+                "It holds no tags and leads no election until you run `convoke maintenance \
+                 disable`"
+            }
+            Self::Synchronizing => "Wait: the node is ready once it has the keys",
+            Self::Stopping => "Wait: the process exits when its work is done",
+            Self::PemBlockUnused => "Remove the block from the file",
+            Self::TwoHistories
+            | Self::Withdrawn
+            | Self::ForeignSeed
+            | Self::NameInUse
+            | Self::RulesDiffer
+            | Self::StaticQuorum
+            | Self::VotingSuspended => "See the hazards in the troubleshooting guide",
+        }
+    }
+}

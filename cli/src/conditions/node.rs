@@ -1,0 +1,99 @@
+//! Conditions of the node itself: its health, its phase, its credentials and its surroundings.
+
+use convoke::security::ConcernKind;
+
+use super::{Facts, Kind, UnusedDirectory};
+use crate::model::conditions::Condition;
+use crate::model::health::Health;
+use crate::model::holds::{CheckState, CheckStatus};
+use crate::model::lifecycle::Lifecycle;
+use crate::model::{DiscoveryState, Status};
+
+/// The lateness from which timers count as late.
+const LATENESS_HIGH_MS: u64 = 10;
+
+pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
+    let mut all = credentials(facts);
+    all.extend(status.health.iter().flat_map(|it| health(it, facts)));
+    all.extend(status.lifecycle.as_ref().and_then(phase));
+    all.extend((status.maintenance.iter()).map(|it| Kind::Maintenance.with(it.to_string())));
+    all.extend(checks(&status.checks));
+    all.extend(facts.discovery.iter().flat_map(discovery));
+    let epmd = facts.epmd.iter().filter_map(|it| it.reason.as_deref());
+    all.extend(epmd.map(|it| Kind::EpmdUnregistered.with_advice(it, ". ")));
+    all.extend((facts.unused_directories.iter()).map(UnusedDirectory::condition));
+    all.extend((facts.startup_warnings.iter()).map(|it| Kind::StartupWarning.with(it)));
+    all
+}
+
+fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
+    let (late, dropped) = (health.timer_lateness_ms, health.log_lines_dropped);
+    let all = [
+        (health.reason.as_ref()).map(|it| Kind::EngineStalled.with_advice(it, ": ")),
+        (health.storage.as_ref()).map(|it| Kind::StorageFailing.with(it)),
+        (health.keys.as_ref()).map(|it| Kind::KeysOutOfSync.with_advice(it, ": ")),
+        facts.is_overloaded.then(|| {
+            Kind::Overloaded
+                .with("replies or timers are late, so failure detection and gossip slow down")
+        }),
+        (late >= LATENESS_HIGH_MS).then(|| {
+            Kind::TimersLate.with(format!(
+                "timers are {late} ms late on average, so frozen members are detected later"
+            ))
+        }),
+        (facts.is_log_blocked && dropped > 0).then(|| {
+            Kind::LogBlocked.with(format!(
+                "dropped {dropped} log lines: stderr was blocked or not writable"
+            ))
+        }),
+    ];
+    all.into_iter().flatten().collect()
+}
+
+/// The wait of a starting node is [`Kind::NoQuorum`] or [`Kind::NotReached`].
+fn phase(lifecycle: &Lifecycle) -> Option<Condition> {
+    let kind = match lifecycle.phase.as_str() {
+        "synchronizing" => Kind::Synchronizing,
+        "draining" => Kind::Stopping,
+        _ => return None,
+    };
+    Some(kind.with(lifecycle.reason.as_ref()?))
+}
+
+fn checks(checks: &[CheckStatus]) -> Option<Condition> {
+    let fails = |it: &&CheckStatus| !it.is_passing() && it.state != CheckState::Starting.as_str();
+    let describe = |it: &CheckStatus| format!("{} is {}", it.name, it.state);
+    let failing = Vec::from_iter(checks.iter().filter(fails).map(describe));
+    (!failing.is_empty()).then(|| Kind::CheckFailing.with(failing.join(", ")))
+}
+
+fn discovery(state: &DiscoveryState) -> impl Iterator<Item = Condition> {
+    let troubles = [
+        ("the lookup", &state.failing),
+        ("the registration of this node", &state.unregistered),
+    ];
+    troubles.into_iter().filter_map(|(what, trouble)| {
+        let trouble = trouble.as_ref().filter(|_| state.enabled)?;
+        Some(Kind::DiscoveryFailing.with(format!(
+            "{what} ({}) has failed since {}: {}",
+            state.strategy, trouble.since, trouble.reason
+        )))
+    })
+}
+
+fn credentials(facts: &Facts) -> Vec<Condition> {
+    let concerns = facts.concerns.iter().map(|(kind, text)| match kind {
+        ConcernKind::ExpiringCertificate => Kind::CertificateExpiring.with_advice(text, ": "),
+        ConcernKind::IneffectiveCrl => Kind::CrlIneffective.with(text),
+        ConcernKind::OutdatedCrl => Kind::CrlOutdated.with(text),
+        ConcernKind::UnusedBlock => Kind::PemBlockUnused.with(text),
+        _ => Kind::CertificateInvalid.with_advice(text, ": "),
+    });
+    let others = [
+        (facts.credentials_error.as_ref()).map(|it| Kind::CredentialsNotReloading.with(it)),
+        (facts.https_warning.as_ref())
+            .map(|it| Kind::HttpsCertificateInvalid.with_advice(it, ": ")),
+        (facts.https_error.as_ref()).map(|it| Kind::HttpsNotReloading.with(it)),
+    ];
+    concerns.chain(others.into_iter().flatten()).collect()
+}

@@ -1,0 +1,130 @@
+use std::fs;
+use std::path::Path;
+
+use convoke::Hazard;
+
+use super::examples::{cause, healthy};
+use super::*;
+use crate::config::{Discovery, Settings};
+
+/// Set this variable to rewrite `examples.json`.
+const UPDATE: &str = "UPDATE_EXAMPLES";
+
+fn ids(status: &Status, facts: &Facts) -> Vec<String> {
+    list(status, facts).into_iter().map(|it| it.id).collect()
+}
+
+#[test]
+fn the_catalogue_is_in_order_and_has_every_hazard() {
+    let kinds = Vec::from_iter(Kind::all());
+    for (index, &kind) in kinds.iter().enumerate() {
+        assert_eq!((kind as usize, Kind::named(kind.id())), (index, Some(kind)));
+    }
+    assert!(kinds.is_sorted_by_key(|kind| kind.severity()));
+    for id in Hazard::KINDS {
+        assert!(Kind::named(id).is_some(), "{id}");
+    }
+}
+
+/// The tests of the dashboard and the alerts read this file.
+#[test]
+fn the_recorded_examples_are_up_to_date() {
+    let examples = Kind::all().map(cause);
+    let all = Vec::from_iter(examples.flat_map(|(status, facts)| list(&status, &facts)));
+    let lines = Vec::from_iter(all.iter().map(|it| serde_json::to_string(it).unwrap()));
+    let expected = format!("[\n{}\n]\n", lines.join(",\n"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/conditions/examples.json");
+    if std::env::var_os(UPDATE).is_some() {
+        fs::write(&path, &expected).unwrap();
+    }
+    let found = fs::read_to_string(path).unwrap();
+    assert_eq!(found, expected, "run this test with {UPDATE}=1");
+}
+
+#[test]
+fn the_most_severe_condition_comes_first() {
+    let (mut status, facts) = cause(Kind::StartupWarning);
+    status.maintenance = cause(Kind::Maintenance).0.maintenance;
+    status.cluster = cause(Kind::NoQuorum).0.cluster;
+    assert_eq!(
+        ids(&status, &facts),
+        ["no_quorum", "startup_warning", "maintenance"]
+    );
+}
+
+#[test]
+fn a_condition_ends_with_its_cause_although_a_trace_remains() {
+    assert_eq!(list(&healthy(), &Facts::default()), []);
+    let (status, mut facts) = cause(Kind::LogBlocked);
+    facts.is_log_blocked = false;
+    assert_eq!(list(&status, &facts), []);
+    let (status, mut facts) = cause(Kind::DiscoveryFailing);
+    facts.discovery.as_mut().unwrap().enabled = false;
+    assert_eq!(list(&status, &facts), []);
+}
+
+#[test]
+fn the_size_is_judged_against_what_the_cluster_is_meant_to_be() {
+    use Expected::{Seeds, Stated, Unknown};
+    let (none, margin, missing): (&[&str], &[&str], &[&str]) =
+        (&[], &["no_margin"], &["members_missing"]);
+    let both: &[&str] = &["no_margin", "members_missing"];
+    // The expected size, the running members, the voters, and the members that were never removed.
+    for (expected, running, voters, absent, wanted) in [
+        (Unknown, 1, 1, 0, none),
+        (Unknown, 2, 2, 0, none),
+        (Seeds(2), 2, 2, 0, none),
+        (Stated(1), 1, 1, 0, none),
+        (Stated(3), 3, 3, 9, none),
+        (Seeds(3), 5, 5, 0, none),
+        (Stated(2), 1, 1, 1, missing),
+        (Stated(5), 4, 4, 1, missing),
+        // One of three is gone: first as a voter, then after autoclean or a graceful stop.
+        (Unknown, 2, 3, 1, margin),
+        (Unknown, 2, 2, 1, margin),
+        (Seeds(1), 2, 2, 1, margin),
+        (Stated(1), 2, 2, 1, margin),
+        (Seeds(3), 2, 2, 1, both),
+        (Stated(3), 1, 1, 2, both),
+        // The third has never started, or was removed but is still configured.
+        (Seeds(3), 2, 2, 0, both),
+        // The operator has stated that two are enough.
+        (Stated(2), 2, 2, 1, none),
+    ] {
+        let mut status = healthy();
+        let voting = status.cluster.voting.as_mut().unwrap();
+        (status.cluster.size, voting.voters) = (running, voters);
+        voting.margin = Some(running - (voters / 2 + 1));
+        let is_read = needs_absent_members(&status.cluster, expected);
+        let names = (0..absent).map(|n| format!("n{n}@h").parse().unwrap());
+        let facts = Facts {
+            expected,
+            absent: names.filter(|_| is_read).collect(),
+            ..Facts::default()
+        };
+        let case = (expected, running, voters, absent);
+        assert_eq!(ids(&status, &facts), wanted, "{case:?}");
+    }
+}
+
+#[test]
+fn a_node_outside_a_working_cluster_does_not_judge_its_size() {
+    for kind in [Kind::NoQuorum, Kind::NotReached, Kind::Withdrawn] {
+        let (status, mut facts) = cause(kind);
+        facts.expected = Expected::Stated(9);
+        assert_eq!(ids(&status, &facts), [kind.id()]);
+    }
+}
+
+#[test]
+fn the_expected_size_is_the_stated_one_or_the_number_of_distinct_static_seeds() {
+    let mut settings = Settings::default();
+    settings.cluster.seeds = ["a@h", "a@h:4999", "192.0.2.1"]
+        .map(|it| it.parse().unwrap())
+        .into();
+    assert_eq!(Expected::of(&settings), Expected::Unknown);
+    settings.cluster.discovery = Discovery::Static;
+    assert_eq!(Expected::of(&settings), Expected::Seeds(2));
+    settings.cluster.expect = Some(5);
+    assert_eq!(Expected::of(&settings), Expected::Stated(5));
+}

@@ -1,0 +1,34 @@
+//! What needs an operator's attention: `conditions` in the status document.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A problem or an unusual state of the node or its cluster. It is listed while its cause lasts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct Condition {
+    /// As in the metric `convoke_condition`. Several entries may have the same one.
+    pub(crate) id: String,
+    /// `critical`, `warning` or `info`.
+    pub(crate) severity: String,
+    /// A heading, which depends only on `id`.
+    pub(crate) title: String,
+    /// What the node observes.
+    pub(crate) message: String,
+    /// Further observations, such as the error of each seed. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) details: Vec<String>,
+    /// What to do.
+    pub(crate) remedy: String,
+}
+
+impl Condition {
+    /// The identifier and the message, then the details and the remedy. They are not escaped.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        let first = format!("{}: {}", self.id, self.message);
+        let last = format!("Remedy: {}", self.remedy);
+        [first]
+            .into_iter()
+            .chain(self.details.clone())
+            .chain([last])
+    }
+}

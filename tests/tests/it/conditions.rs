@@ -1,0 +1,115 @@
+//! Conditions of real nodes begin and end with their causes.
+
+use std::fs;
+
+use convoke_tests::{Fleet, Node, eventually};
+use serde_json::Value;
+
+/// One of each kind, as the agent's unit tests derive them from their causes.
+pub(crate) fn examples() -> Vec<Value> {
+    let recorded = include_str!("../../../cli/src/conditions/examples.json");
+    serde_json::from_str(recorded).expect("a list")
+}
+
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().expect("a string")
+}
+
+/// Waits until, of the warnings in `among`, the status and the metric have exactly `expected`.
+#[track_caller]
+fn wait_for_warnings(node: &Node, among: &[&str], expected: &[&str]) {
+    eventually(&format!("{} reports {expected:?}", node.name), || {
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        for id in among {
+            let holds = expected.contains(id);
+            let series = format!(r#"convoke_condition{{id="{id}",severity="warning"}}"#);
+            if status.contains(&format!("Warning:     {id}: ")) != holds
+                || node.metric(&series)? != u64::from(holds)
+            {
+                return Err(status);
+            }
+        }
+        Ok(())
+    });
+}
+
+#[test]
+fn a_member_is_missed_after_autoclean_until_it_returns_or_the_operator_gives_it_up() {
+    const SIZE: &[&str] = &["no_margin", "members_missing"];
+    let fleet = Fleet::new();
+    let launch = |n| fleet.launch(n).env("CONVOKE_CLUSTER_AUTOCLEAN", "1s");
+    let file = fleet.folder().join("configured.toml");
+    let expect = |nodes| fs::write(&file, format!("cluster.expect = {nodes}")).unwrap();
+    expect(3);
+    // Only one node is told the size. The other knows it from the members that it has seen.
+    let told = launch(1).args(&["--config", file.to_str().unwrap()]);
+    let mut nodes = Node::start_all([launch(2), told, launch(3)].into_iter());
+    Node::form_cluster(&nodes);
+    Node::wait_until_voters(&nodes);
+    let [unconfigured, configured, third] = &mut nodes[..] else {
+        unreachable!()
+    };
+    let both_report = |of_configured: &[&str], of_unconfigured: &[&str]| {
+        wait_for_warnings(configured, SIZE, of_configured);
+        wait_for_warnings(unconfigured, SIZE, of_unconfigured);
+    };
+    let wait_until_reaped = || {
+        for node in [&*configured, &*unconfigured] {
+            eventually("two members are listed, and vote", || {
+                let status = node.status()?;
+                let is_pair = status.members.len() == 2 && status.cluster.voting.voters == 2;
+                is_pair.then_some(()).ok_or(format!("{status:?}"))
+            });
+        }
+    };
+    both_report(&[], &[]);
+
+    third.terminate();
+    wait_until_reaped();
+    both_report(SIZE, &["no_margin"]);
+    configured.wait_for_status_line(&["not running:", &third.name]);
+
+    // The alerts rely on this counter to recognize a rolling restart.
+    let joins = r#"convoke_events_total{kind="member_joined"}"#;
+    let before = configured.metric(joins).unwrap();
+    third.restart();
+    both_report(&[], &[]);
+    configured.wait_for_metric(joins, before + 1..);
+
+    third.kill();
+    wait_until_reaped();
+    both_report(SIZE, &["no_margin"]);
+
+    expect(2);
+    configured.reload();
+    both_report(&[], &["no_margin"]);
+    let removal = ["cluster", "force-leave", &third.name];
+    unconfigured.convoke(&removal).expect_code(0);
+    both_report(&[], &[]);
+}
+
+#[test]
+fn the_warning_about_a_data_directory_ends_when_it_is_used_or_deleted() {
+    const UNUSED: &[&str] = &["unused_data_directory"];
+    let fleet = Fleet::new();
+    let mut old = Node::start_all((1..=2).map(|n| fleet.launch(n)));
+    for node in &mut old {
+        node.terminate();
+    }
+    let new = fleet.start(3);
+    let wait_until_named = |count| {
+        eventually(&format!("{count} directories are named"), || {
+            let status = new.convoke(&["cluster", "status"]).stdout;
+            let details = new.api().get("/v1/node")?;
+            let counts = [&status, &details].map(|it| it.matches("holds the data").count());
+            (counts == [count; 2]).then_some(()).ok_or(status)
+        });
+    };
+    wait_until_named(2);
+    wait_for_warnings(&new, UNUSED, UNUSED);
+    old[0].restart();
+    wait_until_named(1);
+    fs::remove_dir_all(old[1].data_dir()).unwrap();
+    wait_until_named(0);
+    wait_for_warnings(&new, UNUSED, &[]);
+}
