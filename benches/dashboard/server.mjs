@@ -63,7 +63,7 @@ function apiDocuments(members) {
       running_nodes: members.filter(({ state }) => state !== "failed").map(({ name }) => name),
       stopped_nodes: unreachable,
       members: [...members].sort((a, b) => (a.name < b.name ? -1 : 1)),
-      health: { reason: null },
+      conditions: [],
     },
     node: { version: "0.1.0", discovery: { strategy: "manual", enabled: false, failing: null } },
     why: { asked: [], findings: [] },

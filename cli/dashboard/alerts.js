@@ -1,10 +1,10 @@
-// Banners: a lost connection, a partition and its sides, and other conditions that need attention.
+// Banners: a lost connection, and the conditions that the node reports.
 
 import { commandButton } from "./commands.js";
 import { byId, html, render } from "./dom.js";
 import { clock, count, icon, memberLink, printable } from "./format.js";
 
-/** @import { Member, NodeDetails, Partition, Status } from "./api.js" */
+/** @import { Condition, Member, Partition, Status } from "./api.js" */
 
 /** Number of members named for each side of a partition. */
 const NAMES_MAX = 12;
@@ -14,12 +14,8 @@ const CONNECTIONS = {
   lost: "Disconnected",
   denied: "Locked",
 };
-/** @type {Record<string, string>} */
-const PARTITIONS = {
-  cut: "Several members became unreachable together. They may still be running.",
-  "one-way": "Packets pass between the sides in only one direction.",
-  isolated: "This node receives nothing from any other member.",
-};
+/** The member state that lends its symbol and color. @type {Record<string, import("./api.js").State>} */
+const SEVERITIES = { critical: "failed", warning: "suspect", info: "left" };
 
 /** @param {import("./live.js").Live} live */
 export function renderConnection({ connection, reason, status, updatedAt }) {
@@ -41,33 +37,41 @@ export function renderConnection({ connection, reason, status, updatedAt }) {
   );
 }
 
-/** @param {Status} status @param {NodeDetails} node @param {Member[]} members In display order. */
-export function renderAlerts({ cluster, health, lifecycle, maintenance }, { discovery }, members) {
-  const { down, partition, quorum, voting } = cluster;
-  render(
-    "alerts",
-    health.reason && banner("This node is unhealthy", health.reason),
-    health.storage && banner("This node cannot write to its disk", health.storage),
-    health.keys && banner("This node's keys are out of sync", health.keys),
-    lifecycle?.reason &&
-      !["starting", "ready"].includes(lifecycle.phase) &&
-      banner(`This node is ${lifecycle.phase}`, lifecycle.reason),
-    maintenance &&
-      banner(
-        `This node is in maintenance since ${clock(maintenance.since)}`,
-        maintenance.reason || "It holds no tags and leads no election.",
-      ),
-    quorum && voting.reason && banner("This node has not reached its cluster", voting.reason),
-    ...(cluster.hazards ?? []).map(({ detail }) => banner("An operator is needed", detail)),
-    down &&
-      banner(
-        "This node is downed",
-        `The ${down.policy} policy found ${down.present} of ${down.all} members on this side.`,
-      ),
-    partition && partitionBanner(partition, members),
-    !quorum && banner("No quorum", voting.reason ?? "Too few members are reachable."),
-    discovery.failing && banner("Discovery is failing", discovery.failing.reason),
+/** @param {Status} status @param {Member[]} members In display order. */
+export function renderAlerts({ conditions, cluster: { partition } }, members) {
+  const banners = conditions?.map((condition) =>
+    conditionBanner(
+      condition,
+      condition.id === "partition" && partition && sides(partition, members),
+    ),
   );
+  // A proxy may send the requests of this page to a member that runs an earlier release.
+  const unknown = "The node runs an earlier release, which reports no conditions. Upgrade it.";
+  render("alerts", ...(banners ?? [banner("Problems may be missing here", unknown)]));
+}
+
+/** @param {Condition} condition @param {Element | false | null} extra */
+function conditionBanner({ id, severity, title, message, details = [], remedy }, extra) {
+  const state = SEVERITIES[severity] ?? "suspect";
+  return html(
+    "div",
+    { class: "alert", "data-condition": id, "data-severity": severity },
+    html(
+      "h2",
+      { class: state },
+      icon(state),
+      ` ${printable(title)} `,
+      html("span", { class: "muted" }, printable(`${severity} · ${id}`)),
+    ),
+    ...[message, ...details].map((line) => html("p", {}, printable(line))),
+    html("p", {}, html("b", {}, "Remedy: "), ...withCode(printable(remedy))),
+    extra,
+  );
+}
+
+/** Turns the commands between backticks into code. @param {string} text */
+function withCode(text) {
+  return text.split("`").map((part, index) => (index % 2 ? html("code", {}, part) : part));
 }
 
 /** @param {string} title @param {string} text @param {Element} [extra] */
@@ -82,12 +86,12 @@ function banner(title, text, extra) {
 }
 
 /** @param {Partition} partition @param {Member[]} members */
-function partitionBanner({ kind, since, unreachable }, members) {
+function sides({ unreachable }, members) {
   const far = new Set(unreachable);
   const near = members.filter(
     ({ name, state }) => !far.has(name) && (state === "alive" || state === "suspect"),
   );
-  const sides = html(
+  return html(
     "div",
     { class: "sides" },
     side(
@@ -97,7 +101,6 @@ function partitionBanner({ kind, since, unreachable }, members) {
     ),
     side("Unreachable", "failed", unreachable),
   );
-  return banner(`Network partition since ${clock(since)}`, PARTITIONS[kind] ?? kind, sides);
 }
 
 /** @param {string} title @param {import("./api.js").State} state @param {string[]} names */

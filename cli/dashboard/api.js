@@ -13,16 +13,22 @@
  * @property {string} version
  * @property {Record<string, string>} tags
  *
- * @typedef {{kind: string, unreachable: string[], since: string}} Partition
+ * @typedef {{unreachable: string[]}} Partition
  *
  * @typedef {object} Cluster
  * @property {string} name
  * @property {string} id
  * @property {boolean} quorum
  * @property {Partition | null} partition
- * @property {{policy: string, present: number, all: number} | null} down
- * @property {{voters: number, unreachable: string[], reason: string | null}} voting
- * @property {{kind: string, detail: string}[]} [hazards]
+ * @property {{voters: number, unreachable: string[]}} voting
+ *
+ * @typedef {object} Condition
+ * @property {string} id
+ * @property {string} severity
+ * @property {string} title
+ * @property {string} message
+ * @property {string[]} [details]
+ * @property {string} remedy
  *
  * @typedef {{name: string, holder: string, token: number}} Leader
  *
@@ -32,15 +38,14 @@
  * @property {Cluster} cluster
  * @property {string} local
  * @property {Member[]} members
- * @property {{reason: string | null, storage?: string | null, keys?: string | null}} health
- * @property {{phase: string, reason: string | null}} [lifecycle]
+ * @property {{phase: string}} [lifecycle]
  * @property {Leader[]} [leaders]
  * @property {Check[]} [checks]
- * @property {{reason: string, since: string}} [maintenance]
+ * @property {Condition[]} [conditions]
  *
  * @typedef {object} NodeDetails
  * @property {string} version
- * @property {{strategy: string, enabled: boolean, failing: {reason: string} | null}} discovery
+ * @property {{strategy: string, enabled: boolean}} discovery
  *
  * @typedef {object} ClusterEvent
  * @property {string} at

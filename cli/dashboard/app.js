@@ -39,7 +39,7 @@ function renderAll() {
   forgetToken.hidden = !token.get();
   if (!live.status || !live.node) return;
   renderIdentity(live.status, live.node);
-  renderAlerts(live.status, live.node, live.fleet.members);
+  renderAlerts(live.status, live.fleet.members);
   renderLeaders(live.status.leaders ?? []);
   renderChecks(live.status.checks ?? []);
   renderDemo(live.demo);

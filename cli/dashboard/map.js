@@ -14,7 +14,7 @@ import { count, empty, icon, milliseconds, printable } from "./format.js";
 const TILES_MAX = 128;
 /** Above this many members, symbols are small. */
 const LARGE_CELLS_MAX = 1500;
-const PIXELS = { group: 270, gap: 20, tile: 130, character: 7, largeCell: 16, smallCell: 8 };
+const PIXELS = { group: 270, gap: 20, tile: 130, character: 8, largeCell: 16, smallCell: 8 };
 const HINT = "Select a member for its history. Arrow keys move, Enter opens, Esc closes.";
 
 export class MemberMap {
@@ -119,10 +119,12 @@ export class MemberMap {
     return html(
       "div",
       { class: `tile ${state}`, title: name, "data-member": name, ...this.#option(member) },
+      // A long name wraps, because any part of it may be what tells it from the others.
       html(
         "div",
-        { class: "truncated" },
+        {},
         html("b", {}, short),
+        html("wbr"),
         html("span", { class: "muted" }, `@${host}`),
       ),
       html("div", { class: "muted truncated" }, icon(state), ` ${state}`, note && ` · ${note}`),

@@ -31,6 +31,21 @@ const actions = {
   sees: (selector, hasText) => page.locator(selector, { hasText }).first().waitFor(),
   lacks: (selector) => page.locator(selector).first().waitFor({ state: "hidden" }),
   url: (url) => page.waitForURL((current) => current.href === url),
+  resize: (width) => page.setViewportSize({ width: Number(width), height: 900 }),
+  async unclipped(selector) {
+    await page.locator(selector).first().waitFor();
+    await page.waitForFunction(
+      (all) =>
+        [...document.querySelectorAll(all)].every((it) => it.scrollWidth <= it.clientWidth + 1),
+      `html, ${selector}`,
+    );
+  },
+  async conditions(json) {
+    await page.route("**/v1/status", async (route) => {
+      const status = await (await route.fetch()).json();
+      await route.fulfill({ json: { ...status, conditions: JSON.parse(json) } });
+    });
+  },
   async audit() {
     await page.evaluate(axe.source);
     const { violations } = await page.evaluate(() =>
@@ -54,4 +69,5 @@ for await (const line of createInterface({ input: process.stdin })) {
     console.log(JSON.stringify([error.message, ...problems, "The page shows:", text].join("\n")));
   }
 }
+await page.unrouteAll({ behavior: "ignoreErrors" });
 await browser.close();

@@ -9,6 +9,10 @@ use std::process::{Child, Command, Stdio};
 use convoke_tests::Host;
 use serde_json::json;
 
+/// The selector of the banners that do not depend on the machine's load.
+pub(super) const BANNERS: &str =
+    "#alerts .alert:not([data-condition=timers_late], [data-condition=overloaded])";
+
 pub(super) struct Browser(Child);
 
 /// The command that runs a Node.js script on `host`. The path is relative to this crate.
@@ -72,6 +76,23 @@ impl Browser {
     #[track_caller]
     pub(super) fn has_url(&mut self, url: &str) {
         self.step(&["url", url]);
+    }
+
+    #[track_caller]
+    pub(super) fn resize(&mut self, width: u32) {
+        self.step(&["resize", &width.to_string()]);
+    }
+
+    /// Waits until no text of the elements is cut off.
+    #[track_caller]
+    pub(super) fn sees_all_of(&mut self, selector: &str) {
+        self.step(&["unclipped", selector]);
+    }
+
+    /// Replaces the conditions in the node's further responses.
+    #[track_caller]
+    pub(super) fn receives_conditions(&mut self, conditions: &serde_json::Value) {
+        self.step(&["conditions", &conditions.to_string()]);
     }
 
     /// Checks the page against axe-core's WCAG 2 A and AA rules, which include contrast.

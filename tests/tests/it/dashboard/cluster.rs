@@ -1,8 +1,8 @@
 //! The dashboard shows changes in a cluster of real nodes without a reload of the page.
 
-use convoke_tests::{Cut, Disk, Network, Node};
+use convoke_tests::{Cut, Disk, Fleet, Host, Network, Node};
 
-use super::browser::{Browser, tile};
+use super::browser::{BANNERS, Browser, tile};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><s>text</s>";
 
@@ -52,7 +52,7 @@ fn the_page_shows_a_failing_disk_until_it_recovers() {
     node.convoke(&["kv", "put", "key", "value"]).expect_code(1);
     page.sees("#alerts", "cannot write to its disk");
     disk.heal();
-    page.lacks("#alerts .alert");
+    page.lacks(BANNERS);
 }
 
 #[test]
@@ -89,6 +89,27 @@ fn the_page_shows_a_check_and_a_maintenance_as_text() {
     page.audit();
 }
 
+#[test]
+fn tiles_show_similar_names_in_full_at_every_width() {
+    let (fleet, host) = (Fleet::new(), Host::new());
+    let long = "convoke-billing-eastern-region-node";
+    let launch = |n| {
+        fleet
+            .launch_named(&format!("{long}{n}@127.0.0.1"))
+            .on(&host)
+    };
+    let nodes = Node::start_all((1..=2).map(launch));
+    Node::form_cluster(&nodes);
+    let page = &mut Browser::open(&host, &format!("http://{}/", nodes[0].http_address()));
+    for width in [390, 1024, 1280, 1920] {
+        page.resize(width);
+        for node in &nodes {
+            page.sees(&tile(&node.name), &node.name);
+        }
+        page.sees_all_of("#map .tile > :first-child");
+    }
+}
+
 fn use_the_keyboard(page: &mut Browser, url: &str) {
     page.press("/ I M G");
     page.sees("#matches", "2 of 5");
@@ -115,7 +136,7 @@ fn partition_and_heal(page: &mut Browser, network: &Network) {
     network.mend();
     page.sees("#timeline", "Partition healed");
     page.sees("#counts", "alive 5");
-    page.lacks("#alerts .alert");
+    page.lacks(BANNERS);
 }
 
 /// The page must notice the loss of its node both when the connection stays open (a freeze) and when

@@ -3,6 +3,7 @@
 mod browser;
 mod cluster;
 mod commands;
+mod conditions;
 mod demo;
 
 use std::time::Duration;
