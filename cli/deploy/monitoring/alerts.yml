@@ -1,10 +1,16 @@
 # Prometheus alert rules for Convoke. They assume one job per cluster, named convoke or convoke-<name>.
 # Cluster-wide conditions raise one alert per job, however many nodes report them.
+#
+# Every condition in convoke_condition fires one alert. Where a rule adds another metric with `or`, that
+# covers embedded nodes and earlier releases, which report no conditions.
 groups:
   - name: convoke
     rules:
       - alert: ConvokeNoQuorum
-        expr: count by (job) (convoke_quorum == 0)
+        expr: |
+          count by (job) (
+            convoke_condition{id="no_quorum"} == 1 or on (job, instance) convoke_quorum == 0
+          )
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -12,7 +18,10 @@ groups:
           runbook: cli/docs/runbook.md#convokenoquorum
 
       - alert: ConvokePartition
-        expr: count by (job) (convoke_partition == 1)
+        expr: |
+          count by (job) (
+            convoke_condition{id="partition"} == 1 or on (job, instance) convoke_partition == 1
+          )
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -20,7 +29,10 @@ groups:
           runbook: cli/docs/runbook.md#convokepartition
 
       - alert: ConvokeDowned
-        expr: count by (job) (convoke_downed == 1)
+        expr: |
+          count by (job) (
+            convoke_condition{id="downed"} == 1 or on (job, instance) convoke_downed == 1
+          )
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} node(s) of {{ $labels.job }} were downed by the split-brain policy"
@@ -35,14 +47,24 @@ groups:
           runbook: cli/docs/runbook.md#convokeseparateclusters
 
       - alert: ConvokeTwoHistories
-        expr: count by (job) (convoke_hazard{kind="two_histories"} == 1)
+        expr: |
+          count by (job) (
+            convoke_condition{id="two_histories"} == 1 or on (job, instance) convoke_hazard{kind="two_histories"} == 1
+          )
         labels: {severity: critical}
         annotations:
           summary: "Two separately formed clusters have met in {{ $labels.job }}"
           runbook: cli/docs/runbook.md#convoketwohistories
 
       - alert: ConvokeHazard
-        expr: count by (job, kind) (convoke_hazard{kind!="two_histories"} == 1)
+        expr: |
+          count by (job, kind) (
+            label_replace(
+              convoke_condition{id=~"foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"} == 1,
+              "kind", "$1", "id", "(.+)"
+            )
+            or on (job, instance, kind) convoke_hazard{kind!="two_histories"} == 1
+          )
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -63,8 +85,30 @@ groups:
           summary: "{{ $labels.job }} loses its majority if one more voter fails"
           runbook: cli/docs/runbook.md#convokequorumatrisk
 
+      # A join restarts the wait of the next two alerts, so a rolling restart of any length fires neither.
+      - alert: ConvokeNoMargin
+        expr: |
+          count by (job) (convoke_condition{id="no_margin"} == 1)
+          unless on (job) irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} is short of members, and one more failure ends its quorum"
+          runbook: cli/docs/runbook.md#convokenomargin
+
+      - alert: ConvokeMembersMissing
+        expr: |
+          count by (job) (convoke_condition{id="members_missing"} == 1)
+          unless on (job) irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has fewer members than its configuration expects"
+          runbook: cli/docs/runbook.md#convokemembersmissing
+
       - alert: ConvokeMembersFailed
-        expr: max by (job) (convoke_members{state="failed"}) > 0
+        expr: |
+          max by (job) (convoke_condition{id="members_failed"} == 1 or convoke_members{state="failed"} > 0)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -101,7 +145,10 @@ groups:
           runbook: cli/docs/runbook.md#convokenotargets
 
       - alert: ConvokeEngineStalled
-        expr: convoke_engine_up == 0
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id="engine_stalled"} == 1 or convoke_engine_up == 0
+          )
         for: 15s
         labels: {severity: critical}
         annotations:
@@ -116,7 +163,10 @@ groups:
           runbook: cli/docs/runbook.md#convokefrequentstalls
 
       - alert: ConvokeTimersLate
-        expr: avg_over_time(convoke_timer_lateness_seconds[5m]) >= 0.01
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id="timers_late"} == 1 or avg_over_time(convoke_timer_lateness_seconds[5m]) >= 0.01
+          )
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -164,7 +214,10 @@ groups:
           runbook: cli/docs/runbook.md#convokehandshakesfailing
 
       - alert: ConvokeDiscoveryFailing
-        expr: count by (job) (convoke_discovery_failing == 1)
+        expr: |
+          count by (job) (
+            convoke_condition{id="discovery_failing"} == 1 or on (job, instance) convoke_discovery_failing == 1
+          )
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -172,7 +225,10 @@ groups:
           runbook: cli/docs/runbook.md#convokediscoveryfailing
 
       - alert: ConvokeStorageFailing
-        expr: convoke_storage_failing == 1
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id="storage_failing"} == 1 or convoke_storage_failing == 1
+          )
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -180,7 +236,10 @@ groups:
           runbook: cli/docs/runbook.md#convokestoragefailing
 
       - alert: ConvokeKeysOutOfSync
-        expr: convoke_kv_out_of_sync == 1
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id="keys_out_of_sync"} == 1 or convoke_kv_out_of_sync == 1
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -188,15 +247,21 @@ groups:
           runbook: cli/docs/runbook.md#convokekeysoutofsync
 
       - alert: ConvokeCertificateExpiring
-        expr: convoke_certificate_expiring == 1
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id=~"certificate_expiring|certificate_invalid"} == 1 or convoke_certificate_expiring == 1
+          )
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} expires soon, or has expired"
+          summary: "The certificate of {{ $labels.instance }} expires soon, or peers refuse it"
           runbook: cli/docs/runbook.md#convokecertificateexpiring
 
       - alert: ConvokeCrlIneffective
-        expr: convoke_crls_ineffective > 0
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id="crl_ineffective"} == 1 or convoke_crls_ineffective > 0
+          )
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -204,7 +269,10 @@ groups:
           runbook: cli/docs/runbook.md#convokecrlineffective
 
       - alert: ConvokeCrlOutdated
-        expr: convoke_crls_outdated > 0
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id="crl_outdated"} == 1 or convoke_crls_outdated > 0
+          )
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -212,7 +280,10 @@ groups:
           runbook: cli/docs/runbook.md#convokecrloutdated
 
       - alert: ConvokeCredentialsNotReloading
-        expr: convoke_credentials_reload_failing == 1
+        expr: |
+          max without (id, severity) (
+            convoke_condition{id="credentials_not_reloading"} == 1 or convoke_credentials_reload_failing == 1
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -221,9 +292,34 @@ groups:
 
       # Also fires for a check that flaps, and so passes now and then.
       - alert: ConvokeCheckFailing
-        expr: convoke_check_passing == 0 or increase(convoke_check_falls_total[5m]) > 2
+        expr: |
+          convoke_check_passing == 0 or increase(convoke_check_falls_total[5m]) > 2
+          or on (job, instance) convoke_condition{id="check_failing"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The check {{ $labels.check }} of {{ $labels.instance }} fails or flaps"
           runbook: cli/docs/runbook.md#convokecheckfailing
+
+      # The conditions that have no alert above. The severity is that of the condition.
+      - alert: ConvokeCondition
+        expr: |
+          count by (job, id, severity) (
+            convoke_condition{severity!="info"} == 1
+            unless convoke_condition{id=~"no_quorum|partition|downed|two_histories|discovery_failing|engine_stalled|timers_late"}
+            unless convoke_condition{id=~"storage_failing|keys_out_of_sync|certificate_expiring|certificate_invalid|crl_ineffective|crl_outdated"}
+            unless convoke_condition{id=~"credentials_not_reloading|members_failed|check_failing|no_margin|members_missing"}
+            unless convoke_condition{id=~"foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"}
+          )
+        for: 15m
+        annotations:
+          summary: "{{ $value }} node(s) of {{ $labels.job }} report {{ $labels.id }}"
+          runbook: cli/docs/runbook.md#convokecondition
+
+      - alert: ConvokeNotice
+        expr: convoke_condition{severity="info"} == 1
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} has reported {{ $labels.id }} for an hour"
+          runbook: cli/docs/runbook.md#convokenotice

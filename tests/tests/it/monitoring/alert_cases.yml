@@ -189,3 +189,47 @@ tests:
       - {series: 'convoke_check_passing{check="web"}', values: '0x40'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCheckFailing"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{id="no_margin", severity="warning"}', values: '1x40'}
+      - {series: 'convoke_events_total{kind="member_joined"}', values: '2x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeNoMargin"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{id="members_missing", severity="warning"}', values: '1x40'}
+      - {series: 'convoke_events_total{kind="member_joined"}', values: '2x20 3x20'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeMembersMissing"}', value: 1}]}
+  # No alert: a long rolling restart, in which no scrape ever finds all members running.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{id="no_margin", severity="warning"}', values: '1x40'}
+      - {series: 'convoke_condition{id="members_missing", severity="warning"}', values: '1x40'}
+      - {series: 'convoke_events_total{kind="member_joined"}', values: '0x3 1x3 2x3 3x3 4x3 5x3 6x3 7x3 8x3 9x3'}
+    promql_expr_test:
+      - *firing
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{id="overloaded", severity="warning"}', values: '1x40'}
+    promql_expr_test:
+      - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeCondition"}', value: 1}]}
+  # No alert: half an hour of maintenance.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{id="maintenance", severity="info"}', values: '1x40'}
+    promql_expr_test:
+      - *firing
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="convoke"}', values: '1x70'}
+      - {series: 'convoke_condition{id="maintenance", severity="info"}', values: '1x70'}
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 65m
+        exp_samples: [{labels: '{alertname="ConvokeNotice"}', value: 1}]

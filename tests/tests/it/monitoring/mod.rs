@@ -7,10 +7,11 @@ use std::path::Path;
 use std::process::Command;
 
 use convoke_tests::server::Authority;
-use convoke_tests::{Cut, Network, Node, curl, run};
-use serde_json::Value;
+use convoke_tests::{Cut, Network, Node, TIMEOUT, curl, run, run_within};
+use serde_json::{Value, json};
 
 use self::prometheus::Prometheus;
+use crate::conditions::{examples, text};
 
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
 const ALERT_CASES: &str = "tests/it/monitoring/alert_cases.yml";
@@ -124,6 +125,49 @@ fn every_alert_is_valid_fires_on_its_condition_and_has_a_runbook_entry() {
     }
 }
 
+/// Raises each series of a real node's `convoke_condition` in turn.
+#[test]
+fn every_condition_is_documented_and_fires_one_alert_of_its_severity() {
+    convoke_tests::require("prometheus");
+    let fleet = convoke_tests::Fleet::new();
+    let page = fleet.start(1).api().get("/metrics").unwrap();
+    let samples = page
+        .lines()
+        .filter(|it| it.starts_with("convoke_condition{"));
+    let series = Vec::from_iter(samples.filter_map(|it| Some(it.split_once(' ')?.0)));
+    assert_eq!(series.len(), examples().len());
+    let manual = read("../cli/docs/monitoring.md") + &read("../cli/docs/troubleshooting.md");
+    let case = |condition: &Value| {
+        let (id, severity) = (text(&condition["id"]), text(&condition["severity"]));
+        assert!(
+            manual.contains(&format!("`{id}`")),
+            "{id} is not documented"
+        );
+        let raised = format!(r#"convoke_condition{{id="{id}",severity="{severity}"}}"#);
+        assert!(series.contains(&raised.as_str()), "{raised}");
+        json!({
+            "name": id,
+            "interval": "1m",
+            "input_series": [
+                {"series": r#"up{job="convoke"}"#, "values": "1x70"},
+                {"series": raised, "values": "1x70"},
+            ],
+            "promql_expr_test": [{
+                "expr": r#"count by (severity) (ALERTS{alertstate="firing"})"#,
+                "eval_time": "65m",
+                "exp_samples": [{"labels": format!(r#"{{severity="{severity}"}}"#), "value": 1}],
+            }],
+        })
+    };
+    let tests = Vec::from_iter(examples().iter().map(case));
+    let cases = json!({"rule_files": ["alerts.yml"], "tests": tests});
+    fs::write(fleet.folder().join("alerts.yml"), supplied("alerts.yml")).unwrap();
+    fs::write(fleet.folder().join("cases.json"), cases.to_string()).unwrap();
+    let mut promtool = Command::new("promtool");
+    promtool.args(["test", "rules", "cases.json"]);
+    run_within(promtool.current_dir(fleet.folder()), TIMEOUT).expect_code(0);
+}
+
 fn expect_valid_and_documented(page: &str) {
     convoke_tests::require("prometheus");
     let lint = r#"printf %s "$0" | promtool check metrics"#;
@@ -200,7 +244,7 @@ fn the_token_file_of_the_helm_guide_works_byte_for_byte() {
     let _node = launch
         .env("CONVOKE_HTTP_READ_TOKEN_FILE", file.to_string_lossy())
         .start();
-    let config = serde_json::json!({"scrape_configs": [{
+    let config = json!({"scrape_configs": [{
         "job_name": "convoke",
         "scrape_interval": "2s",
         "authorization": {"credentials": fs::read_to_string(file).unwrap()},
