@@ -174,7 +174,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.expect",
             |s| &mut s.cluster.expect,
-            "Initial cluster size. A new node has no quorum until it joins a member that has quorum, or meets a majority of this many nodes, itself included. If unset, static discovery waits for a majority of the seeds and other strategies for no other node. No effect once the cluster has formed.",
+            "Intended cluster size. A new node has no quorum until it joins a member that has quorum, or meets a majority of this many nodes, itself included. If unset, static discovery waits for a majority of the seeds and other strategies for no other node. Afterwards, fewer members only cause a warning.",
         )
         .example("3")
         .within(1, 1_000_000),
