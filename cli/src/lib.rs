@@ -14,6 +14,7 @@ mod client;
 mod commands;
 #[cfg(test)]
 mod compatibility;
+mod conditions;
 mod config;
 mod dashboard;
 mod discovery;
@@ -48,21 +49,24 @@ use clap::Parser;
 
 #[doc(hidden)]
 pub use dns::LoneZone;
+#[doc(hidden)]
+pub use events::journal::Journal;
 
-use self::commands::lead;
+use self::commands::job;
 
 /// Runs the command line of this process. The exit codes are: 0 success, 1 refused or failed, 2
 /// usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a configuration error at
 /// start, 79 downed by `cluster.split_brain`, 130 interrupted.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
+    convoke::setting_names::use_agent_keys();
     // The supervisor arguments are not subcommands, so that they stay out of help, completions and
     // suggestions.
     match std::env::args_os().nth(1).unwrap_or_default().to_str() {
         Some(supervision::supervisor::ARGUMENT) => {
             return exit::report(supervision::supervisor::main());
         }
-        Some(lead::supervisor::ARGUMENT) => return exit::report(lead::supervisor::main()),
+        Some(job::supervisor::ARGUMENT) => return exit::report(job::supervisor::main()),
         _ => {}
     }
     match args::Cli::try_parse() {

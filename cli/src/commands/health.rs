@@ -6,8 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use tokio::time::{sleep, timeout};
 
-use super::Wanted;
-use super::lead::report;
+use super::{Wanted, report};
 use crate::args::HealthArgs;
 use crate::exit::{Code, Exit};
 

@@ -9,9 +9,8 @@ use anyhow::{Context as _, bail};
 use hyper::Method;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::Wanted;
-use super::lead::{is_refusal, report};
 use super::monitor::Events;
+use super::{Wanted, is_refusal, report};
 use crate::checks::Reports;
 use crate::client::{Channel, Client, NoResponse, Url};
 use crate::exit::problem;

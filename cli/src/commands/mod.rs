@@ -7,12 +7,15 @@ mod credentials;
 mod demo;
 mod diagnose;
 mod documents;
+#[cfg(test)]
+mod every_condition;
 mod exec;
 mod health;
 mod hold;
+pub(crate) mod job;
 mod join;
 mod kv;
-pub(crate) mod lead;
+mod lead;
 mod leader;
 mod maintenance;
 mod measure;
@@ -41,7 +44,7 @@ use tokio::runtime::{self, Runtime};
 use crate::args::{Cli, Command, RemoteArgs};
 use crate::client::{self, Channel, Client};
 use crate::escape;
-use crate::exit::{Code, Exit};
+use crate::exit::{Code, Exit, problem};
 
 /// How long the exit of a node waits for the threads of each runtime.
 const THREADS_WAIT: Duration = Duration::from_secs(1);
@@ -159,6 +162,16 @@ fn many_threads() -> anyhow::Result<Runtime> {
         .enable_all()
         .build()
         .context("cannot start worker threads")
+}
+
+/// Prints a line on standard error.
+fn report(message: &str) {
+    crate::logging::print_error(&format!("convoke: {}\n", escape::line(message)));
+}
+
+/// Whether the node has answered with an error that waiting does not cure.
+fn is_refusal(error: &anyhow::Error) -> bool {
+    problem(error).is_some_and(|it| !["draining", "leaving", "stopped", "not-leader"].contains(&it))
 }
 
 /// Runs a command on this thread. Its end does not wait for a name lookup, which cannot be cancelled.

@@ -1,6 +1,6 @@
 //! `convoke run`: holds tags while a command runs and its checks pass.
 //!
-//! The command runs under the supervisor of [`lead`](super::lead), without a deadline. So the
+//! The command runs under a [supervisor](super::job), without a deadline. So the
 //! command keeps running if the agent stops, but ends if this process ends. The tags are held by
 //! this process's connection to the agent.
 
@@ -13,9 +13,9 @@ use rustix::process::Signal;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use super::Wanted;
 use super::hold::Hold;
-use super::lead::{Job, Order, Outcome, Signals, Stage, is_refusal, report, status_after};
+use super::job::{Job, Order, Outcome, Signals, Stage, status_after};
+use super::{Wanted, is_refusal, report};
 use crate::args::RunArgs;
 use crate::checks::{Group, verify_ca_files};
 use crate::config::checks::{Check, add_tags};

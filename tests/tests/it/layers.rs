@@ -14,7 +14,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["excerpt", "filesystem", "ports"],
+            &["excerpt", "filesystem", "ports", "setting_names"],
             &[
                 "runtime",
                 "network",
@@ -80,7 +80,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["supervision"],
             &["handlers"],
             &["config"],
-            &["discovery", "exit", "member_filter"],
+            &["conditions", "discovery", "exit", "member_filter"],
             &["args", "dns", "epmd"],
             &["api", "client"],
             &["checks"],

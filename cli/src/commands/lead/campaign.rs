@@ -8,9 +8,9 @@ use futures_util::{Stream, stream};
 use hyper::Method;
 use tokio::time::{sleep, timeout};
 
-use super::system;
 use crate::args::LeadArgs;
 use crate::client::{Client, Url};
+use crate::commands::job;
 use crate::commands::monitor::Events;
 use crate::exit::problem;
 use crate::model::elections::{CampaignEvent, Renewal};
@@ -30,7 +30,7 @@ pub(super) struct Grant {
 }
 
 pub(super) enum Update {
-    /// No other command leads before [`system::now`] reaches this value.
+    /// No other command leads before [`job::now`] reaches this value.
     Deadline(Duration),
     /// The command must stop, for this reason.
     Stop(String),
@@ -68,11 +68,6 @@ pub(super) async fn win(
     })
 }
 
-/// Whether the node has answered with an error that waiting does not cure.
-pub(in crate::commands) fn is_refusal(error: &anyhow::Error) -> bool {
-    problem(error).is_some_and(|it| !["draining", "leaving", "stopped", "not-leader"].contains(&it))
-}
-
 impl Grant {
     /// Requests a new deadline whenever the node has renewed the lease. The stream ends when the
     /// lease is lost.
@@ -102,7 +97,7 @@ impl Grant {
 
     /// Returns the new deadline.
     pub(super) async fn renew(&self) -> anyhow::Result<Duration> {
-        let (url, sent) = (self.url("renew"), system::now());
+        let (url, sent) = (self.url("renew"), job::now());
         let renewal: Renewal = self.client.json(Method::POST, &url, Vec::new()).await?;
         Ok(sent + Duration::from_millis(renewal.remaining_ms))
     }

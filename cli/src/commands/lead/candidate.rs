@@ -10,13 +10,12 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::campaign::{self, Grant};
-use super::report;
-use super::resignation::Resignation;
 use crate::args::LeadArgs;
 use crate::checks::{Group, Reports, verify_ca_files};
 use crate::client::Client;
-use crate::commands::Wanted;
 use crate::commands::hold::Hold;
+use crate::commands::job::Resignation;
+use crate::commands::{Wanted, is_refusal, report};
 
 /// Delay before campaigning again, after a failed campaign or after leading.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -136,7 +135,7 @@ impl<'a> Candidate<'a> {
                     self.was_accepted = true;
                     return Ok(grant);
                 }
-                Err(error) if !self.was_accepted && campaign::is_refusal(&error) => {
+                Err(error) if !self.was_accepted && is_refusal(&error) => {
                     return Err(error);
                 }
                 Err(error) => waiting(&format!("{error:#}")),

@@ -1,20 +1,13 @@
 //! `convoke lead`: runs a command on one member at a time.
 //!
 //! Three processes take part. The agent holds the lease. This process campaigns and renews through the
-//! agent (`campaign`), and passes each new deadline to a `supervisor`, which is the command's parent. Only
+//! agent (`campaign`), and passes each new deadline to a [supervisor](job), which is the command's parent. Only
 //! the supervisor has to be running for the command to end in time. If it dies or stops acknowledging
 //! deadlines, this process ends the command instead. Once the command has ended, this process releases the
-//! lease, or the supervisor does if this process cannot (`resignation`).
+//! lease, or the supervisor does if this process cannot.
 
 mod campaign;
 mod candidate;
-mod job;
-mod link;
-mod resignation;
-mod signals;
-pub(crate) mod supervisor;
-mod system;
-mod terminal;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -23,18 +16,14 @@ use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use rustix::process::Signal;
 
-pub(super) use self::campaign::is_refusal;
 use self::campaign::{Grant, Update};
 use self::candidate::Candidate;
-pub(super) use self::job::{Job, Stage};
-pub(super) use self::link::{Order, Outcome};
-pub(super) use self::signals::Signals;
-use super::Wanted;
+use super::job::{self, Job, Order, Outcome, Signals, status_after};
+use super::{Wanted, report};
 use crate::args::LeadArgs;
 use crate::checks::Reports;
 use crate::exit::{Code, Status};
 use crate::logging;
-use crate::supervision::Descendants;
 
 const NOT_RENEWED: &str = "the lease was not renewed in time";
 
@@ -142,7 +131,7 @@ async fn lead(
             },
         }
     };
-    if system::now() >= deadline {
+    if job::now() >= deadline {
         reason.get_or_insert(NOT_RENEWED.into());
     }
     if resign.await {
@@ -164,22 +153,4 @@ async fn lead(
     };
     report(&format!("no longer leading {}: {reason}", args.name));
     Ok(is_exiting.then_some(code))
-}
-
-fn report_survivors(descendants: &Descendants) {
-    for id in descendants.survivors() {
-        report(&format!(
-            "no permission to end process {id} of the command: waiting for it, and it overlaps with \
-             the next leader if the lease is lost. Run `convoke lead` as that process's user or as root"
-        ));
-    }
-}
-
-pub(super) fn report(message: &str) {
-    logging::print_error(&format!("convoke: {}\n", crate::escape::line(message)));
-}
-
-/// The exit code that a shell reports for a process killed by this signal.
-pub(super) fn status_after(signal: Signal) -> u8 {
-    128 + signal.as_raw() as u8
 }

@@ -10,10 +10,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::campaign::is_refusal;
 use crate::args::RemoteArgs;
 use crate::client::{Client, Url};
-use crate::commands::Wanted;
+use crate::commands::{Wanted, is_refusal};
 
 /// Time limit for one attempt. If no attempt succeeds, the successor only waits longer.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,7 +34,7 @@ pub(in crate::commands) struct Resignation {
 }
 
 impl Resignation {
-    pub(super) fn new(request: Url, wanted: &Wanted, client: &Client) -> Self {
+    pub(in crate::commands) fn new(request: Url, wanted: &Wanted, client: &Client) -> Self {
         Self {
             request,
             node: wanted.node.clone(),
@@ -46,7 +45,7 @@ impl Resignation {
     }
 
     /// Tries once. Returns whether the node has given a final answer.
-    pub(super) async fn send(&self, client: &Client) -> bool {
+    pub(in crate::commands) async fn send(&self, client: &Client) -> bool {
         let request = client.post_bytes(&self.request, Vec::new(), Duration::ZERO);
         let answer = timeout(ATTEMPT_TIMEOUT, request).await;
         answer.is_ok_and(|answer| answer.err().is_none_or(|error| is_refusal(&error)))

@@ -36,7 +36,7 @@ impl Signals {
     }
 
     /// The next signal that ends a `lead` that is waiting. Cancel safe.
-    pub(super) async fn ending(&mut self) -> Signal {
+    pub(in crate::commands) async fn ending(&mut self) -> Signal {
         loop {
             let signal = self.next().await;
             if ENDING.contains(&signal) {

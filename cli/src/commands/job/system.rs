@@ -1,4 +1,4 @@
-//! What `lead` needs from the operating system: a clock that includes suspend and that all
+//! What a job needs from the operating system: a clock that includes suspend and that all
 //! processes share, a timer on it, and the set of ignored signals.
 
 use std::time::Duration;
@@ -8,7 +8,7 @@ use rustix::time::clock_gettime;
 pub(super) use self::imp::{Timer, ignored_signals};
 
 /// The time since an arbitrary start.
-pub(super) fn now() -> Duration {
+pub(in crate::commands) fn now() -> Duration {
     Duration::try_from(clock_gettime(imp::CLOCK)).expect("the clock is not negative")
 }
 
@@ -38,10 +38,10 @@ mod imp {
     pub(super) const SLEEP_MAX: Duration = Duration::from_secs(3600);
 
     /// Unlike Tokio's timers, it fires as soon as a suspended host resumes.
-    pub(in crate::commands::lead) struct Timer(pipe::Receiver);
+    pub(in crate::commands::job) struct Timer(pipe::Receiver);
 
     impl Timer {
-        pub(in crate::commands::lead) fn new() -> io::Result<Self> {
+        pub(in crate::commands::job) fn new() -> io::Result<Self> {
             let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
             let timer = timerfd_create(TimerfdClockId::Boottime, flags)?;
             pipe::Receiver::from_owned_fd_unchecked(timer).map(Self)
@@ -59,7 +59,7 @@ mod imp {
     }
 
     /// Bit `n - 1` is set if signal `n` is ignored.
-    pub(in crate::commands::lead) fn ignored_signals() -> u64 {
+    pub(in crate::commands::job) fn ignored_signals() -> u64 {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
         mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
@@ -79,10 +79,10 @@ mod imp {
     /// Tokio's timers do not count the host's sleep, so the clock is read this often.
     pub(super) const SLEEP_MAX: Duration = Duration::from_millis(50);
 
-    pub(in crate::commands::lead) struct Timer;
+    pub(in crate::commands::job) struct Timer;
 
     impl Timer {
-        pub(in crate::commands::lead) fn new() -> io::Result<Self> {
+        pub(in crate::commands::job) fn new() -> io::Result<Self> {
             Ok(Self)
         }
 
@@ -91,7 +91,7 @@ mod imp {
         }
     }
 
-    pub(in crate::commands::lead) fn ignored_signals() -> u64 {
+    pub(in crate::commands::job) fn ignored_signals() -> u64 {
         0
     }
 }

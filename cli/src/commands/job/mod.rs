@@ -1,4 +1,11 @@
-//! One run of the command, as `lead` or `run` sees it through a [supervisor](super::supervisor).
+//! One run of the command, as `lead` or `run` sees it through a [`supervisor`].
+
+mod link;
+mod resignation;
+mod signals;
+pub(crate) mod supervisor;
+mod system;
+mod terminal;
 
 use std::ffi::OsString;
 use std::future::pending;
@@ -14,15 +21,20 @@ use rustix::io::{FdFlags, fcntl_setfd};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::watch;
 
-use super::link::{Link, Order, Outcome, Report};
-use super::supervisor::ARGUMENT;
-use super::system::Timer;
+use self::link::{Link, Report};
+pub(super) use self::link::{Order, Outcome};
+pub(super) use self::resignation::Resignation;
+pub(super) use self::signals::Signals;
+use self::supervisor::ARGUMENT;
+use self::system::Timer;
+pub(super) use self::system::now;
+use super::report;
 use crate::supervision::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Dropping it kills the command. If the lease has not been released yet, the supervisor releases it.
-pub(in crate::commands) struct Job {
+pub(super) struct Job {
     link: Link,
     /// The supervisor, and the processes that it leaves behind if it dies.
     descendants: Descendants,
@@ -39,7 +51,7 @@ pub(in crate::commands) struct Job {
 
 /// The state of the command's own process.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::commands) enum Stage {
+pub(super) enum Stage {
     Prepared,
     Running,
     Ended,
@@ -47,7 +59,7 @@ pub(in crate::commands) enum Stage {
 
 impl Job {
     /// Starts a supervisor that waits for [`Order::Hold`] or [`Order::Run`].
-    pub(in crate::commands) fn prepare(
+    pub(super) fn prepare(
         words: &[OsString],
         node: Option<&str>,
         election: Option<&str>,
@@ -81,11 +93,11 @@ impl Job {
     }
 
     /// Watches the command's stage, which advances only while [`Self::outcome`] is awaited.
-    pub(in crate::commands) fn stages(&self) -> watch::Receiver<Stage> {
+    pub(super) fn stages(&self) -> watch::Receiver<Stage> {
         self.stage.subscribe()
     }
 
-    pub(in crate::commands) async fn order(&mut self, order: &Order) {
+    pub(super) async fn order(&mut self, order: &Order) {
         match order {
             Order::Start { deadline, .. } => self.deadline = Some(*deadline),
             Order::Run { .. } => self.deadline = Some(Duration::MAX),
@@ -98,7 +110,7 @@ impl Job {
 
     /// Waits until all of the command's processes have ended, even when it returns an error. Before
     /// [`Order::Start`], it can return only an error. Cancel safe.
-    pub(in crate::commands) async fn outcome(&mut self) -> anyhow::Result<Outcome> {
+    pub(super) async fn outcome(&mut self) -> anyhow::Result<Outcome> {
         loop {
             tokio::select! {
                 biased;
@@ -123,7 +135,7 @@ impl Job {
         }
         self.kill();
         if !std::mem::replace(&mut self.is_standing_in, true) {
-            super::report_survivors(&self.descendants);
+            report_survivors(&self.descendants);
         }
         self.descendants.jobs_ended().await;
         match (self.is_overdue, self.deadline) {
@@ -145,4 +157,18 @@ impl Job {
             let _ = kill_process_group(leader, Signal::KILL);
         }
     }
+}
+
+fn report_survivors(descendants: &Descendants) {
+    for id in descendants.survivors() {
+        report(&format!(
+            "no permission to end process {id} of the command: waiting for it, and it overlaps with \
+             the next leader if the lease is lost. Run `convoke lead` as that process's user or as root"
+        ));
+    }
+}
+
+/// The exit code that a shell reports for a process killed by this signal.
+pub(super) fn status_after(signal: Signal) -> u8 {
+    128 + signal.as_raw() as u8
 }
