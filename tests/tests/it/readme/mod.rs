@@ -1,6 +1,7 @@
 //! Checks the manual against the program and the repository.
 
 pub(crate) mod links;
+mod production;
 mod tour;
 
 use std::path::Path;
