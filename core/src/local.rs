@@ -38,6 +38,8 @@ pub(crate) struct LocalNode {
     withdrawn: bool,
     leaving: bool,
     history: History,
+    /// See [`VotingState::is_newcomer`](crate::voting::VotingState::is_newcomer).
+    is_newcomer: bool,
 }
 
 impl LocalNode {
@@ -52,6 +54,7 @@ impl LocalNode {
             withdrawn: membership.withdrawn,
             leaving: false,
             history: History::Unvoted,
+            is_newcomer: false,
         }
     }
 
@@ -108,8 +111,14 @@ impl LocalNode {
         self.cluster() != ClusterId::from_name(self.cluster_name())
     }
 
-    pub(crate) fn set_history(&mut self, history: History) {
-        self.history = history;
+    /// Whether the node has been a member of the cluster, and so can have been removed from it. Having
+    /// met other new nodes is not enough.
+    pub(crate) fn was_member(&self) -> bool {
+        self.admitted && !self.is_newcomer
+    }
+
+    pub(crate) fn set_history(&mut self, history: History, is_newcomer: bool) {
+        (self.history, self.is_newcomer) = (history, is_newcomer);
     }
 
     /// Whether `target` is the local node's name or address.

@@ -10,7 +10,9 @@ use crate::context::Timer;
 use crate::dissemination::Cause;
 use crate::lifecycle::{Applicant, Grant, Prepared, leave};
 use crate::member::{Admission, Fingerprint, Life, Profile, Standing};
-use crate::message::{ClusterId, Contact, JoinGranted, JoinRefused, JoinRequest, Message, Rumor};
+use crate::message::{
+    ClusterId, Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Rumor,
+};
 use crate::name::NodeId;
 use crate::output::{Change, Class, Event, JoinError, LeaveError, MemberEvent, Signal, Target};
 use crate::time::Instant;
@@ -297,6 +299,13 @@ impl Engine {
     pub(super) fn on_rumor_about_local(&mut self, now: Instant, from: &Contact, rumor: &Rumor) {
         let local = &self.shared.local;
         match rumor {
+            // It concerns an earlier node with this name. A join gives this one a later admission.
+            Rumor::Removed { .. } if !local.was_member() => {
+                let cx = &mut self.shared.at(now);
+                if cx.local.has_discovery() {
+                    cx.request_join(Target::Node(from.clone()), Intent::Discovered);
+                }
+            }
             Rumor::Removed { admission, .. } if *admission >= local.life().admission => {
                 self.on_removed(now, from);
             }

@@ -196,7 +196,9 @@ impl Engine {
                 .on_handed_over(&mut self.shared.at(now), self.quorum.is_resigning());
         }
         if let Some(voting) = self.quorum.voting() {
-            self.shared.local.set_history(voting.history());
+            self.shared
+                .local
+                .set_history(voting.history(), voting.is_newcomer());
         }
         while let Some((id, life)) = self.quorum.take_removal() {
             self.announce_removal(now, id, life);

@@ -44,6 +44,8 @@ pub(crate) struct VotingState {
     bootstrap: Bootstrap,
     /// The node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
+    /// See [`Self::is_newcomer`].
+    is_newcomer: bool,
     /// See [`Change::restarting`].
     restarting: Vec<NodeId>,
     clocks: Clocks,
@@ -107,6 +109,7 @@ impl VotingState {
             record,
             bootstrap: bootstrap.normalized(),
             may_start_alone: false,
+            is_newcomer: is_new,
             restarting: Vec::new(),
             clocks: Clocks::default(),
             rng: fastrand::Rng::with_seed(seed),
@@ -263,6 +266,7 @@ impl VotingState {
     /// Compares voter sets with the member `by`, which admitted this node. `quorum` tells whether
     /// that member has quorum.
     pub(crate) fn on_admitted(&mut self, fleet: Fleet<'_>, by: NodeId, quorum: bool) {
+        self.is_newcomer &= !quorum;
         if quorum && Self::proves_history(fleet, by) {
             self.on_history_found();
         }
@@ -431,6 +435,7 @@ impl VotingState {
         self.tally = self.tally.next(fleet, set);
         self.per_set = PerSet::default();
         self.outcome.shared = false;
+        self.is_newcomer = self.is_newcomer && !self.is_counted(fleet);
         let version = self.record.version();
         self.per_cluster
             .rival

@@ -58,6 +58,23 @@ impl VotingState {
         })
     }
 
+    /// Whether the process started new, and has since been neither admitted by a member with quorum nor
+    /// voted in. A removal of its name then concerns the node that it replaces.
+    pub(crate) fn is_newcomer(&self) -> bool {
+        self.is_newcomer
+    }
+
+    /// Whether the node is a voter, or in a cluster that has no seat to give it.
+    pub(super) fn is_counted(&self, fleet: Fleet<'_>) -> bool {
+        match self.record.basis() {
+            Basis::Bootstrap | Basis::Joined => false,
+            Basis::Members => true,
+            Basis::Voters(set) => {
+                set.voters.len() == VOTERS_MAX || self.record.is_known_to(set, fleet.me())
+            }
+        }
+    }
+
     pub(crate) fn bootstrap(&self) -> &Bootstrap {
         &self.bootstrap
     }

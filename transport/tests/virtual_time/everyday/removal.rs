@@ -1,11 +1,13 @@
 //! What becomes of a node that was removed.
 
-use convoke::testing::Cluster;
+use convoke::testing::{Cluster, Host};
 use convoke::{Node, Uncertainty};
+use fastrand::Rng;
+use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::{PATIENCE, Setup, is_ready};
-use crate::common::{address, secs, stored_fleet};
+use crate::common::{address, ms, secs, stored_fleet};
 
 /// Asserts that the node is unready, names no owner, and says how to rejoin.
 #[track_caller]
@@ -83,5 +85,27 @@ async fn sides_that_removed_each_other_stay_clusters() {
     sleep(secs(25)).await;
     for node in cluster.nodes() {
         assert!(is_ready(&node) && node.view().size() == 2, "{node:?}");
+    }
+}
+
+/// The members may dial a replacement, and two replacements may meet, before either has asked to join.
+#[tokio::test(start_paused = true)]
+async fn empty_replacements_of_removed_nodes_join() {
+    for seed in 0..24 {
+        let (mut rng, cluster) = (Rng::with_seed(seed), Setup::Seeds.running(3).await);
+        let lost = &cluster.hosts()[rng.usize(1..3)..];
+        join_all(lost.iter().map(Host::power_off)).await;
+        sleep(secs(15)).await;
+        for host in lost {
+            cluster[0].node().force_leave(&host.name()).await.unwrap();
+            host.erase();
+            host.set_discovery_delay(ms(rng.choice([0, 0, 40, 4900]).unwrap()));
+        }
+        let delay = ms(rng.choice([0, 5, 80]).unwrap());
+        cluster.faults().set_delay_at(cluster[0].address(), delay);
+        sleep(ms(rng.u64(..3000))).await;
+        cluster.start().await.unwrap();
+        let joined = cluster.converged(PATIENCE).await;
+        assert!(joined.is_ok(), "seed {seed}: {joined:?}");
     }
 }
