@@ -112,6 +112,7 @@ mod storage;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod view;
+mod warning;
 pub mod why;
 
 /// The protocol engine, for the few of its types that are not re-exported here.
@@ -154,6 +155,7 @@ pub use stats::NodeStats;
 #[doc(hidden)]
 pub use view::lone_publisher::LonePublisher;
 pub use view::{Down, MemberState, MemberView, Partition, View};
+pub use warning::Warning;
 pub use why::{Testimony, Witness};
 
 // The Rust examples of the guides are compiled as doc tests.

@@ -131,14 +131,29 @@ impl Policy {
 
     /// A warning for the operator, if the choice is probably unintended.
     pub(crate) fn warning(&self, choice: Choice) -> Option<String> {
+        self.unused_setting(choice)
+            .or_else(|| self.unreachable(choice))
+    }
+
+    /// A warning about a setting that another one overrides.
+    pub(crate) fn unused_setting(&self, choice: Choice) -> Option<String> {
+        let is_unused = self.interface.is_some()
+            && self.listen.is_some()
+            && choice.source == Source::Configured;
+        is_unused.then(|| {
+            "node.interface has no effect, because node.listen or node.advertise sets the address"
+                .to_owned()
+        })
+    }
+
+    /// A warning, if other hosts probably cannot use the choice on the machine as it is now.
+    pub(crate) fn unreachable(&self, choice: Choice) -> Option<String> {
         let Choice {
             listen,
             advertise,
             source,
         } = choice;
-        if self.interface.is_some() && self.listen.is_some() && source == Source::Configured {
-            Some("node.interface has no effect, because node.listen or node.advertise sets the address".to_owned())
-        } else if !advertise.is_loopback() {
+        if !advertise.is_loopback() {
             (self.advertise.is_none() && listen.is_unspecified() && !Interfaces::is_local(advertise)).then(|| format!(
                 "the advertised address {advertise} is not on this machine: correct node.name or its DNS record. Behind NAT, set node.advertise"
             ))

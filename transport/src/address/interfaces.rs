@@ -159,7 +159,7 @@ impl Interfaces {
         self.positions.get(&ip).map(|position| &self.all[*position])
     }
 
-    pub(super) fn has(&self, ip: IpAddr) -> bool {
+    pub(crate) fn has(&self, ip: IpAddr) -> bool {
         let missing = |error: std::io::Error| error.kind() == std::io::ErrorKind::AddrNotAvailable;
         match self.all.is_empty() {
             true => !UdpSocket::bind((ip, 0)).is_err_and(missing),

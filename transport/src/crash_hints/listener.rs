@@ -34,6 +34,7 @@ const ERROR_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) struct Listener {
     address: watch::Sender<SocketAddr>,
     is_leaving: Arc<AtomicBool>,
+    problem: watch::Receiver<Option<String>>,
 }
 
 impl Listener {
@@ -41,14 +42,25 @@ impl Listener {
     pub(crate) fn start(shared: &Arc<Shared>) -> Self {
         let (address, addresses) = watch::channel(shared.bound().gossip);
         let is_leaving = Arc::<AtomicBool>::default();
-        let port = Port::open(shared, shared.bound().gossip);
-        shared
-            .tasks
-            .spawn(serve(shared.clone(), port, addresses, is_leaving.clone()));
+        let (report, problem) = watch::channel(None);
+        let port = Port::open(shared, shared.bound().gossip, &report);
+        shared.tasks.spawn(serve(
+            shared.clone(),
+            port,
+            addresses,
+            is_leaving.clone(),
+            report,
+        ));
         Self {
             address,
             is_leaving,
+            problem,
         }
+    }
+
+    /// Why the node does not listen on its current address.
+    pub(crate) fn problem(&self) -> Option<String> {
+        self.problem.borrow().clone()
     }
 
     /// Moves the listener to the new address of the gossip socket.
@@ -68,17 +80,25 @@ struct Port {
 }
 
 impl Port {
-    fn open(shared: &Shared, address: SocketAddr) -> Option<Self> {
+    fn open(
+        shared: &Shared,
+        address: SocketAddr,
+        report: &watch::Sender<Option<String>>,
+    ) -> Option<Self> {
         let port = descriptor().and_then(|descriptor| {
             Ok(Self {
                 listener: bind(address)?.listen(BACKLOG)?,
                 _descriptor: descriptor,
             })
         });
-        let warn = |error: &io::Error| {
-            tracing::warn!(node = %shared.name(), "cannot listen for crash hints on TCP {address}: {error}. Until this node restarts, other members will detect its crash by probes, which is slower");
-        };
-        port.inspect_err(warn).ok()
+        let problem = port.as_ref().err().map(|error| {
+            format!("cannot listen for crash hints on TCP {address}: {error}. Until this node restarts, other members will detect its crash by probes, which is slower")
+        });
+        if let Some(problem) = &problem {
+            tracing::warn!(node = %shared.name(), "{problem}");
+        }
+        report.send_replace(problem);
+        port.ok()
     }
 
     async fn accept(port: Option<&Self>) -> io::Result<(TcpStream, SemaphorePermit<'static>)> {
@@ -94,6 +114,7 @@ async fn serve(
     mut port: Option<Port>,
     mut addresses: watch::Receiver<SocketAddr>,
     is_leaving: Arc<AtomicBool>,
+    report: watch::Sender<Option<String>>,
 ) {
     let (mut unproven, mut proven) = (Slots::default(), Slots::default());
     let (promote, mut promoted) = mpsc::channel::<Accepted>(CONNECTIONS_MAX);
@@ -101,7 +122,7 @@ async fn serve(
         tokio::select! {
             Ok(()) = addresses.changed() => {
                 drop(port.take());
-                port = Port::open(&shared, *addresses.borrow_and_update());
+                port = Port::open(&shared, *addresses.borrow_and_update(), &report);
             }
             Some(mut accepted) = promoted.recv() => proven.spawn(&shared, async move {
                 is_closed_in_order(&mut accepted.stream).await;

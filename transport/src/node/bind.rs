@@ -26,6 +26,7 @@ pub(crate) struct Ports {
     pub(crate) sockets: Sockets,
     /// The gossip address that other members use.
     pub(crate) advertised: SocketAddr,
+    /// The warnings that only a restart can end.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -41,7 +42,7 @@ impl Ports {
         let policy = options.address_policy();
         let interfaces = Interfaces::read();
         let choice = policy.choose_from(&interfaces, &[]).await?;
-        let mut warnings = Vec::from_iter(policy.warning(choice));
+        let mut warnings = Vec::from_iter(policy.unused_setting(choice));
         let gossip = bind_gossip(options, choice.listen)?;
         let rpc = bind_rpc(options, gossip.1, &mut warnings)?;
         let advertised = match options.advertise {

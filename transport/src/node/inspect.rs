@@ -6,6 +6,7 @@ use convoke_core::{Fingerprint, NodeName};
 
 use super::Node;
 use super::start::Started;
+use crate::crash_hints::Listener;
 use crate::diagnose::{self, Diagnosis};
 use crate::error::RpcError;
 use crate::health::Health;
@@ -13,13 +14,27 @@ use crate::peer::Peer;
 use crate::quic::peers::Port;
 use crate::setting_names::renamed;
 use crate::stats::NodeStats;
+use crate::warning::Warning;
 use crate::why::{self, Witness};
 
 impl Node {
     /// Problems that did not prevent the start, such as a default port in use or a damaged file.
-    /// Each is a message for an operator.
+    /// Each is a message for an operator. The list never changes: see [`Node::current_warnings`].
     pub fn warnings(&self) -> &[String] {
         &self.0.started.warnings
+    }
+
+    /// The [warnings of the start](Node::warnings) that still hold, and any problem with the node's
+    /// address or its port for crash hints. Never waits for the disk or the protocol task.
+    pub fn current_warnings(&self) -> Vec<Warning> {
+        let started = &self.0.started;
+        let address = started.address_warning.borrow().clone();
+        let mut all = started.lasting_warnings.clone();
+        let hints = started.hints.as_ref().and_then(Listener::problem);
+        all.extend(hints.map(Warning::UntilRestart));
+        all.extend(started.tags.left_out_warning().map(Warning::TagsLeftOut));
+        all.extend(address.map(Warning::Address));
+        all
     }
 
     /// Whether the node's protocol task is making progress. Computed on the calling thread, so it

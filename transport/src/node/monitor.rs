@@ -1,17 +1,19 @@
 //! Keeps a running node's addresses current, and checks that they lead to this process.
 //!
-//! [`Tracker`] decides when to move. This task reads the machine for it, rebinds and announces.
+//! [`Tracker`] decides when to move. This task reads the machine for it, rebinds and announces. It
+//! also keeps the warning about the address current.
 
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::{Contact, Target};
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use super::bind::{Ports, Sockets};
-use crate::address::{Changes, Choice, Interfaces, SLOW_EVERY, Tracker};
+use crate::address::{Changes, Choice, Interfaces, Policy, SLOW_EVERY, Tracker};
 use crate::command::Command;
 use crate::crash_hints::Listener;
 use crate::error::StartError;
@@ -37,22 +39,36 @@ pub(super) struct Monitor {
     /// The sockets from before the last move. Quinn may keep them bound, so if the node moves back to
     /// their address, it must reuse them.
     previous: Option<Sockets>,
+    policy: Policy,
+    choice: Choice,
+    /// An address that the node cannot leave, and that the machine had at the start.
+    fixed: Option<IpAddr>,
+    /// Why the node should move, but does not.
     reported: Option<String>,
+    /// Why other hosts probably cannot use `choice`.
+    unreachable: Option<String>,
+    warning: watch::Sender<Option<String>>,
 }
 
 impl Monitor {
-    /// Starts the task, unless the node is configured for loopback.
+    /// Starts the task, unless the node is configured for loopback. Returns the current warning about
+    /// the address.
     pub(super) fn spawn(
         shared: &Arc<Shared>,
         published: &Arc<Published>,
         ports: &Ports,
         hints: Option<Listener>,
-    ) {
+    ) -> watch::Receiver<Option<String>> {
+        let unreachable = ports.policy.unreachable(ports.choice).as_ref().map(renamed);
+        let (warning, current) = watch::channel(unreachable.clone());
         let tracker = || Tracker::new(ports.policy.clone(), ports.choice, ports.interfaces.clone());
         let tracker = ports.policy.may_change(ports.choice).then(tracker);
         if tracker.is_none() && ports.choice.listen.is_loopback() {
-            return;
+            return current;
         }
+        let is_fixed =
+            |ip: &IpAddr| tracker.is_none() && !ip.is_unspecified() && ports.interfaces.has(*ip);
+        let own = [ports.choice.listen, ports.choice.advertise];
         let monitor = Self {
             shared: shared.clone(),
             published: published.clone(),
@@ -60,9 +76,15 @@ impl Monitor {
             sockets: ports.sockets.clone(),
             hints,
             previous: None,
+            policy: ports.policy.clone(),
+            choice: ports.choice,
+            fixed: own.into_iter().find(is_fixed),
             reported: None,
+            unreachable,
+            warning,
         };
         shared.tasks.spawn(monitor.run(tracker));
+        current
     }
 
     async fn run(mut self, mut tracker: Option<Tracker>) {
@@ -75,6 +97,7 @@ impl Monitor {
             self.shared.next_check().await;
             // The first turn also covers the time between the choice and the subscription.
             let is_slow_turn = check == 1 || check.is_multiple_of(SLOW_EVERY);
+            let mut may_differ = is_slow_turn;
             if let Some(tracker) = &mut tracker {
                 let is_stale = match &changes {
                     Some(changes) => changes.take() || check == 1 || tracker.is_blind(),
@@ -85,7 +108,17 @@ impl Monitor {
                     }
                 };
                 self.follow(tracker, is_stale).await;
+                may_differ |= is_stale || tracker.choice() != self.choice;
+                self.choice = tracker.choice();
+            } else if is_slow_turn || self.reported.is_some() {
+                self.check_fixed();
+                may_differ = true;
             }
+            if may_differ {
+                self.unreachable = self.policy.unreachable(self.choice).as_ref().map(renamed);
+            }
+            let warning = self.reported.as_ref().or(self.unreachable.as_ref());
+            self.warning.send_replace(warning.cloned());
             if is_slow_turn && is_taken(&self.shared, self.advertised).await {
                 let concede = Input::Command(Command::ConcedeName);
                 self.shared.submit(concede).await;
@@ -107,6 +140,13 @@ impl Monitor {
         } else if !tracker.is_unsettled() {
             self.report(tracker.problem());
         }
+    }
+
+    fn check_fixed(&mut self) {
+        let lost = self.fixed.filter(|ip| !Interfaces::is_local(*ip));
+        self.report(lost.map(|ip| {
+            format!("this machine no longer has {ip}, which the node is configured to use")
+        }));
     }
 
     /// Chooses again, and moves if the tracker agrees.
@@ -156,8 +196,10 @@ impl Monitor {
     }
 
     fn report(&mut self, problem: Option<String>) {
+        let explain = |it| format!("keeping the address {}: {}", self.advertised, renamed(it));
+        let problem = problem.as_ref().map(explain);
         if let Some(new) = problem.as_ref().filter(|_| problem != self.reported) {
-            tracing::warn!(node = %self.shared.name(), "keeping the address {}: {}", self.advertised, renamed(new));
+            tracing::warn!(node = %self.shared.name(), "{new}");
         }
         self.reported = problem;
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use convoke_core::services::announced_version;
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::{StreamExt, stream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::crash_hints::Listener;
 use crate::driver::Driver;
@@ -44,6 +44,7 @@ use crate::storage::kv_log::{KvLog, Opened};
 use crate::storage::tags::StoredTags;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::{Published, Publisher};
+use crate::warning::Warning;
 
 /// The timeout for looking up the ports of stored peers. After it, their stored ports are used, so
 /// that a dead host cannot hold up the start.
@@ -57,7 +58,11 @@ pub(crate) struct Started {
     pub(crate) published: Arc<Published>,
     pub(crate) seeds: Arc<SeedTable>,
     pub(crate) traffic: Arc<Traffic>,
+    /// All warnings, as of the start.
     pub(crate) warnings: Vec<String>,
+    /// Those of them that nothing in the node ends.
+    pub(crate) lasting_warnings: Vec<Warning>,
+    pub(crate) address_warning: watch::Receiver<Option<String>>,
     pub(crate) port_map: Arc<dyn PortMap>,
     /// The longest that the engine's leave takes.
     pub(crate) leave_max: Duration,
@@ -81,8 +86,8 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     options.validate()?;
     let credential_store = credentials::open(&options).await?;
     let (mut store, remembered) = open_store(&options).await?;
-    let (tags, kv, reaped, mut warnings) = open_other_files(&options).await?;
-    warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
+    let (tags, kv, reaped, mut lasting_warnings) = open_other_files(&options).await?;
+    lasting_warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
     options.tags = tags.tags();
     let maintenance = LocalMaintenance::open(options.data_dir.clone()).await?;
     options.engine.crash_hints &= options.network.carries_tcp();
@@ -180,10 +185,14 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         .spawn(absent::follow(shared.clone(), published.clone()));
     shared.tasks.spawn(credentials::maintain(shared.clone()));
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
-    Monitor::spawn(&shared, &published, &ports, hints.clone());
+    let address_warning = Monitor::spawn(&shared, &published, &ports, hints.clone());
     shared.tasks.spawn(Box::new(driver).run(inputs));
     unwind.0 = None;
-    warnings.extend(ports.warnings.iter().map(renamed));
+    let of_ports = ports.warnings.iter().map(renamed);
+    lasting_warnings.extend(of_ports.map(Warning::UntilRestart));
+    let mut warnings = Vec::from_iter(lasting_warnings.iter().map(Warning::to_string));
+    warnings.extend(tags.left_out_warning());
+    warnings.extend(address_warning.borrow().clone());
     let started = Started {
         campaigns,
         shared,
@@ -191,6 +200,8 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         seeds,
         traffic,
         warnings,
+        lasting_warnings,
+        address_warning,
         port_map,
         leave_max: options.engine.leave_max(),
         hints,
@@ -241,10 +252,11 @@ async fn open_store(options: &Options) -> Result<(Option<Store>, Option<StoredSt
     Ok((Some(store), remembered))
 }
 
-/// Reads the stored tags, the key-value log and the reaped members, and returns warnings about them.
+/// Reads the stored tags, the key-value log and the reaped members, and returns warnings about
+/// damaged files.
 async fn open_other_files(
     options: &Options,
-) -> Result<(StoredTags, Option<Opened>, StoredAbsentees, Vec<String>), StartError> {
+) -> Result<(StoredTags, Option<Opened>, StoredAbsentees, Vec<Warning>), StartError> {
     let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
     let open = move || {
         let (mut tags, warning) = StoredTags::open(dir.as_deref(), configured)?;
@@ -254,7 +266,7 @@ async fn open_other_files(
         let reaped = dir.as_deref().map(StoredAbsentees::read).transpose()?;
         let (reaped, warning) = reaped.unwrap_or_default();
         warnings.extend(warning);
-        warnings.extend(tags.trim());
+        tags.trim();
         Ok((tags, kv, reaped, warnings))
     };
     match options.data_dir {

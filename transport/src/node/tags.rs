@@ -26,6 +26,8 @@ pub(crate) struct LocalTags {
     /// Locked during a disk write. It is separate from `table`, so that a slow write does not delay the
     /// withdrawal of a held tag.
     stored: tokio::sync::Mutex<StoredTags>,
+    /// A copy of the stored tags' warning, which can be read during a disk write.
+    left_out: Mutex<Option<String>>,
     /// Locked from reading the table until the engine has received the tags, so that the engine
     /// ends up with the latest tags.
     publishing: tokio::sync::Mutex<()>,
@@ -36,10 +38,15 @@ impl LocalTags {
     pub(super) fn new(stored: StoredTags) -> Self {
         Self {
             table: Table::new(stored.tags()).into(),
+            left_out: stored.left_out_warning().into(),
             stored: stored.into(),
             publishing: ().into(),
             draining: CancellationToken::new(),
         }
+    }
+
+    pub(super) fn left_out_warning(&self) -> Option<String> {
+        lock(&self.left_out).clone()
     }
 }
 
@@ -114,6 +121,7 @@ impl Node {
         check_size(&next.tags())?;
         self.tag_table().begin_changes(&changes)?;
         self.tag_table().finish_changes(true);
+        *lock(&self.0.started.tags.left_out) = next.left_out_warning();
         *stored = next;
         self.publish_tags_soon();
         self.publish_tags().await.ok_or(ServiceError::Stopped)
@@ -185,6 +193,7 @@ impl Node {
         }
         self.tag_table().finish_changes(written.is_ok());
         written?;
+        *lock(&self.0.started.tags.left_out) = next.left_out_warning();
         *stored = next;
         self.publish_tags().await.ok_or(ServiceError::Stopped)
     }

@@ -16,6 +16,7 @@ use super::{damaged, whole_file};
 use crate::absent::Absentees;
 use crate::error::StoreError;
 use crate::runtime::tasks::Tasks;
+use crate::warning::Warning;
 
 const FILE: &str = DataFile::Absent.name();
 /// A full record takes less than 2 MiB.
@@ -30,15 +31,15 @@ pub(crate) struct StoredAbsentees {
 
 impl StoredAbsentees {
     /// Reads the record. A damaged file is set aside, and a warning is returned. Blocks.
-    pub(crate) fn read(dir: &Path) -> Result<(Self, Option<String>), StoreError> {
+    pub(crate) fn read(dir: &Path) -> Result<(Self, Option<Warning>), StoreError> {
         let Some(bytes) = whole_file::read(&dir.join(FILE), FILE_BYTES_MAX)? else {
             return Ok(Default::default());
         };
         match serde_json::from_slice(&bytes) {
             Ok(stored) => Ok((stored, None)),
             Err(cause) => {
-                let done = damaged::set_aside(dir, FILE, &bytes, &cause.to_string())?;
-                let warning = format!("{done}: the node fetches the record from other members");
+                let then = "the node fetches the record from other members";
+                let warning = damaged::set_aside(dir, FILE, &bytes, &cause.to_string(), then)?;
                 Ok((Self::default(), Some(warning)))
             }
         }

@@ -9,15 +9,17 @@ use std::path::Path;
 use super::whole_file;
 use crate::error::{StoreError, failed};
 use crate::excerpt;
+use crate::warning::Warning;
 
-/// Renames a damaged file whose content is `bytes`. A rename needs no free disk space. Returns the
-/// start of a warning.
+/// Renames a damaged file whose content is `bytes`. A rename needs no free disk space. The warning
+/// ends with `consequence`.
 pub(super) fn set_aside(
     dir: &Path,
     name: &str,
     bytes: &[u8],
     cause: &str,
-) -> Result<String, StoreError> {
+    consequence: &str,
+) -> Result<Warning, StoreError> {
     let (path, aside) = (dir.join(name), name_for(dir, name, bytes));
     fs::rename(&path, dir.join(&aside)).map_err(failed("set aside", &path))?;
     // Log now: the node's start may still fail, and the returned warning would then be lost.
@@ -27,7 +29,10 @@ pub(super) fn set_aside(
         _ => format!("damaged ({})", excerpt::message(cause)),
     };
     let path = path.display();
-    Ok(format!("{path} was {state} and was renamed to {aside}"))
+    Ok(Warning::DamagedFile {
+        message: format!("{path} was {state} and was renamed to {aside}: {consequence}"),
+        copy: dir.join(aside),
+    })
 }
 
 /// Copies a damaged file whose intact part stays in use. Returns the name of the copy.
@@ -66,7 +71,7 @@ mod tests {
         let dir = dir.path();
         for bytes in [b"one", b"two", b"one"] {
             fs::write(dir.join("f"), bytes).unwrap();
-            set_aside(dir, "f", bytes, "cause").unwrap();
+            set_aside(dir, "f", bytes, "cause", "consequence").unwrap();
         }
         assert_eq!(copy(dir, "f", b"two").unwrap(), "f.damaged.2");
         assert_eq!(copy(dir, "f", b"six").unwrap(), "f.damaged.3");

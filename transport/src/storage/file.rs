@@ -21,6 +21,7 @@ use crate::error::{StoreError, failed};
 use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode};
 use crate::storage::health::DataFile;
 use crate::storage::{damaged, whole_file};
+use crate::warning::Warning;
 
 const FORMAT: u32 = 1;
 const FILE: &str = DataFile::State.name();
@@ -75,7 +76,7 @@ pub(crate) struct Store {
     /// Holds the lock until it is dropped.
     _lock: File,
     /// Set if the file was damaged.
-    pub(crate) warning: Option<String>,
+    pub(crate) warning: Option<Warning>,
 }
 
 impl Store {
@@ -97,10 +98,9 @@ impl Store {
             Found::State(remembered) => *remembered,
             Found::Nothing => return Ok((store, None)),
             Found::Damaged { bytes, cause } => {
-                let done = damaged::set_aside(dir, FILE, &bytes, &cause)?;
-                store.warning = Some(format!(
-                    "{done}: the node starts without its cluster, as after a lost disk. Unless discovery finds the cluster, run `convoke cluster join`"
-                ));
+                let then = "the node starts without its cluster, as after a lost disk. Unless \
+                            discovery finds the cluster, run `convoke cluster join`";
+                store.warning = Some(damaged::set_aside(dir, FILE, &bytes, &cause, then)?);
                 return Ok((store, None));
             }
         };
@@ -469,7 +469,14 @@ mod tests {
             fs::write(dir.path().join("lock"), lock).unwrap();
             fs::set_permissions(&dir, fs::Permissions::from_mode(0o770)).unwrap();
             let (store, _) = open(dir.path()).unwrap();
-            assert!(store.warning.as_ref().unwrap().contains("was empty"));
+            assert!(
+                store
+                    .warning
+                    .as_ref()
+                    .unwrap()
+                    .to_string()
+                    .contains("was empty")
+            );
             store.write(&remembered()).unwrap();
         }
     }

@@ -23,6 +23,7 @@ use self::frame::Frame;
 use super::health::DataFile;
 use super::{damaged, kv_backup, whole_file};
 use crate::error::{StoreError, failed};
+use crate::warning::Warning;
 
 const FILE: &str = DataFile::Keys.name();
 const MAGIC: &[u8] = b"convoke-kv\n";
@@ -50,7 +51,7 @@ pub(crate) struct Opened {
     pub(crate) log: KvLog,
     /// A complete record, unless there is no usable file.
     pub(crate) state: Option<Record>,
-    pub(crate) warning: Option<String>,
+    pub(crate) warning: Option<Warning>,
 }
 
 impl KvLog {
@@ -159,23 +160,24 @@ fn read(path: &Path, input: impl Read) -> Result<Found, StoreError> {
 }
 
 /// Sets a damaged file aside, or copies it if a part stays in use. Returns the warning.
-fn keep_damaged(dir: &Path, found: &Found) -> Result<Option<String>, StoreError> {
+fn keep_damaged(dir: &Path, found: &Found) -> Result<Option<Warning>, StoreError> {
     let path = dir.join(FILE);
     let bytes = || whole_file::read(&path, FILE_BYTES_MAX).map(Option::unwrap_or_default);
     Ok(match (&found.state, found.damage) {
         (Some(_), None) => None,
         (Some(_), Some(offset)) => {
             let copy = damaged::copy(dir, FILE, &bytes()?)?;
-            Some(format!(
+            let message = format!(
                 "{} is damaged at byte {offset}: later changes are restored from other members if they have them. The file was copied to {copy}",
                 path.display(),
-            ))
+            );
+            let copy = dir.join(copy);
+            Some(Warning::DamagedFile { copy, message })
         }
         (None, _) => {
-            let done = damaged::set_aside(dir, FILE, &bytes()?, "no record is intact")?;
-            Some(format!(
-                "{done}: the keys are restored from other members if they have them"
-            ))
+            let cause = "no record is intact";
+            let then = "the keys are restored from other members if they have them";
+            Some(damaged::set_aside(dir, FILE, &bytes()?, cause, then)?)
         }
     })
 }
@@ -307,7 +309,7 @@ mod tests {
             let opened = KvLog::open(dir).unwrap();
             assert_eq!(stored(&opened), Some(0));
             let offset = format!("at byte {}:", ends[0]);
-            assert!(opened.warning.unwrap().contains(&offset));
+            assert!(opened.warning.unwrap().to_string().contains(&offset));
             assert_eq!(std::fs::read(dir.join(copy)).unwrap(), damaged);
         }
         std::fs::write(&path, [MAGIC, &[2, 0, 0, 0]].concat()).unwrap();

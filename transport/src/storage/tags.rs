@@ -12,6 +12,7 @@ use super::health::DataFile;
 use super::{damaged, whole_file};
 use crate::error::StoreError;
 use crate::excerpt;
+use crate::warning::Warning;
 
 const FILE: &str = DataFile::Tags.name();
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -25,6 +26,8 @@ pub(crate) struct StoredTags {
     dir: Option<PathBuf>,
     configured: Tags,
     changes: Changes,
+    /// The keys that [`Self::trim`] left out, and that have not been set or deleted since.
+    left_out: Vec<String>,
 }
 
 impl StoredTags {
@@ -32,7 +35,7 @@ impl StoredTags {
     pub(crate) fn open(
         dir: Option<&Path>,
         configured: Tags,
-    ) -> Result<(Self, Option<String>), StoreError> {
+    ) -> Result<(Self, Option<Warning>), StoreError> {
         let (mut changes, mut warning) = (Changes::new(), None);
         if let Some(dir) = dir
             && let Some(bytes) = whole_file::read(&dir.join(FILE), FILE_BYTES_MAX)?
@@ -40,10 +43,9 @@ impl StoredTags {
             match serde_json::from_slice(&bytes) {
                 Ok(stored) => changes = stored,
                 Err(cause) => {
-                    let done = damaged::set_aside(dir, FILE, &bytes, &cause.to_string())?;
-                    warning = Some(format!(
-                        "{done}: the node has only its configured tags. Set any others again"
-                    ));
+                    let cause = cause.to_string();
+                    let then = "the node has only its configured tags. Set any others again";
+                    warning = Some(damaged::set_aside(dir, FILE, &bytes, &cause, then)?);
                 }
             }
         }
@@ -51,6 +53,7 @@ impl StoredTags {
             dir: dir.map(Path::to_owned),
             configured,
             changes,
+            left_out: Vec::new(),
         };
         Ok((tags, warning))
     }
@@ -68,6 +71,7 @@ impl StoredTags {
             dir: None,
             configured,
             changes: serde_json::from_slice(&bytes).ok()?,
+            left_out: Vec::new(),
         };
         tags.trim()
     }
@@ -94,10 +98,16 @@ impl StoredTags {
             }
             left_out.push(key);
         }
-        (!left_out.is_empty()).then(|| {
+        self.left_out = left_out;
+        self.left_out_warning()
+    }
+
+    /// Names the tags that are still left out.
+    pub(crate) fn left_out_warning(&self) -> Option<String> {
+        (!self.left_out.is_empty()).then(|| {
             format!(
                 "these tags in {FILE} are left out, because with the configured tags they exceed the limit of {TAGS_BYTES_MAX} bytes: {}. Shorten or delete other tags, and set them again",
-                excerpt::quoted(&left_out.join(", "))
+                excerpt::quoted(&self.left_out.join(", "))
             )
         })
     }
@@ -107,6 +117,7 @@ impl StoredTags {
     #[must_use]
     pub(crate) fn with(&self, changes: &Changes) -> Self {
         let mut next = self.clone();
+        next.left_out.retain(|key| !changes.contains_key(key));
         for (key, value) in changes {
             match self.configured.get(key) == value.as_ref() {
                 true => next.changes.remove(key),
@@ -119,11 +130,12 @@ impl StoredTags {
     /// Applies the stored changes to new configured tags. Also returns the resulting differences in
     /// [`Self::tags`].
     pub(crate) fn reconfigured(&self, configured: Tags) -> (Self, Changes) {
-        let next = Self {
+        let mut next = Self {
             configured,
             ..self.clone()
         };
         let (old, new) = (self.tags(), next.tags());
+        next.left_out.retain(|key| !new.contains_key(key));
         let keys = old.keys().chain(new.keys());
         let changed = keys.filter(|key| old.get(*key) != new.get(*key));
         let changes = changed.map(|key| (key.clone(), new.get(key).cloned()));
@@ -159,6 +171,7 @@ pub(crate) fn fuzz(input: &[u8]) -> Option<Tags> {
         dir: None,
         configured: [("role".into(), "web".into()), ("zone".into(), "a".into())].into(),
         changes,
+        left_out: Vec::new(),
     };
     let read = stored(serde_json::from_slice(input).ok()?);
     let written = stored(Changes::new()).with(&read.changes).to_bytes();
@@ -204,6 +217,12 @@ mod tests {
             stored = stored.with(&change(key, value));
         }
         assert!(stored.trim().unwrap().contains("state, build"));
+        let rest = stored.with(&change("state", None));
+        assert!(!rest.left_out_warning().unwrap().contains("state"));
+        let set_again = rest.with(&change("build", Some("1")));
+        let (configured_now, _) = rest.reconfigured(tags(&[("build", "1")]));
+        assert_eq!(set_again.left_out_warning(), None);
+        assert_eq!(configured_now.left_out_warning(), None);
         let expected = tags(&[("note", "1"), ("pad", &pad), ("zone", "b")]);
         assert_eq!((stored.tags(), stored.trim()), (expected, None));
     }
