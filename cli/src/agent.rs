@@ -2,6 +2,7 @@
 
 mod banner;
 pub(crate) mod credentials;
+mod expected_size;
 mod start;
 
 use std::path::{Path, PathBuf};
@@ -67,6 +68,7 @@ pub(crate) async fn run(
         number = signals.end() => return Err(interrupted(number)),
     };
     banner::print(&agent, effective);
+    expected_size::follow(sources, effective, agent.api.expected().clone());
     let systemd = Notifier::ready(&agent.node);
     let ended = agent.serve(sources, effective, &level, &mut signals).await;
     systemd.stopping();
@@ -279,7 +281,7 @@ impl Agent {
             || reloaded.cluster.discovery == running.cluster.discovery
         {
             self.node.set_bootstrap(reloaded.bootstrap()).await;
-            self.api.set_expected(Expected::of(reloaded));
+            self.api.expected().send_replace(Expected::of(reloaded));
         }
     }
 
@@ -407,7 +409,7 @@ pub(crate) fn details(
         dns: None,
         discovery: discovery.state(),
         epmd: epmd.and_then(Epmd::state),
-        warnings: node.warnings().to_vec(),
+        warnings: Vec::new(),
         kv_total_bytes_max: None,
         kv_value_bytes_max: None,
     }

@@ -15,7 +15,9 @@ mod size;
 #[cfg(test)]
 mod tests;
 mod unused_directories;
+mod warnings;
 
+use convoke::Warning;
 use convoke::security::ConcernKind;
 use convoke_core::NodeName;
 
@@ -23,6 +25,7 @@ pub(crate) use self::kind::Kind;
 use self::kind::Severity;
 pub(crate) use self::size::{Expected, needs_absent_members};
 pub(crate) use self::unused_directories::{UnusedDirectories, UnusedDirectory};
+pub(crate) use self::warnings::Warnings;
 use crate::model::conditions::Condition;
 use crate::model::{Details, DiscoveryState, EpmdState, Status};
 
@@ -49,7 +52,7 @@ pub(crate) struct Facts {
     pub(crate) discovery: Option<DiscoveryState>,
     pub(crate) epmd: Option<EpmdState>,
     pub(crate) unused_directories: Vec<UnusedDirectory>,
-    pub(crate) startup_warnings: Vec<String>,
+    pub(crate) warnings: Vec<Warning>,
 }
 
 /// The conditions that hold, the most severe first. Does not read `status.members`.
@@ -69,11 +72,12 @@ pub(crate) fn reported(status: &Status, details: Option<&Details>) -> Vec<Condit
     if let Some(conditions) = &status.conditions {
         return conditions.clone();
     }
+    let warnings = details.into_iter().flat_map(|it| it.warnings.clone());
     let facts = Facts {
         is_log_blocked: true,
         discovery: details.map(|it| it.discovery.clone()),
         epmd: details.and_then(|it| it.epmd.clone()),
-        startup_warnings: details.map(|it| it.warnings.clone()).unwrap_or_default(),
+        warnings: warnings.map(Warning::UntilRestart).collect(),
         ..Facts::default()
     };
     let mut all = list(status, &facts);

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use axum::http::HeaderValue;
-use convoke::Secret;
+use convoke::{Secret, Warning};
 use ring::digest::{SHA256, digest};
 use rustix::io::Errno;
 use tokio::sync::Mutex;
@@ -89,17 +89,19 @@ impl TokenFile {
     pub(crate) fn open_or_create(
         directory: &Path,
         name: &str,
-        warnings: &mut Vec<String>,
+        warnings: &mut Vec<Warning>,
     ) -> anyhow::Result<Self> {
         let path = directory.join(name);
         // Keep the file after an I/O error, which says nothing about its content.
         if path.is_file() && Token::read(&path).is_err_and(|error| !error.is::<io::Error>()) {
             let aside = set_aside(directory, name)
                 .with_context(|| format!("cannot set aside {}", path.display()))?;
-            warnings.push(format!(
+            let message = format!(
                 "{} held no valid token and was renamed to {aside}: give the new token to its clients",
                 path.display()
-            ));
+            );
+            let copy = directory.join(aside);
+            warnings.push(Warning::DamagedFile { copy, message });
         }
         if !path.exists() {
             generate(directory, &path)

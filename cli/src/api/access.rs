@@ -16,6 +16,7 @@ use axum::Extension;
 use axum::extract::{Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use convoke::Warning;
 
 use crate::config::http::{HostName, Http};
 use crate::model::problem::Problem;
@@ -97,7 +98,7 @@ impl Policy {
     pub(super) fn load(
         settings: &Http,
         data_dir: &Path,
-        warnings: &mut Vec<String>,
+        warnings: &mut Vec<Warning>,
     ) -> anyhow::Result<Self> {
         let [operator, reader, service] = open_configured(settings)?;
         let mut or_generated = |file: Option<TokenFile>, name: &str| {

@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use axum::Router;
+use tokio::sync::watch;
 
 use super::connections::Server;
 use super::control::ControlSocket;
 use super::report;
 use super::service::Service;
 use super::tcp::Endpoint;
-use crate::conditions::Expected;
+use crate::conditions::{Expected, Warnings};
 use crate::config::http::Http;
 use crate::model::Details;
 use crate::paths::Places;
@@ -32,12 +33,9 @@ impl Api {
         places: &Places,
     ) -> anyhow::Result<Self> {
         let details = Arc::make_mut(&mut service.details);
-        let tcp = Endpoint::open(
-            http,
-            &details.name,
-            &details.data_dir,
-            &mut details.warnings,
-        )?;
+        let mut warnings = Vec::new();
+        let tcp = Endpoint::open(http, &details.name, &details.data_dir, &mut warnings)?;
+        service.warnings = Warnings::follow(&service.node, warnings);
         details.http = tcp.as_ref().map(Endpoint::address);
         service.tls = tcp.as_ref().and_then(Endpoint::tls);
         details.https = service.tls.is_some();
@@ -67,9 +65,9 @@ impl Api {
         report::details(&self.service)
     }
 
-    /// Applies the cluster size of a reloaded configuration.
-    pub(crate) fn set_expected(&self, expected: Expected) {
-        self.service.expected.send_replace(expected);
+    /// The cluster size that the conditions compare with.
+    pub(crate) fn expected(&self) -> &watch::Sender<Expected> {
+        &self.service.expected
     }
 
     pub(crate) fn socket(&self) -> &Path {

@@ -39,7 +39,9 @@ pub(super) async fn status(service: &Service, with_members: bool) -> Status {
 
 /// The details, with the warnings that still hold.
 pub(super) fn details(service: &Service) -> Details {
+    let warnings = service.warnings.current(&service.node);
     let mut details = Details {
+        warnings: warnings.iter().map(ToString::to_string).collect(),
         gossip: service.node.gossip_address(),
         rpc: service.node.rpc_address(),
         discovery: service.discovery.state(),
@@ -67,6 +69,6 @@ fn facts(service: &Service) -> Facts {
         discovery: Some(service.discovery.state()),
         epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
         unused_directories: service.unused_directories.current(),
-        startup_warnings: service.details.warnings.clone(),
+        warnings: service.warnings.current(node),
     }
 }

@@ -10,7 +10,7 @@ use super::campaigns::Campaigns;
 use super::http_addresses::HttpAddresses;
 use super::limits::StreamLimits;
 use super::tls::Tls;
-use crate::conditions::{Expected, UnusedDirectories};
+use crate::conditions::{Expected, UnusedDirectories, Warnings};
 use crate::discovery::Discovery;
 use crate::dns;
 use crate::epmd::Epmd;
@@ -42,6 +42,7 @@ pub(crate) struct Service {
     /// Follows reloads.
     pub(crate) expected: watch::Sender<Expected>,
     pub(crate) unused_directories: UnusedDirectories,
+    pub(super) warnings: Warnings,
     stop: Arc<Notify>,
     changes: Arc<AtomicUsize>,
 }
@@ -70,6 +71,7 @@ impl Service {
             held_queries: Arc::default(),
             expected: watch::Sender::default(),
             unused_directories: UnusedDirectories::default(),
+            warnings: Warnings::default(),
             stop: Arc::default(),
             changes: Arc::default(),
         }

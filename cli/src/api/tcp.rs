@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow};
 use axum::Router;
+use convoke::Warning;
 use convoke_core::NodeName;
 use convoke_core::name::HTTP_PORT_BASE;
 use socket2::SockRef;
@@ -42,7 +43,7 @@ impl Endpoint {
         settings: &Http,
         name: &NodeName,
         data_dir: &Path,
-        warnings: &mut Vec<String>,
+        warnings: &mut Vec<Warning>,
     ) -> anyhow::Result<Option<Self>> {
         let listener = match settings.listen {
             Some(Listen::Off) => return Ok(None),
@@ -55,7 +56,7 @@ impl Endpoint {
         match listener.and_then(|listener| Self::new(listener, settings, data_dir, warnings)) {
             Ok(endpoint) => Ok(Some(endpoint)),
             Err(error) if *settings == Http::default() => {
-                warnings.push(format!("HTTP is off: {error:#}"));
+                warnings.push(Warning::UntilRestart(format!("HTTP is off: {error:#}")));
                 Ok(None)
             }
             Err(error) if error.is::<Exit>() => Err(error),
@@ -67,7 +68,7 @@ impl Endpoint {
         listener: TcpListener,
         settings: &Http,
         data_dir: &Path,
-        warnings: &mut Vec<String>,
+        warnings: &mut Vec<Warning>,
     ) -> anyhow::Result<Self> {
         let address = listener.local_addr()?;
         let tls = Tls::load(settings).map_err(|it| anyhow!("{}: {}", it.key, it.message))?;
@@ -136,7 +137,7 @@ fn bind_configured(address: SocketAddr) -> anyhow::Result<TcpListener> {
     })
 }
 
-fn bind_default(name: &NodeName, warnings: &mut Vec<String>) -> anyhow::Result<TcpListener> {
+fn bind_default(name: &NodeName, warnings: &mut Vec<Warning>) -> anyhow::Result<TcpListener> {
     let loopback = |port| {
         bind((Ipv4Addr::LOCALHOST, port).into())
             .with_context(|| format!("cannot use HTTP port {port}"))
@@ -144,9 +145,9 @@ fn bind_default(name: &NodeName, warnings: &mut Vec<String>) -> anyhow::Result<T
     conventional_port(name).and_then(loopback).or_else(|error| {
         let listener = loopback(0)?;
         let address = listener.local_addr()?;
-        warnings.push(format!(
+        warnings.push(Warning::UntilRestart(format!(
             "{error:#}; serving HTTP on {address} instead: set http.listen for a fixed port"
-        ));
+        )));
         Ok(listener)
     })
 }

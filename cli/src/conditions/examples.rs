@@ -1,7 +1,7 @@
 //! A healthy node, and a cause for each kind of condition.
 
-use convoke::Hazard;
 use convoke::security::ConcernKind;
+use convoke::{Hazard, Warning};
 use convoke_core::NodeName;
 use convoke_core::voting::NoQuorum;
 use serde::de::DeserializeOwned;
@@ -64,6 +64,9 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             "it expires in 3 days: renew it",
         ),
         Kind::CrlIneffective => concern(ConcernKind::IneffectiveCrl, "no known CA signed the CRL"),
+        Kind::AddressUnreachable => {
+            (facts.warnings).push(Warning::Address("eth0 no longer has 192.0.2.1".into()));
+        }
         Kind::NotReached => {
             voting.reason = Some(NoQuorum::JoinOnly.to_string());
             let (seed, reason) = ("c@h".into(), "c@h uses a <s>different</s> secret".into());
@@ -125,7 +128,16 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
                 .unused_directories
                 .push(UnusedDirectory { name, path });
         }
-        Kind::StartupWarning => facts.startup_warnings.push("port 5370 is in use".into()),
+        Kind::DamagedFile => facts.warnings.push(Warning::DamagedFile {
+            copy: "/var/lib/convoke/kv.log.damaged".into(),
+            message: "kv.log was empty and was renamed to kv.log.damaged".into(),
+        }),
+        Kind::TagsLeftOut => {
+            (facts.warnings).push(Warning::TagsLeftOut("the tag build is left out".into()));
+        }
+        Kind::StartupWarning => {
+            (facts.warnings).push(Warning::UntilRestart("port 5370 is in use".into()));
+        }
         Kind::Maintenance => {
             status.maintenance = parse(json!({"reason": "new disk", "since": SINCE}))
         }

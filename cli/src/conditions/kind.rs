@@ -24,6 +24,7 @@ pub(crate) enum Kind {
     CertificateInvalid,
     CertificateExpiring,
     CrlIneffective,
+    AddressUnreachable,
     NotReached,
     Withdrawn,
     NoMargin,
@@ -46,6 +47,8 @@ pub(crate) enum Kind {
     HttpsNotReloading,
     LogBlocked,
     UnusedDataDirectory,
+    DamagedFile,
+    TagsLeftOut,
     StartupWarning,
     Maintenance,
     Synchronizing,
@@ -65,6 +68,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::CertificateInvalid, "certificate_invalid", Severity::Critical, "Peers refuse this node's certificate"),
     (Kind::CertificateExpiring, "certificate_expiring", Severity::Critical, "This node's certificate expires soon"),
     (Kind::CrlIneffective, "crl_ineffective", Severity::Critical, "A revocation list has no effect"),
+    (Kind::AddressUnreachable, "address_unreachable", Severity::Warning, "Other hosts may not reach this node's address"),
     (Kind::NotReached, "not_reached", Severity::Warning, "This node has not reached its cluster"),
     (Kind::Withdrawn, "withdrawn", Severity::Warning, "This node is out of its cluster"),
     (Kind::NoMargin, "no_margin", Severity::Warning, "One more failure ends quorum"),
@@ -87,6 +91,8 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::HttpsNotReloading, "https_not_reloading", Severity::Warning, "The changed HTTPS certificate cannot be loaded"),
     (Kind::LogBlocked, "log_blocked", Severity::Warning, "Log lines are being dropped"),
     (Kind::UnusedDataDirectory, "unused_data_directory", Severity::Warning, "Another data directory is unused"),
+    (Kind::DamagedFile, "damaged_file", Severity::Warning, "A data file was damaged"),
+    (Kind::TagsLeftOut, "tags_left_out", Severity::Warning, "Stored tags are left out"),
     (Kind::StartupWarning, "startup_warning", Severity::Warning, "A warning from this node's start"),
     (Kind::Maintenance, "maintenance", Severity::Info, "This node is in maintenance"),
     (Kind::Synchronizing, "synchronizing", Severity::Info, "This node is synchronizing"),
@@ -174,6 +180,10 @@ impl Kind {
             Self::CrlIneffective => {
                 "Correct the file: the node reloads it. Until then, it may accept revoked peers"
             }
+            Self::AddressUnreachable => {
+                "Repair the host's network: the node recovers by itself. If you change a setting \
+                 or the host name's address instead, restart the node"
+            }
             Self::NoMargin => {
                 "Start or repair the missing members, or add one. If a member is permanently \
                  gone, run `convoke cluster force-leave NODE`; if the cluster is meant to be \
@@ -216,6 +226,11 @@ impl Kind {
             }
             Self::LogBlocked => "Unblock the reader of the agent's stderr",
             Self::UnusedDataDirectory => "Delete it if it is obsolete",
+            Self::DamagedFile => {
+                "Check the disk and restore what is missing. Then delete or move the copy, which \
+                 ends this warning"
+            }
+            Self::TagsLeftOut => "Set or delete each of them with `convoke tags`",
             Self::StartupWarning => {
                 "Correct the cause if that is needed. The warning lasts until the node restarts"
             }

@@ -2,7 +2,7 @@
 
 use convoke::security::ConcernKind;
 
-use super::{Facts, Kind, UnusedDirectory};
+use super::{Facts, Kind, UnusedDirectory, warnings};
 use crate::model::conditions::Condition;
 use crate::model::health::Health;
 use crate::model::holds::{CheckState, CheckStatus};
@@ -22,7 +22,7 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     let epmd = facts.epmd.iter().filter_map(|it| it.reason.as_deref());
     all.extend(epmd.map(|it| Kind::EpmdUnregistered.with_advice(it, ". ")));
     all.extend((facts.unused_directories.iter()).map(UnusedDirectory::condition));
-    all.extend((facts.startup_warnings.iter()).map(|it| Kind::StartupWarning.with(it)));
+    all.extend(facts.warnings.iter().map(warnings::condition));
     all
 }
 

@@ -1,6 +1,8 @@
 //! Conditions of real nodes begin and end with their causes.
 
 use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::symlink;
 
 use convoke_tests::{Fleet, Node, eventually};
 use serde_json::Value;
@@ -17,7 +19,7 @@ pub(crate) fn text(value: &Value) -> &str {
 
 /// Waits until, of the warnings in `among`, the status and the metric have exactly `expected`.
 #[track_caller]
-fn wait_for_warnings(node: &Node, among: &[&str], expected: &[&str]) {
+pub(crate) fn wait_for_warnings(node: &Node, among: &[&str], expected: &[&str]) {
     eventually(&format!("{} reports {expected:?}", node.name), || {
         let status = node.convoke(&["cluster", "status"]).stdout;
         for id in among {
@@ -86,6 +88,90 @@ fn a_member_is_missed_after_autoclean_until_it_returns_or_the_operator_gives_it_
     let removal = ["cluster", "force-leave", &third.name];
     unconfigured.convoke(&removal).expect_code(0);
     both_report(&[], &[]);
+}
+
+/// As in a pod of the Helm chart, which gets no signal when its ConfigMap changes.
+#[test]
+fn a_scale_down_in_the_file_ends_the_shortfall_without_a_reload() {
+    const MISSING: &[&str] = &["members_missing"];
+    let fleet = Fleet::new();
+    let dir = fleet.folder();
+    let publish = |nodes: u8| {
+        let version = dir.join(format!("..{nodes}"));
+        fs::create_dir(&version).unwrap();
+        fs::write(
+            version.join("map.toml"),
+            format!("cluster.expect = {nodes}"),
+        )
+        .unwrap();
+        symlink(version, dir.join("..next")).unwrap();
+        fs::rename(dir.join("..next"), dir.join("..data")).unwrap();
+    };
+    publish(3);
+    let file = dir.join("map.toml");
+    symlink("..data/map.toml", &file).unwrap();
+    let told = fleet.launch(2).args(&["--config", file.to_str().unwrap()]);
+    let mut nodes = Node::start_all([fleet.launch(1), told, fleet.launch(3)].into_iter());
+    Node::form_cluster(&nodes);
+    Node::wait_until_voters(&nodes);
+    nodes[2].terminate();
+    wait_for_warnings(&nodes[1], MISSING, MISSING);
+    publish(2);
+    wait_for_warnings(&nodes[1], &["members_missing", "no_margin"], &[]);
+    publish(4);
+    wait_for_warnings(&nodes[1], MISSING, MISSING);
+}
+
+#[test]
+fn the_warning_about_a_damaged_file_ends_when_its_copy_is_deleted() {
+    const DAMAGED: &[&str] = &["damaged_file"];
+    const FILES: [&str; 5] = [
+        "state.json",
+        "kv.log",
+        "tags.json",
+        "absent.json",
+        "http.token",
+    ];
+    let fleet = Fleet::new();
+    let mut node = fleet.start(1);
+    node.kill();
+    for file in FILES {
+        fs::write(node.data_dir().join(file), "garbage").unwrap();
+    }
+    node.restart();
+    for (deleted, file) in FILES.into_iter().enumerate() {
+        let copy = node.data_dir().join(format!("{file}.damaged"));
+        node.wait_for_status_line(&["copy:", copy.to_str().unwrap()]);
+        wait_for_warnings(&node, DAMAGED, DAMAGED);
+        fs::remove_file(copy).unwrap();
+        eventually(&format!("only the warning about {file} ends"), || {
+            let status = node.convoke(&["cluster", "status"]).stdout;
+            let details = node.api().get("/v1/node")?;
+            let counts = [&status, &details].map(|it| it.matches("was renamed to").count());
+            (counts == [FILES.len() - deleted - 1; 2])
+                .then_some(())
+                .ok_or(status)
+        });
+    }
+    wait_for_warnings(&node, DAMAGED, &[]);
+}
+
+#[test]
+fn a_taken_port_for_crash_hints_is_reported_until_a_restart() {
+    const STARTUP: &[&str] = &["startup_warning"];
+    let fleet = Fleet::new();
+    // Other tests may hold the default HTTP port, which is a startup warning too.
+    let launch = fleet.launch(1).env("CONVOKE_HTTP_LISTEN", "127.0.0.1:0");
+    let mut node = launch.start();
+    let details: Value = node.api().get("/v1/node").unwrap().parse().unwrap();
+    node.kill();
+    let taken = TcpListener::bind(text(&details["gossip"])).unwrap();
+    node.restart();
+    node.wait_for_status_line(&[STARTUP[0], "cannot listen for crash hints"]);
+    drop(taken);
+    node.kill();
+    node.restart();
+    wait_for_warnings(&node, STARTUP, &[]);
 }
 
 #[test]

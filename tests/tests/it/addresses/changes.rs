@@ -6,9 +6,25 @@ use std::process::Command;
 use convoke_tests::{Launch, Network, Node, eventually, run};
 
 use super::{HOSTS, WILDCARD, named, pair, wait_for_address};
+use crate::conditions::wait_for_warnings;
 use crate::upgrade::released_binary;
 
 const DEFAULT_ROUTE: &str = "route add default dev eth0\n";
+
+#[track_caller]
+fn wait_for_condition(node: &Node, message: &str) {
+    const ID: &[&str] = &["address_unreachable"];
+    node.wait_for_status_line(&[ID[0], message]);
+    wait_for_warnings(node, ID, ID);
+}
+
+#[track_caller]
+fn wait_for_no_condition(node: &Node) {
+    wait_for_warnings(node, &["address_unreachable", "startup_warning"], &[]);
+    let details = node.api().get("/v1/node").unwrap();
+    let details: serde_json::Value = details.parse().unwrap();
+    assert_eq!(details["warnings"], serde_json::json!([]));
+}
 
 /// A node that selects the default route, as an imported Serf configuration does.
 fn on_default_route(network: &Network, n: u8) -> Launch {
@@ -42,10 +58,33 @@ fn a_node_keeps_its_address_through_a_restart_of_the_network() {
         .host(2)
         .ip("link set eth0 down\naddr flush dev eth0\n");
     nodes[1].wait_for_log(&["keeping the address 10.77.0.2:4370", "eth0 no longer has"]);
+    wait_for_condition(&nodes[1], "eth0 no longer has 10.77.0.2");
     grant_lease(&network);
+    wait_for_no_condition(&nodes[1]);
     wait_for_address(&nodes[0], &nodes[1], "10.77.0.2:4370");
     eventually("the node is ready", || nodes[1].ready());
     assert!(!nodes[1].log().contains("address changed"));
+}
+
+#[test]
+fn a_configured_address_is_reported_while_the_host_lacks_it() {
+    let network = Network::new(2);
+    let node = network.launch(2).start();
+    wait_for_no_condition(&node);
+    network.host(2).ip("addr flush dev eth0\n");
+    wait_for_condition(&node, "no longer has 10.77.0.2");
+    grant_lease(&network);
+    wait_for_no_condition(&node);
+}
+
+#[test]
+fn a_wildcard_node_is_warned_until_the_host_has_the_address_in_its_name() {
+    let network = Network::new(2);
+    network.host(2).ip("addr flush dev eth0\n");
+    let node = network.launch(2).args(WILDCARD).start();
+    wait_for_condition(&node, "10.77.0.2 is not on this machine");
+    grant_lease(&network);
+    wait_for_no_condition(&node);
 }
 
 fn start_before_the_lease(peer: impl Fn(Launch) -> Launch) {
@@ -58,7 +97,9 @@ fn start_before_the_lease(peer: impl Fn(Launch) -> Launch) {
     let seeded = launches.map(|launch| launch.args(&["--seed", "10.77.0.1"]));
     let nodes = Node::start_all(seeded.into_iter());
     nodes[1].wait_for_log(&["other hosts probably cannot reach docker0"]);
+    wait_for_condition(&nodes[1], "cannot reach docker0");
     grant_lease(&network);
+    wait_for_no_condition(&nodes[1]);
     wait_for_address(&nodes[0], &nodes[1], "10.77.0.2:4370");
 }
 
@@ -80,9 +121,11 @@ fn a_name_that_leads_to_loopback_until_the_lease_is_followed() {
     let launches = [network.launch(1), named(&network, 2, "127.0.0.2 box2\n")];
     let nodes = Node::start_all(launches.into_iter());
     wait_for_address(&nodes[1], &nodes[1], "127.0.0.2:4370");
+    wait_for_condition(&nodes[1], "no other host can reach");
     drop(named(&network, 2, "10.77.0.2 box2\n"));
     grant_lease(&network);
     wait_for_address(&nodes[1], &nodes[1], "10.77.0.2:4370");
+    wait_for_no_condition(&nodes[1]);
     nodes[0].join("10.77.0.2:4370");
     wait_for_address(&nodes[0], &nodes[1], "10.77.0.2:4370");
 }

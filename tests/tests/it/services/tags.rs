@@ -4,6 +4,7 @@ use convoke_tests::{Fleet, Node};
 use serde_json::json;
 
 use super::{cluster, json, output, quick, wait_for_output};
+use crate::conditions::wait_for_warnings;
 
 #[test]
 fn tags_spread_survive_a_crash_and_steer_ownership() {
@@ -117,4 +118,22 @@ fn a_deleted_tag_stays_deleted_when_the_configuration_outgrows_the_limit() {
         output(&node, &["tags", "set", "x=1"]);
     }
     node.wait_for_log(&left_out);
+
+    // The condition lasts until the operator has decided about the tag.
+    let id = &["tags_left_out"];
+    output(&node, &["tags", "delete", "x"]);
+    configure(20);
+    node.kill();
+    node.restart();
+    output(
+        &node,
+        &["tags", "set", &format!("build={}", "b".repeat(95))],
+    );
+    configure(21);
+    node.kill();
+    node.restart();
+    output(&node, &["tags", "set", "x=1"]);
+    wait_for_warnings(&node, id, id);
+    output(&node, &["tags", "delete", "build"]);
+    wait_for_warnings(&node, id, &[]);
 }
