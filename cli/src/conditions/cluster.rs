@@ -30,7 +30,11 @@ pub(super) fn conditions(status: &Status) -> Vec<Condition> {
     }));
     if !status.stopped_nodes.is_empty() {
         let names = name_some(&status.stopped_nodes);
-        all.push(Kind::MembersFailed.with(format!("declared failed: {names}")));
+        let mut failed = Kind::MembersFailed.with(format!("declared failed: {names}"));
+        if cluster.partition.is_some() {
+            failed.remedy = "See the partition first: these members may be running".into();
+        }
+        all.push(failed);
     }
     all.extend(cluster.hazards.iter().map(hazard));
     all

@@ -64,6 +64,16 @@ fn a_condition_ends_with_its_cause_although_a_trace_remains() {
 }
 
 #[test]
+fn no_remedy_removes_the_members_beyond_a_partition() {
+    let (mut status, facts) = cause(Kind::Partition);
+    status.stopped_nodes = cause(Kind::MembersFailed).0.stopped_nodes;
+    assert_eq!(ids(&status, &facts), ["partition", "members_failed"]);
+    for condition in list(&status, &facts) {
+        assert!(!condition.remedy.contains("force-leave"), "{condition:?}");
+    }
+}
+
+#[test]
 fn the_size_is_judged_against_what_the_cluster_is_meant_to_be() {
     use Expected::{Seeds, Stated, Unknown};
     let (none, margin, missing): (&[&str], &[&str], &[&str]) =
