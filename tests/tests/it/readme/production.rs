@@ -57,7 +57,7 @@ fn the_production_page_runs_as_printed() {
             .ok_or(records)
     });
     assert!(site.follow("Backup and restore").ends_with("Welcome"));
-    site.wait_for_prometheus("rules", "ShopHostMissing", 1);
+    site.wait_for_prometheus("rules", "ConvokeMembersMissing", 1);
     site.wait_for_prometheus("targets", "scrapeUrl", 3);
 
     site.replace_host3();
