@@ -116,7 +116,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             );
         }
         Kind::CredentialsNotReloading => {
-            facts.credentials_error = Some("the secret file is empty".into())
+            facts.credentials_error = Some("the secret file is empty".into());
         }
         Kind::CrlOutdated => concern(ConcernKind::OutdatedCrl, "the CRL is past its next update"),
         Kind::HttpsCertificateInvalid => facts.https_warning = Some("it expired: renew it".into()),
@@ -139,10 +139,10 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             (facts.warnings).push(Warning::UntilRestart("port 5370 is in use".into()));
         }
         Kind::Maintenance => {
-            status.maintenance = parse(json!({"reason": "new disk", "since": SINCE}))
+            status.maintenance = parse(json!({"reason": "new disk", "since": SINCE}));
         }
         Kind::Synchronizing => {
-            status.lifecycle = Some(phase("synchronizing", "fetching the cluster's keys"))
+            status.lifecycle = Some(phase("synchronizing", "fetching the cluster's keys"));
         }
         Kind::Stopping => status.lifecycle = Some(phase("draining", "the node is stopping")),
         Kind::PemBlockUnused => concern(ConcernKind::UnusedBlock, "the second key has no effect"),

@@ -196,8 +196,9 @@ impl Monitor {
     }
 
     fn report(&mut self, problem: Option<String>) {
-        let explain = |it| format!("keeping the address {}: {}", self.advertised, renamed(it));
-        let problem = problem.as_ref().map(explain);
+        let explain =
+            |it: String| format!("keeping the address {}: {}", self.advertised, renamed(&it));
+        let problem = problem.map(explain);
         if let Some(new) = problem.as_ref().filter(|_| problem != self.reported) {
             tracing::warn!(node = %self.shared.name(), "{new}");
         }

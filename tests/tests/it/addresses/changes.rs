@@ -21,8 +21,8 @@ fn wait_for_condition(node: &Node, message: &str) {
 #[track_caller]
 fn wait_for_no_condition(node: &Node) {
     wait_for_warnings(node, &["address_unreachable", "startup_warning"], &[]);
-    let details = node.api().get("/v1/node").unwrap();
-    let details: serde_json::Value = details.parse().unwrap();
+    let details = node.api().get("/v1/node").expect("the node runs");
+    let details: serde_json::Value = details.parse().expect("JSON");
     assert_eq!(details["warnings"], serde_json::json!([]));
 }
 

@@ -107,7 +107,7 @@ impl Drop for Machine {
                     let _ = pid.map(|pid| kill_process(pid, Signal::KILL));
                 }
                 Some("log") if std::thread::panicking() => {
-                    eprintln!("{}:\n{}", path.display(), text())
+                    eprintln!("{}:\n{}", path.display(), text());
                 }
                 _ => {}
             }
