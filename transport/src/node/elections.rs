@@ -1,17 +1,21 @@
 //! Leader elections: see [`crate::elections`].
 
+use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Node, answer_or_end};
 use crate::command::Command;
-use crate::elections::{ElectionError, ElectionName, Elections, Leader, Leadership};
+use crate::elections::{
+    CandidacyState, ElectionError, ElectionName, Elections, Leader, Leadership, WaitReason,
+};
 use crate::health::Health;
 use crate::quic::input::Input;
+use crate::setting_names::uses_agent_keys;
 
 /// How long a non-voter keeps polling a voter after the application last asked for the leaders.
 const OBSERVE_TIME: Duration = Duration::from_secs(30);
@@ -19,6 +23,8 @@ const OBSERVE_TIME: Duration = Duration::from_secs(30);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long [`Node::raise_token_floor`] waits for its vote.
 const VOTE_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often a waiting campaign looks for a reason to log.
+const OBSTACLE_CHECK: Duration = Duration::from_secs(5);
 
 impl Node {
     /// Waits until this node leads the election `name`. The [module](crate::elections) has an
@@ -27,8 +33,8 @@ impl Node {
     /// `lease` is from 1 s to 60 s, and usually [`LEASE_DEFAULT`](crate::elections::LEASE_DEFAULT).
     /// With a shorter lease, a crashed leader is replaced sooner, but a shorter pause also ends a
     /// leadership. Several campaigns of one node for the same name run one after another.
-    /// [`Node::elections`] tells why a campaign waits. During [maintenance](Node::enable_maintenance),
-    /// it waits without being listed there.
+    /// [`Node::elections`] tells why a campaign waits, and so does the log after 5 s, unless another
+    /// member leads. During [maintenance](Node::enable_maintenance), it waits without being listed there.
     ///
     /// Cancel safe: dropping the future ends the campaign.
     ///
@@ -46,7 +52,39 @@ impl Node {
             return Err(ElectionError::NoDataDirectory);
         }
         let outcome = answer_or_end(started.campaigns.begin(name, lease)?, self.closed());
-        outcome.await.unwrap_or(Err(ElectionError::Stopped))
+        tokio::select! {
+            outcome = outcome => outcome.unwrap_or(Err(ElectionError::Stopped)),
+            never = self.log_obstacles(name) => match never {},
+        }
+    }
+
+    /// Logs each new reason why no member can grant this node's campaign.
+    async fn log_obstacles(&self, name: &ElectionName) -> Infallible {
+        let mut logged = None;
+        loop {
+            sleep(OBSTACLE_CHECK).await;
+            let obstacle = self.obstacle(name);
+            if let Some(new) = obstacle.as_ref().filter(|_| obstacle != logged) {
+                tracing::warn!(node = %self.name(), "the campaign for {name} waits: {new}");
+            }
+            logged = obstacle;
+        }
+    }
+
+    fn obstacle(&self, name: &ElectionName) -> Option<String> {
+        let elections = self.elections();
+        let CandidacyState::Waiting(reason) = elections.campaign(name)? else {
+            return None;
+        };
+        match (reason, self.view().quorum_status().awaited()) {
+            (WaitReason::HeldBy(_) | WaitReason::Claiming, _) => None,
+            (WaitReason::NoQuorum, Some(awaited)) => Some(format!("no quorum: {awaited}")),
+            (WaitReason::Alone, _) if !uses_agent_keys() => Some(
+                "this node is not in a cluster: join one, or start a new node with Bootstrap::Expect(1)"
+                    .to_owned(),
+            ),
+            _ => Some(reason.to_string()),
+        }
     }
 
     /// Releases a grant that this node has lost or held before a restart, so that a successor need not wait

@@ -82,3 +82,21 @@ async fn an_intended_cluster_of_one_restarts_without_a_warning() {
     }
     assert!(!log.text().contains(WARNING), "{}", log.text());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_campaign_that_cannot_be_granted_logs_the_reason_once() {
+    let (cluster, log) = (hosts(3), Log::capture());
+    cluster.cut_off([0]);
+    let waiting = start(&cluster, 0).await;
+    cluster[1].configure(|options| options.discovery = false);
+    let alone = cluster[1].start_with(Node::start).await.unwrap();
+    let name = "job".parse().unwrap();
+    for (node, reason) in [(waiting, "no quorum: "), (alone, "Bootstrap::Expect(1)")] {
+        let campaign = tokio::time::timeout(secs(30), node.campaign(&name, secs(5)));
+        assert!(campaign.await.is_err());
+        let text = log.text();
+        let mut lines = text.lines().filter(|it| it.contains("for job waits"));
+        assert!(lines.next_back().unwrap().contains(reason), "{text}");
+        assert!(!lines.any(|it| it.contains(reason)), "{text}");
+    }
+}
