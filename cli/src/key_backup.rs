@@ -5,7 +5,8 @@
 //! the first limit that it exceeds, so memory is bounded by what the node could store.
 //!
 //! `value` is text in Convoke's format and base64 in Consul's. A file has one format, which the other
-//! fields of any entry show. Without such a field, it is Convoke's only if Consul would refuse it.
+//! fields of any entry show. Without such a field, it is Convoke's unless its values decode to text.
+//! A short word such as `true` is valid base64, so only `flags` in the same entry vouches for a binary value.
 
 mod entry;
 
@@ -165,7 +166,12 @@ impl Entries {
     fn format(&self, warnings: &mut Vec<String>) -> anyhow::Result<KeyFormat> {
         match (self.first_of_convoke, self.first_of_consul) {
             (Some(_), None) => return Ok(KeyFormat::Convoke),
-            (None, Some(_)) => return Ok(KeyFormat::Consul),
+            (None, Some(consul)) => match self.wanted.iter().find(|it| it.1.may_be_a_word()) {
+                Some((word, _)) => bail!(
+                    "entry {consul} has Consul's fields, but the value of entry {word} could be plain text: {FORMAT_FLAGS}"
+                ),
+                None => return Ok(KeyFormat::Consul),
+            },
             (Some(convoke), Some(consul)) => bail!(
                 "entry {convoke} has Convoke's fields, and entry {consul} has Consul's: split the file, or {FORMAT_FLAGS}"
             ),
@@ -174,14 +180,19 @@ impl Entries {
         let decoded = (self.wanted.iter()).map(|it| (it.0, it.1.decode(KeyFormat::Consul).ok()));
         let plain = decoded.clone().find(|(_, value)| value.is_none());
         let mut encoded = decoded.filter_map(|(number, value)| Some((number, value?)));
+        let is_text = |value: &[u8]| !value.is_empty() && str::from_utf8(value).is_ok();
         let Some((plain, _)) = plain else {
             ensure!(
-                encoded.all(|(_, value)| value.is_empty()),
+                !encoded.clone().any(|(_, value)| is_text(&value)),
                 "every value could be text or Consul's base64: {FORMAT_FLAGS}"
             );
+            if encoded.any(|(_, value)| !value.is_empty()) {
+                warnings.push(
+                    "the values were stored as written: if they are binary data in Consul's base64, pass `--format consul`".to_owned(),
+                );
+            }
             return Ok(KeyFormat::Convoke);
         };
-        let is_text = |value: &[u8]| !value.is_empty() && str::from_utf8(value).is_ok();
         if let Some((encoded, _)) = encoded.find(|(_, value)| is_text(value)) {
             warnings.push(format!(
                 "entry {encoded} looks like Consul's base64, but entry {plain} does not, so all values were stored as written: pass --format to choose"

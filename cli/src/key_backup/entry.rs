@@ -70,6 +70,12 @@ impl FileEntry {
         }
     }
 
+    /// Whether it has no `flags`, and a value that is valid base64 but does not decode to text.
+    pub(super) fn may_be_a_word(&self) -> bool {
+        let decoded = self.value.as_deref().and_then(from_base64);
+        self.consul.flags.is_none() && decoded.is_some_and(|it| str::from_utf8(&it).is_err())
+    }
+
     pub(super) fn is_owned(&self) -> bool {
         matches!(self.convoke.owner, Some(Some(_)))
     }
@@ -100,10 +106,12 @@ impl FileEntry {
             self.namespace().len() <= KEY_BYTES_MAX,
             "the namespace is too long: the limit is {KEY_BYTES_MAX} bytes"
         );
-        ensure!(
-            self.value.is_none() || self.convoke.value_base64.is_none(),
-            "the key {key:?} has both `value` and `value_base64`: keep one"
-        );
+        if let (Some(text), Some(encoded)) = (&self.value, &self.convoke.value_base64) {
+            ensure!(
+                from_base64(encoded).is_some_and(|it| it == text.as_bytes()),
+                "the key {key:?} has both `value` and `value_base64`: keep one"
+            );
+        }
         Ok(())
     }
 

@@ -243,6 +243,29 @@ fn a_file_has_one_format_and_an_ambiguous_one_needs_the_flag() {
 }
 
 #[test]
+fn a_word_that_is_valid_base64_is_never_decoded_by_guess() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let listed = || node.convoke(&["kv", "list"]).stdout;
+    for beside_consul in [
+        json!([{"key": "a", "flags": 0, "value": "aGk="}, {"key": "b", "value": "true"}]),
+        json!([{"key": "b", "value": "prod", "namespace": "shop"}]),
+    ] {
+        import(&fleet, &node, beside_consul.to_string())
+            .expect_code(1)
+            .expect_complaint(&["could be plain text", "--format convoke"]);
+    }
+    assert_eq!(listed(), "");
+    let words = json!([{"key": "a", "value": "true"}, {"key": "b", "value": "8080"}]);
+    import(&fleet, &node, words.to_string())
+        .expect_code(0)
+        .expect_complaint(&["stored as written", "--format consul"]);
+    let both = json!([{"key": "c", "value": "hi", "value_base64": "aGk="}]);
+    import(&fleet, &node, both.to_string()).expect_code(0);
+    assert_eq!(listed(), "a = true\nb = 8080\nc = hi\n");
+}
+
+#[test]
 fn no_entry_replaces_another_in_silence() {
     let fleet = Fleet::new();
     let node = fleet.start(1);
