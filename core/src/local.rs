@@ -11,6 +11,7 @@ use crate::member::{Admission, Incarnation, Life, Profile};
 use crate::message::{ClusterId, Rumor};
 use crate::name::NodeId;
 use crate::output::{Membership, Target};
+use crate::time::Instant;
 
 /// How the local node got its voter set. It decides whether discovery may move the node to another
 /// cluster.
@@ -38,8 +39,8 @@ pub(crate) struct LocalNode {
     withdrawn: bool,
     leaving: bool,
     history: History,
-    /// See [`VotingState::is_newcomer`](crate::voting::VotingState::is_newcomer).
-    is_newcomer: bool,
+    /// See `VotingState::new_until`.
+    new_until: Instant,
 }
 
 impl LocalNode {
@@ -54,7 +55,7 @@ impl LocalNode {
             withdrawn: membership.withdrawn,
             leaving: false,
             history: History::Unvoted,
-            is_newcomer: false,
+            new_until: Instant::ORIGIN,
         }
     }
 
@@ -112,13 +113,13 @@ impl LocalNode {
     }
 
     /// Whether the node has been a member of the cluster, and so can have been removed from it. Having
-    /// met other new nodes is not enough.
-    pub(crate) fn was_member(&self) -> bool {
-        self.admitted && !self.is_newcomer
+    /// just discovered other new nodes is not enough.
+    pub(crate) fn was_member(&self, now: Instant) -> bool {
+        self.admitted && (now >= self.new_until || !self.discovery)
     }
 
-    pub(crate) fn set_history(&mut self, history: History, is_newcomer: bool) {
-        (self.history, self.is_newcomer) = (history, is_newcomer);
+    pub(crate) fn set_history(&mut self, history: History, new_until: Instant) {
+        (self.history, self.new_until) = (history, new_until);
     }
 
     /// Whether `target` is the local node's name or address.

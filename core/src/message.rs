@@ -251,7 +251,7 @@ pub struct JoinRequest {
     /// Number of live members in that cluster. If it has not been formed yet: 0, or 1 if the joiner
     /// has already moved to it from another cluster.
     pub size: u32,
-    /// The joiner's [`Membership::admitted`](crate::Membership::admitted), unless it has met only
+    /// The joiner's [`Membership::admitted`](crate::Membership::admitted), unless it has only just met
     /// other new nodes.
     pub admitted: bool,
     /// The joiner's profile.

@@ -22,6 +22,8 @@ pub struct Instant(u64);
 impl Instant {
     /// The origin of the driver's clock: 100 days before 1970.
     pub const ORIGIN: Self = Self(0);
+    /// Later than every other instant.
+    pub(crate) const NEVER: Self = Self(u64::MAX);
 
     /// The instant at which a driver starts its clock, given the time since 1970.
     pub fn from_unix(time: Duration) -> Self {

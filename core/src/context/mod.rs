@@ -205,7 +205,7 @@ impl Context<'_> {
             cluster_name: self.local.cluster_name().clone(),
             cluster: self.local.cluster(),
             size: self.merge_weight(),
-            admitted: self.local.was_member(),
+            admitted: self.local.was_member(self.now),
             profile: self.local.profile().clone(),
         }));
         self.transmit(target, Class::Reliable, [request]);

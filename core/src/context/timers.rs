@@ -237,7 +237,7 @@ impl Timers {
     /// pause is measured by how late the wake-up is.
     pub(crate) fn next(&self) -> Option<Instant> {
         // This runs after every input. Comparing instants instead of options avoids most branches.
-        const NEVER: Instant = Instant::from_micros(u64::MAX);
+        const NEVER: Instant = Instant::NEVER;
         let earliest = |is_deferrable: bool| {
             let slots = self.slots.iter().zip(Timer::SINGLE);
             let slots = slots.filter(|(_, timer)| timer.is_deferrable() == is_deferrable);

@@ -300,7 +300,7 @@ impl Engine {
         let local = &self.shared.local;
         match rumor {
             // It concerns an earlier node with this name. A join gives this one a later admission.
-            Rumor::Removed { .. } if !local.was_member() => {
+            Rumor::Removed { .. } if !local.was_member(now) => {
                 let cx = &mut self.shared.at(now);
                 if cx.local.has_discovery() {
                     cx.request_join(Target::Node(from.clone()), Intent::Discovered);

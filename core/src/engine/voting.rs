@@ -198,7 +198,7 @@ impl Engine {
         if let Some(voting) = self.quorum.voting() {
             self.shared
                 .local
-                .set_history(voting.history(), voting.is_newcomer());
+                .set_history(voting.history(), voting.new_until());
         }
         while let Some((id, life)) = self.quorum.take_removal() {
             self.announce_removal(now, id, life);

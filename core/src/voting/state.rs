@@ -44,8 +44,8 @@ pub(crate) struct VotingState {
     bootstrap: Bootstrap,
     /// The node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
-    /// See [`Self::is_newcomer`].
-    is_newcomer: bool,
+    /// See [`Self::new_until`].
+    new_until: Instant,
     /// See [`Change::restarting`].
     restarting: Vec<NodeId>,
     clocks: Clocks,
@@ -109,7 +109,11 @@ impl VotingState {
             record,
             bootstrap: bootstrap.normalized(),
             may_start_alone: false,
-            is_newcomer: is_new,
+            new_until: if is_new {
+                Instant::NEVER
+            } else {
+                Instant::ORIGIN
+            },
             restarting: Vec::new(),
             clocks: Clocks::default(),
             rng: fastrand::Rng::with_seed(seed),
@@ -266,7 +270,6 @@ impl VotingState {
     /// Compares voter sets with the member `by`, which admitted this node. `quorum` tells whether
     /// that member has quorum.
     pub(crate) fn on_admitted(&mut self, fleet: Fleet<'_>, by: NodeId, quorum: bool) {
-        self.is_newcomer &= !quorum;
         if quorum && Self::proves_history(fleet, by) {
             self.on_history_found();
         }
@@ -274,6 +277,9 @@ impl VotingState {
     }
 
     pub(crate) fn on_member_changed(&mut self, fleet: Fleet<'_>, id: NodeId) {
+        if id != fleet.me() {
+            self.new_until = self.new_until.min(fleet.now + fleet.config.suspicion_min);
+        }
         if fleet.roster.member(id).is_some_and(cannot_vote) {
             self.per_cluster.non_voting.insert(id);
             if self.outcome().is_some() {
@@ -435,7 +441,9 @@ impl VotingState {
         self.tally = self.tally.next(fleet, set);
         self.per_set = PerSet::default();
         self.outcome.shared = false;
-        self.is_newcomer = self.is_newcomer && !self.is_counted(fleet);
+        if self.record.has_set() {
+            self.new_until = Instant::ORIGIN;
+        }
         let version = self.record.version();
         self.per_cluster
             .rival

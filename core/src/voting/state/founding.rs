@@ -13,6 +13,7 @@ use crate::local::History;
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::services::is_at_least;
+use crate::time::Instant;
 use crate::uncertainty::Support;
 use crate::voting::bootstrap::Bootstrap;
 use crate::voting::fleet::Fleet;
@@ -58,21 +59,11 @@ impl VotingState {
         })
     }
 
-    /// Whether the process started new, and has since been neither admitted by a member with quorum nor
-    /// voted in. A removal of its name then concerns the node that it replaces.
-    pub(crate) fn is_newcomer(&self) -> bool {
-        self.is_newcomer
-    }
-
-    /// Whether the node is a voter, or in a cluster that has no seat to give it.
-    pub(super) fn is_counted(&self, fleet: Fleet<'_>) -> bool {
-        match self.record.basis() {
-            Basis::Bootstrap | Basis::Joined => false,
-            Basis::Members => true,
-            Basis::Voters(set) => {
-                set.voters.len() == VOTERS_MAX || self.record.is_known_to(set, fleet.me())
-            }
-        }
+    /// Until when a removal of this node's name concerns the node that it replaces: it started new, has
+    /// no voter set, and has met no node or only a moment ago. Replacements that start together may meet
+    /// each other first, but an operator may also remove a node from a cluster that has yet to form.
+    pub(crate) fn new_until(&self) -> Instant {
+        self.new_until
     }
 
     pub(crate) fn bootstrap(&self) -> &Bootstrap {

@@ -109,3 +109,23 @@ async fn empty_replacements_of_removed_nodes_join() {
         assert!(joined.is_ok(), "seed {seed}: {joined:?}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_node_that_is_removed_before_it_has_had_quorum_stays_out() {
+    for has_formed in [true, false] {
+        let cluster = Setup::Seeds.hosts(5);
+        cluster.set_seeds(0..5);
+        let first = &cluster.hosts()[..if has_formed { 3 } else { 1 }];
+        join_all(first.iter().map(Host::start)).await;
+        sleep(secs(20)).await;
+        join_all(first[1..].iter().map(Host::kill)).await;
+        sleep(secs(15)).await;
+        let node = cluster[4].start().await.unwrap();
+        sleep(if has_formed { ms(200) } else { secs(4) }).await;
+        cluster[0].node().force_leave(node.name()).await.unwrap();
+        join_all(cluster.hosts()[1..4].iter().map(Host::start)).await;
+        sleep(secs(30)).await;
+        assert_shut_out(&node);
+        assert_eq!(cluster[0].node().view().size(), 4);
+    }
+}
