@@ -319,6 +319,7 @@ fn status_as_json_has_exactly_the_documented_keys() {
         "health",
         "lifecycle",
         "cluster",
+        "conditions",
         "local",
         "running_nodes",
         "stopped_nodes",

@@ -14,7 +14,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["excerpt", "filesystem", "ports", "setting_names"],
+            &["excerpt", "filesystem", "ports", "setting_names", "warning"],
             &[
                 "runtime",
                 "network",
