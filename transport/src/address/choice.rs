@@ -253,7 +253,8 @@ impl Policy {
         let Some(best) = best.and_then(|ip| interfaces.find(ip)) else {
             return Ok(loopback);
         };
-        let mut rivals = usable.filter(|at| at.is_internal() == best.is_internal());
+        let mut rivals = usable
+            .filter(|at| at.is_internal() == best.is_internal() && at.is_down == best.is_down);
         if best.default_route.is_some() || rivals.all(|at| at.interface == best.interface) {
             Ok(best.ip)
         } else if self.is_named_local() {
@@ -381,6 +382,25 @@ mod tests {
                 expected,
                 "{row}"
             );
+        }
+    }
+
+    #[test]
+    fn a_link_that_is_down_is_chosen_only_for_want_of_an_equal_one() {
+        let only = "lo 127.0.0.1, docker0 172.17.0.1, eth0 10.0.0.1 down";
+        let tunneled = "wg0 10.8.0.1, eth0 10.0.0.1 0 down";
+        let unrouted = "eth1 10.1.0.1 down, eth0 10.0.0.1";
+        let routed = "eth1 10.1.0.1 100 down, eth0 10.0.0.1 600";
+        for machine in [only, tunneled, unrouted, routed] {
+            for row in [
+                "- - 0.0.0.0/0 -",
+                "0.0.0.0 - - 127.0.1.1",
+                "- - eth0 -",
+                "- - - 10.1.0.1,10.0.0.1",
+            ] {
+                let chosen = choose(row, machine).unwrap().advertise;
+                assert_eq!(chosen.to_string(), "10.0.0.1", "{row}: {machine}");
+            }
         }
     }
 

@@ -86,6 +86,16 @@ pub(super) struct Assigned {
     /// The metric of the interface's default route in this family, if it has one.
     pub(super) default_route: Option<u32>,
     pub(super) status: Status,
+    /// Whether the interface is switched off or has no carrier. It may keep its addresses meanwhile.
+    pub(super) is_down: bool,
+}
+
+impl Assigned {
+    /// The warning for a node at this address, if the interface is down.
+    pub(super) fn outage(&self) -> Option<String> {
+        let Self { interface, ip, .. } = self;
+        (self.is_down).then(|| format!("{interface}, which has {ip}, is down or has no carrier"))
+    }
 }
 
 /// The status of an address, best first. Only Linux reports it, and only for IPv6.
@@ -102,7 +112,7 @@ pub(super) enum Status {
 
 impl Interfaces {
     fn new(all: Vec<Assigned>) -> Self {
-        let order = |at: &Assigned| (at.default_route.is_none(), at.default_route);
+        let order = |at: &Assigned| (at.is_down, at.default_route.is_none(), at.default_route);
         let mut positions = HashMap::new();
         for (position, at) in all.iter().enumerate() {
             let best = positions.entry(at.ip).or_insert(position);
@@ -134,6 +144,9 @@ impl Interfaces {
                 default_route: routes.get(found.name.as_str()).copied(),
                 ip,
                 status: statuses.get(&ip).copied().unwrap_or(Status::Stable),
+                // This is `IFF_RUNNING`, which is also set for devices that report no link state,
+                // such as tunnels.
+                is_down: !found.is_oper_up() && !ip.is_loopback(),
                 interface: found.name,
             }
         });
@@ -154,9 +167,20 @@ impl Interfaces {
         ip.is_unspecified() || ip.is_loopback() || is_source() == Some(true) || Self::read().has(ip)
     }
 
-    /// Where the machine has this address. Of several interfaces, one with a default route is first.
+    /// Where the machine has this address. Of several interfaces, one that is up and has a
+    /// default route is first.
     pub(super) fn find(&self, ip: IpAddr) -> Option<&Assigned> {
         self.positions.get(&ip).map(|position| &self.all[*position])
+    }
+
+    /// Why a node that is configured to use `ip` cannot be reached there.
+    pub(crate) fn problem_with(&self, ip: IpAddr) -> Option<String> {
+        match self.has(ip) {
+            true => self.find(ip)?.outage(),
+            false => Some(format!(
+                "this machine no longer has {ip}, which the node is configured to use"
+            )),
+        }
     }
 
     pub(crate) fn has(&self, ip: IpAddr) -> bool {
@@ -242,7 +266,7 @@ mod tests {
     use super::*;
 
     impl Interfaces {
-        /// Parses a list of `INTERFACE ADDRESS [METRIC OF ITS DEFAULT ROUTE] [STATUS]`.
+        /// Parses a list of `INTERFACE ADDRESS [METRIC OF ITS DEFAULT ROUTE] [down] [STATUS]`.
         pub(in crate::address) fn parse(list: &str) -> Self {
             let assigned = list.split(',').filter_map(|entry| {
                 let words: Vec<_> = entry.split_whitespace().collect();
@@ -250,6 +274,7 @@ mod tests {
                     interface: (*words.first()?).to_owned(),
                     ip: words[1].parse().unwrap(),
                     default_route: words.get(2).and_then(|metric| metric.parse().ok()),
+                    is_down: words.contains(&"down"),
                     status: match *words.last()? {
                         "temporary" => Status::Temporary,
                         "deprecated" => Status::Deprecated,

@@ -30,6 +30,9 @@ pub(super) struct Rank {
     pub(super) lacks_route: bool,
     /// See [`Assigned::is_internal`].
     pub(super) is_internal: bool,
+    /// Weighs less than the route, so that a host whose uplink has no carrier yet does not start on
+    /// a tunnel or a bridge.
+    pub(super) is_down: bool,
     status: Status,
     is_ipv6: bool,
     metric: Option<u32>,
@@ -47,13 +50,14 @@ impl Rank {
             is_loopback: ip.is_loopback(),
             lacks_route: by_route && metric.is_none(),
             is_internal: assigned.is_some_and(Assigned::is_internal),
+            is_down: assigned.is_some_and(|at| at.is_down),
             status,
             is_ipv6: ip.is_ipv6(),
             metric,
         }
     }
 
-    /// Whether the machine can receive packets at the address.
+    /// Whether the address can be bound, which does not need a link that is up.
     pub(super) fn is_usable(self) -> bool {
         !self.is_absent && !self.is_tentative
     }
@@ -80,7 +84,7 @@ mod tests {
     fn addresses_rank_by_route_then_by_reach_then_by_lifetime() {
         let best_first = Interfaces::parse(
             "eth0 10.0.0.1 100, wlan0 10.1.0.1 600, eth0 fd00::1 100, eth0 fd00::2 100 temporary, \
-             eth0 fd00::3 100 deprecated, br-lan 10.2.0.1, eth1 fd01::1, br-0123456789ab 172.18.0.1, \
+             eth0 fd00::3 100 deprecated, eth2 10.3.0.1 0 down, br-lan 10.2.0.1, eth1 fd01::1, br-0123456789ab 172.18.0.1, \
              lo 127.0.0.1, eth0 fd00::4 100 tentative",
         );
         let ranks = Vec::from_iter(

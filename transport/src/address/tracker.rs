@@ -6,8 +6,9 @@
 //! 1. Once the machine has stopped changing, the node's address ranks as high as that of a new start.
 //! 2. The node leaves a usable address only for one that ranks higher, or to return to one that the
 //!    machine had lost. Two checks in a row must agree on that, and more if the node moves often.
-//! 3. The node never moves to loopback, or from an external address to a container bridge. It keeps a
-//!    usable address in the family that all other members use. These rules override the first.
+//! 3. The node never moves to loopback, or from an external address to a container bridge, or from a
+//!    working link to one that is down. It keeps a usable address in the family that all other members
+//!    use. These rules override the first.
 
 use std::net::IpAddr;
 
@@ -21,6 +22,8 @@ pub(crate) const SLOW_EVERY: u64 = 15;
 /// Checks to wait before moving to another interface that has no default route, where the route
 /// should decide. Most restarts of a network are shorter.
 const GUESS_DELAY: u64 = 15;
+/// Checks to wait before leaving a link that is down. A replugged cable is back sooner.
+const LINK_DELAY: u64 = 8;
 /// Limit on the checks to wait before leaving a usable address. The wait doubles with each such move.
 const DELAY_MAX: u64 = 32;
 /// Checks without a move, after which that wait is one check again.
@@ -36,7 +39,7 @@ pub(crate) struct Tracker {
     interfaces: Interfaces,
     /// Where the machine last had the node's address.
     place: Option<Assigned>,
-    /// Addresses that the node left because the machine lost them, oldest first.
+    /// Addresses that the node left because the machine lost them or their link, oldest first.
     former: Vec<IpAddr>,
     is_lost: bool,
     pending: Option<Pending>,
@@ -140,8 +143,10 @@ impl Tracker {
         }
         if to == self.address() || !self.should_move(fresh, members) {
             let interfaces = &self.interfaces;
-            self.former
-                .retain(|ip| !Rank::of(*ip, interfaces, false).is_usable());
+            self.former.retain(|ip| {
+                let rank = Rank::of(*ip, interfaces, false);
+                !rank.is_usable() || rank.is_down
+            });
             return None;
         }
         let since = previous
@@ -160,7 +165,7 @@ impl Tracker {
         }
         if let Some(at) = self.former.iter().position(|ip| *ip == to) {
             self.former.truncate(at);
-        } else if self.is_lost {
+        } else if self.is_lost || self.is_down() {
             if self.former.len() == FORMER_MAX {
                 self.former.remove(0);
             }
@@ -173,15 +178,17 @@ impl Tracker {
 
     /// What the operator should know about the current address.
     pub(crate) fn problem(&self) -> Option<String> {
-        let Assigned { interface, ip, .. } = self.place.as_ref()?;
+        let place @ Assigned { interface, ip, .. } = self.place.as_ref()?;
         if self.is_lost {
             Some(format!(
                 "{interface} no longer has {ip}, and no other address is suitable yet"
             ))
-        } else {
-            (self.is_internal() && self.policy.follows_route(self.choice)).then(|| format!(
+        } else if self.is_internal() && self.policy.follows_route(self.choice) {
+            Some(format!(
                 "there is no default route, and other hosts probably cannot reach {interface}. The node moves when the machine gets another address. To stay, set node.interface to {interface}"
             ))
+        } else {
+            place.outage()
         }
     }
 
@@ -200,7 +207,11 @@ impl Tracker {
         self.place.as_ref().is_some_and(Assigned::is_internal)
     }
 
-    /// Whether other hosts can probably use the current address.
+    fn is_down(&self) -> bool {
+        self.rank(self.address()).is_down
+    }
+
+    /// Whether other hosts can probably use the current address while its link is up.
     fn is_reachable(&self) -> bool {
         !self.is_lost && !self.address().is_loopback() && !self.is_internal()
     }
@@ -230,6 +241,9 @@ impl Tracker {
         if self.is_lost || from.is_loopback() {
             return true;
         }
+        if rank.is_down && self.is_reachable() && !self.is_down() {
+            return false;
+        }
         let mut members = members.peekable();
         let is_needed_family = to.is_ipv4() != from.is_ipv4()
             && self.is_reachable()
@@ -250,7 +264,11 @@ impl Tracker {
         if self.address().is_loopback() || self.is_internal() {
             return 0;
         }
-        let delay = if self.is_lost { 0 } else { self.delay };
+        let delay = match (self.is_lost, self.is_down()) {
+            (true, _) => 0,
+            (false, true) => self.delay.max(LINK_DELAY),
+            (false, false) => self.delay,
+        };
         delay.max(if is_guess { GUESS_DELAY } else { 0 })
     }
 }

@@ -88,11 +88,9 @@ impl Monitor {
     }
 
     async fn run(mut self, mut tracker: Option<Tracker>) {
-        let changes = tracker.as_ref().and_then(|_| {
-            let log =
-                |error: &io::Error| tracing::debug!("polling the network interfaces: {error}");
-            Changes::subscribe().inspect_err(log).ok()
-        });
+        let changes = (tracker.is_some() || self.fixed.is_some()).then(Changes::subscribe);
+        let log = |error: &io::Error| tracing::debug!("polling the network interfaces: {error}");
+        let changes = changes.and_then(|it| it.inspect_err(log).ok());
         for check in 1..u64::MAX {
             self.shared.next_check().await;
             // The first turn also covers the time between the choice and the subscription.
@@ -110,9 +108,12 @@ impl Monitor {
                 self.follow(tracker, is_stale).await;
                 may_differ |= is_stale || tracker.choice() != self.choice;
                 self.choice = tracker.choice();
-            } else if is_slow_turn || self.reported.is_some() {
-                self.check_fixed();
-                may_differ = true;
+            } else if let Some(ip) = self.fixed {
+                let is_stale = changes.as_ref().map_or(is_slow_turn, Changes::take);
+                if is_stale || check == 1 || self.reported.is_some() {
+                    self.check_fixed(ip).await;
+                    may_differ = true;
+                }
             }
             if may_differ {
                 self.unreachable = self.policy.unreachable(self.choice).as_ref().map(renamed);
@@ -142,11 +143,11 @@ impl Monitor {
         }
     }
 
-    fn check_fixed(&mut self) {
-        let lost = self.fixed.filter(|ip| !Interfaces::is_local(*ip));
-        self.report(lost.map(|ip| {
-            format!("this machine no longer has {ip}, which the node is configured to use")
-        }));
+    async fn check_fixed(&mut self, ip: IpAddr) {
+        // The read fails only if the runtime is shutting down.
+        if let Ok(problem) = spawn_blocking(move || Interfaces::read().problem_with(ip)).await {
+            self.report(problem);
+        }
     }
 
     /// Chooses again, and moves if the tracker agrees.

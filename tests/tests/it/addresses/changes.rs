@@ -78,6 +78,39 @@ fn a_configured_address_is_reported_while_the_host_lacks_it() {
 }
 
 #[test]
+fn a_node_starts_without_a_carrier_and_reports_that_until_it_has_one() {
+    let network = Network::new(2);
+    let interface: &[&str] = &["--interface", "10.78.0.0/24"];
+    for (n, args) in [(1, &["--listen", "10.78.0.1"][..]), (2, interface)] {
+        let host = network.host(n);
+        host.ip(&format!(
+            "link add eth1 up type veth peer name switch\naddr add 10.78.0.{n}/24 dev eth1\n"
+        ));
+        let node = network.launch(n).args(args).start();
+        wait_for_condition(&node, "is down or has no carrier");
+        host.ip("link set switch up\n");
+        wait_for_no_condition(&node);
+        host.ip("link set eth1 down\n");
+        wait_for_condition(&node, "is down or has no carrier");
+    }
+}
+
+#[test]
+fn a_node_does_not_start_on_a_link_that_is_down() {
+    let network = Network::new(1);
+    // A bridge without ports reports its state as unknown, as a tunnel does.
+    network
+        .host(1)
+        .ip("link add eth1 up type bridge\naddr add 10.77.0.33/16 dev eth1\nlink set eth0 down\n");
+    let node = network
+        .launch(1)
+        .args(&["--interface", "10.77.0.0/16"])
+        .start();
+    wait_for_address(&node, &node, "10.77.0.33:4371");
+    wait_for_no_condition(&node);
+}
+
+#[test]
 fn a_wildcard_node_is_warned_until_the_host_has_the_address_in_its_name() {
     let network = Network::new(2);
     network.host(2).ip("addr flush dev eth0\n");

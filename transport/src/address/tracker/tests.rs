@@ -142,6 +142,35 @@ fn a_node_follows_the_default_route_but_not_a_brief_change() {
 }
 
 #[test]
+fn a_node_leaves_a_link_that_stays_down_and_returns_to_it() {
+    let (up, down) = (
+        "eth0 10.0.0.1, eth1 10.0.0.2",
+        "eth0 10.0.0.1 down, eth1 10.0.0.2",
+    );
+    let mut node = Model::start("- - 10.0.0.0/24", "", up).unwrap();
+    for _ in 0..3 {
+        assert_eq!(node.run(down, LINK_DELAY), "");
+        assert!(node.tracker.problem().unwrap().contains("no carrier"));
+        assert_eq!(node.run(up, 1), "");
+        assert_eq!(node.tracker.problem(), None);
+    }
+    assert_eq!(node.run(down, 500), "10.0.0.2 at 9");
+    assert_eq!(node.tracker.problem(), None);
+    assert_eq!(node.run(up, 500), "10.0.0.1 at 2");
+}
+
+#[test]
+fn a_node_waits_at_its_only_link_until_that_has_a_carrier() {
+    let (up, down) = ("eth0 10.0.0.1 0", "eth0 10.0.0.1 0 down");
+    let mut node = Model::on_default_route(down);
+    for machine in [down, up, down, up] {
+        assert_eq!(node.run(machine, 500), "");
+        assert_eq!(node.tracker.address().to_string(), "10.0.0.1");
+        assert_eq!(node.tracker.problem().is_some(), machine == down);
+    }
+}
+
+#[test]
 fn a_flapping_route_moves_the_node_a_few_times_only() {
     let states = [
         "eth0 10.0.0.1 0, eth1 10.1.0.1",
@@ -242,11 +271,12 @@ fn random_machine(rng: &mut fastrand::Rng) -> String {
     ] {
         let route = ["", "", "100", "600"][rng.usize(..4)];
         let route = if interface == "virbr0" { "" } else { route };
+        let link = ["", "", "", "down"][rng.usize(..4)];
         for ip in addresses.split(' ') {
             let status = ["", "", "temporary", "deprecated", "tentative"][rng.usize(..5)];
             let status = if ip.contains(':') { status } else { "" };
             if rng.bool() {
-                lines.push(format!("{interface} {ip} {route} {status}"));
+                lines.push(format!("{interface} {ip} {route} {link} {status}"));
             }
         }
     }
@@ -288,6 +318,7 @@ fn the_invariants_hold_in_random_histories() {
                     |it: &IpAddr| it.is_ipv4() == from.is_ipv4() && it.is_ipv4() != to.is_ipv4();
                 works(from) && members.first().is_some_and(parts)
             };
+            let loses_link = |from, to| works(from) && !rank(from).is_down && rank(to).is_down;
             let checks = [1, 1, 2, 5, SETTLED][rng.usize(..5)];
             for _ in 0..checks {
                 let from = node.tracker.address();
@@ -297,6 +328,10 @@ fn the_invariants_hold_in_random_histories() {
                 assert!(rank(to).is_usable() && !to.is_loopback(), "{context}");
                 assert!(is_external(to) || !is_external(from), "{context}");
                 assert!(!leaves_cluster(from, to), "{context}");
+                assert!(!loses_link(from, to), "{context}");
+                if rank(from).is_down {
+                    lost.insert(from);
+                }
                 assert!(!works(from) || earlier_offer == Some(to), "{context}");
                 causes.insert(if !rank(from).is_usable() {
                     lost.insert(from);
@@ -311,6 +346,7 @@ fn the_invariants_hold_in_random_histories() {
             if let Some(start) = node.fresh(&[]).filter(|_| checks == SETTLED) {
                 let (own, start) = (node.tracker.address(), start.advertise);
                 let is_refused = start.is_loopback()
+                    || loses_link(own, start)
                     || (is_internal(start) && is_external(own))
                     || leaves_cluster(own, node.fresh(&node.tracker.former).unwrap().advertise);
                 assert!(rank(own) == rank(start) || is_refused, "{own}: {context}");
