@@ -85,11 +85,17 @@ groups:
           summary: "{{ $labels.job }} loses its majority if one more voter fails"
           runbook: cli/docs/runbook.md#convokequorumatrisk
 
-      # A join restarts the wait of the next two alerts, so a rolling restart of any length fires neither.
+      # A join restarts the wait of the next two alerts, so a rolling restart fires neither. Joins no longer
+      # count once the condition has held for 30 minutes without a break, as they may be a crash loop.
       - alert: ConvokeNoMargin
         expr: |
           count by (job) (convoke_condition{id="no_margin"} == 1)
-          unless on (job) irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+          unless on (job) (
+            irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+            unless on (job) (
+              min_over_time(convoke_condition{id="no_margin"}[30m]) == 1 and convoke_condition offset 30m == 1
+            )
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -99,7 +105,12 @@ groups:
       - alert: ConvokeMembersMissing
         expr: |
           count by (job) (convoke_condition{id="members_missing"} == 1)
-          unless on (job) irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+          unless on (job) (
+            irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+            unless on (job) (
+              min_over_time(convoke_condition{id="members_missing"}[30m]) == 1 and convoke_condition offset 30m == 1
+            )
+          )
         for: 5m
         labels: {severity: warning}
         annotations:

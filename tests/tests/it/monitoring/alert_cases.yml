@@ -203,7 +203,29 @@ tests:
       - {series: 'convoke_events_total{kind="member_joined"}', values: '2x20 3x20'}
     promql_expr_test:
       - {<<: *firing, exp_samples: [{labels: '{alertname="ConvokeMembersMissing"}', value: 1}]}
-  # No alert: a long rolling restart, in which no scrape ever finds all members running.
+  # A member in a crash loop joins every four minutes, while another one stays down.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{id="no_margin", severity="warning"}', values: '1x40'}
+      - {series: 'convoke_condition{id="members_missing", severity="warning"}', values: '1x40'}
+      - {series: 'convoke_events_total{kind="member_joined"}', values: '0x3 1x3 2x3 3x3 4x3 5x3 6x3 7x3 8x3 9x3'}
+    promql_expr_test:
+      - <<: *firing
+        eval_time: 38m
+        exp_samples:
+          - {labels: '{alertname="ConvokeNoMargin"}', value: 1}
+          - {labels: '{alertname="ConvokeMembersMissing"}', value: 1}
+  # No alert: a longer rolling restart, in which one scrape finds all members running.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{id="no_margin", severity="warning"}', values: '1x19 0 1x19'}
+      - {series: 'convoke_condition{id="members_missing", severity="warning"}', values: '1x19 0 1x19'}
+      - {series: 'convoke_events_total{kind="member_joined"}', values: '0x3 1x3 2x3 3x3 4x3 5x3 6x3 7x3 8x3 9x3'}
+    promql_expr_test:
+      - {<<: *firing, eval_time: 38m}
+  # No alert: half an hour of a rolling restart, in which no scrape ever finds all members running.
   - interval: 1m
     input_series:
       - *up
