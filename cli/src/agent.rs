@@ -20,7 +20,7 @@ use tracing::{error, info, warn};
 use self::credentials::Credentials;
 use crate::api::{Api, Service};
 use crate::checks;
-use crate::conditions::{Expected, UnusedDirectories};
+use crate::conditions::{Outgrown, UnusedDirectories};
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
 use crate::discovery::Discovery;
 use crate::dns;
@@ -125,7 +125,8 @@ impl Agent {
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
-        let unused_directories = UnusedDirectories::follow(&settings.node.name, &data_dir);
+        let unused_directories =
+            UnusedDirectories::follow(&settings.node.name, &settings.cluster.name.0, &data_dir);
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
             Some(address) => Some(dns::Sockets::bind(address).await?),
@@ -161,7 +162,8 @@ impl Agent {
         let dns = dns.map(|sockets| dns::Server::start(sockets, &node, &settings.dns));
         let mut service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         service.dns = dns.as_ref().map(|server| server.metrics.clone());
-        service.expected.send_replace(Expected::of(settings));
+        service.expected.send_replace(settings.cluster.expect);
+        service.outgrown = Outgrown::follow(&node, service.expected.subscribe(), &data_dir);
         service.unused_directories = unused_directories;
         let holders = service.holders.clone();
         // Both come first, so that the API never reports readiness without them.
@@ -281,7 +283,7 @@ impl Agent {
             || reloaded.cluster.discovery == running.cluster.discovery
         {
             self.node.set_bootstrap(reloaded.bootstrap()).await;
-            self.api.expected().send_replace(Expected::of(reloaded));
+            self.api.expected().send_replace(reloaded.cluster.expect);
         }
     }
 

@@ -11,6 +11,7 @@ mod cluster;
 pub(crate) mod examples;
 mod kind;
 mod node;
+mod outgrown;
 mod size;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use convoke_core::NodeName;
 
 pub(crate) use self::kind::Kind;
 use self::kind::Severity;
+pub(crate) use self::outgrown::Outgrown;
 pub(crate) use self::size::{Expected, needs_absent_members};
 pub(crate) use self::unused_directories::{UnusedDirectories, UnusedDirectory};
 pub(crate) use self::warnings::Warnings;
@@ -36,6 +38,8 @@ const NAMED_MAX: usize = 8;
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) expected: Expected,
+    /// Whether the cluster has grown beyond `cluster.expect` since that got its value.
+    pub(crate) is_outgrown: bool,
     /// The members that are not running and were never removed, including reaped ones. Needed only
     /// if [`needs_absent_members`].
     pub(crate) absent: Vec<NodeName>,

@@ -12,14 +12,13 @@ use convoke::file_watch::FileWatch;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use crate::conditions::Expected;
 use crate::config::{self, Effective, Sources};
 
 /// Time between two looks at a file whose changes the kernel cannot report.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Follows the file, if the node started with one and with `cluster.expect`.
-pub(super) fn follow(sources: &Sources, running: &Effective, expected: watch::Sender<Expected>) {
+pub(super) fn follow(sources: &Sources, running: &Effective, expected: watch::Sender<Option<u32>>) {
     let file = running.file.clone();
     let Some(file) = file.filter(|_| running.settings.cluster.expect.is_some()) else {
         return;
@@ -34,14 +33,17 @@ pub(super) fn follow(sources: &Sources, running: &Effective, expected: watch::Se
                 let is_changed = content.is_some() && content != seen;
                 // A file that is invalid or half written changes nothing. A reload reports its errors.
                 let loaded = is_changed.then(|| config::load(&sources).ok()).flatten();
-                let stating = loaded.filter(|it| it.settings.cluster.expect.is_some());
-                (watch, content, stating.map(|it| Expected::of(&it.settings)))
+                (
+                    watch,
+                    content,
+                    loaded.and_then(|it| it.settings.cluster.expect),
+                )
             });
             // The look fails only if the runtime is shutting down.
             let Ok((mut watch, content, stated)) = look.await else {
                 return;
             };
-            if let Some(stated) = stated {
+            if stated.is_some() {
                 expected.send_replace(stated);
             }
             seen = content;

@@ -11,7 +11,7 @@ use super::control::ControlSocket;
 use super::report;
 use super::service::Service;
 use super::tcp::Endpoint;
-use crate::conditions::{Expected, Warnings};
+use crate::conditions::Warnings;
 use crate::config::http::Http;
 use crate::model::Details;
 use crate::paths::Places;
@@ -65,8 +65,8 @@ impl Api {
         report::details(&self.service)
     }
 
-    /// The cluster size that the conditions compare with.
-    pub(crate) fn expected(&self) -> &watch::Sender<Expected> {
+    /// The value of `cluster.expect` that the conditions compare with.
+    pub(crate) fn expected(&self) -> &watch::Sender<Option<u32>> {
         &self.service.expected
     }
 

@@ -6,7 +6,7 @@ use convoke_core::NodeName;
 use tokio::time::timeout;
 
 use super::service::Service;
-use crate::conditions::{self, Facts};
+use crate::conditions::{self, Expected, Facts};
 use crate::logging;
 use crate::model::health::Health;
 use crate::model::{Details, Status};
@@ -57,8 +57,13 @@ pub(super) fn details(service: &Service) -> Details {
 fn facts(service: &Service) -> Facts {
     let (node, tls) = (&service.node, service.tls.as_ref());
     let concerns = node.credential_concerns().into_iter();
+    let stated = *service.expected.borrow();
     Facts {
-        expected: *service.expected.borrow(),
+        expected: match stated {
+            Some(nodes) => Expected::Stated(nodes as usize),
+            None => (service.discovery.seed_count()).map_or(Expected::Unknown, Expected::Seeds),
+        },
+        is_outgrown: service.outgrown.is(stated),
         absent: Vec::new(),
         is_overloaded: node.stats().slowdown > 1,
         concerns: concerns.map(|it| (it.kind, it.message)).collect(),

@@ -10,7 +10,7 @@ use super::campaigns::Campaigns;
 use super::http_addresses::HttpAddresses;
 use super::limits::StreamLimits;
 use super::tls::Tls;
-use crate::conditions::{Expected, UnusedDirectories, Warnings};
+use crate::conditions::{Outgrown, UnusedDirectories, Warnings};
 use crate::discovery::Discovery;
 use crate::dns;
 use crate::epmd::Epmd;
@@ -40,7 +40,8 @@ pub(crate) struct Service {
     pub(super) campaigns: Campaigns,
     pub(crate) holders: Holders,
     /// Follows reloads.
-    pub(crate) expected: watch::Sender<Expected>,
+    pub(crate) expected: watch::Sender<Option<u32>>,
+    pub(crate) outgrown: Outgrown,
     pub(crate) unused_directories: UnusedDirectories,
     pub(super) warnings: Warnings,
     stop: Arc<Notify>,
@@ -70,6 +71,7 @@ impl Service {
             rotation: watch::Sender::default(),
             held_queries: Arc::default(),
             expected: watch::Sender::default(),
+            outgrown: Outgrown::default(),
             unused_directories: UnusedDirectories::default(),
             warnings: Warnings::default(),
             stop: Arc::default(),

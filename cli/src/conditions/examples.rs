@@ -124,9 +124,11 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::LogBlocked => (facts.is_log_blocked, health.log_lines_dropped) = (true, 7),
         Kind::UnusedDataDirectory => {
             let (name, path) = (peer, "/var/lib/convoke/c@h".into());
-            facts
-                .unused_directories
-                .push(UnusedDirectory { name, path });
+            facts.unused_directories.push(UnusedDirectory {
+                name,
+                path,
+                cluster: "prod".into(),
+            });
         }
         Kind::DamagedFile => facts.warnings.push(Warning::DamagedFile {
             copy: "/var/lib/convoke/kv.log.damaged".into(),

@@ -2,16 +2,18 @@
 //!
 //! The member list cannot tell: a graceful stop and autoclean both shrink it. The evidence that
 //! lasts is the configuration, and the record of members that went away without being removed.
+//!
+//! Every member counts until it is removed. Only a value of `cluster.expect` that the cluster has
+//! not outgrown since it was set overrides that.
 
-use std::collections::BTreeSet;
+use convoke_core::NodeName;
 
 use super::{Facts, Kind, name_some};
-use crate::config::{Discovery, Settings};
 use crate::model::conditions::Condition;
 use crate::model::{Cluster, Status};
 
 /// A smaller cluster never has a margin, so its lack of one is no problem.
-const SIZE_WITH_MARGIN_MIN: usize = 3;
+pub(super) const SIZE_WITH_MARGIN_MIN: usize = 3;
 /// In a larger cluster, absent members are not named, because listing them takes the engine's time.
 const SIZE_WITH_NAMES_MAX: usize = 128;
 
@@ -20,25 +22,13 @@ const SIZE_WITH_NAMES_MAX: usize = 128;
 pub(crate) enum Expected {
     #[default]
     Unknown,
-    /// The number of static seeds. The cluster may be meant to have further members.
+    /// The number of distinct nodes among the static seeds. The cluster may be meant to have further members.
     Seeds(usize),
     /// `cluster.expect`.
     Stated(usize),
 }
 
 impl Expected {
-    pub(crate) fn of(settings: &Settings) -> Self {
-        let cluster = &settings.cluster;
-        match (cluster.expect, cluster.discovery) {
-            (Some(nodes), _) => Self::Stated(nodes as usize),
-            (None, Discovery::Static) => {
-                let seeds = cluster.seeds.iter().map(|seed| seed.bootstrap_seed());
-                Self::Seeds(BTreeSet::from_iter(seeds).len())
-            }
-            (None, _) => Self::Unknown,
-        }
-    }
-
     fn count(self) -> usize {
         match self {
             Self::Unknown => 0,
@@ -67,12 +57,12 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     };
     let running = cluster.size;
     let meant = match facts.expected {
-        Expected::Stated(nodes) if nodes >= running => nodes,
-        // The cluster has outgrown `cluster.expect`, or none is set.
+        Expected::Stated(nodes) if nodes >= running && !facts.is_outgrown => nodes,
         expected => expected.count().max(running + facts.absent.len()),
     };
     let details = [
-        ("not running", &facts.absent),
+        // Members cannot tell `cluster leave` from a stop.
+        ("stopped, failed or left", &facts.absent),
         ("cannot write", &voting.unwritable),
     ];
     let details = details.into_iter().filter(|(_, names)| !names.is_empty());
@@ -83,7 +73,11 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         voting.margin == Some(0) && meant.max(voting.voters) >= SIZE_WITH_MARGIN_MIN;
     let no_margin = has_no_margin.then(|| {
         let message = format!("with {running} running, the cluster cannot lose another member");
-        Kind::NoMargin.with(message)
+        let mut condition = Kind::NoMargin.with(message);
+        if facts.expected.count() < SIZE_WITH_MARGIN_MIN && !facts.absent.is_empty() {
+            condition.remedy = removal(&facts.absent);
+        }
+        condition
     });
     let shortfall = match facts.expected {
         Expected::Stated(nodes) if running < nodes => Some(format!("cluster.expect is {nodes}")),
@@ -97,4 +91,16 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         ..condition
     };
     no_margin.into_iter().chain(missing).map(detailed).collect()
+}
+
+/// The remedy if the configuration asks for no margin, so that removing these members is enough.
+fn removal(absent: &[NodeName]) -> String {
+    let node = match absent {
+        [only] => only.as_str(),
+        _ => "NODE",
+    };
+    format!(
+        "Bring the missing members back, or add one. A member that is permanently gone counts, \
+         also after `cluster leave`, until you run `convoke cluster force-leave {node}`"
+    )
 }

@@ -5,7 +5,6 @@ use convoke::Hazard;
 
 use super::examples::{cause, healthy};
 use super::*;
-use crate::config::{Discovery, Settings};
 
 /// Set this variable to rewrite `examples.json`.
 const UPDATE: &str = "UPDATE_EXAMPLES";
@@ -127,14 +126,16 @@ fn a_node_outside_a_working_cluster_does_not_judge_its_size() {
 }
 
 #[test]
-fn the_expected_size_is_the_stated_one_or_the_number_of_distinct_static_seeds() {
-    let mut settings = Settings::default();
-    settings.cluster.seeds = ["a@h", "a@h:4999", "192.0.2.1"]
-        .map(|it| it.parse().unwrap())
-        .into();
-    assert_eq!(Expected::of(&settings), Expected::Unknown);
-    settings.cluster.discovery = Discovery::Static;
-    assert_eq!(Expected::of(&settings), Expected::Seeds(2));
-    settings.cluster.expect = Some(5);
-    assert_eq!(Expected::of(&settings), Expected::Stated(5));
+fn a_stated_size_that_the_cluster_has_outgrown_excuses_no_absent_member() {
+    for (stated, running) in [(2, 2), (1, 2), (1, 1)] {
+        let (mut status, mut facts) = cause(Kind::NoMargin);
+        status.cluster.size = running;
+        facts
+            .absent
+            .extend((running == 1).then(|| "b@h".parse().unwrap()));
+        (facts.expected, facts.is_outgrown) = (Expected::Stated(stated), true);
+        assert_eq!(ids(&status, &facts), ["no_margin"]);
+        facts.absent.clear();
+        assert_eq!(list(&status, &facts), []);
+    }
 }

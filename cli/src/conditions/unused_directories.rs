@@ -28,6 +28,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct UnusedDirectory {
     pub(super) name: NodeName,
     pub(super) path: PathBuf,
+    /// This node's `cluster.name`.
+    pub(super) cluster: String,
 }
 
 /// The directories that are still unused. Clones share the list.
@@ -37,12 +39,12 @@ pub(crate) struct UnusedDirectories(watch::Sender<Vec<UnusedDirectory>>);
 impl UnusedDirectories {
     /// Finds them beside `data_dir`, and drops each once it is used or deleted. Call this before the
     /// node creates `data_dir`.
-    pub(crate) fn follow(name: &NodeName, data_dir: &Path) -> Self {
+    pub(crate) fn follow(name: &NodeName, cluster: &str, data_dir: &Path) -> Self {
         let created = match fs::metadata(data_dir.join("lock")) {
             Ok(lock) => lock.created().unwrap_or(SystemTime::UNIX_EPOCH),
             Err(_) => SystemTime::now(),
         };
-        let list = watch::Sender::new(find(name, data_dir, created));
+        let list = watch::Sender::new(find(name, cluster, data_dir, created));
         tokio::spawn(prune(list.clone(), created));
         Self(list)
     }
@@ -57,9 +59,16 @@ impl UnusedDirectory {
     pub(super) fn condition(&self) -> Condition {
         let (name, path) = (&self.name, self.path.display());
         let message = format!("{path} holds the data of {name}, which this node does not use");
+        // Quoting fails only for a NUL, which no argument can hold.
+        let quoted = |word: &str| shlex::try_quote(word).unwrap_or_default().into_owned();
+        let (cluster, dir) = (quoted(&self.cluster), quoted(&path.to_string()));
+        // The host's file has the running node's ports, certificate, checks and handlers. The
+        // listeners are also given as flags, because the environment may set them.
         let remedy = format!(
             "If that was this host's name, set node.name to it again. To copy its keys instead, run \
-             `convoke start --node-name {name} --listen 127.0.0.1:0 --discovery manual`, and pipe its \
+             `convoke start --config /dev/null --node-name {name} --cluster-name={cluster} \
+             --data-dir {dir} --listen 127.0.0.1:0 --discovery manual --rpc-listen 127.0.0.1:0 \
+             --http-listen off --set dns.listen=off`, and pipe its \
              `kv list --json --stale` into `kv import -` here. If it is obsolete, delete it"
         );
         Condition {
@@ -76,7 +85,12 @@ impl fmt::Display for UnusedDirectory {
     }
 }
 
-fn find(own: &NodeName, data_dir: &Path, created: SystemTime) -> Vec<UnusedDirectory> {
+fn find(
+    own: &NodeName,
+    cluster: &str,
+    data_dir: &Path,
+    created: SystemTime,
+) -> Vec<UnusedDirectory> {
     let entries = data_dir.parent().and_then(|it| fs::read_dir(it).ok());
     let mut found = Vec::new();
     for entry in entries.into_iter().flatten().flatten().take(ENTRIES_MAX) {
@@ -87,7 +101,12 @@ fn find(own: &NodeName, data_dir: &Path, created: SystemTime) -> Vec<UnusedDirec
             && is_older(&path, created)
             && !is_locked(&path)
         {
-            found.push(UnusedDirectory { name, path });
+            let cluster = cluster.to_owned();
+            found.push(UnusedDirectory {
+                name,
+                path,
+                cluster,
+            });
         }
     }
     found.sort();

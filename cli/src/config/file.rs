@@ -31,11 +31,14 @@ pub(super) struct Document {
 }
 
 /// The file to read: the one named by the flag, or else the one named by the environment variable,
-/// or else the first default file that exists.
+/// or else the first default file that exists. Naming `/dev/null` selects none.
 pub(super) fn locate(flag: Option<&Path>, variable: Option<&str>) -> Option<PathBuf> {
     let named = flag
         .map(Path::to_path_buf)
         .or_else(|| variable.map(PathBuf::from));
+    if named.as_deref() == Some(Path::new("/dev/null")) {
+        return None;
+    }
     named.as_deref().map(expand_home).or_else(|| {
         [LOCAL_FILE, SYSTEM_FILE]
             .into_iter()

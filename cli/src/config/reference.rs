@@ -32,7 +32,7 @@ From highest to lowest:
 1. Flags: `--set KEY=VALUE`, or a dedicated flag such as `--node-name`.
 2. Environment variables. An empty variable counts as unset.
 3. One configuration file, the first of `--config FILE`, `$CONVOKE_CONFIG`, `./convoke.toml` and
-   `/etc/convoke/convoke.toml`. A file that is named explicitly must exist.
+   `/etc/convoke/convoke.toml`. A file that is named explicitly must exist; `/dev/null` selects none.
 4. Defaults.
 
 Within `[detector]`, individual keys override the values derived from `detect_within` and

@@ -94,6 +94,11 @@ impl Discovery {
             .collect()
     }
 
+    /// The number of distinct nodes among the static seeds. `None` with any other strategy.
+    pub(crate) fn seed_count(&self) -> Option<usize> {
+        self.list.as_ref().map(|list| list.node_count())
+    }
+
     /// Totals for monitoring.
     pub(crate) fn counters(&self) -> convoke_discovery::Counters {
         self.attached.watch().counters()

@@ -1,6 +1,6 @@
 //! Static discovery over seeds that may be bare hosts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
@@ -44,6 +44,8 @@ struct State {
     hosts: BTreeSet<NodeName>,
     /// The member for each target. `None` unless all were running when the last pass began.
     running: Option<Vec<Contact>>,
+    /// What each host stood for at its last successful lookup, or else as it is written.
+    resolved: HashMap<Target, Vec<BootstrapSeed>>,
 }
 
 impl SeedList {
@@ -69,6 +71,7 @@ impl SeedList {
     pub fn replace(&self, targets: Vec<Target>, bootstraps: bool) {
         let mut state = lock(&self.state);
         state.is_replaced |= state.targets != targets;
+        state.resolved.retain(|target, _| targets.contains(target));
         (state.targets, state.bootstraps) = (targets, bootstraps);
         self.reloaded.notify_one();
     }
@@ -80,6 +83,45 @@ impl SeedList {
         let is_listed = |seed: &Target| seed.literal().is_none() && targets.contains(seed);
         let select = |seed: &Target, _| is_listed(seed).then(|| seed.to_string());
         self.seeds.failures(select)
+    }
+
+    /// The number of distinct nodes that the seeds stand for, running or not.
+    ///
+    /// As for the first quorum, a host name may stand for several nodes, and a node that is listed in
+    /// several forms counts once. A host does not count until a pass has looked it up.
+    pub fn node_count(&self) -> usize {
+        let seeds: Vec<_> = {
+            let state = lock(&self.state);
+            let seeds = |target: &Target| match target.endpoint() {
+                None => vec![target.bootstrap_seed()],
+                Some(_) => state.resolved.get(target).cloned().unwrap_or_default(),
+            };
+            state.targets.iter().flat_map(seeds).collect()
+        };
+        let view = self.published.view.load();
+        let (mut nodes, mut addresses) = (BTreeSet::new(), BTreeSet::new());
+        for seed in seeds {
+            match seed {
+                BootstrapSeed::Name(name) => nodes.insert(name.id()),
+                BootstrapSeed::Address(address) => addresses.insert(address),
+                _ => false,
+            };
+        }
+        for member in view.members().filter(|it| it.state.is_running()) {
+            if addresses.remove(&member.address) {
+                nodes.insert(member.name.id());
+            }
+        }
+        addresses.retain(|at| self.seeds.node_at(*at).map(|id| nodes.insert(id)).is_none());
+        nodes.len() + addresses.len()
+    }
+
+    /// Keeps the previous result if the lookup has failed, so that a DNS outage changes no count.
+    fn remember(&self, target: &Target, seeds: &[BootstrapSeed], is_found: bool) {
+        let resolved = &mut lock(&self.state).resolved;
+        if is_found || !resolved.contains_key(target) {
+            resolved.insert(target.clone(), seeds.to_vec());
+        }
     }
 
     async fn peers(&self, node: &Node) -> Vec<Peer> {
@@ -117,7 +159,10 @@ impl SeedList {
         let mut counts_as = vec![target.bootstrap_seed()];
         propose(node, &peers).await;
         let found = match (target, running_member(node, target)) {
-            (Target::Word(name), Some(_)) => return (vec![name.clone().into()], counts_as),
+            (Target::Word(name), Some(_)) => {
+                self.remember(target, &counts_as, true);
+                return (vec![name.clone().into()], counts_as);
+            }
             (Target::NameAt(..), Some(member)) => Ok(vec![member.address.into()]),
             (Target::NameAt(..), None) => match node.locate(target).await {
                 Ok(peer) => Ok(vec![peer]),
@@ -133,6 +178,7 @@ impl SeedList {
                 addresses.into_iter().map(Peer::Address).collect()
             }),
         };
+        self.remember(target, &counts_as, found.is_ok());
         // Two kinds of target are not recorded here: a single word need not be a host name, and the
         // watch loop reports the lookups of a node name.
         if target.literal().is_none() {

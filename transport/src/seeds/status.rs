@@ -92,6 +92,11 @@ impl SeedTable {
         }
     }
 
+    /// The node that a seed names at this address, or that answered there.
+    pub(crate) fn node_at(&self, address: SocketAddr) -> Option<NodeId> {
+        self.lock().get(&key(address))?.node
+    }
+
     /// Marks the seeds that discovery no longer lists.
     pub(crate) fn expire(&self, now: Instant) {
         for status in self.lock().values_mut() {
