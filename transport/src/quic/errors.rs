@@ -127,7 +127,7 @@ pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
 fn describe_local_error(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret): copy the same secret file to every node, including any that missed a rotation"
+            "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret): copy the same secret file to every node, and the current one if the secret was rotated"
                 .to_owned()
         }
         Some(CERTIFICATE_EXPIRED) => {
