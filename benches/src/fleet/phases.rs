@@ -78,8 +78,13 @@ pub(super) fn run(
         match phase {
             Phase::Idle => {
                 Cost::of_waiting(duration)?.report_rate("Idle", nodes);
-                let megabytes = Scope::Others.memory("VmRSS")? / 1e6;
-                report("Idle: resident memory", "MB", megabytes / nodes as f64);
+                for (figure, field) in [
+                    ("Idle: resident memory", "VmRSS"),
+                    ("Idle: private memory", "RssAnon"),
+                ] {
+                    let megabytes = Scope::Others.memory(field)? / 1e6;
+                    report(figure, "MB", megabytes / nodes as f64);
+                }
             }
             Phase::Kill => detect("`kill -9`", agents, Signal::KILL, KILLS)?,
             Phase::Freeze => detect("Frozen process", agents, Signal::STOP, 1)?,
