@@ -296,6 +296,10 @@ impl Testbed {
                 right.then_some(()).ok_or_else(|| format!("{events:#?}"))
             });
         }
+        // An isolation that begins sooner after a heal cannot be told from a pause.
+        if rounds() > 1 {
+            std::thread::sleep(Config::lan().suspicion_max);
+        }
     }
 
     /// Asserts that no node on `hosts` saw a node on `hosts` as failed, left, removed or reaped.
