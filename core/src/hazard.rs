@@ -7,6 +7,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::name::NodeName;
+use crate::setting_names::{Setting, either};
 
 /// A condition that needs an operator. `Display` also gives the remedy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,30 +64,44 @@ impl fmt::Display for Hazard {
         match self {
             Self::TwoHistories(peer) => write!(
                 f,
-                "two separately formed clusters have met: this node's and that of {peer}. While both ran, each may have had quorum, leaders and its own keys. Check `convoke kv conflicts` and the work of your leaders, and set cluster.founder to prevent a repeat"
+                "two separately formed clusters have met: this node's and that of {peer}. While both ran, each may have had quorum, leaders and its own keys. Check {} and the work of your leaders, and set {} to prevent a repeat",
+                either("`convoke kv conflicts`", "the conflicts of keys"),
+                Setting("cluster.founder")
             ),
             Self::ForeignSeed(seed) => write!(
                 f,
-                "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own. Remove that seed or give each cluster its own cluster.name; to move this node, run `convoke cluster join {seed}`"
+                "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own. Remove that seed or give each cluster its own {}; to move this node, {}",
+                Setting("cluster.name"),
+                either(
+                    format!("run `convoke cluster join {seed}`"),
+                    "join it with Node::join".to_owned()
+                )
             ),
             Self::NameInUse(address) => write!(
                 f,
-                "another process at {address} has this node's name, so the two cannot be in one cluster: give each its own node.name"
+                "another process at {address} has this node's name, so the two cannot be in one cluster: give each its own {}",
+                Setting("node.name")
             ),
             Self::RulesDiffer(member) => write!(
                 f,
-                "{member} has another cluster.quorum or cluster.split_brain than this node, so both sides of a partition may serve: use the same values on all members"
+                "{member} has another {} or {} than this node, so both sides of a partition may serve: use the same values on all members",
+                Setting("cluster.quorum"),
+                Setting("cluster.split_brain")
             ),
             Self::StaticQuorum { least } => write!(
                 f,
-                "the cluster has at least twice the {least} members of its static quorum, so both sides of a partition may serve: raise cluster.quorum, or set it to \"majority\""
+                "the cluster has at least twice the {least} members of its static quorum, so both sides of a partition may serve: raise {}, or set it to {}",
+                Setting("cluster.quorum"),
+                either("\"majority\"", "QuorumRule::Majority")
             ),
             Self::VotingSuspended(member) => write!(
                 f,
                 "{member} runs version 0.1.0, which cannot vote, so both sides of a partition may have quorum: upgrade or remove it"
             ),
-            Self::Withdrawn => f.write_str(
-                "this node is no longer in its former cluster: run `convoke cluster join` on it, or stop it",
+            Self::Withdrawn => write!(
+                f,
+                "this node is no longer in its former cluster: {} on it, or stop it",
+                either("run `convoke cluster join`", "call Node::join")
             ),
         }
     }

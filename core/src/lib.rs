@@ -130,6 +130,8 @@ mod partition;
 mod quorum;
 mod reconnect;
 pub mod services;
+#[doc(hidden)]
+pub mod setting_names;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod stats;

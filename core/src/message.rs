@@ -20,6 +20,7 @@ use smallvec::SmallVec;
 
 use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing};
 use crate::name::{NodeId, NodeName};
+use crate::setting_names::{Setting, either};
 pub use compact::{IdPrefix, Refutation, Refutations, Short};
 
 /// Identifies a cluster. It is random, or [derived from the cluster name](ClusterId::from_name) if
@@ -300,7 +301,8 @@ pub enum Refusal {
     },
     /// The two nodes have different cluster names.
     #[error(
-        "the target belongs to a cluster named {theirs:?}, but the joining node is configured for {ours:?}: set the same cluster.name on both"
+        "the target belongs to a cluster named {theirs:?}, but the joining node is configured for {ours:?}: set the same {} on both",
+        Setting("cluster.name")
     )]
     ClusterName {
         /// The target's cluster name.
@@ -310,7 +312,8 @@ pub enum Refusal {
     },
     /// The returning node was removed while it was away.
     #[error(
-        "the joining node was removed from the cluster by force-leave: run `convoke cluster join` on it to rejoin"
+        "the joining node was removed from the cluster by force-leave: {} on it to rejoin",
+        either("run `convoke cluster join`", "call Node::join")
     )]
     Removed {
         /// The admission that ended.
@@ -324,7 +327,8 @@ pub enum Refusal {
     Busy,
     /// The target's member list has reached [`Config::members_max`](crate::Config::members_max).
     #[error(
-        "the cluster is full: it has reached its limit of {members_max} members (detector.members_max)"
+        "the cluster is full: it has reached its limit of {members_max} members ({})",
+        Setting("detector.members_max")
     )]
     Full {
         /// The cluster's member limit.
@@ -338,7 +342,8 @@ pub enum Refusal {
     /// A split-brain policy has downed the target. A node that joined it would serve alongside the
     /// surviving side.
     #[error(
-        "the target was downed by cluster.split_brain: join a member on the surviving side, or wait for the partition to heal"
+        "the target was downed by {}: join a member on the surviving side, or wait for the partition to heal",
+        Setting("cluster.split_brain")
     )]
     Down,
 }

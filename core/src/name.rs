@@ -16,6 +16,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::setting_names::Setting;
+
 /// The UDP gossip port at offset 0.
 pub const GOSSIP_PORT_BASE: u16 = 4370;
 /// The UDP port for remote calls between nodes at offset 0.
@@ -73,7 +75,9 @@ pub enum NameError {
 /// The number at the end of a name's local part exceeds [`PORT_OFFSET_MAX`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "node name {name:?} ends in {digits}, which exceeds the maximum port offset of 999: rename the node, or set node.listen and node.rpc_listen"
+    "node name {name:?} ends in {digits}, which exceeds the maximum port offset of 999: rename the node, or set {} and {}",
+    Setting("node.listen"),
+    Setting("node.rpc_listen")
 )]
 pub struct OffsetError {
     /// The whole name.
@@ -311,7 +315,7 @@ mod tests {
                 .port_offset()
                 .unwrap_err()
                 .to_string();
-            for setting in ["node.listen", "node.rpc_listen"] {
+            for setting in ["Options::listen", "Options::rpc_listen"] {
                 assert!(error.contains(setting), "{error}");
             }
         }

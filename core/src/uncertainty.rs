@@ -1,5 +1,7 @@
 //! How well a node's member list represents its cluster. The `formation` module assesses this.
 
+use crate::setting_names::Setting;
+
 /// Why a node cannot tell who the members of its cluster are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -13,7 +15,10 @@ pub enum Uncertainty {
     #[error("this node has lost contact with every other member")]
     Isolated,
     /// The split-brain policy has downed the node.
-    #[error("this node is down: cluster.split_brain downed its side of a partition")]
+    #[error(
+        "this node is down: {} downed its side of a partition",
+        Setting("cluster.split_brain")
+    )]
     Down,
     /// The node's protocol task has stalled or ended. Only the driver reports this, never the engine.
     #[error("this node's membership engine has stalled or stopped")]

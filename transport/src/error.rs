@@ -16,7 +16,7 @@ use crate::address::AddressError;
 use crate::peer::ResolveError;
 use crate::port_map::PortError;
 use crate::security::{CredentialError, NotPermitted};
-use crate::setting_names::{Setting, renamed, uses_agent_keys};
+use crate::setting_names::{Setting, either, renamed};
 
 const ADVERTISE: Setting = Setting("node.advertise");
 const CLUSTER_NAME: Setting = Setting("cluster.name");
@@ -30,13 +30,13 @@ const NAME: Setting = Setting("node.name");
 pub enum StartError {
     /// The number that ends the node name is too large for the [port rule](crate::PortRule), and no
     /// port was configured.
-    #[error("{}", renamed(.0))]
+    #[error("{0}")]
     Offset(OffsetError),
     /// The host in the node name does not resolve.
-    #[error("{}", renamed(&own_host(.0)))]
+    #[error("{}", own_host(.0))]
     Host(ResolveError),
     /// The machine has no address that fits the settings.
-    #[error("{}", renamed(.0))]
+    #[error("{0}")]
     Address(AddressError),
     /// Another process with this node's name answers at the address to advertise.
     #[error(
@@ -148,10 +148,10 @@ impl From<AddressError> for StartError {
 }
 
 fn port_range() -> &'static str {
-    match uses_agent_keys() {
-        true => "from node.dist_listen_min to node.dist_listen_max",
-        false => "of Options::port_map",
-    }
+    either(
+        "from node.dist_listen_min to node.dist_listen_max",
+        "of Options::port_map",
+    )
 }
 
 /// Gives the remedy for the node's own name rather than for a peer's.
@@ -271,7 +271,7 @@ pub enum JoinError {
     /// The peer was unreachable, refused this node or did not respond in time, or the join could
     /// not start. The node is still in its previous cluster, except after
     /// [`Incomplete`](convoke_core::output::JoinError::Incomplete).
-    #[error("{}", renamed(.0))]
+    #[error("{0}")]
     Cluster(output::JoinError),
     /// The peer's address could not be determined. Nothing has changed.
     #[error(transparent)]

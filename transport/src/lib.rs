@@ -105,8 +105,6 @@ mod rpc;
 mod runtime;
 pub mod seeds;
 pub mod services;
-#[doc(hidden)]
-pub mod setting_names;
 pub mod stats;
 mod storage;
 #[cfg(feature = "testing")]
@@ -122,6 +120,8 @@ pub use futures_util::{Stream, StreamExt};
 pub use convoke_core::case::{Way, What};
 pub use convoke_core::config::{ConfigError, SplitBrain};
 pub use convoke_core::output::{Change, Downed, MemberEvent, PartitionKind};
+#[doc(hidden)]
+pub use convoke_core::setting_names;
 pub use convoke_core::voting::{
     Bootstrap, NoQuorum, QuorumStatus, Removal, Seed as BootstrapSeed, UnsafeStop,
 };

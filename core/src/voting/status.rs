@@ -9,6 +9,7 @@ use super::voters::{Seats, VoterSet};
 use crate::config::Config;
 use crate::members::Roster;
 use crate::name::{NodeId, NodeName};
+use crate::setting_names::{Setting, either};
 
 /// The most names that one message lists.
 const NAMES_SHOWN_MAX: usize = 8;
@@ -184,32 +185,36 @@ impl NoQuorum {
 
 impl fmt::Display for NoQuorum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const WAY_OUT: &str = "If they are permanently gone, run `convoke cluster force-leave NODE` for each, on this side only";
+        let remove = either(
+            "run `convoke cluster force-leave NODE`",
+            "call Node::remove_member",
+        );
+        let way_out = format!("If they are permanently gone, {remove} for each, on this side only");
         match self {
             Self::Bootstrap { met, needed, .. } if met >= needed => f.write_str("waiting for the vote on the first voter set"),
             Self::Bootstrap { met, needed, seeds } => {
                 f.write_str("waiting to join a member that has quorum, or to meet ")?;
                 match seeds.is_empty() {
-                    true => write!(f, "a majority of cluster.expect (met {met}, need {needed})"),
+                    true => write!(f, "a majority of {} (met {met}, need {needed})", Setting("cluster.expect")),
                     false => write!(f, "a majority of the seeds (met {met}, need {needed}); not met: {}", list(seeds)),
                 }
             }
             Self::Seeds(seeds) if seeds.is_empty() => f.write_str("waiting for discovery to say whether a cluster exists"),
-            Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for detector.suspicion_max at most, and one that refuses this node until it has not done so for a minute", list(seeds)),
-            Self::JoinOnly => f.write_str("waiting to join a member that has quorum: cluster.founder does not let this node form a cluster"),
-            Self::OnlySeed => f.write_str("this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it. For a cluster of one, set cluster.expect = 1"),
-            Self::Removed => f.write_str("this node was removed from its cluster, or lost a name conflict. To rejoin, run `convoke cluster join NODE` on it, naming a member; to run it alone, restart it without discovery"),
-            Self::NoVoterSet => write!(f, "waiting for the voter set from the other members. {WAY_OUT}"),
-            Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}. {WAY_OUT}", list(names)),
+            Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for {} at most, and one that refuses this node until it has not done so for a minute", list(seeds), Setting("detector.suspicion_max")),
+            Self::JoinOnly => write!(f, "waiting to join a member that has quorum: {} does not let this node form a cluster", Setting("cluster.founder")),
+            Self::OnlySeed => write!(f, "this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it. For a cluster of one, set {}", either("cluster.expect = 1", "Bootstrap::Expect(1)")),
+            Self::Removed => write!(f, "this node was removed from its cluster, or lost a name conflict. To rejoin, {} on it, naming a member; to run it alone, restart it without discovery", either("run `convoke cluster join NODE`", "call Node::join")),
+            Self::NoVoterSet => write!(f, "waiting for the voter set from the other members. {way_out}"),
+            Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}. {way_out}", list(names)),
             Self::Unconfirmed(names) => {
                 f.write_str("waiting for the voters to confirm quorum")?;
                 match names.is_empty() {
-                    true => f.write_str(". If this lasts, repair the voters' disks, or run `convoke cluster force-leave NODE` for each voter that cannot write or has the data directory of another cluster"),
-                    false => write!(f, "; unreachable: {}. {WAY_OUT}", list(names)),
+                    true => write!(f, ". If this lasts, repair the voters' disks, or {remove} for each voter that cannot write or has the data directory of another cluster"),
+                    false => write!(f, "; unreachable: {}. {way_out}", list(names)),
                 }
             }
             Self::Overloaded => f.write_str("this node or its peers are overloaded, so a partition might go unnoticed. Check CPU and network saturation; quorum returns by itself"),
-            Self::TooFewMembers => f.write_str("too few members are reachable for cluster.quorum. Start more members; under the majority rule, run `convoke cluster force-leave NODE` for each that is permanently gone"),
+            Self::TooFewMembers => write!(f, "too few members are reachable for {}. Start more members; under the majority rule, {remove} for each that is permanently gone", Setting("cluster.quorum")),
         }
     }
 }

@@ -7,3 +7,4 @@ mod messages;
 mod precedence;
 mod reconcile;
 mod scenarios;
+mod wording;

@@ -2,11 +2,14 @@
 
 use std::net::IpAddr;
 
+use convoke_core::setting_names::Setting;
 use hickory_resolver::net::{DnsError as Refused, NetError};
 use hickory_resolver::proto::op::ResponseCode;
 use thiserror::Error;
 
 use super::options::{DnsOptionsError, DnsRecord};
+
+const SERVER: Setting = Setting("cluster.dns.server");
 
 /// Why a DNS lookup failed. A name without records is not an error: it yields no seeds.
 #[derive(Clone, Debug, Error)]
@@ -50,9 +53,7 @@ pub enum DnsError {
         cause: String,
     },
     /// The system's resolver configuration cannot be read, or lists no server.
-    #[error(
-        "cannot use the system resolver ({0}): fix /etc/resolv.conf, or set cluster.dns.server"
-    )]
+    #[error("cannot use the system resolver ({0}): fix /etc/resolv.conf, or set {SERVER}")]
     System(String),
     /// The [`DnsOptions`](crate::DnsOptions) are invalid.
     #[error(transparent)]

@@ -5,10 +5,19 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use convoke_core::setting_names::Setting;
 use tonic::{Code, Status};
 
 use super::server::Server;
 use crate::certificate;
+
+const CA: Setting = Setting("cluster.etcd.ssl.cacertfile");
+const CERTIFICATE: Setting = Setting("cluster.etcd.ssl.certfile");
+const KEY: Setting = Setting("cluster.etcd.ssl.keyfile");
+const PASSWORD: Setting = Setting("cluster.etcd.password");
+const PREFIX: Setting = Setting("cluster.etcd.prefix");
+const SERVERS: Setting = Setting("cluster.etcd.server");
+const USER: Setting = Setting("cluster.etcd.username");
 
 /// The prefix of etcd's own error messages.
 const ETCDS_OWN: &str = "etcdserver:";
@@ -24,12 +33,10 @@ pub(super) enum EtcdError {
     #[error("{}", faults(.0))]
     NoServer(Vec<(Server, ServerFault)>),
     /// The user is unknown, or the password is wrong.
-    #[error(
-        "etcd authentication failed for user {user:?}: check cluster.etcd.username and cluster.etcd.password"
-    )]
+    #[error("etcd authentication failed for user {user:?}: check {USER} and {PASSWORD}")]
     Credentials { user: String },
     /// etcd requires authentication, and no user is configured.
-    #[error("etcd requires authentication: set cluster.etcd.username and cluster.etcd.password")]
+    #[error("etcd requires authentication: set {USER} and {PASSWORD}")]
     Anonymous,
     /// The user may not read or write the cluster's keys.
     #[error(
@@ -38,7 +45,7 @@ pub(super) enum EtcdError {
     Permission { user: String, key_prefix: String },
     /// The cluster's prefix holds more data than nodes would write.
     #[error(
-        "etcd has more data under {key_prefix:?} than {most} nodes would write: check that no other application uses cluster.etcd.prefix"
+        "etcd has more data under {key_prefix:?} than {most} nodes would write: check that no other application uses {PREFIX}"
     )]
     Crowded {
         key_prefix: String,
@@ -62,15 +69,13 @@ pub(super) enum ServerFault {
     Timeout(Duration),
     #[error("cannot read {}: {reason}", file.display())]
     File { file: PathBuf, reason: String },
-    #[error("the server certificate is not signed by a CA in cluster.etcd.ssl.cacertfile: {0}")]
+    #[error("the server certificate is not signed by a CA in {CA}: {0}")]
     Authority(String),
     #[error("the server certificate {defect} ({cause})")]
     Certificate { defect: &'static str, cause: String },
     #[error("the key {} does not belong to the certificate {}", key.display(), certificate.display())]
     KeyMismatch { key: PathBuf, certificate: PathBuf },
-    #[error(
-        "the server rejected the client certificate ({0}): check cluster.etcd.ssl.certfile and keyfile"
-    )]
+    #[error("the server rejected the client certificate ({0}): check {CERTIFICATE} and {KEY}")]
     Client(String),
     #[error("TLS error: {0}")]
     Tls(String),
@@ -96,7 +101,7 @@ fn faults(of: &[(Server, ServerFault)]) -> String {
         .map(|(server, fault)| format!("{server}: {fault}"))
         .collect();
     match each.is_empty() {
-        true => "no etcd server is configured: set cluster.etcd.server".into(),
+        true => format!("no etcd server is configured: set {SERVERS}"),
         false => each.join("; "),
     }
 }

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use convoke_core::setting_names::Setting;
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{Builder, SendRequest};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -221,9 +222,10 @@ async fn stream(server: &Server, files: Option<&TlsFiles>) -> Result<Box<dyn Io>
         return Ok(Box::new(stream));
     }
     let files = files.ok_or_else(|| {
-        ServerFault::Tls(
-            "no CA to verify the server certificate: set cluster.etcd.ssl.cacertfile".into(),
-        )
+        ServerFault::Tls(format!(
+            "no CA to verify the server certificate: set {}",
+            Setting("cluster.etcd.ssl.cacertfile")
+        ))
     })?;
     let connector = tls::connector(files).await?;
     let name = tls::server_name(server.host())?;

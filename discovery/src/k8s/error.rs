@@ -2,7 +2,12 @@
 
 use std::error::Error;
 
+use convoke_core::setting_names::{Setting, either};
+
 use crate::certificate;
+
+const ADDRESS_TYPE: Setting = Setting("cluster.k8s.address_type");
+const API_SERVER: Setting = Setting("cluster.k8s.apiserver");
 
 /// Maximum depth to which an error's sources are followed.
 const DEPTH_MAX: usize = 16;
@@ -24,7 +29,7 @@ pub(super) enum K8sError {
     #[error("cannot load the API server credentials: {0}")]
     Credentials(String),
     /// The configured API server URL is malformed.
-    #[error("{0:?} is not a valid API server URL: set cluster.k8s.apiserver to https://host:port")]
+    #[error("{0:?} is not a valid API server URL: set {API_SERVER} to https://host:port")]
     Url(String),
     /// The account lacks permission.
     #[error(
@@ -43,12 +48,12 @@ pub(super) enum K8sError {
     Unauthorized(String),
     /// The server has no EndpointSlice API.
     #[error(
-        "the server does not serve EndpointSlices (discovery.k8s.io/v1, Kubernetes 1.21 or later): check cluster.k8s.apiserver (cause: {0})"
+        "the server does not serve EndpointSlices (discovery.k8s.io/v1, Kubernetes 1.21 or later): check {API_SERVER} (cause: {0})"
     )]
     NoApi(String),
     /// The server's certificate is not signed by the trusted CA.
     #[error(
-        "cannot verify the API server's certificate ({0}): check the CA in the kubeconfig, or cluster.k8s.apiserver"
+        "cannot verify the API server's certificate ({0}): check the CA in the kubeconfig, or {API_SERVER}"
     )]
     Authority(String),
     /// The server cannot be reached.
@@ -67,7 +72,8 @@ pub(super) enum K8sError {
     ProxyUrl(&'static str),
     /// There are pods, but the configured address type gives none of them a node name.
     #[error(
-        "the Service has {pods} pods, but none has a hostname to derive a node name from: use a StatefulSet whose serviceName is this Service, or set cluster.k8s.address_type to \"ip\""
+        "the Service has {pods} pods, but none has a hostname to derive a node name from: use a StatefulSet whose serviceName is this Service, or set {ADDRESS_TYPE} to {}",
+        either("\"ip\"", "AddressType::Ip")
     )]
     Nameless { pods: usize },
     /// Any other error status.

@@ -4,10 +4,14 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use convoke_core::setting_names::Setting;
 use thiserror::Error;
 
 use super::iface::{Iface, IfaceError};
 use super::options::McastOptionsError;
+
+const IFACE: Setting = Setting("cluster.mcast.iface");
+const PORTS: Setting = Setting("cluster.mcast.ports");
 
 /// Why the node cannot query or listen on the multicast group.
 #[derive(Clone, Debug, Error)]
@@ -16,11 +20,11 @@ pub enum McastError {
     #[error(transparent)]
     Options(#[from] McastOptionsError),
     /// The network interface cannot be used.
-    #[error("{0} (cluster.mcast.iface)")]
+    #[error("{0} ({IFACE})")]
     Iface(#[from] IfaceError),
     /// Other programs are using all of the configured ports.
     #[error(
-        "cannot listen on {group}: the ports {ports:?} are in use by other programs; add a free port to cluster.mcast.ports on all nodes"
+        "cannot listen on {group}: the ports {ports:?} are in use by other programs; add a free port to {PORTS} on all nodes"
     )]
     PortsTaken {
         /// The multicast group.
@@ -30,7 +34,7 @@ pub enum McastError {
     },
     /// Joining the multicast group failed.
     #[error(
-        "cannot join the multicast group {group} on the network interface {iface} ({cause}): check cluster.mcast.iface"
+        "cannot join the multicast group {group} on the network interface {iface} ({cause}): check {IFACE}"
     )]
     Join {
         /// The multicast group.
@@ -42,7 +46,7 @@ pub enum McastError {
     },
     /// Sending a query failed.
     #[error(
-        "cannot send a query to {to} on the network interface {iface} ({cause}): check cluster.mcast.iface and the host's routes"
+        "cannot send a query to {to} on the network interface {iface} ({cause}): check {IFACE} and the host's routes"
     )]
     Send {
         /// The destination group and port.

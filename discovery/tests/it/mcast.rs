@@ -255,7 +255,7 @@ async fn an_interface_that_is_not_there_is_named_and_tried_again() {
     for outcome in [lost.register().await, lost.discover().await.map(drop)] {
         let error = outcome.unwrap_err().to_string();
         assert!(
-            error.contains("no-such") && error.contains("cluster.mcast.iface"),
+            error.contains("no-such") && error.contains("McastOptions::iface"),
             "{error}"
         );
     }
@@ -265,7 +265,7 @@ async fn an_interface_that_is_not_there_is_named_and_tried_again() {
     for outcome in [lost.register().await, lost.discover().await.map(drop)] {
         let error = outcome.unwrap_err().to_string();
         assert!(
-            error.contains("192.0.2.1") && error.contains("cluster.mcast.iface"),
+            error.contains("192.0.2.1") && error.contains("McastOptions::iface"),
             "{error}"
         );
     }

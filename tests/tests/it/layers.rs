@@ -14,7 +14,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["excerpt", "filesystem", "ports", "setting_names", "warning"],
+            &["excerpt", "filesystem", "ports", "warning"],
             &[
                 "runtime",
                 "network",
@@ -47,6 +47,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "core",
         &[
+            &["setting_names"],
             &["config", "dial_policy", "limit", "name", "stats", "time"],
             &["hazard", "id_map", "member", "overload", "uncertainty"],
             &["case", "message", "services"],

@@ -6,6 +6,11 @@ use convoke_core::NodeName;
 use thiserror::Error;
 
 use super::Interface;
+use crate::setting_names::Setting;
+
+const ADVERTISE: Setting = Setting("node.advertise");
+const INTERFACE: Setting = Setting("node.interface");
+const LISTEN: Setting = Setting("node.listen");
 
 /// Why no address could be chosen.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -13,7 +18,7 @@ use super::Interface;
 pub enum AddressError {
     /// The host in the node name does not resolve.
     #[error(
-        "cannot resolve the host of {name} ({cause}): add it to DNS or /etc/hosts, or set node.interface, node.listen or node.advertise"
+        "cannot resolve the host of {name} ({cause}): add it to DNS or /etc/hosts, or set {INTERFACE}, {LISTEN} or {ADVERTISE}"
     )]
     Unresolved {
         /// The node name.
@@ -23,7 +28,7 @@ pub enum AddressError {
     },
     /// The host in the node name resolves only to other machines.
     #[error(
-        "{host} resolves to {address}, which is not an address of this machine: correct the record, or set node.interface. Behind NAT, set node.listen"
+        "{host} resolves to {address}, which is not an address of this machine: correct the record, or set {INTERFACE}. Behind NAT, set {LISTEN}"
     )]
     NotAssigned {
         /// The host name.
@@ -33,7 +38,7 @@ pub enum AddressError {
     },
     /// The socket cannot receive packets in the family of the address to advertise.
     #[error(
-        "cannot advertise {advertise} while listening on {listen}, which is in the other address family: unset node.listen, or set it to \"::\" for both families"
+        "cannot advertise {advertise} while listening on {listen}, which is in the other address family: unset {LISTEN}, or set it to \"::\" for both families"
     )]
     Family {
         /// The bind address.
@@ -42,9 +47,7 @@ pub enum AddressError {
         advertise: IpAddr,
     },
     /// The selected interface has no usable address.
-    #[error(
-        "node.interface \"{interface}\" matches no usable address; this machine has {available}"
-    )]
+    #[error("{INTERFACE} \"{interface}\" matches no usable address; this machine has {available}")]
     NoMatch {
         /// The selection.
         interface: Interface,
@@ -53,7 +56,7 @@ pub enum AddressError {
     },
     /// The name resolves to loopback, and several interfaces could be advertised instead.
     #[error(
-        "{host} resolves to the loopback address {address}, and no default route selects one of {available}: correct /etc/hosts, or set node.interface or node.advertise"
+        "{host} resolves to the loopback address {address}, and no default route selects one of {available}: correct /etc/hosts, or set {INTERFACE} or {ADVERTISE}"
     )]
     Ambiguous {
         /// The host name.

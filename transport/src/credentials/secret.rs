@@ -21,7 +21,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::setting_names::Setting;
+use crate::setting_names::either;
 
 pub use keyring::{Keyring, KeyringError, SECRETS_MAX};
 pub(crate) use keys::DerivedKeys;
@@ -72,7 +72,7 @@ pub enum SecretError {
         path: PathBuf,
     },
     /// The file cannot be read or created.
-    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions, or set {}", path.display(), Setting("security.secret_file"))]
+    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions{}", path.display(), either(", or set security.secret_file", ""))]
     Io {
         /// The operation that failed: `read` or `create`.
         action: &'static str,

@@ -238,7 +238,7 @@ impl Diagnoser<'_> {
             }
             Refused::Certificate(rejection) => {
                 findings.good(Check::Tls, "the peer is a Convoke node and responds over QUIC");
-                let found = words.strip_suffix(rejection.fix()).unwrap_or(&words);
+                let found = words.strip_suffix(&rejection.fix()).unwrap_or(&words);
                 findings.bad(Check::Secret, found.trim_end_matches([':', ' ']), rejection.fix());
             }
             Refused::Clock => findings.bad(Check::Tls, words, "the peer runs an older release whose certificate depends on its clock: correct that clock and restart the peer, or upgrade it"),

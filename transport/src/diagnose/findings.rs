@@ -6,6 +6,7 @@ use convoke_core::NodeName;
 
 use super::{Check, Outcome};
 use crate::quic::hello::RpcHello;
+use crate::setting_names::renamed;
 
 /// The results so far, with what the checks have learned about the peer.
 #[derive(Default)]
@@ -54,7 +55,7 @@ impl Findings {
 
     /// Records a failure, which replaces an earlier outcome of the check.
     pub(super) fn bad(&mut self, check: Check, found: impl Into<String>, fix: impl Into<String>) {
-        let (found, fix) = (found.into(), fix.into());
+        let (found, fix) = (renamed(&found.into()), renamed(&fix.into()));
         self.steps.retain(|(other, _)| *other != check);
         self.steps.push((check, Outcome::Bad { found, fix }));
     }

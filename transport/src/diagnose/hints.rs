@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::crash_hints::connect;
 use crate::runtime::timeout::within;
+use crate::setting_names::Setting;
 
 /// Long enough for one retransmission of the SYN.
 const TIMEOUT: Duration = Duration::from_millis(1200);
@@ -22,6 +23,7 @@ pub(super) async fn describe(is_enabled: bool, local: IpAddr, to: SocketAddr) ->
     };
     format!(
         "no crash hints from TCP port {port} ({cause}), so detecting its crash takes longer: \
-         allow that port, and check the peer's log, detector.crash_hints and version (0.1.2 or later)"
+         allow that port, and check the peer's log, {} and version (0.1.2 or later)",
+        Setting("detector.crash_hints")
     )
 }

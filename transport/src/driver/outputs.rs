@@ -10,6 +10,7 @@ use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
 use crate::quic::input::Input;
 use crate::quic::link::Close;
+use crate::setting_names::either;
 
 /// How long connections to a departed member stay open for packets in transit.
 const LINGER_MIN: Duration = Duration::from_millis(500);
@@ -174,7 +175,7 @@ impl Driver {
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
-                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, run `convoke cluster join` on it");
+                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {} on it", either("run `convoke cluster join`", "call Node::join"));
             }
             Signal::NameConflict { winner } => {
                 tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node has left its cluster. Stop or rename it");

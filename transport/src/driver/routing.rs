@@ -12,6 +12,7 @@ use super::Driver;
 use crate::quic::address_of;
 use crate::quic::attempt::DialError;
 use crate::quic::link::Link;
+use crate::setting_names::Setting;
 
 impl Driver {
     pub(super) fn transmit(&mut self, now: Instant, to: Target, class: Class, bytes: Vec<u8>) {
@@ -146,8 +147,10 @@ impl Driver {
         {
             self.shared.log_limited(contact.address, || {
                 format!(
-                    "does not reach {}, so a connection to {} is used: correct that node's node.advertise",
-                    actual.name, actual.address
+                    "does not reach {}, so a connection to {} is used: correct that node's {}",
+                    actual.name,
+                    actual.address,
+                    Setting("node.advertise")
                 )
             });
         }

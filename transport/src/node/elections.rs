@@ -15,7 +15,6 @@ use crate::elections::{
 };
 use crate::health::Health;
 use crate::quic::input::Input;
-use crate::setting_names::uses_agent_keys;
 
 /// How long a non-voter keeps polling a voter after the application last asked for the leaders.
 const OBSERVE_TIME: Duration = Duration::from_secs(30);
@@ -79,10 +78,6 @@ impl Node {
         match (reason, self.view().quorum_status().awaited()) {
             (WaitReason::HeldBy(_) | WaitReason::Claiming, _) => None,
             (WaitReason::NoQuorum, Some(awaited)) => Some(format!("no quorum: {awaited}")),
-            (WaitReason::Alone, _) if !uses_agent_keys() => Some(
-                "this node is not in a cluster: join one, or start a new node with Bootstrap::Expect(1)"
-                    .to_owned(),
-            ),
             _ => Some(reason.to_string()),
         }
     }

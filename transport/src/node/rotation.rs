@@ -26,6 +26,7 @@ use crate::identity::fingerprint;
 use crate::rpc::{Answer, running_digest};
 use crate::secret::Secret;
 use crate::security::{CredentialStatus, Mode, Obstacle, Progress, Rotated, RotationError, Stage};
+use crate::setting_names::either;
 use crate::view::{MemberView, View};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
@@ -94,9 +95,10 @@ impl Node {
         }
         // Without quorum, as just after a restart, the member list may be far from complete.
         if !force && !self.view().quorum() {
-            return refused(
-                "this node has no quorum, so it may not know all members: see `convoke cluster status`",
-            );
+            return refused(&format!(
+                "this node has no quorum, so it may not know all members: see {}",
+                either("`convoke cluster status`", "View::quorum_status")
+            ));
         }
         let rotation = Rotation {
             node: self,
@@ -367,11 +369,15 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
     }
 }
 
+fn removal() -> &'static str {
+    either("`convoke cluster force-leave`", "Node::remove_member")
+}
+
 /// Failed and left members, and voters that this node has not met.
 fn listed_absent(view: &View) -> Vec<Obstacle> {
     let stopped = view.members().filter(|it| !it.state.is_running());
     let names = stopped.map(|it| &it.name).chain(unmet_voters(view));
-    let reason = "is not running: start it, or remove it with `convoke cluster force-leave`";
+    let reason = &format!("is not running: start it, or remove it with {}", removal());
     names.map(|name| obstacle(name, reason)).collect()
 }
 
@@ -379,7 +385,10 @@ fn unlisted_absent(view: &View, absent: &Absentees) -> Vec<Obstacle> {
     let unmet: BTreeSet<_> = unmet_voters(view).collect();
     let names = absent.iter().map(|it| &it.name);
     let names = names.filter(|name| view.member(name).is_none() && !unmet.contains(name));
-    let reason = "is no longer listed but may come back: copy the secret file to it, or remove it with `convoke cluster force-leave`";
+    let reason = &format!(
+        "is no longer listed but may come back: copy the secret file to it, or remove it with {}",
+        removal()
+    );
     let reaped = |name| Obstacle {
         reaped: true,
         ..obstacle(name, reason)

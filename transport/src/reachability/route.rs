@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use thiserror::Error;
 
 use crate::address::{Interfaces, serves_family};
+use crate::setting_names::renamed;
 
 /// A QUIC handshake packet of 1,200 bytes with its UDP and IPv4 headers. QUIC forbids fragmentation
 /// (RFC 9000 §14). The MTU of every IPv6 link is large enough.
@@ -39,8 +40,8 @@ impl RouteProblem {
     }
 
     /// What the operator should do.
-    pub(crate) fn fix(self) -> &'static str {
-        match self {
+    pub(crate) fn fix(self) -> String {
+        renamed(&match self {
             Self::Family(_) => {
                 "use one address family for all nodes, or set node.listen to [::]:PORT for both"
             }
@@ -51,7 +52,7 @@ impl RouteProblem {
                 "restart this node with a current or wildcard address in node.listen"
             }
             Self::Mtu(_) => "raise the MTU of the interface or tunnel to at least 1280",
-        }
+        })
     }
 }
 

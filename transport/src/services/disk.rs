@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use super::error::ServiceError;
 use crate::error::StoreError;
 use crate::quic::node_state::Shared;
+use crate::setting_names::Setting;
 use crate::storage::health::DataFile;
 use crate::storage::kv_backup::BACKUPS_MAX;
 use crate::storage::kv_log::KvLog;
@@ -154,7 +155,8 @@ impl Flush {
             Ok(Ok(outcome)) => outcome.failure.clone(),
             Ok(Err(_)) => return Err(ServiceError::Stopped),
             Err(_) => Some(format!(
-                "the disk did not respond within {FLUSH_TIMEOUT:?}: check the disk that holds node.data_dir"
+                "the disk did not respond within {FLUSH_TIMEOUT:?}: check the disk that holds {}",
+                Setting("node.data_dir")
             )),
         };
         failure.map_or(Ok(()), |reason| Err(ServiceError::NotDurable(reason)))

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
+use crate::setting_names::either;
 use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode};
 use crate::storage::health::DataFile;
 use crate::storage::{damaged, whole_file};
@@ -98,8 +99,10 @@ impl Store {
             Found::State(remembered) => *remembered,
             Found::Nothing => return Ok((store, None)),
             Found::Damaged { bytes, cause } => {
-                let then = "the node starts without its cluster, as after a lost disk. Unless \
-                            discovery finds the cluster, run `convoke cluster join`";
+                let then = &format!(
+                    "the node starts without its cluster, as after a lost disk. Unless discovery finds the cluster, {}",
+                    either("run `convoke cluster join`", "call Node::join")
+                );
                 store.warning = Some(damaged::set_aside(dir, FILE, &bytes, &cause, then)?);
                 return Ok((store, None));
             }

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 use crate::events::{Notice, Notices, Subscriptions};
 use crate::network::Network;
 use crate::runtime::clock::Clock;
+use crate::setting_names::Setting;
 use crate::stats::{EventCounts, NodeStats};
 use crate::view::members::Members;
 use crate::view::{Down, MemberView, Partition, View};
@@ -332,7 +333,7 @@ fn log(node: &NodeName, event: &Event) {
             info!(%node, ?lasted, sides, "partition healed");
         }
         Event::Downed(downed) => {
-            error!(%node, policy = ?downed.policy, present = downed.present, all = downed.all, "this node is down: cluster.split_brain downed its side of the partition. It should not serve traffic until the partition heals");
+            error!(%node, policy = ?downed.policy, present = downed.present, all = downed.all, "this node is down: {} downed its side of the partition. It should not serve traffic until the partition heals", Setting("cluster.split_brain"));
         }
         Event::Restored => info!(%node, "this node is up again and can serve traffic"),
         Event::QuorumLost => warn!(%node, "quorum lost"),

@@ -109,7 +109,7 @@ async fn a_seed_has_a_failure_reason_until_it_is_joined() {
     let silent = socket(&cluster[1]);
     for (address, words) in [
         (stranger.gossip_address(), "secret"),
-        (other.gossip_address(), "cluster.name"),
+        (other.gossip_address(), "Options::cluster_name"),
         (silent.local_addr().unwrap(), "did not respond"),
     ] {
         node.propose(&Peer::Address(address)).await.unwrap();

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{ELECTIONS_MAX, ElectionName, LEASE_MAX, LEASE_MIN, TOKEN_FLOOR_MAX};
 use crate::name::NodeName;
+use crate::setting_names::either;
 use crate::time::Instant;
 
 /// The elections that a node knows of or takes part in.
@@ -101,7 +102,13 @@ pub enum ElectionError {
     #[error("this node already campaigns in that election")]
     Duplicate,
     /// Quorum does not follow the majority rule, or the engine was created without voting.
-    #[error("elections need the majority rule: set cluster.quorum = \"majority\" on all nodes")]
+    #[error(
+        "elections need the majority rule: set {} on all nodes",
+        either(
+            "cluster.quorum = \"majority\"",
+            "EngineConfig::quorum to QuorumRule::Majority"
+        )
+    )]
     QuorumRule,
     /// The node has no data directory, so it would forget the tokens that it consented to.
     #[error("elections need a data directory on every node, and this node has none")]
@@ -148,8 +155,10 @@ impl fmt::Display for WaitReason {
             Self::HeldBy(holder) => write!(f, "{holder} leads"),
             Self::Claiming => f.write_str("the voters are deciding on a claim"),
             Self::NoQuorum => f.write_str("this node has no quorum, or reaches no voter"),
-            Self::Alone => f.write_str(
-                "this node is not in a cluster: join one, or start a new node with cluster.expect = 1",
+            Self::Alone => write!(
+                f,
+                "this node is not in a cluster: join one, or start a new node with {}",
+                either("cluster.expect = 1", "Bootstrap::Expect(1)")
             ),
             Self::Leaving => f.write_str("this node is leaving its cluster"),
             Self::OldMember(member) => write!(

@@ -15,6 +15,7 @@ use webpki::{BorrowedCertRevocationList, CertRevocationList};
 use super::pem::PemFile;
 use super::x509::{Certificate, Name, Signed};
 use crate::security::{Concern, ConcernKind, CredentialError};
+use crate::setting_names::renamed;
 
 #[derive(Debug)]
 pub(super) struct Crl {
@@ -97,7 +98,7 @@ impl Crl {
 
     fn concern(&self, kind: ConcernKind, problem: &str) -> Concern {
         let (path, line) = (self.path.display(), self.line);
-        let message = format!("the CRL at line {line} of {path} {problem}");
+        let message = format!("the CRL at line {line} of {path} {}", renamed(&problem));
         Concern { kind, message }
     }
 }

@@ -18,6 +18,7 @@ use crate::secret::DerivedKeys;
 use crate::security::{
     CertificateStatus, Concern, ConcernKind, CredentialError, NameBinding, PkiFiles,
 };
+use crate::setting_names::Setting;
 
 /// The longest chain that webpki verifies, without its CA.
 const CHAIN_MAX: usize = 8;
@@ -221,8 +222,9 @@ impl<'a> Used<'a> {
             Kind::Crl => Concern {
                 kind: ConcernKind::IneffectiveCrl,
                 message: format!(
-                    "the CRL at line {} of {path} is not applied: move it to the file that security.crl names",
-                    block.line
+                    "the CRL at line {} of {path} is not applied: move it to the file that {} names",
+                    block.line,
+                    Setting("security.crl")
                 ),
             },
             _ => Concern {

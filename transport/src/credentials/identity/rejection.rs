@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use rustls::{CertificateError, OtherError};
 
+use crate::setting_names::renamed;
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rejection {
     OtherSecret,
@@ -117,8 +119,8 @@ impl Rejection {
         TABLE[self as usize].2
     }
 
-    pub(crate) fn fix(self) -> &'static str {
-        TABLE[self as usize].3
+    pub(crate) fn fix(self) -> String {
+        renamed(&TABLE[self as usize].3)
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn assert_shut_out(node: &Node) {
     assert!(!is_ready(node), "{node:?} is ready");
     assert_eq!(view.uncertainty(), Some(Uncertainty::NotReached));
     let reason = view.quorum_status().awaited().unwrap().to_string();
-    assert!(reason.contains("convoke cluster join"), "{reason}");
+    assert!(reason.contains("call Node::join"), "{reason}");
 }
 
 /// Removes the node of host 2 while the host is off, and starts it again.

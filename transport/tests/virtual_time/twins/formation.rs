@@ -107,7 +107,7 @@ async fn nodes_that_may_only_join_wait_through_a_complete_partition() {
     let explains = |_, view: &View| {
         let reason = view.quorum_status().reason();
         reason.is_some_and(|it| {
-            *it == NoQuorum::JoinOnly && it.to_string().contains("cluster.founder")
+            *it == NoQuorum::JoinOnly && it.to_string().contains("Options::bootstrap")
         })
     };
     testbed.wait(secs(1), 3..5, explains).await;
