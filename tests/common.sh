@@ -86,12 +86,15 @@ can_run() {
     done
 }
 
-# step NAME COMMAND...: runs and times the command; a failure ends the run.
+# step NAME COMMAND...: runs and times the command. A failure ends the run, unless `keeps_going` is set.
 step() {
     local name=$1 began=$SECONDS
     shift
     echo "== $name"
-    "$@" 2>&1 | tee "$scratch/log" || die "FAILED: $name, after $((SECONDS - began)) s"
+    if ! "$@" 2>&1 | tee "$scratch/log"; then
+        [ -n "${keeps_going:-}" ] || die "FAILED: $name, after $((SECONDS - began)) s"
+        echo "$name" >>"$scratch/failed"
+    fi
     echo "$name: $((SECONDS - began)) s" >>"$scratch/steps"
     sed -nE '/ 0 passed;/d; s/^ *(test result:|Summary)/  \1/p' "$scratch/log" >>"$scratch/steps"
 }
@@ -102,9 +105,10 @@ step_with() { ! can_run "$2" "$1" || step "${@:2}"; }
 # finish MODE
 finish() {
     local list outcome="all passed"
-    for list in figures steps skipped; do
+    for list in figures steps skipped failed; do
         [ ! -s "$scratch/$list" ] || { echo "== $list"; sed 's/^/  /' "$scratch/$list"; }
     done
+    [ ! -s "$scratch/failed" ] || die "FAILED ($1), $SECONDS s"
     [ ! -s "$scratch/skipped" ] || outcome="passed, apart from what was skipped"
     echo "$script: $outcome ($1), $SECONDS s"
 }
