@@ -78,10 +78,16 @@ impl DiskHealth {
         }
     }
 
-    /// What is wrong with the first file that has a problem, and the fix.
+    /// What is wrong with the first file that has a problem, and the fix. Other such files are named.
     pub(crate) fn problem(&self) -> Option<String> {
-        let problem = |file| self.problem_of(file);
-        DataFile::ALL.into_iter().find_map(problem)
+        let problem = |file: DataFile| Some((file.name(), self.problem_of(file)?));
+        let mut problems = DataFile::ALL.into_iter().filter_map(problem);
+        let (_, first) = problems.next()?;
+        let others = Vec::from_iter(problems.map(|(name, _)| name));
+        Some(match others.is_empty() {
+            true => first,
+            false => format!("{first}. Also not written: {}", others.join(", ")),
+        })
     }
 
     pub(crate) fn problem_of(&self, file: DataFile) -> Option<String> {
@@ -158,5 +164,16 @@ mod tests {
         assert!(health.problem().unwrap().contains("kv.log"));
         retry.end(&Ok(()));
         assert_eq!(health.problem(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn every_file_with_a_problem_is_named() {
+        let (health, tasks) = (DiskHealth::default(), Tasks::new());
+        let _writes = DataFile::ALL.map(|file| health.begin(&tasks, file));
+        advance(OVERDUE_AFTER).await;
+        let problem = health.problem().unwrap();
+        for file in DataFile::ALL {
+            assert_eq!(problem.matches(file.name()).count(), 1, "{problem}");
+        }
     }
 }

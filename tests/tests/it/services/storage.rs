@@ -37,8 +37,6 @@ fn each_file_shows_the_problem_until_it_ends(spoil: fn(&Disk)) {
     let (fleet, disk) = (Fleet::new(), Disk::new());
     let node = fleet.launch(1).on_disk(&disk).start();
     let peer = fleet.name(2);
-    // state.json comes last: the status names only one file, and a membership change rewrites
-    // state.json seconds later.
     for (file, write) in [
         ("kv.log", &["kv", "put", "key", "value"][..]),
         ("tags.json", &["tags", "set", "a=1"]),
