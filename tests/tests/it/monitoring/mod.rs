@@ -109,7 +109,8 @@ fn every_alert_is_valid_fires_on_its_condition_and_has_a_runbook_entry() {
         ["check", "rules", "../cli/deploy/monitoring/alerts.yml"],
         ["test", "rules", ALERT_CASES],
     ] {
-        run(Command::new("promtool").args(args).current_dir(PACKAGE)).expect_code(0);
+        let mut promtool = Command::new("promtool");
+        run_within(promtool.args(args).current_dir(PACKAGE), TIMEOUT).expect_code(0);
     }
     let (cases, runbook) = (read(ALERT_CASES), read("../cli/docs/runbook.md"));
     assert_eq!(runbook.matches("\n## ").count(), rules().len());
