@@ -28,6 +28,7 @@ fn the_catalogue_is_in_order_and_has_every_hazard() {
 /// The tests of the dashboard and the alerts read this file.
 #[test]
 fn the_recorded_examples_are_up_to_date() {
+    convoke::setting_names::use_agent_keys();
     let examples = Kind::all().map(cause);
     let all = Vec::from_iter(examples.flat_map(|(status, facts)| list(&status, &facts)));
     let lines = Vec::from_iter(all.iter().map(|it| serde_json::to_string(it).unwrap()));

@@ -189,6 +189,7 @@ fn a_tag_has_one_value() {
 
 #[test]
 fn a_name_beyond_the_port_rule_needs_explicit_addresses() {
+    convoke::setting_names::use_agent_keys();
     let found = problem("[node]\nname = \"n1000@127.0.0.1\"");
     assert!(
         found.starts_with("c.toml:2:8: node.name:") && found.contains("node.listen"),

@@ -296,7 +296,13 @@ fn force_leave_of_the_named_voters_restores_quorum() {
         world.run_for(s(60));
         assert!(with_quorum(&world).is_empty());
         let status = world.nodes[0].engine().quorum_status();
-        assert!(status.reason().unwrap().to_string().contains("force-leave"));
+        assert!(
+            status
+                .reason()
+                .unwrap()
+                .to_string()
+                .contains("Node::remove_member")
+        );
         for name in status.unreachable() {
             world
                 .tell(0, |engine, now| engine.force_leave(now, &name))

@@ -376,7 +376,7 @@ async fn several_pages_are_listed_and_an_oversized_listing_is_an_error() {
         .await
         .expect_err("the listing exceeds the size limit")
         .to_string();
-    expect_words(&error, &["convokecl/fleet/nodes/", "cluster.etcd.prefix"]);
+    expect_words(&error, &["convokecl/fleet/nodes/", "EtcdOptions::prefix"]);
     register(&one).await;
 }
 
@@ -407,10 +407,7 @@ async fn over_tls_both_sides_authenticate() {
     let stranger = Authority::new();
     expect_complaint(
         secured(&etcd, &stranger, Some(&tls.client)),
-        &[
-            "not signed by a CA in cluster.etcd.ssl.cacertfile",
-            &etcd.urls()[0],
-        ],
+        &["not signed by a CA in TlsFiles::ca", &etcd.urls()[0]],
     )
     .await;
     expect_complaint(
@@ -418,7 +415,7 @@ async fn over_tls_both_sides_authenticate() {
         &[
             "rejected the client certificate",
             "none is configured",
-            "cluster.etcd.ssl.certfile",
+            "ClientFiles::certificate",
         ],
     )
     .await;
@@ -493,7 +490,7 @@ async fn a_tls_mismatch_with_the_server_is_diagnosed() {
         &["did not complete the TLS handshake", "http://"],
     )
     .await;
-    expect_complaint(options(&urls), &["cluster.etcd.ssl.cacertfile"]).await;
+    expect_complaint(options(&urls), &["TlsFiles::ca"]).await;
 }
 
 fn with_user(etcd: &Etcd, user: &str, password: &str) -> EtcdOptions {
@@ -526,7 +523,7 @@ async fn users_authenticate_by_password_and_are_limited_by_their_role() {
         with_user(&etcd, "convoke", "wrong"),
         &[
             "authentication failed for user \"convoke\"",
-            "cluster.etcd.password",
+            "Credentials::password",
         ],
     )
     .await;
@@ -537,7 +534,7 @@ async fn users_authenticate_by_password_and_are_limited_by_their_role() {
     .await;
     expect_complaint(
         options(&etcd.urls()),
-        &["requires authentication", "cluster.etcd.username"],
+        &["requires authentication", "Credentials::user"],
     )
     .await;
     let elsewhere = EtcdOptions {

@@ -63,7 +63,7 @@ fn pods_without_hostnames_are_reported_and_still_watched(api: &Kubernetes) {
         ..options(api.kubeconfig(), "nameless")
     };
     let watch = discover(options, NEVER);
-    expect_error(&watch, &["serviceName", "cluster.k8s.address_type"]);
+    expect_error(&watch, &["serviceName", "K8sOptions::address_type"]);
     api.set_slices("nameless", &[vec![nameless, pod(2)]]);
     expect_seeds(&watch, &["app@pod-2"]);
 }
