@@ -127,6 +127,11 @@ fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
         world.run_for(s(3));
         world.kill(2);
         assert!(run_until(&mut world, s(3), is_known(2)), "seed {seed}");
+        // By then its host has answered, so its observers are patient.
+        world.pause(3);
+        world.run_for(s(9));
+        world.kill(3);
+        assert!(run_until(&mut world, s(3), is_known(3)), "seed {seed}");
     }
 }
 

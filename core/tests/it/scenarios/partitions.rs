@@ -107,11 +107,13 @@ fn a_short_stall_while_halves_merge_fails_nobody_on_its_own_side() {
     }
 }
 
-/// That order of refutations is rare, so this replays a seed that has it.
+/// That order of refutations is rare, so this replays seeds that have it.
 #[test]
 fn a_merge_is_noticed_if_a_short_suspicion_is_refuted_before_a_long_one() {
-    let (world, rng) = seeded::replay(2_000_022, Config::lan());
-    assert_eq!(stall_during_merge(world, rng, 5500), None);
+    for seed in [324, 1031, 2_000_022] {
+        let (world, rng) = seeded::replay(seed, Config::lan());
+        assert_eq!(stall_during_merge(world, rng, 5500), None, "seed {seed}");
+    }
 }
 
 /// The first `part` members cannot reach the next `part`. All others reach both groups.

@@ -10,11 +10,19 @@ use super::{World, ms, reset_packet_counters, s, seeded, settled, sum};
 
 /// All of `size` nodes on two cores join node 0 at once. Also returns the time to converge.
 fn join_storm(seed: u64, size: usize) -> (World, Option<Duration>) {
+    joins_apart(seed, size, Duration::ZERO)
+}
+
+/// The same with a `gap` after each join. The time counts from the last one.
+fn joins_apart(seed: u64, size: usize, gap: Duration) -> (World, Option<Duration>) {
     let mut world = seeded::new(seed);
     world.machine = Machine::CROWDED;
     world.add_many(size);
     for joiner in 1..size {
         world.send_join(joiner, 0);
+        if !gap.is_zero() {
+            world.run_for(gap);
+        }
     }
     let took = world.run_until(s(60), World::is_converged);
     (world, took)
@@ -32,12 +40,15 @@ fn handshakes(world: &World) -> u64 {
 
 #[test]
 fn a_join_storm_on_two_cores_converges_with_few_handshakes() {
-    let each = limit("handshakes per node", 3.6, With(2.95), Without(4.2));
-    assert_means(4, [each], |seed| {
+    let at_once = limit("handshakes per node", 3.6, With(2.95), Without(3.09));
+    let in_turn = limit("with joins 3 ms apart", 3.6, With(2.97), Without(7.09));
+    assert_means(4, [at_once, in_turn], |seed| {
         let (size, within) = [(128, ms(1000)), (256, ms(2000))][usize::from(seed == 0)];
-        let (world, took) = join_storm(seed, size);
-        assert!(took.is_some_and(|took| took < within), "{size}: {took:?}");
-        [handshakes(&world) as f64 / size as f64]
+        [ms(0), ms(3)].map(|gap| {
+            let (world, took) = joins_apart(seed, size, gap);
+            assert!(took.is_some_and(|took| took < within), "{size}: {took:?}");
+            handshakes(&world) as f64 / size as f64
+        })
     });
 }
 

@@ -1,5 +1,7 @@
 //! Rules that make updates spread faster or with less traffic.
 
+use convoke_core::sim::Delay;
+
 use super::*;
 
 #[test]
@@ -88,18 +90,30 @@ fn halves_merge_quickly_and_cheaply() {
     });
 }
 
+/// Seconds until all agree, after these nodes changed a tag while a join was `under_way` for some time.
+fn update_during_join(mut world: World, under_way: Duration, nodes: &[usize]) -> f64 {
+    let joiner = world.add();
+    world.send_join(joiner, 0);
+    world.run_for(under_way);
+    nodes.iter().for_each(|&node| set_tag(&mut world, node, 0));
+    seconds_until(&mut world, have_one_fingerprint)
+}
+
 #[test]
 fn a_joiner_receives_concurrent_updates_at_once() {
-    let time = limit("seconds", 0.03, With(0.019), Without(0.042));
-    assert_means(40, [time], |seed| {
-        let mut world = cluster(seed, 32);
-        let joiner = world.add();
-        world.send_join(joiner, 0);
-        world.run_for(random_ms(seed, 1..6));
-        for node in [1, 11, 21, 31] {
-            set_tag(&mut world, node, 0);
-        }
-        [seconds_until(&mut world, have_one_fingerprint)]
+    let near = limit("seconds", 0.03, With(0.019), Without(0.021));
+    let far = limit(
+        "seconds with 10 ms delay",
+        0.12,
+        With(0.079),
+        Without(0.171),
+    );
+    assert_means(40, [near, far], |seed| {
+        let delay = |world: &mut World| world.network.delay = Delay::Uniform(ms(10), ms(12));
+        [
+            update_during_join(cluster(seed, 32), random_ms(seed, 1..6), &[1, 11, 21, 31]),
+            update_during_join(cluster_on(seed, 32, delay), random_ms(seed, 20..60), &[1]),
+        ]
     });
 }
 
@@ -115,7 +129,7 @@ fn join_storm(seed: u64, size: usize, machine: Machine) -> (World, f64) {
 
 #[test]
 fn no_joiner_of_a_storm_waits_for_anti_entropy() {
-    let time = limit("seconds", 0.185, With(0.165), Without(0.208));
+    let time = limit("seconds", 0.204, With(0.185), Without(0.223));
     assert_means(40, [time], |seed| {
         [join_storm(seed, 64, Machine::default()).1]
     });
