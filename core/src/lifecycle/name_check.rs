@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::Applicant;
 use crate::context::{Context, Purpose, Timer};
-use crate::message::{Contact, Message, Ping, Refusal};
+use crate::message::{Contact, Intent, Message, Ping, Refusal};
 use crate::name::NodeId;
 use crate::output::{Class, Target};
 
@@ -27,10 +27,22 @@ impl NameChecks {
             cx.stats.over_limit += 1;
             return;
         }
-        self.0.insert(id, (applicant, holder));
+        // A returning node repeats its request. That must neither postpone the result, nor displace an
+        // explicit request, which is sent only once.
+        let earlier = self.0.remove(&id).filter(|(earlier, address)| {
+            *address == holder
+                && earlier.request.profile.instance == applicant.request.profile.instance
+        });
+        match earlier {
+            Some(_) => cx.timers.set_by(Timer::NameCheck(id), cx.now + TIMEOUT),
+            None => cx.timers.set(Timer::NameCheck(id), cx.now + TIMEOUT),
+        }
+        let is_explicit = |it: &Applicant| it.request.intent == Intent::Explicit;
+        let earlier = earlier.map(|(earlier, _)| earlier);
+        let kept = earlier.filter(|it| is_explicit(it) && !is_explicit(&applicant));
+        self.0.insert(id, (kept.unwrap_or(applicant), holder));
         let ping = Message::Ping(Ping::new(cx.request(id, Purpose::NameCheck), None));
         cx.transmit(Target::Address(holder), Class::Reliable, [ping]);
-        cx.timers.set(Timer::NameCheck(id), cx.now + TIMEOUT);
     }
 
     /// Refuses the applicant if the ack comes from the holder's address.

@@ -144,6 +144,27 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
 }
 
 #[test]
+fn a_repeated_request_neither_postpones_a_name_check_nor_displaces_an_explicit_join() {
+    let (mut node, mut lifecycle) = (Fixture::new(2), idle());
+    let mut ends = Vec::new();
+    for intent in [Intent::Return, Intent::Explicit, Intent::Return] {
+        let mut request = JoinRequest {
+            intent,
+            ..request(1)
+        };
+        let moved = std::sync::Arc::make_mut(&mut request.profile);
+        (moved.instance, moved.address) = (Instance::new(2, 2), contact(9).address);
+        let cx = &mut node.cx();
+        lifecycle.on_join_request(cx, &mut formation(), &contact(1), request, false);
+        ends.push(cx.timers.at(Timer::NameCheck(id(1))).unwrap());
+        node.now += Duration::from_millis(400);
+    }
+    assert_eq!(ends, [ends[0]; 3]);
+    let applicant = lifecycle.on_name_check_timer(&mut node.cx(), &mut formation(), id(1), false);
+    assert_eq!(applicant.unwrap().request.intent, Intent::Explicit);
+}
+
+#[test]
 fn a_node_that_is_down_admits_only_known_members() {
     let (mut node, mut lifecycle) = (Fixture::new(2), idle());
     let admits = [1, 5].map(|n| {
