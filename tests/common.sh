@@ -88,15 +88,15 @@ can_run() {
 
 # step NAME COMMAND...: runs and times the command. A failure ends the run, unless `keeps_going` is set.
 step() {
-    local name=$1 began=$SECONDS
+    local name=$1 began=$SECONDS log=$scratch/${lane:-}log
     shift
     echo "== $name"
-    if ! "$@" 2>&1 | tee "$scratch/log"; then
+    if ! "$@" 2>&1 | tee "$log"; then
         [ -n "${keeps_going:-}" ] || die "FAILED: $name, after $((SECONDS - began)) s"
         echo "$name" >>"$scratch/failed"
     fi
     echo "$name: $((SECONDS - began)) s" >>"$scratch/steps"
-    sed -nE '/ 0 passed;/d; s/^ *(test result:|Summary)/  \1/p' "$scratch/log" >>"$scratch/steps"
+    sed -nE '/ 0 passed;/d; s/^ *(test result:|Summary)/  \1/p' "$log" >>"$scratch/steps"
 }
 
 # step_with REQUIREMENT,... NAME COMMAND...: a step that is skipped if a requirement is missing.

@@ -3,7 +3,7 @@
 //! Each limit guards a protocol rule. It lies between the mean measured with that rule on and the
 //! mean with it off, and records both. It should be at least three standard errors from each, so that
 //! other seeds do not change the outcome. `tests/without-rule` prints the results and their standard
-//! errors.
+//! errors. A scenario may have further limits, which bound results that the rule hardly changes.
 
 /// The recorded mean with all rules.
 #[derive(Clone, Copy)]
