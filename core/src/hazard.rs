@@ -64,9 +64,12 @@ impl fmt::Display for Hazard {
         match self {
             Self::TwoHistories(peer) => write!(
                 f,
-                "two separately formed clusters have met: this node's and that of {peer}. While both ran, each may have had quorum, leaders and its own keys. Check {} and the work of your leaders, and set {} to prevent a repeat",
-                either("`convoke kv conflicts`", "the conflicts of keys"),
-                Setting("cluster.founder")
+                "two separately formed clusters have met: this node's and that of {peer}. While both ran, each may have had quorum, leaders and its own keys. Check {} and the work of your leaders, and {} to prevent a repeat",
+                either("`convoke kv conflicts`", "Kv::conflicts"),
+                either(
+                    "set cluster.founder",
+                    "use Bootstrap::Founder on one node and Bootstrap::JoinOnly on the others"
+                )
             ),
             Self::ForeignSeed(seed) => write!(
                 f,

@@ -9,7 +9,7 @@ fn messages_name_the_fields_and_methods_of_the_library() {
     let name: NodeName = "n1000@127.0.0.1".parse().unwrap();
     let address = "127.0.0.1:4370".parse().unwrap();
     let cases: [(&dyn ToString, &str); 16] = [
-        (&Hazard::TwoHistories(name.clone()), "Options::bootstrap"),
+        (&Hazard::TwoHistories(name.clone()), "Bootstrap::Founder"),
         (&Hazard::NameInUse(address), "Options::name"),
         (
             &Hazard::RulesDiffer(name.clone()),

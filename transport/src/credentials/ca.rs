@@ -32,6 +32,7 @@ use crate::identity::pem::PemFile;
 use crate::runtime::random;
 use crate::secret::file;
 use crate::security::CredentialError;
+use crate::setting_names::either;
 
 /// Certificates are backdated by this much, for hosts whose clock is behind.
 const BACKDATE: Duration = Duration::from_secs(300);
@@ -65,13 +66,16 @@ pub enum CaError {
     #[error("{} already exists: choose another directory, since a CA is never overwritten", .0.display())]
     Exists(PathBuf),
     /// The directory holds no CA.
-    #[error("there is no CA in {}: create one with `convoke ca init`, or name its directory with --dir", .0.display())]
+    #[error("there is no CA in {}: create one with {}", .0.display(), either("`convoke ca init`, or name its directory with --dir", "Authority::create"))]
     Missing(PathBuf),
     /// The directory holds a CA that this module did not create.
-    #[error("ca.pem and ca.key in {} were not created together by `convoke ca init`: use the tool that made this CA", .0.display())]
+    #[error("ca.pem and ca.key in {} were not created together by {}: use the tool that made this CA", .0.display(), either("`convoke ca init`", "Authority::create"))]
     Foreign(PathBuf),
     /// The CA has expired.
-    #[error("the CA has expired: create a new one with `convoke ca init`")]
+    #[error(
+        "the CA has expired: create a new one with {}",
+        either("`convoke ca init`", "Authority::create")
+    )]
     Expired,
     /// The lifetime is out of range.
     #[error("the lifetime must be between 1 second and 100 years")]

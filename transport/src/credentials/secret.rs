@@ -43,11 +43,15 @@ pub struct Secret(Zeroizing<[u8; SECRET_BYTES]>);
 pub enum SecretError {
     /// The text is not 32 bytes in hexadecimal or base64.
     #[error(
-        "a secret must be 64 hexadecimal digits, or 32 bytes in base64: create one with `convoke secret generate`"
+        "a secret must be 64 hexadecimal digits, or 32 bytes in base64: create one with {}",
+        either("`convoke secret generate`", "Secret::generate")
     )]
     Malformed,
     /// The secret is guessable: it has fewer than 12 distinct bytes, or is an arithmetic sequence.
-    #[error("the secret is too weak: create one with `convoke secret generate`")]
+    #[error(
+        "the secret is too weak: create one with {}",
+        either("`convoke secret generate`", "Secret::generate")
+    )]
     Weak,
     /// The file's content is malformed or weak.
     #[error("invalid secret file {}: {cause}", path.display())]
@@ -66,7 +70,7 @@ pub enum SecretError {
         mode: u32,
     },
     /// The file does not exist.
-    #[error("the secret file {path} does not exist: copy it from another node, or run `convoke secret generate --out {path}`", path = path.display())]
+    #[error("the secret file {} does not exist: copy it from another node, or {}", path.display(), either(format!("run `convoke secret generate --out {}`", path.display()), "call Secret::load_or_create".to_owned()))]
     Missing {
         /// The file.
         path: PathBuf,

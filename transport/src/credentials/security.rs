@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::secret::{Keyring, KeyringError};
-use crate::setting_names::{Setting, renamed};
+use crate::setting_names::{Setting, either, renamed};
 pub use binding::{NameBinding, NameBindingError};
 pub use concern::{Concern, ConcernKind};
 pub use rotation::{Obstacle, Progress, Rotated, RotationError, Stage};
@@ -174,7 +174,7 @@ pub enum CredentialError {
 /// [`Security::force_leave_by`] does not allow this node to remove members.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "{node} may not force-leave members: run the command on a node that matches {} ({})", Setting("security.force_leave_by"), allowed.join(", ")
+    "{node} may not force-leave members: {} on a node that matches {} ({})", either("run the command", "call Node::remove_member"), Setting("security.force_leave_by"), allowed.join(", ")
 )]
 #[non_exhaustive]
 pub struct NotPermitted {

@@ -15,6 +15,7 @@ use crate::network::Network;
 use crate::reachability::port_check::{self, PortState};
 use crate::reachability::reset_probe::ResetProbe;
 use crate::reachability::socket::ProbeSocket;
+use crate::setting_names::Setting;
 
 /// How long to wait for the host to accept or refuse a TCP connection. Either shows that it is up.
 const TCP_TIMEOUT: Duration = Duration::from_millis(1100);
@@ -140,7 +141,7 @@ impl Path {
             ),
             (PortState::Answered, _) => bad(
                 format!("the response from {to} is not QUIC: another program is using UDP port {port}"),
-                format!("find the program with `ss -ulpn 'sport = :{port}'` on that host and stop it, or move the node to another port (node.listen)"),
+                format!("find the program with `ss -ulpn 'sport = :{port}'` on that host and stop it, or move the node to another port ({})", Setting("node.listen")),
             ),
             (PortState::Silent, Host::Own) => bad(
                 format!("{to} is a local address, but the process on UDP port {port} does not respond"),

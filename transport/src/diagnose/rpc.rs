@@ -12,6 +12,7 @@ use super::handshake::{Failed, offer};
 use super::{Check, Outcome};
 use crate::identity::{RPC_ALPN, peer_name};
 use crate::quic::errors;
+use crate::setting_names::Setting;
 
 const CONSEQUENCE: &str = "keys, events, queries and calls need it";
 
@@ -27,7 +28,8 @@ impl Diagnoser<'_> {
             return Some(Outcome::Bad {
                 found: format!("the RPC port at {to} {problem}; {CONSEQUENCE}"),
                 fix: format!(
-                    "open UDP port {port} in both directions in the firewalls on and between both hosts; behind NAT, forward it and set node.rpc_advertise_port on {name}"
+                    "open UDP port {port} in both directions in the firewalls on and between both hosts; behind NAT, forward it and set {} on {name}",
+                    Setting("node.rpc_advertise_port")
                 ),
             });
         }

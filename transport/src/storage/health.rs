@@ -11,6 +11,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::error::StoreError;
 use crate::runtime::tasks::Tasks;
+use crate::setting_names::Setting;
 
 /// How long a write may take before the disk counts as hung. Callers give up after the same time.
 const OVERDUE_AFTER: Duration = Duration::from_secs(5);
@@ -103,9 +104,10 @@ impl Writes {
     fn problem(&self, file: DataFile) -> Option<String> {
         match self.began.map(|began| began.elapsed()) {
             Some(waited) if waited >= OVERDUE_AFTER => Some(format!(
-                "a write to {} has not finished after {} s: check the disk that holds node.data_dir",
+                "a write to {} has not finished after {} s: check the disk that holds {}",
                 file.name(),
-                waited.as_secs()
+                waited.as_secs(),
+                Setting("node.data_dir")
             )),
             _ => self.failure.clone(),
         }
