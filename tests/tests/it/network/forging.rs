@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use convoke_core::dial_policy::port_check;
 use convoke_tests::cluster::{HOSTS, Testbed};
 use convoke_tests::{Launch, rounds, throughout};
 
@@ -9,6 +10,8 @@ use super::loss::fails_nobody;
 
 /// How long a member stays paused once it is suspected: enough for real refusals to fail it.
 const PAUSE: Duration = Duration::from_secs(2);
+
+const UDP_HEADER_BYTES: usize = 8;
 
 /// Zeroes the payload that the refusal quotes. This models an attacker who knows only the addresses.
 const UNREAD: &str = "@th,72,128 set 0";
@@ -54,7 +57,10 @@ fn forged_refusals_fail_nobody() {
 #[test]
 fn forged_refusals_do_not_fail_a_paused_node() {
     let testbed = Testbed::start_as(Launch::tolerating_silence);
-    forge(&testbed, UNREAD);
+    // Refusing reset probes too would make dials fail. With these timers, the suspicion that such
+    // a failure causes lasts for minutes.
+    let udp_length = UDP_HEADER_BYTES + port_check::PACKET_BYTES;
+    forge(&testbed, &format!("udp length {udp_length} {UNREAD}"));
     let marks = testbed.mark();
     for round in 0..rounds(3, 10) {
         let (still, others) = testbed.nodes.split_last().expect("there are twelve");
