@@ -8,11 +8,15 @@ use convoke_core::{Config, Event, Instant};
 
 use super::{World, group, s, seeded, settled};
 
-/// The last partition that a node reported at or after `since`, with the time of the report.
-fn last_partition(world: &World, number: usize, since: Instant) -> Option<(Instant, &Partition)> {
+/// The partitions that a node reported at or after `since`, latest first, with the time of each report.
+fn reports(
+    world: &World,
+    number: usize,
+    since: Instant,
+) -> impl Iterator<Item = (Instant, &Partition)> {
     let events = world.nodes[number].events.iter().rev();
-    let mut events = events.take_while(|(at, _)| *at >= since);
-    events.find_map(|(at, event)| match event {
+    let events = events.take_while(move |(at, _)| *at >= since);
+    events.filter_map(|(at, event)| match event {
         Event::PartitionDetected(partition) => Some((*at, partition)),
         _ => None,
     })
@@ -20,9 +24,12 @@ fn last_partition(world: &World, number: usize, since: Instant) -> Option<(Insta
 
 /// The longest time between the first and the last report on one side.
 const SPREAD_MAX: Duration = s(2);
+/// When the members that are heard are gossiped again.
+const HEARD_REPEAT: Duration = s(3);
 
 /// Asserts that every node of `side` reported a partition of this `kind` with `lost` unreachable, and
-/// still sees it. The reports must be within [`SPREAD_MAX`] of each other.
+/// still sees it. The reports must be within [`SPREAD_MAX`] of each other. One node in a hundred may
+/// correct `Cut` to `OneWay` after [`HEARD_REPEAT`].
 pub(crate) fn agrees(
     world: &World,
     side: &[usize],
@@ -32,9 +39,10 @@ pub(crate) fn agrees(
 ) {
     let mut names: Vec<_> = lost.iter().map(|&n| world.nodes[n].name.clone()).collect();
     names.sort_unstable();
-    let mut told = Vec::new();
+    let (mut told, mut mistaken) = (Vec::new(), Vec::new());
     for &number in side {
-        let verdict = last_partition(world, number, since);
+        let mut reports = reports(world, number, since);
+        let verdict = reports.next();
         let (at, verdict) = verdict.unwrap_or_else(|| panic!("n{number} reported no partition"));
         assert_eq!(
             (verdict.kind, &verdict.unreachable),
@@ -48,10 +56,22 @@ pub(crate) fn agrees(
             (kind, &names),
             "n{number}"
         );
-        told.push(at);
+        let is_corrected = |(_, earlier): &(_, &Partition)| {
+            (earlier.kind, kind) == (PartitionKind::Cut, PartitionKind::OneWay)
+                && earlier.unreachable == names
+        };
+        match reports.next().filter(is_corrected) {
+            Some((earlier, _)) if mistaken.len() < side.len() / 100 => {
+                told.push(earlier);
+                mistaken.push(at);
+            }
+            _ => told.push(at),
+        }
     }
     told.sort_unstable();
     let (first, last) = (told[0], told[told.len() - 1]);
+    let is_soon = |at: &Instant| *at - first <= SPREAD_MAX + HEARD_REPEAT;
+    assert!(mistaken.iter().all(is_soon), "{first:?} to {mistaken:?}");
     assert!(last - first <= SPREAD_MAX, "{first:?} to {last:?}");
 }
 
@@ -103,7 +123,7 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
         if lost.len() == 1 {
             let tells = group
                 .iter()
-                .find(|&&n| last_partition(&world, n, since).is_some());
+                .find(|&&n| reports(&world, n, since).next().is_some());
             assert_eq!(tells, None, "one silent member is not a partition");
         } else {
             agrees(&world, group, &lost, kind, since);
@@ -126,7 +146,7 @@ pub(crate) fn splits_for(length: Duration, seed: u64, groups: &[Vec<usize>]) {
     assert_eq!(world.checked.violations, []);
     for group in groups {
         for &number in group {
-            assert_eq!(last_partition(&world, number, mended), None, "n{number}");
+            assert_eq!(reports(&world, number, mended).next(), None, "n{number}");
             let told = healed_sides(&world, number, mended);
             match (group.len(), size - group.len()) {
                 // An isolated node cannot know how the others were divided.
@@ -240,7 +260,7 @@ fn all_nodes_report_the_one_way_isolation_of_a_member_when_it_returns() {
         let since = world.now;
         world.network.cut_into_one_way(&sides);
         world.run_for(s(30));
-        let told = (0..11).any(|n| last_partition(&world, n, since).is_some());
+        let told = (0..11).any(|n| reports(&world, n, since).next().is_some());
         assert!(!told, "one missing node looks like a crash");
         world.network.mend();
         let took = world.run_until(s(10), World::is_converged);
@@ -339,7 +359,7 @@ fn a_healing_two_way_partition_is_not_reported_as_one_way() {
         world.network.mend();
         world.run_for(s(20));
         for n in 0..size {
-            assert_eq!(last_partition(&world, n, mended), None, "n{n}");
+            assert_eq!(reports(&world, n, mended).next(), None, "n{n}");
         }
     }
 }
@@ -359,7 +379,7 @@ fn a_healing_one_way_partition_is_not_reported_as_two_way() {
         world.network.loss = 0.2;
         world.run_for(s(20));
         for n in 0..12 {
-            assert_eq!(last_partition(&world, n, mended), None, "seed {seed}, n{n}");
+            assert_eq!(reports(&world, n, mended).next(), None, "seed {seed}, n{n}");
         }
     }
 }
@@ -377,7 +397,7 @@ fn a_node_with_outbound_loss_reports_it_and_has_no_quorum() {
     assert!(!mute.has_quorum());
     world.run_for(s(60));
     for number in 1..12 {
-        assert_eq!(last_partition(&world, number, since), None, "n{number}");
+        assert_eq!(reports(&world, number, since).next(), None, "n{number}");
         assert!(world.nodes[number].engine().has_quorum(), "n{number}");
     }
     world.network.mend();
