@@ -98,9 +98,14 @@ impl Detector {
         self.hints = Hints::default();
     }
 
-    /// Expires old entries. See [`Observations::has_ample_quorum`].
-    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, has_ample_quorum: bool) {
-        self.seen.has_ample_quorum = has_ample_quorum;
+    /// Records the state of the voter set, on which [`patience`] depends.
+    pub(crate) fn set_voters(&mut self, are_ample: bool, is_starting: bool) {
+        self.seen.has_ample_quorum = are_ample;
+        self.seen.is_starting = is_starting;
+    }
+
+    /// Expires old entries.
+    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>) {
         self.seen.ports.sweep(cx.now);
         self.investigations.sweep(cx);
         self.declarations.sweep(cx);

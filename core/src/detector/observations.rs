@@ -24,6 +24,8 @@ pub(super) struct Observations {
     pub(super) ports: PortChecks,
     /// Whether votes decide the node's quorum, and a few more failures would not end it.
     pub(super) has_ample_quorum: bool,
+    /// Whether members join faster than votes admit them.
+    pub(super) is_starting: bool,
     /// When a probe last ended while `lacks_witnesses` was true.
     lacked_witnesses: Option<Instant>,
     /// When the mass failure seen in gossip ends.
@@ -49,6 +51,7 @@ impl Observations {
             history: History::default(),
             ports: PortChecks::default(),
             has_ample_quorum: false,
+            is_starting: false,
             lacked_witnesses: None,
             mass_failure_until: None,
         }

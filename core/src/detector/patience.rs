@@ -7,7 +7,8 @@
 //! connection for a starved process, but not if the host is off or cut off.
 //!
 //! A firewall that drops only UDP makes a partition look like starvation. There is therefore no
-//! patience when several members are silent, or when quorum may depend on a few.
+//! patience when several members are silent, or when quorum may depend on a few. The latter is
+//! normal while a fleet starts at once: its few voters are then the seeds, which have the most work.
 
 use std::time::Duration;
 
@@ -18,6 +19,8 @@ use crate::members::SMALL_CLUSTER_MAX;
 
 /// Number of long-silent suspects that suggests a partition.
 const SEVERAL: usize = 3;
+/// The same while a fleet starts, when the first few members serve all joiners.
+const SEVERAL_AT_START: usize = 8;
 
 /// How long those of the current suspects whose hosts answer may be silent.
 pub(super) fn with_suspects(
@@ -26,16 +29,20 @@ pub(super) fn with_suspects(
     suspects: &Suspects,
 ) -> Duration {
     let silent = suspects.older_than(cx.config.suspicion_min / 2, cx.now);
-    match seen.is_mass_failure(cx.now) || silent.count() >= SEVERAL {
+    let several = match seen.is_starting {
+        true => SEVERAL_AT_START,
+        false => SEVERAL,
+    };
+    match seen.is_mass_failure(cx.now) || silent.count() >= several {
         true => Duration::ZERO,
         false => length(cx, seen),
     }
 }
 
 /// How long a starved member may be silent. It is zero in a small cluster, where no member has
-/// enough work to fall far behind.
+/// enough work to fall far behind. A joiner's short list does not show that the cluster is small.
 pub(super) fn length(cx: &Context<'_>, seen: &Observations) -> Duration {
-    match seen.has_ample_quorum && cx.roster.present() > SMALL_CLUSTER_MAX {
+    match seen.is_starting || (seen.has_ample_quorum && cx.roster.present() > SMALL_CLUSTER_MAX) {
         true => cx.overload.patience(cx.config),
         false => Duration::ZERO,
     }

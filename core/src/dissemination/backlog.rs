@@ -90,6 +90,11 @@ impl Backlog {
         full
     }
 
+    /// Whether no rumor other than the local node's own profile is fresh.
+    pub(super) fn has_only_own(&self) -> bool {
+        self.queue.fresh_urgencies().all(|urgency| urgency == OWN)
+    }
+
     /// Whether all fresh rumors are profiles of live members.
     pub(super) fn has_only_joins(&self) -> bool {
         let first = self.queue.fresh_urgencies().find(|&urgency| urgency != OWN);

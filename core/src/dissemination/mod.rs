@@ -210,6 +210,11 @@ impl Dissemination {
     /// Sends the fresh rumors. A `lossy` network gets one more recipient.
     pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
+        // The seed announces a joiner, so the joiner's own profile can wait.
+        let hold = self.bootstrap.until().filter(|&until| until > cx.now);
+        if let Some(until) = hold.filter(|_| self.backlog.has_only_own()) {
+            return cx.timers.set(Timer::Flush, until);
+        }
         let fanout = cx.config.fanout.saturating_add(lossy.into());
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();

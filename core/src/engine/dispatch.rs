@@ -444,8 +444,12 @@ impl Engine {
         self.shared.overload.sweep(now);
         self.shared.requests.sweep(now);
         self.shared.outbox.sweep(now);
-        let is_ample = self.quorum.voting().is_some_and(|it| it.is_ample());
-        self.detector.sweep(&mut self.shared.at(now), is_ample);
+        let voting = self.quorum.voting();
+        self.detector.set_voters(
+            voting.is_some_and(|it| it.is_ample()),
+            voting.is_some_and(|it| it.is_starting(&self.shared.roster)),
+        );
+        self.detector.sweep(&mut self.shared.at(now));
         self.dissemination.sweep(now);
         self.sweep_formation(now);
         self.sweep_sides(now);

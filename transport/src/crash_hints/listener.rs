@@ -22,8 +22,9 @@ use crate::runtime::timeout::within;
 /// limit, a new connection evicts the oldest of its kind, so unauthenticated clients can neither
 /// use up descriptors nor close the connection of an observer.
 const CONNECTIONS_MAX: usize = 8;
-/// Room for the host checks that arrive while the process is frozen.
-const BACKLOG: u32 = 128;
+/// Room for the host checks that arrive while the process is frozen or starved. A seed also gets a
+/// connection from each joiner whose member list is still short.
+const BACKLOG: u32 = 4096;
 /// Pause after each connection, which limits the CPU time that a flood takes.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(2);
 /// Pause after an error, such as a lack of descriptors.

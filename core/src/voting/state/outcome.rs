@@ -11,7 +11,7 @@ use crate::voting::fleet::Fleet;
 use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
 use crate::voting::status::{NoQuorum, QuorumStatus};
-use crate::voting::voters::{Seats, Version};
+use crate::voting::voters::{Seats, VOTERS_MAX, Version};
 
 /// The quorum state of this node's side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -61,6 +61,15 @@ impl VotingState {
     pub(crate) fn is_ample(&self) -> bool {
         let set = self.record.set();
         set.is_some_and(|set| !set.is_near_loss(self.tally.healthy(), self.tally.base()))
+    }
+
+    /// Whether members join faster than votes admit them: this node has no voter set yet, or fewer
+    /// than half of the seats are filled. A failure ends the latter, as it may be part of a partition.
+    pub(crate) fn is_starting(&self, roster: &Roster) -> bool {
+        let seats = roster.present().min(VOTERS_MAX);
+        self.outcome().is_some()
+            && (self.record.set())
+                .is_none_or(|set| set.voters.len() * 2 < seats && roster.failed() == 0)
     }
 
     /// `awaited`: why a new node abstains from the first vote, if it does.
