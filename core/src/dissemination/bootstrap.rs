@@ -45,6 +45,8 @@ pub(super) struct Bootstrap {
     /// Whether any member but the seed has sent an update.
     received: bool,
     checks: usize,
+    /// Whether the local profile is still the one that the seed announces.
+    is_announced: bool,
 }
 
 impl Bootstrap {
@@ -58,6 +60,7 @@ impl Bootstrap {
             picked: 0,
             received: false,
             checks: 0,
+            is_announced: false,
         }
     }
 
@@ -66,12 +69,27 @@ impl Bootstrap {
         Self {
             joined: Some((seed, now, waited)),
             learned: now,
+            is_announced: true,
             ..Self::none()
         }
     }
 
     pub(super) fn on_member_added(&mut self, now: Instant) {
         (self.learned, self.confirmed) = (now, false);
+    }
+
+    pub(super) fn member_added_at(&self) -> Instant {
+        self.learned
+    }
+
+    pub(super) fn on_profile_changed(&mut self) {
+        self.is_announced = false;
+    }
+
+    /// Until when the joiner need not gossip its own profile, because the seed does.
+    pub(super) fn silent_until(&self, now: Instant) -> Option<Instant> {
+        let until = self.until().filter(|&until| now < until);
+        until.filter(|_| self.is_announced)
     }
 
     pub(super) fn on_agreement(&mut self) {

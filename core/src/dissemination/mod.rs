@@ -147,7 +147,8 @@ impl Dissemination {
         }
         // Draw the random delay once per batch. With a draw per rumor, the earliest would always be
         // near the minimum.
-        if hold.is_zero() || !cx.timers.is_set(Timer::Flush) {
+        let has_batch = cx.timers.is_set(Timer::Flush) && self.held_until(cx.now).is_none();
+        if hold.is_zero() || !has_batch {
             cx.timers
                 .set_by(Timer::Flush, pacing.flush_at(hold, cx.now, cx.rng));
         }
@@ -163,6 +164,12 @@ impl Dissemination {
             self.backlog.queue_mut().restate(&rumor);
         }
         is_immediate
+    }
+
+    /// Until when the flush waits, if it would only repeat the seed's announcement of this node.
+    fn held_until(&self, now: Instant) -> Option<Instant> {
+        let until = self.bootstrap.silent_until(now);
+        until.filter(|_| self.backlog.has_only_own())
     }
 
     /// Whether churn or overload delays profiles.
@@ -210,9 +217,7 @@ impl Dissemination {
     /// Sends the fresh rumors. A `lossy` network gets one more recipient.
     pub(crate) fn flush(&mut self, cx: &mut Context<'_>, lossy: bool) {
         cx.timers.stop(Timer::Flush);
-        // The seed announces a joiner, so the joiner's own profile can wait.
-        let hold = self.bootstrap.until().filter(|&until| until > cx.now);
-        if let Some(until) = hold.filter(|_| self.backlog.has_only_own()) {
+        if let Some(until) = self.held_until(cx.now) {
             return cx.timers.set(Timer::Flush, until);
         }
         let fanout = cx.config.fanout.saturating_add(lossy.into());
@@ -363,6 +368,15 @@ impl Dissemination {
     /// Records that a peer sent membership updates.
     pub(crate) fn on_update(&mut self, from: NodeId, now: Instant) {
         self.bootstrap.on_update(from, now);
+    }
+
+    pub(crate) fn on_profile_changed(&mut self) {
+        self.bootstrap.on_profile_changed();
+    }
+
+    /// Whether a member was added to the list within `time`.
+    pub(crate) fn has_grown_within(&self, time: Duration, now: Instant) -> bool {
+        now.since(self.bootstrap.member_added_at()) < time
     }
 
     pub(crate) fn on_member_added(&mut self, now: Instant) {

@@ -444,10 +444,11 @@ impl Engine {
         self.shared.overload.sweep(now);
         self.shared.requests.sweep(now);
         self.shared.outbox.sweep(now);
-        let voting = self.quorum.voting();
+        let (voting, recently) = (self.quorum.voting(), self.shared.config.suspicion_max * 2);
+        let is_growing = self.dissemination.has_grown_within(recently, now);
         self.detector.set_voters(
             voting.is_some_and(|it| it.is_ample()),
-            voting.is_some_and(|it| it.is_starting(&self.shared.roster)),
+            is_growing && voting.is_some_and(|it| it.lacks_voters(&self.shared.roster)),
         );
         self.detector.sweep(&mut self.shared.at(now));
         self.dissemination.sweep(now);

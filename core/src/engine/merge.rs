@@ -365,6 +365,7 @@ impl Engine {
         let side = self.partitions.take_side(&self.shared.at(now));
         let restated = profile.restates(self.profile());
         self.shared.local.set_profile(Profile { side, ..profile });
+        self.dissemination.on_profile_changed();
         let rumor = self.shared.local.alive_rumor();
         self.shared.roster.apply(now, &rumor);
         self.on_view_changed(now, rumor.id());

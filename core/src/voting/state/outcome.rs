@@ -63,9 +63,9 @@ impl VotingState {
         set.is_some_and(|set| !set.is_near_loss(self.tally.healthy(), self.tally.base()))
     }
 
-    /// Whether members join faster than votes admit them: this node has no voter set yet, or fewer
-    /// than half of the seats are filled. A failure ends the latter, as it may be part of a partition.
-    pub(crate) fn is_starting(&self, roster: &Roster) -> bool {
+    /// Whether this node has no voter set yet, or fewer than half of the seats are filled.
+    /// A failure ends the latter, as it may be part of a partition.
+    pub(crate) fn lacks_voters(&self, roster: &Roster) -> bool {
         let seats = roster.present().min(VOTERS_MAX);
         self.outcome().is_some()
             && (self.record.set())

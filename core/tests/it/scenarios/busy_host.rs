@@ -16,7 +16,7 @@ fn fleet(seed: u64, size: usize, slowness: u32) -> World {
     on_shared_host(settled(seed, size, Config::lan()), slowness)
 }
 
-fn on_shared_host(mut world: World, slowness: u32) -> World {
+pub(super) fn on_shared_host(mut world: World, slowness: u32) -> World {
     world.machine = Machine {
         packet: Duration::from_micros(60) * slowness,
         handshake: Machine::CROWDED.handshake * slowness,
@@ -35,7 +35,7 @@ fn on_shared_host(mut world: World, slowness: u32) -> World {
     world
 }
 
-fn set_other_processes(world: &mut World, count: usize) {
+pub(super) fn set_other_processes(world: &mut World, count: usize) {
     world.host.as_mut().expect("a shared host").others = count;
 }
 
@@ -47,7 +47,11 @@ fn busy_fleet(seed: u64, size: usize, config: Config, others: usize) -> World {
     world
 }
 
-fn run_until(world: &mut World, limit: Duration, holds: impl Fn(&World) -> bool) -> bool {
+pub(super) fn run_until(
+    world: &mut World,
+    limit: Duration,
+    holds: impl Fn(&World) -> bool,
+) -> bool {
     let end = world.now + limit;
     while !holds(world) && world.now < end {
         world.run_for(ms(100));
@@ -143,7 +147,7 @@ fn traffic(world: &mut World) -> u64 {
     sent.map(|sent| sent.datagrams + sent.reliable).sum()
 }
 
-fn have_quorum(world: &World, mut nodes: Range<usize>) -> bool {
+pub(super) fn have_quorum(world: &World, mut nodes: Range<usize>) -> bool {
     nodes.all(|node| world.nodes[node].engine().has_quorum())
 }
 
@@ -171,69 +175,6 @@ fn restarts_on_a_saturated_host_fail_no_running_member_and_the_fleet_returns_to_
         });
         assert_eq!(world.wrong_failures(began).len(), 0, "{size} nodes");
         assert!(is_idle, "{size} nodes: {}", world.describe());
-    }
-}
-
-/// Starts a fleet beside `others` processes, and returns when node 0 has admitted all nodes.
-fn burst_boot(seed: u64, size: usize, slowness: u32, others: usize) -> World {
-    let mut world = on_shared_host(seeded::new(seed), slowness);
-    set_other_processes(&mut world, others);
-    world.add();
-    world.run_for(s(2));
-    world.add_many(size - 1);
-    (1..size).for_each(|joiner| world.send_join(joiner, 0));
-    let has_all = |world: &World| world.nodes[0].engine().members().count() == size;
-    assert!(run_until(&mut world, s(60), has_all), "seed {seed}");
-    world
-}
-
-/// The seed is the only voter, and its backlog of joins keeps it from answering.
-#[test]
-fn a_seed_that_falls_behind_in_a_burst_boot_is_not_declared_failed() {
-    for seed in 0..6 {
-        let mut world = burst_boot(seed, 48, 3, 30);
-        let began = world.now;
-        world.pause(0);
-        world.run_for(s(10));
-        world.resume(0);
-        let serves = |world: &World| world.is_converged() && have_quorum(world, 0..48);
-        assert!(run_until(&mut world, s(120), serves), "seed {seed}");
-        assert_eq!(world.wrong_failures(began).len(), 0, "seed {seed}");
-    }
-}
-
-#[test]
-fn a_burst_boot_on_a_saturated_host_sends_few_packets() {
-    let packets = limit("packets per node", 130.0, With(110.0), Without(151.0));
-    assert_means(32, [packets], |seed| {
-        let mut world = burst_boot(seed, 64, 8, 0);
-        assert!(run_until(&mut world, s(120), World::is_converged));
-        world.run_for(s(15));
-        let sent = world.nodes.iter().map(|node| &node.sent);
-        let sent: u64 = sent.map(|sent| sent.datagrams + sent.reliable).sum();
-        [sent as f64 / 64.0]
-    });
-}
-
-/// Every host answers its checks, and the partition begins before the joiners have their seats.
-#[test]
-fn a_partition_during_a_burst_boot_leaves_at_most_one_side_with_quorum() {
-    for seed in 0..48 {
-        let mut rng = seeded::rng(seed);
-        let size = rng.usize(13..=40);
-        let (slowness, others) = (rng.u32(1..=2), rng.usize(40..=120));
-        let mut world = burst_boot(seed, size, slowness, others);
-        world.network.cuts_pass_tcp = true;
-        world.run_for(ms(rng.u64(0..3000)));
-        let cut = rng.usize(1..size);
-        world.network.cut_into(&[group(0, cut), group(cut, size)]);
-        world.run_for(world.config.quorum_overlap_max());
-        let both_claim = |world: &World| {
-            let claims = |mut side: Range<usize>| side.any(|n| have_quorum(world, n..n + 1));
-            claims(0..cut) && claims(cut..size)
-        };
-        let case = format!("seed {seed}: {cut} of {size}");
-        assert!(!run_until(&mut world, s(15), both_claim), "{case}");
     }
 }
 

@@ -29,7 +29,7 @@ fn with_rule(quorum: QuorumRule) -> Config {
     }
 }
 
-fn start_new(world: &mut World, count: usize, bootstrap: &Bootstrap) -> Vec<usize> {
+pub(super) fn start_new(world: &mut World, count: usize, bootstrap: &Bootstrap) -> Vec<usize> {
     let nodes: Vec<_> = (0..count).map(|_| world.add_down()).collect();
     for &node in &nodes {
         start_discovering(world, node, bootstrap.clone());
@@ -46,7 +46,7 @@ fn list(world: &mut World, nodes: &[usize], seeds: &[usize]) {
 }
 
 /// Runs `passes` discovery passes at the default interval.
-fn keep_listing(world: &mut World, nodes: &[usize], seeds: &[usize], passes: u32) {
+pub(super) fn keep_listing(world: &mut World, nodes: &[usize], seeds: &[usize], passes: u32) {
     for _ in 0..passes {
         list(world, nodes, seeds);
         world.run_for(s(5));
