@@ -15,7 +15,7 @@ impl Engine {
     /// reaped them could split again, and both parts would have quorum. Voting needs no such exception.
     pub(super) fn reap(&mut self, now: Instant) {
         let (quorum, cx, evidence) = self.quorum_at(now);
-        if !quorum.may_reap(&cx, evidence) {
+        if !quorum.begin_reaping(&cx, evidence) {
             return;
         }
         let retains =

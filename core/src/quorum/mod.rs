@@ -28,6 +28,7 @@ use crate::message::Contact;
 use crate::name::NodeId;
 use crate::output::{Downed, Event};
 use crate::partition::Reachability;
+use crate::time::Instant;
 use crate::uncertainty::Support;
 use crate::voting::{Elections, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket, VotingState};
 use census::Rule;
@@ -41,6 +42,8 @@ pub(crate) struct Quorum {
     /// `None` unless the driver enabled voting.
     voting: Option<Box<VotingState>>,
     downing: Downing,
+    /// When the node was last found to have no right to reap.
+    barred: Option<Instant>,
 }
 
 /// What quorum depends on beyond the roster.
@@ -121,9 +124,21 @@ impl Quorum {
     }
 
     /// Whether this side has quorum and stays up, so that it may reap members.
-    pub(crate) fn may_reap(&self, cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
+    fn may_reap(&self, cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
         let by_vote = Rule::choose(cx, evidence, self.voting()).by_vote();
         self.held && self.down().is_none() && by_vote.is_none_or(|rule| rule.keeps())
+    }
+
+    /// Whether to reap now. Quorum returns in the middle of a heal, so the members that are still
+    /// on their way back get `suspicion_max` more.
+    pub(crate) fn begin_reaping(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
+        if !self.may_reap(cx, evidence) {
+            self.barred = Some(cx.now);
+            return false;
+        }
+        let autoclean = cx.config.autoclean.unwrap_or_default();
+        let wait = cx.config.suspicion_max.min(autoclean);
+        self.barred.is_none_or(|at| cx.now.since(at) >= wait)
     }
 
     /// How far the local member list is confirmed by a majority, whatever the configured quorum rule.

@@ -1,7 +1,7 @@
 //! All nodes reap failed members, including nodes that joined later or were paused.
 
 use super::limits::{With, Without, assert_means, limit};
-use super::{World, s, seeded};
+use super::{World, group, ms, s, seeded};
 use convoke_core::Config;
 use convoke_core::sim::Health;
 
@@ -25,6 +25,25 @@ fn a_node_that_was_paused_through_a_failure_and_its_reaping_learns_of_it() {
         let awake = world.run_until(s(15), World::is_converged);
         assert!(awake.is_some(), "{}", world.describe());
         assert_ne!(world.health(3, 9), Health::Alive);
+    }
+}
+
+/// No side has quorum, so all lost members are overdue when the first of them return.
+#[test]
+fn a_side_that_regains_quorum_reaps_only_the_members_that_stay_away() {
+    for seed in 0..24 {
+        let mut world = cleaning_after_30_s(seed, 12);
+        world.run_for(s(10));
+        let width = if seed % 2 == 0 { 6 } else { 4 };
+        let sides = (0..12).step_by(width).map(|at| group(at, at + width));
+        let since = world.now;
+        world.network.cut_into(&sides.collect::<Vec<_>>());
+        world.run_for(s(60) + ms(seed * 83));
+        world.crash(11);
+        world.network.mend();
+        let is_reaped = |w: &World| w.is_converged() && w.all_hold(11, Health::Unknown);
+        assert!(world.run_until(s(60), is_reaped).is_some(), "seed {seed}");
+        assert_eq!(world.count("forgotten", since), 11, "seed {seed}");
     }
 }
 
