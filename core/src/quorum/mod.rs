@@ -130,14 +130,15 @@ impl Quorum {
     }
 
     /// Whether to reap now. Quorum returns in the middle of a heal, so the members that are still
-    /// on their way back get `suspicion_max` more.
+    /// on their way back get time to reconnect, but no more than `autoclean` gives any member.
     pub(crate) fn begin_reaping(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
         if !self.may_reap(cx, evidence) {
             self.barred = Some(cx.now);
             return false;
         }
         let autoclean = cx.config.autoclean.unwrap_or_default();
-        let wait = cx.config.suspicion_max.min(autoclean);
+        let heal = cx.config.suspicion_max.max(cx.config.heal_interval * 2);
+        let wait = heal.min(autoclean);
         self.barred.is_none_or(|at| cx.now.since(at) >= wait)
     }
 

@@ -48,6 +48,26 @@ fn a_side_that_regains_quorum_reaps_only_the_members_that_stay_away() {
 }
 
 #[test]
+fn reaping_waits_for_sides_that_reconnect_rarely() {
+    for seed in 0..24 {
+        let mut world = seeded::new(seed);
+        world.config.autoclean = Some(s(300));
+        world.config.heal_interval = s(120);
+        world.grow(3);
+        world.run_for(s(30));
+        let since = world.now;
+        world
+            .network
+            .cut_into(&[group(0, 1), group(1, 2), group(2, 3)]);
+        world.run_for(s(400));
+        world.network.mend();
+        let merged = world.run_until(s(400), World::is_converged);
+        assert!(merged.is_some(), "seed {seed}");
+        assert_eq!(world.count("forgotten", since), 0, "seed {seed}");
+    }
+}
+
+#[test]
 fn joiners_do_not_delay_reaping() {
     let mut world = cleaning_after_30_s(3, 6);
     world.crash(4);
