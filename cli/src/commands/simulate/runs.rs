@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::thread::{self, Scope};
+use std::thread::{self, Scope, ScopedJoinHandle};
 
 use anyhow::{Context as _, anyhow};
 use convoke_core::sim::report::{Progress, Run, Setup};
@@ -66,23 +66,27 @@ impl<'a> Workers<'a> {
         ended: &Receiver<Ended>,
         each: &mut dyn FnMut(Run),
     ) -> anyhow::Result<()> {
-        // The numbers of runs that have started, are running, and have been delivered.
-        let (mut begun, mut working, mut handed) = (0, 0, 0);
-        let mut waiting = BTreeMap::new();
+        // The numbers of runs that have started, and have been delivered.
+        let (mut begun, mut handed) = (0, 0);
+        let (mut working, mut waiting) = (BTreeMap::new(), BTreeMap::new());
         while handed < self.plan.seeds {
             let ahead = handed + WAITING_PER_THREAD_MAX * threads;
             let stopped = self.stop.is_asked();
-            if stopped && working == 0 {
+            if stopped && working.is_empty() {
                 break;
             }
-            while !stopped && working < threads && begun < self.plan.seeds.min(ahead) {
-                self.begin(scope, begun)?;
-                (begun, working) = (begun + 1, working + 1);
+            let until = self.plan.seeds.min(ahead);
+            while !stopped && (working.len() as u64) < threads && begun < until {
+                working.insert(begun, self.begin(scope, begun)?);
+                begun += 1;
             }
             let (index, run) = ended
                 .recv()
                 .context("the simulation threads exited unexpectedly")?;
-            working -= 1;
+            // glibc keeps what a thread has freed for that thread, until it exits.
+            if let Some(thread) = working.remove(&index) {
+                let _ = thread.join();
+            }
             match run {
                 Ok(run) => drop(waiting.insert(index, run)),
                 Err(_) if self.stop.is_asked() => {}
@@ -96,7 +100,11 @@ impl<'a> Workers<'a> {
         Ok(())
     }
 
-    fn begin<'scope>(&self, scope: &'scope Scope<'scope, 'a>, index: u64) -> anyhow::Result<()> {
+    fn begin<'scope>(
+        &self,
+        scope: &'scope Scope<'scope, 'a>,
+        index: u64,
+    ) -> anyhow::Result<ScopedJoinHandle<'scope, ()>> {
         let (plan, runner, bar, sender) = (self.plan, self.runner, self.bar, self.sender.clone());
         let stop = self.stop;
         let seed = plan.first_seed + index;
@@ -118,8 +126,7 @@ impl<'a> Workers<'a> {
         thread::Builder::new()
             .name(format!("seed {seed}"))
             .spawn_scoped(scope, work)
-            .with_context(|| format!("cannot start a thread for seed {seed}"))?;
-        Ok(())
+            .with_context(|| format!("cannot start a thread for seed {seed}"))
     }
 
     fn panicked(&self, index: u64, words: &str) -> anyhow::Error {
@@ -213,6 +220,26 @@ mod tests {
         let bar = Bar::new(SEEDS, "crash");
         all(&seeds(), 2, &runner, &bar, &Stop::default(), &mut |_| {}).unwrap();
         assert!((1..=2).contains(&most.load(Ordering::SeqCst)));
+    }
+
+    #[test]
+    fn a_run_starts_only_after_the_thread_that_it_replaces_has_exited() {
+        static EXITED: AtomicUsize = AtomicUsize::new(0);
+        struct SlowExit;
+        impl Drop for SlowExit {
+            fn drop(&mut self) {
+                std::thread::sleep(Duration::from_millis(1));
+                EXITED.fetch_add(1, Ordering::SeqCst);
+            }
+        }
+        thread_local!(static EXIT: SlowExit = const { SlowExit });
+        let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
+            EXIT.with(|_| {});
+            assert_eq!(EXITED.load(Ordering::SeqCst) as u64, seed - 10);
+            of(seed)
+        };
+        let bar = Bar::new(SEEDS, "crash");
+        all(&seeds(), 1, &runner, &bar, &Stop::default(), &mut |_| {}).unwrap();
     }
 
     #[test]
