@@ -24,7 +24,8 @@ use trigger::Trigger;
 /// Minimum time by which a sync is postponed while local rumors are still unsent.
 const FRESH_WAIT: Duration = Duration::from_millis(50);
 
-/// Decides when to sync.
+/// Decides when to sync. In its methods, `lag` is how much longer than usual gossip takes because
+/// rumors are being batched. The sync is delayed by that much.
 #[derive(Debug, Default)]
 pub(crate) struct AntiEntropy {
     trigger: Trigger,
@@ -50,28 +51,35 @@ impl AntiEntropy {
         cx: &mut Context<'_>,
         peer: NodeId,
         theirs: Fingerprint,
+        lag: Duration,
     ) {
         let ours = cx.roster.fingerprint();
         let due = self
             .trigger
             .on_fingerprint(peer, theirs, ours, cx.config, cx.now, cx.rng);
-        schedule(cx, due);
+        schedule(cx, due, lag);
     }
 
     /// Handles an ack's digest of absent (failed, left and removed) nodes. The peer that sent it
     /// has the same live members as this node.
-    pub(crate) fn on_absent_digest(&mut self, cx: &mut Context<'_>, peer: NodeId, theirs: u32) {
+    pub(crate) fn on_absent_digest(
+        &mut self,
+        cx: &mut Context<'_>,
+        peer: NodeId,
+        theirs: u32,
+        lag: Duration,
+    ) {
         if theirs != cx.roster.absent_digest() {
             let age = cx.roster.absent_digest_age(cx.now);
             let due = self.trigger.on_absent(peer, age, cx.config, cx.now, cx.rng);
-            schedule(cx, due);
+            schedule(cx, due, lag);
         }
     }
 
     /// Postpones a scheduled sync.
-    pub(crate) fn on_view_changed(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn on_view_changed(&mut self, cx: &mut Context<'_>, lag: Duration) {
         let due = self.trigger.on_changed(cx.config, cx.now, cx.rng);
-        schedule(cx, due);
+        schedule(cx, due, lag);
     }
 
     pub(crate) fn on_member_gone(&mut self, id: NodeId) {
@@ -95,9 +103,9 @@ impl AntiEntropy {
     }
 }
 
-fn schedule(cx: &mut Context<'_>, due: Option<Instant>) {
+fn schedule(cx: &mut Context<'_>, due: Option<Instant>, lag: Duration) {
     if let Some(due) = due {
-        cx.timers.set(Timer::Sync, due.max(cx.now));
+        cx.timers.set(Timer::Sync, (due + lag).max(cx.now));
     }
 }
 

@@ -42,6 +42,8 @@ use temporary::TemporaryPeers;
 
 /// Number of random neighbors per gossip round.
 const GOSSIP_PEERS: usize = 2;
+/// Approximate number of hops that a rumor takes to reach everyone.
+const HOPS: u32 = 5;
 /// A predecessor that has not forwarded a single leave within the gossip interval divided by this
 /// is assumed to lack it. The wait is short, because no hop delays such a leave for batching.
 const REPAIR_DIVISOR: u32 = 5;
@@ -113,6 +115,11 @@ impl Dissemination {
     /// Whether a rumor has yet to be sent for the first time.
     pub(crate) fn has_fresh(&self) -> bool {
         self.backlog.queue().has_fresh()
+    }
+
+    /// How much longer than usual member lists may differ because rumors are batched.
+    pub(crate) fn lag(&self, now: Instant) -> Duration {
+        self.churn.delay(now) * HOPS
     }
 
     /// When the current mass failure ends. The value changes only in [`Self::flush`].

@@ -279,8 +279,9 @@ impl Engine {
             }
         }
         if direct && fingerprint == self.fingerprint() {
+            let lag = self.dissemination.lag(now);
             self.anti_entropy
-                .on_absent_digest(&mut self.shared.at(now), id, ack.absent);
+                .on_absent_digest(&mut self.shared.at(now), id, ack.absent, lag);
         }
     }
 
@@ -303,7 +304,8 @@ impl Engine {
 
     fn on_fingerprint(&mut self, now: Instant, peer: NodeId, theirs: Fingerprint) {
         let cx = &mut self.shared.at(now);
-        self.anti_entropy.on_fingerprint(cx, peer, theirs);
+        self.anti_entropy
+            .on_fingerprint(cx, peer, theirs, self.dissemination.lag(now));
         if theirs == cx.roster.fingerprint() {
             self.dissemination.on_agreement(peer);
             self.lifecycle.on_agreement(cx, peer);

@@ -343,7 +343,9 @@ impl Engine {
     pub(super) fn on_view_changed(&mut self, now: Instant, id: NodeId) {
         self.on_health_changed(now, id);
         self.dissemination.on_view_changed();
-        self.anti_entropy.on_view_changed(&mut self.shared.at(now));
+        let lag = self.dissemination.lag(now);
+        self.anti_entropy
+            .on_view_changed(&mut self.shared.at(now), lag);
         self.update_quorum(now);
     }
 

@@ -303,6 +303,23 @@ fn a_busy_minority_behind_a_udp_firewall_loses_quorum_soon() {
 }
 
 #[test]
+fn a_rolling_boot_needs_few_syncs() {
+    let syncs = limit("syncs per node", 8.0, With(6.1), Without(10.2));
+    assert_means(3, [syncs], |seed| {
+        let mut world = on_shared_host(seeded::new(seed), 1);
+        world.add();
+        for _ in 1..100 {
+            let joiner = world.add();
+            world.send_join(joiner, 0);
+            world.run_for(ms(200));
+        }
+        assert!(world.run_until(s(20), World::is_converged).is_some());
+        let stats = world.nodes.iter().map(|node| node.engine().stats());
+        [stats.map(|stats| stats.reconciliations).sum::<u64>() as f64 / 100.0]
+    });
+}
+
+#[test]
 fn a_busy_host_keeps_two_copies_of_a_waves_updates() {
     let packets = limit("packets per wave", 230.0, With(218.0), Without(241.0));
     assert_means(8, [packets], |seed| {

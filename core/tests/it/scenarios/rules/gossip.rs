@@ -33,7 +33,7 @@ fn a_burst_of_tag_changes_is_batched() {
 
 #[test]
 fn busy_hosts_batch_sustained_tag_changes_for_longer() {
-    let kilobytes = limit("KB per node", 21.4, With(18.6), Without(24.2));
+    let kilobytes = limit("KB per node", 17.2, With(15.2), Without(19.4));
     assert_means(3, [kilobytes], |seed| {
         let mut world = cluster(seed, 32);
         for step in 1..=240 {
