@@ -118,7 +118,7 @@ mod tests {
     #[test]
     fn a_different_fingerprint_leads_to_a_sync_once_gossip_is_flushed() {
         let (mut node, mut sync) = (Fixture::new(3), AntiEntropy::default());
-        sync.on_fingerprint(&mut node.cx(), id(1), Fingerprint(1));
+        sync.on_fingerprint(&mut node.cx(), id(1), Fingerprint(1), Duration::ZERO);
         for (has_fresh, peer) in [(true, None), (false, Some(id(1)))] {
             node.expire(Timer::Sync);
             assert_eq!(sync.on_timer(&mut node.cx(), has_fresh), peer);

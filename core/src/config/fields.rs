@@ -120,12 +120,12 @@ macro_rules! detector_settings {
             /// Default 1,100, which fits QUIC's minimum packet size.
             datagram_bytes_max: usize [512, 65_000],
             /// Bounds of the random delay between noticing a different member list on a peer and
-            /// starting an anti-entropy sync.
+            /// starting an anti-entropy sync. Sustained churn adds five times its batching delay.
             ///
             /// The lower bound comes first. Default 50 ms to 250 ms.
             reconcile_delay: (Duration, Duration) [0, 3_600_000],
             /// Maximum time that changes to the local member list can postpone an anti-entropy
-            /// sync.
+            /// sync, beyond what sustained churn adds.
             ///
             /// Default 3 s.
             reconcile_delay_max: Duration [1, 3_600_000],
