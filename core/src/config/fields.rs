@@ -73,6 +73,7 @@ macro_rules! detector_settings {
             /// Default 3 s.
             suspicion_min: Duration [10, 3_600_000],
             /// Maximum suspicion timeout: the time from suspect to failed without any confirmation.
+            /// Above 20 members, such a suspicion lasts at least twice as long.
             /// Must be at least [`Config::suspicion_min`].
             ///
             /// Default 12 s.

@@ -26,6 +26,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum age of the failed probe behind a well-confirmed declaration, in multiples of
 /// `suspicion_min`. A poorly confirmed declaration needs a failed probe within one `suspicion_min`.
 const EVIDENCE_AGE_MAX: u32 = 2;
+/// How long a refutation keeps a connected node from declaring a failure that only it reports, in
+/// multiples of the wait of an unconfirmed suspicion.
+const SOLE_REPORTER_WAITS: u32 = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
@@ -168,7 +171,13 @@ impl Suspects {
         let lacks_witnesses = !refused && seen.lacks_witnesses(cx);
         let unconfirmed = reporters < failure_quorum(cx) || lacks_witnesses;
         let wait = unconfirmed_wait(cx.config);
-        let too_soon = now.since(since) < wait || seen.history.was_refuted_within(wait, now);
+        // If others answer and none confirms, the local link is probably lossy, and then it also
+        // loses most refutations.
+        let doubt = match reporters <= 1 && !seen.may_be_cut_off(cx) {
+            true => wait * SOLE_REPORTER_WAITS,
+            false => wait,
+        };
+        let too_soon = now.since(since) < wait || seen.history.was_refuted_within(doubt, now);
         // A suspect that this node has not probed is probed first, so that a healthy one can refute.
         let was_probed = suspicion.probe_failed.is_some();
         let must_wait = unconfirmed && was_probed && present > OBSERVERS_MAX * 2 && too_soon;

@@ -1,10 +1,10 @@
 //! Failure detection: real crashes, and faults that only look like them.
 
-use convoke_core::Life;
 use convoke_core::member::Standing;
 use convoke_core::message::{Failed, Message, Rumor, Suspect};
+use convoke_core::{Config, Life};
 
-use super::{World, ms, s, seeded};
+use super::{World, ms, s, seeded, settled};
 use convoke_core::sim::Health;
 
 #[test]
@@ -427,6 +427,19 @@ fn three_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
             assert!(healthy.is_empty(), "{seed}: {healthy:?}");
         }
         assert!(world.is_converged(), "{seed}: {}", world.describe());
+    }
+}
+
+#[test]
+fn a_node_on_a_lossy_link_declares_no_failure_that_nobody_confirms() {
+    for seed in 0..8 {
+        let mut world = settled(seed, 48, Config::lan());
+        let since = world.now;
+        world.network.host_loss = (0..3).map(|host| (host, 0.8, 0.8)).collect();
+        world.run_for(s(300));
+        let mut healthy = world.wrong_failures(since);
+        healthy.retain(|it| it.about >= 3);
+        assert!(healthy.is_empty(), "{seed}: {healthy:?}");
     }
 }
 
