@@ -5,7 +5,7 @@
 //!
 //! Invariants:
 //!
-//! 1. Nodes that agree exchange nothing. There is no periodic full sync.
+//! 1. Only a difference from a peer causes a sync. There is no periodic full sync.
 //! 2. At most one sync is scheduled, no sooner than `reconcile_interval` after the last.
 //! 3. A sync keeps no state, so either node may change or restart in the middle of one.
 

@@ -1,7 +1,7 @@
 //! When to start anti-entropy.
 //!
 //! Fingerprints differ whenever updates are in flight. A sync therefore starts only after a random
-//! delay, and only if the peer still differs. Changes to the local view extend the delay.
+//! delay, and a peer that agrees again cancels it. Changes to the local view extend the delay.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,8 @@ struct Due {
     peer: NodeId,
     /// When the difference was first seen.
     since: Instant,
-    /// Whether the digests of absent nodes differ. If so, equal fingerprints do not cancel the sync.
+    /// Whether any peer's digest of absent nodes has differed. If so, equal fingerprints do not cancel
+    /// the sync: a node that missed a removal can fetch it from any other.
     about_absent: bool,
 }
 
@@ -150,10 +151,8 @@ impl Trigger {
         if let Some(earlier) = &mut self.due {
             // Switch to this peer, because the latest peer to differ is the most likely to still
             // differ. Keep the scheduled time.
-            *earlier = Due {
-                since: earlier.since,
-                ..due
-            };
+            earlier.peer = due.peer;
+            earlier.about_absent |= due.about_absent;
             return None;
         }
         self.due = Some(due);
@@ -266,6 +265,17 @@ mod tests {
         assert!(differs(Duration::from_millis(2000)).is_some());
         // Equal fingerprints say nothing about absent nodes.
         trigger.on_fingerprint(PEER, OURS, OURS, &config, at(9001), &mut rng);
+        assert_eq!(trigger.begin(at(9300)), Some(PEER));
+    }
+
+    #[test]
+    fn an_update_in_flight_does_not_cancel_a_sync_of_absent_nodes() {
+        let (config, mut rng) = (Config::lan(), fastrand::Rng::with_seed(1));
+        let mut trigger = Trigger::default();
+        trigger.on_absent(PEER, ABSENT_STABLE_MIN, &config, at(9000), &mut rng);
+        for shown in [THEIRS, OURS] {
+            trigger.on_fingerprint(PEER, shown, OURS, &config, at(9001), &mut rng);
+        }
         assert_eq!(trigger.begin(at(9300)), Some(PEER));
     }
 }
