@@ -207,7 +207,7 @@ fn crash(plan: &mut Plan) {
 }
 
 fn mass_crash(plan: &mut Plan) {
-    let cases = [(10, 10, 4000.0), (30, 14, 6000.0), (50, 16, 6000.0)].map(|limits| {
+    let cases = [(10, 10, 4000.0), (30, 14, 6000.0), (50, 16, 8000.0)].map(|limits| {
         let (percent, seconds, _) = limits;
         let scenario = format!("mass-crash --set share={percent}% --set duration={seconds}s");
         (limits, plan.case(scenario, [(1000, 3), (200, 2)]))
