@@ -167,7 +167,7 @@ impl Agent {
         service.unused_directories = unused_directories;
         let holders = service.holders.clone();
         // Both come first, so that the API never reports readiness without them.
-        holders.expect_clients(data_dir.clone()).await;
+        holders.expect_clients(&data_dir);
         let checks = checks::Configured::start(&node, &holders, &settings.checks.0);
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,

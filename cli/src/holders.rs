@@ -7,7 +7,7 @@ mod returning;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
@@ -75,10 +75,9 @@ impl Holders {
         }
     }
 
-    /// Makes [`Self::awaited`] wait for the clients that the previous process has recorded.
-    pub(crate) async fn expect_clients(&self, data_dir: PathBuf) {
-        let read = tokio::task::spawn_blocking(move || Returning::read(&data_dir)).await;
-        *self.returning() = read.unwrap_or_default();
+    /// Makes [`Self::awaited`] wait for the clients that the previous process has recorded. Blocks.
+    pub(crate) fn expect_clients(&self, data_dir: &Path) {
+        *self.returning() = Returning::read(data_dir);
     }
 
     /// Starts the time that clients have to reconnect.

@@ -50,12 +50,9 @@ impl Maintenance {
 }
 
 impl LocalMaintenance {
-    pub(super) async fn open(dir: Option<PathBuf>) -> Result<Self, crate::StoreError> {
-        let mut state = None;
-        if let Some(dir) = dir.clone() {
-            let read = tokio::task::spawn_blocking(move || file::read(&dir)).await;
-            state = read.expect("reading does not panic")?;
-        }
+    /// Blocks if there is a directory.
+    pub(super) fn open(dir: Option<PathBuf>) -> Result<Self, crate::StoreError> {
+        let state = dir.as_deref().map(file::read).transpose()?.flatten();
         let (state, writing) = (state.into(), ().into());
         Ok(Self {
             dir,

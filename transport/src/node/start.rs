@@ -85,11 +85,16 @@ pub(crate) struct Started {
 pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.validate()?;
     let credential_store = credentials::open(&options).await?;
-    let (mut store, remembered) = open_store(&options).await?;
-    let (tags, kv, reaped, mut lasting_warnings) = open_other_files(&options).await?;
-    lasting_warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
+    let Stored {
+        store,
+        remembered,
+        tags,
+        kv,
+        reaped,
+        maintenance,
+        warnings: mut lasting_warnings,
+    } = open_files(&options).await?;
     options.tags = tags.tags();
-    let maintenance = LocalMaintenance::open(options.data_dir.clone()).await?;
     options.engine.crash_hints &= options.network.carries_tcp();
     let traffic = Arc::<Traffic>::default();
     options.network = Arc::new(Metered {
@@ -242,23 +247,29 @@ impl Drop for Unwind {
     }
 }
 
-async fn open_store(options: &Options) -> Result<(Option<Store>, Option<StoredState>), StartError> {
-    let Some(dir) = options.data_dir.clone() else {
-        return Ok((None, None));
-    };
-    let (name, cluster_name) = (options.name.clone(), options.cluster_name.clone());
-    let opening = tokio::task::spawn_blocking(move || Store::open(&dir, &name, &cluster_name));
-    let (store, remembered) = opening.await.expect("opening a store does not panic")?;
-    Ok((Some(store), remembered))
+/// What the data directory holds. Without a directory it has only the configured tags.
+struct Stored {
+    store: Option<Store>,
+    remembered: Option<StoredState>,
+    tags: StoredTags,
+    kv: Option<Opened>,
+    reaped: StoredAbsentees,
+    maintenance: LocalMaintenance,
+    /// Reports of damaged files.
+    warnings: Vec<Warning>,
 }
 
-/// Reads the stored tags, the key-value log and the reaped members, and returns warnings about
-/// damaged files.
-async fn open_other_files(
-    options: &Options,
-) -> Result<(StoredTags, Option<Opened>, StoredAbsentees, Vec<Warning>), StartError> {
+/// Locks the data directory and reads its files. This is one blocking task, because on a busy host
+/// each switch between threads waits in the run queue.
+async fn open_files(options: &Options) -> Result<Stored, StartError> {
     let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
+    let (name, cluster_name) = (options.name.clone(), options.cluster_name.clone());
     let open = move || {
+        let (mut store, remembered) = match &dir {
+            Some(dir) => Store::open(dir, &name, &cluster_name)
+                .map(|(store, remembered)| (Some(store), remembered))?,
+            None => (None, None),
+        };
         let (mut tags, warning) = StoredTags::open(dir.as_deref(), configured)?;
         let kv = dir.as_deref().map(KvLog::open).transpose()?;
         let mut warnings = Vec::from_iter(kv.as_ref().and_then(|kv| kv.warning.clone()));
@@ -266,8 +277,17 @@ async fn open_other_files(
         let reaped = dir.as_deref().map(StoredAbsentees::read).transpose()?;
         let (reaped, warning) = reaped.unwrap_or_default();
         warnings.extend(warning);
+        warnings.extend(store.as_mut().and_then(|store| store.warning.take()));
         tags.trim();
-        Ok((tags, kv, reaped, warnings))
+        Ok(Stored {
+            store,
+            remembered,
+            tags,
+            kv,
+            reaped,
+            maintenance: LocalMaintenance::open(dir)?,
+            warnings,
+        })
     };
     match options.data_dir {
         Some(_) => tokio::task::spawn_blocking(open)
