@@ -1,4 +1,4 @@
-// Drives one page for the Rust tests in tests/tests/it/dashboard.
+// Drives one page for the Rust tests in tests/tests/it/monitoring/dashboard.
 //
 // Each input line is a JSON array: an action and its arguments. Each output line is null for
 // success, or a string that describes the failure. The browser closes when the input ends.

@@ -3,7 +3,8 @@
 use convoke_discovery::epmd::codec::{self, Entry, Registered, Request};
 
 const SECRET: &str = "5f1afd913b9965e2f4ac1661fd9c6f4b905d2d1834013ae0d0a1b2c3d4e5f607";
-const KV_LOG: &[u8] = include_bytes!("../../tests/it/compatibility/0.1.1/stored/data/kv.log");
+const KV_LOG: &[u8] =
+    include_bytes!("../../tests/it/upgrades/compatibility/0.1.1/stored/data/kv.log");
 /// The body of a multicast query and of a response.
 const BEACONS: &str = "\
     query 00833031323334353637383961626364656610616c70686131403139322e302e322e3100c00002099322
@@ -22,9 +23,9 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         }
         "stored_files" => stored_files(),
         "configuration" => vec![
-            include_bytes!("../../tests/it/compatibility/configuration.toml").to_vec(),
-            include_bytes!("../../tests/it/input/emqx4.conf").to_vec(),
-            include_bytes!("../../tests/it/input/emqx5.conf").to_vec(),
+            include_bytes!("../../tests/it/upgrades/compatibility/configuration.toml").to_vec(),
+            include_bytes!("../../tests/it/configuration/emqx4.conf").to_vec(),
+            include_bytes!("../../tests/it/configuration/emqx5.conf").to_vec(),
             b"node.name = a@10.0.0.1\ndetector.detect_within = 5s\nnode.tags.a = b".to_vec(),
             b"[security]\nmode = 'pki'\nca = 'a'\ncert = 'b'\nkey = 'c'".to_vec(),
         ],
@@ -37,14 +38,14 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         }
         "kv_log" => [vec![KV_LOG.to_vec()], super::stored::record_seeds()].concat(),
         "tags" => vec![
-            include_bytes!("../../tests/it/compatibility/0.1.1/stored/data/tags.json").to_vec(),
+            include_bytes!("../../tests/it/upgrades/compatibility/0.1.1/stored/data/tags.json").to_vec(),
             br#"{"role": "web", "zone": null, "\u00e9\n": "\ud83d\ude00"}"#.to_vec(),
             format!(r#"{{"large": "{}"}}"#, "x".repeat(488)).into_bytes(),
         ],
         "key_backups" => key_backups(),
         "hocon" => vec![
-            include_bytes!("../../tests/it/input/emqx4.conf").to_vec(),
-            include_bytes!("../../tests/it/input/emqx5.conf").to_vec(),
+            include_bytes!("../../tests/it/configuration/emqx4.conf").to_vec(),
+            include_bytes!("../../tests/it/configuration/emqx5.conf").to_vec(),
             br#"{node {name: 'a@h' cookie: "c"}, cluster.autoclean = 1W1.5D, a += [1 [] {b: null}]}"#
                 .to_vec(),
             b"cluster { discovery_strategy = etcd etcd { server = [\"http://h:1\"] [\"http://i:1\"]
@@ -83,8 +84,8 @@ fn stored_files() -> Vec<Vec<u8>> {
 
 /// Two PEM files, their concatenation, and their blocks in DER.
 fn pem() -> Vec<Vec<u8>> {
-    let ca = include_str!("../../tests/it/compatibility/0.1.1/stored/ca/ca.pem");
-    let crl = include_str!("../../tests/it/compatibility/0.1.1/stored/ca/crl.pem");
+    let ca = include_str!("../../tests/it/upgrades/compatibility/0.1.1/stored/ca/ca.pem");
+    let crl = include_str!("../../tests/it/upgrades/compatibility/0.1.1/stored/ca/crl.pem");
     let joined = format!("\u{feff}{}{crl}# remark\r\n", ca.trim_end());
     let blocks = convoke_discovery::pem::Pem::parse(joined.as_bytes()).expect("valid PEM");
     let der = blocks.0.iter().map(|block| block.der.to_vec());
@@ -92,7 +93,8 @@ fn pem() -> Vec<Vec<u8>> {
 }
 
 fn key_backups() -> Vec<Vec<u8>> {
-    let backup = include_str!("../../tests/it/compatibility/0.1.1/stored/data/kv-backup-1.json");
+    let backup =
+        include_str!("../../tests/it/upgrades/compatibility/0.1.1/stored/data/kv-backup-1.json");
     let marked = format!("\u{feff}{backup}");
     let files = vec![
         backup.into(),

@@ -1,5 +1,7 @@
 //! Starting, stopping or replacing a node loses no keys, events or queries.
 
+mod blocked_io;
+mod formation;
 mod history;
 mod keys;
 mod queries;

@@ -1,6 +1,13 @@
-//! The metrics, alert rules and Grafana dashboard, against a real Prometheus.
+//! What operators watch. This file tests the metrics, alert rules and Grafana dashboard against a
+//! real Prometheus.
 
+pub(crate) mod conditions;
+mod dashboard;
+mod diagnose;
+mod measure;
 mod prometheus;
+pub(crate) mod top;
+mod why;
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +18,7 @@ use convoke_tests::{Cut, Network, Node, TIMEOUT, curl, run, run_within};
 use serde_json::{Value, json};
 
 use self::prometheus::Prometheus;
-use crate::conditions::{examples, text};
+use crate::monitoring::conditions::{examples, text};
 
 const PACKAGE: &str = env!("CARGO_MANIFEST_DIR");
 const ALERT_CASES: &str = "tests/it/monitoring/alert_cases.yml";

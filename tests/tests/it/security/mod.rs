@@ -1,8 +1,9 @@
-//! Secret rotation and PKI mode, with real processes.
+//! Secret rotation, PKI mode and refused peers, with real processes.
 
 mod files;
 mod openssl;
 mod pki;
+mod refusal;
 mod rotation;
 mod systemd;
 

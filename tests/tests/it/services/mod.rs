@@ -1,6 +1,10 @@
-//! Tags, handlers, user events, queries, calls, keys and key ownership, through real processes.
+//! What applications build on, through real processes: tags, keys, messages, elections, DNS and HTTP.
 
+pub(crate) mod dns_interface;
+pub(crate) mod elections;
 mod handlers;
+pub(crate) mod held_tags;
+mod http_api;
 mod kv;
 mod memory;
 mod messaging;

@@ -4,7 +4,7 @@ use convoke_tests::{Fleet, Node};
 use serde_json::json;
 
 use super::{cluster, json, output, quick, wait_for_output};
-use crate::conditions::wait_for_warnings;
+use crate::monitoring::conditions::wait_for_warnings;
 
 #[test]
 fn tags_spread_survive_a_crash_and_steer_ownership() {

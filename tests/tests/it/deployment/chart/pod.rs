@@ -1,0 +1,149 @@
+//! Checks that the program accepts the configuration, variables and volumes that the chart gives to a pod.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::Command;
+
+use convoke_tests::server::Authority;
+use convoke_tests::{Fleet, run};
+use k8s_openapi::api::core::v1::{Container, Secret};
+use serde_json::{Value, json};
+
+use super::{find, list, modes, render};
+use crate::deployment::environment_of;
+
+#[test]
+fn the_program_accepts_every_mode_without_a_warning() {
+    for (release, values) in modes() {
+        let fleet = Fleet::new();
+        let checked = run(pod(&fleet, &render(release, &values)).args(["config", "check"]));
+        assert_eq!(checked.expect_code(0).stderr, "", "{release}");
+    }
+}
+
+#[test]
+fn values_reach_the_configuration_unchanged_and_probes_follow_https() {
+    let (release, values) = modes().pop().unwrap();
+    let objects = render(release, &values);
+    let config: Value = toml::from_str(configuration(&objects)).unwrap();
+    for (table, keys) in values["config"].as_object().unwrap() {
+        for (key, value) in keys.as_object().unwrap() {
+            assert_eq!(config[table][key], *value, "{table}.{key}");
+        }
+    }
+    assert_eq!(config["cluster"]["expect"], values["replicaCount"]);
+    for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
+        assert_eq!(agent(&objects)[probe]["httpGet"]["scheme"], "HTTPS");
+    }
+}
+
+#[test]
+fn pods_have_the_names_that_discovery_derives() {
+    for (release, values) in modes() {
+        let objects = render(release, &values);
+        let config: Value = toml::from_str(configuration(&objects)).unwrap();
+        let [app, service, suffix] = ["app_name", "service_name", "suffix"]
+            .map(|key| config["cluster"]["k8s"][key].as_str().unwrap());
+        assert_eq!(find(&objects, "Service")["metadata"]["name"], service);
+        assert_eq!(
+            find(&objects, "StatefulSet")["spec"]["serviceName"],
+            service
+        );
+        let container = serde_json::from_value(agent(&objects).clone()).unwrap();
+        assert_eq!(
+            environment_of(container, "pod-0", [10, 0, 0, 1].into())["CONVOKE_NODE_NAME"],
+            format!("{app}@pod-0.{service}.fleet.{suffix}")
+        );
+    }
+}
+
+fn configuration(objects: &[Value]) -> &str {
+    let text = find(objects, "ConfigMap")["data"]["convoke.toml"].as_str();
+    text.expect("it has the file")
+}
+
+fn spec(objects: &[Value]) -> &Value {
+    &find(objects, "StatefulSet")["spec"]["template"]["spec"]
+}
+
+fn agent(objects: &[Value]) -> &Value {
+    let spec = spec(objects);
+    let mut containers = list(&spec["initContainers"]).chain(list(&spec["containers"]));
+    let agent = containers.find(|container| container["name"] == "convoke");
+    agent.expect("it runs a node")
+}
+
+/// Fills the agent's volumes under the fleet's folder, and returns a command that runs the program
+/// with the pod's variables.
+fn pod(fleet: &Fleet, objects: &[Value]) -> Command {
+    let container: Container = serde_json::from_value(agent(objects).clone()).expect("a container");
+    let root = fleet.folder().display();
+    for mount in container.volume_mounts.iter().flatten() {
+        let path = format!("{root}{}", mount.mount_path);
+        fs::create_dir_all(&path).expect("a writable folder");
+        let volume = list(&spec(objects)["volumes"]).find(|volume| volume["name"] == mount.name);
+        for (name, content) in volume.map_or(Vec::new(), |volume| files(fleet, objects, volume)) {
+            let file = Path::new(&path).join(name);
+            fs::write(&file, content).expect("a writable folder");
+            fs::set_permissions(file, fs::Permissions::from_mode(0o440)).expect("our file");
+        }
+    }
+    let config = &container.args.as_ref().expect("it has arguments")[2];
+    let mut command = fleet.command(&[]);
+    command.env("CONVOKE_CONFIG", format!("{root}{config}"));
+    command.envs(environment_of(container, "pod-0", fleet.address(1).into()));
+    command
+}
+
+/// What the kubelet or the CSI driver would put into a volume.
+fn files(fleet: &Fleet, objects: &[Value], volume: &Value) -> Vec<(String, Vec<u8>)> {
+    let copy = |name: &str, from: &Path| {
+        let content = fs::read(fleet.folder().join(from));
+        (name.to_owned(), content.expect(name))
+    };
+    if volume["configMap"].is_object() {
+        let moved = format!("\"{}/etc/", fleet.folder().display());
+        let text = configuration(objects).replace("\"/etc/", &moved);
+        return vec![("convoke.toml".into(), text.into())];
+    }
+    if let Some(uri) = volume["csi"]["volumeAttributes"]["csi.cert-manager.io/uri-sans"].as_str() {
+        let uri = uri
+            .replace("${POD_NAME}", "pod-0")
+            .replace("${POD_NAMESPACE}", "fleet");
+        let name = uri.strip_prefix("convoke://").expect("a node's URI");
+        fleet.convoke(&["ca", "init"]).expect_code(0);
+        fleet.convoke(&["ca", "issue", name]).expect_code(0);
+        return vec![
+            copy("ca.crt", "convoke-ca/ca.pem".as_ref()),
+            copy("tls.crt", format!("{name}.pem").as_ref()),
+            copy("tls.key", format!("{name}.key").as_ref()),
+        ];
+    }
+    match volume["secret"]["secretName"].as_str() {
+        None => Vec::new(),
+        Some("https") => {
+            let authority = Authority::new();
+            let issued = authority.issue("https", Some(fleet.address(1).into()));
+            vec![
+                copy("tls.crt", &issued.certificate),
+                copy("tls.key", &issued.key),
+            ]
+        }
+        Some("mine") => {
+            assert!(objects.iter().all(|object| object["kind"] != "Secret"));
+            Vec::from(["secret", "read-token"].map(|key| {
+                let generated = fleet.convoke(&["secret", "generate", "--out", key]);
+                generated.expect_code(0);
+                copy(key, key.as_ref())
+            }))
+        }
+        Some(name) => {
+            let secret = find(objects, "Secret");
+            assert_eq!(secret["metadata"]["name"], json!(name));
+            let secret: Secret = serde_json::from_value(secret.clone()).expect("a Secret");
+            let data = secret.data.into_iter().flatten();
+            data.map(|(key, bytes)| (key, bytes.0)).collect()
+        }
+    }
+}

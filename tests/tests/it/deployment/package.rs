@@ -1,0 +1,136 @@
+//! The Debian package and the archive, built from the program under test and unpacked.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Run, artifact, run, run_within};
+
+use crate::manual::links::assert_links_resolve;
+
+const PATIENCE: Duration = Duration::from_secs(240);
+
+fn build(binary: &Path, out: &Path) -> Run {
+    convoke_tests::require("dpkg-shlibdeps");
+    let mut command = Command::new(super::file("release"));
+    command.arg("--binary").arg(binary).arg("--out").arg(out);
+    run_within(command.env("DPKG_DEB_COMPRESSOR_TYPE", "none"), PATIENCE)
+}
+
+#[test]
+fn the_release_is_complete_and_its_program_runs_the_demo() {
+    let fleet = Fleet::new();
+    let root = fleet.folder().join("root");
+    let built = build(&artifact("convoke"), &fleet.folder().join("my packages"));
+    let paths = Vec::from_iter(built.expect_code(0).stdout.lines());
+    let [archive, package, checksums, image] = paths[..] else {
+        panic!("{built:?}");
+    };
+    let checked = run(Command::new("sha256sum")
+        .args(["--check", checksums])
+        .current_dir(fleet.folder().join("my packages")));
+    assert_eq!(checked.expect_code(0).stdout.matches(": OK").count(), 3);
+    assert!(checked.stdout.contains(".oci.tar: OK") && image.ends_with(".oci.tar"));
+    run(Command::new("dpkg-deb")
+        .args(["--raw-extract", package])
+        .arg(&root))
+    .expect_code(0);
+
+    for (path, expected) in [
+        (
+            "DEBIAN/control",
+            concat!("Version: ", env!("CARGO_PKG_VERSION")),
+        ),
+        ("DEBIAN/control", "Depends: libc6"),
+        ("DEBIAN/conffiles", "/etc/convoke/convoke.toml"),
+        ("etc/convoke/convoke.toml", "[cluster]"),
+        (
+            "usr/lib/systemd/system/convoke.service",
+            "ExecStart=/usr/bin/convoke start",
+        ),
+        (
+            "usr/share/bash-completion/completions/convoke",
+            "force-leave",
+        ),
+        (
+            "usr/share/fish/vendor_completions.d/convoke.fish",
+            "force-leave",
+        ),
+        ("usr/share/zsh/vendor-completions/_convoke", "force-leave"),
+        ("usr/share/convoke/alerts.yml", "ConvokePartition"),
+        (
+            "usr/share/doc/convoke/README.md",
+            "](cli/docs/operations.md)",
+        ),
+        (
+            "usr/share/doc/convoke/copyright",
+            "Permission is hereby granted",
+        ),
+    ] {
+        let text = fs::read_to_string(root.join(path)).expect(path);
+        assert!(text.contains(expected), "no {expected:?} in {path}");
+    }
+    assert_links_resolve(&root.join("usr/share/doc/convoke"));
+    for page in ["convoke.1.gz", "convoke-cluster-join.1.gz"] {
+        let page = run(Command::new("zcat").arg(root.join("usr/share/man/man1").join(page)));
+        assert!(page.stdout.contains(".SH SYNOPSIS"), "{page:?}");
+    }
+
+    expect_same_in_archive(archive, &root, &fleet.folder().join("unpacked"));
+
+    let packaged = fleet.launch(1).binary(Some(&root.join("usr/bin/convoke")));
+    run(packaged
+        .command(&["config", "check"])
+        .arg(root.join("etc/convoke/convoke.toml")))
+    .expect_code(0);
+    let demo = run_within(&mut packaged.command(&["demo", "--nodes", "8"]), PATIENCE);
+    assert!(demo.expect_code(0).stdout.contains("heal"), "{demo:?}");
+}
+
+/// The archive has the files of the package in `root`, and a unit for `/usr/local`.
+fn expect_same_in_archive(archive: &str, root: &Path, folder: &Path) {
+    fs::create_dir(folder).expect("a writable folder");
+    run(Command::new("tar").args(["-xf", archive, "-C"]).arg(folder)).expect_code(0);
+    let (version, machine) = (env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
+    let prefix = folder.join(format!("convoke-{version}-{machine}-linux"));
+    let read = |folder: &Path, path: &str| fs::read(folder.join(path)).expect(path);
+    for path in [
+        "bin/convoke",
+        "share/bash-completion/completions/convoke",
+        "share/fish/vendor_completions.d/convoke.fish",
+        "share/man/man1/convoke.1.gz",
+        "share/doc/convoke/cli/deploy/helm/files/alerts.yml",
+    ] {
+        assert!(
+            read(&prefix, path) == read(&root.join("usr"), path),
+            "{path}"
+        );
+    }
+    for (path, expected) in [
+        (
+            "lib/systemd/system/convoke.service",
+            "=/usr/local/bin/convoke start",
+        ),
+        ("share/convoke/convoke.toml", "[cluster]"),
+        ("share/zsh/site-functions/_convoke", "force-leave"),
+        ("share/doc/convoke/LICENSE", "Apache License"),
+    ] {
+        let text = fs::read_to_string(prefix.join(path)).expect(path);
+        assert!(text.contains(expected), "no {expected:?} in {path}");
+    }
+    run(Command::new(prefix.join("bin/convoke")).arg("--version")).expect_code(0);
+}
+
+#[test]
+fn only_a_convoke_program_is_packaged() {
+    let out = tempfile::tempdir().unwrap();
+    for (binary, complaint) in [
+        ("/nonexistent", "not an executable"),
+        ("/bin/true", "not a convoke program"),
+    ] {
+        build(binary.as_ref(), out.path())
+            .expect_code(1)
+            .expect_complaint(&[binary, complaint]);
+    }
+}

@@ -1,0 +1,9 @@
+//! The discovery strategies, each against its real server.
+
+mod dns;
+mod epmd;
+mod etcd;
+mod exec;
+mod k8s;
+mod mcast;
+mod static_seeds;

@@ -1,0 +1,172 @@
+//! Starts a node on files that earlier releases wrote. The keys, secrets and tokens in them are test data.
+//!
+//! `0.1.1/stored` has the data directory of one of two voters after `kill -9`, a secret file from
+//! the middle of a rotation, and a CA that issued three certificates and revoked one.
+//! `0.1.2/stored` has the data directory of a sole voter that had reaped a member and was killed
+//! while it led an election.
+//! `0.1.3/stored` has that of a node that had founded its cluster, and was killed while it held a tag
+//! and led an election above a raised floor.
+
+use std::fs;
+use std::process::Command;
+
+use convoke_tests::{Fleet, Host, Launch, Node, eventually, run};
+use serde_json::{Value, json};
+
+use super::shape;
+use crate::security::{credentials, read};
+
+const NAME: &str = "a@127.0.0.1";
+const PEER: &str = "b@127.0.0.2";
+
+fn files(release: &str) -> String {
+    let root = env!("CARGO_MANIFEST_DIR");
+    format!("{root}/tests/it/upgrades/compatibility/{release}/stored")
+}
+
+/// Prepares a node on a copy of the release's files. It gets a host of its own, because the files
+/// hard-code its address and its peer's address.
+fn launch(fleet: &Fleet, release: &str) -> Launch {
+    // Restrict the permissions of the copies, because Git does not keep file modes.
+    let script = r#"cp -R "$0"/. . && chmod -R u+w,go= ."#;
+    let mut copy = Command::new("sh");
+    run(copy
+        .args(["-c", script, &files(release)])
+        .current_dir(fleet.folder()))
+    .expect_code(0);
+    let data = fleet.folder().join("data").display().to_string();
+    let launch = fleet.launch_named(NAME).on(&Host::new());
+    launch.env("CONVOKE_NODE_DATA_DIR", data)
+}
+
+/// Waits until the node lists the `expected` keys. Uses `--stale`, because the node may lack quorum.
+fn wait_for_keys(node: &Node, prefix: &str, expected: &Value) {
+    eventually("the keys are listed", || {
+        let listed = node.convoke(&["kv", "list", prefix, "--json", "--stale"]);
+        let keys: Value = listed.stdout.parse().map_err(|_| format!("{listed:?}"))?;
+        assert_eq!(
+            keys.as_array().map(Vec::len),
+            expected.as_array().map(Vec::len),
+            "{keys}"
+        );
+        shape::check(&keys, expected)
+    });
+}
+
+#[test]
+fn the_released_data_directory_and_secret_file_open_whole() {
+    let fleet = Fleet::new();
+    let args = [
+        "--secret-file",
+        "secret",
+        "--tag",
+        "zone=a",
+        "--tag",
+        "old=1",
+    ];
+    let node = launch(&fleet, "0.1.1").args(&args).start();
+
+    let view = node.view();
+    assert_eq!(view.cluster.id, "1ea727c6e62b2fc1472754b7809b85dd");
+    let voting = &view.cluster.voting;
+    assert_eq!((voting.epoch, voting.voters), (Some(1), 2));
+    assert!(!view.cluster.quorum, "the other voter is absent");
+    let tags = json!(view.member(NAME).unwrap().tags);
+    assert_eq!(tags, json!({"role": "db", "zone": "a"}));
+    let secrets = json!(["b612fc12ce1badd0", "00c3a6c96ce3d4ee"]);
+    assert_eq!(credentials(&node)["secrets"], secrets);
+    assert_eq!(
+        node.http_token(),
+        read(files("0.1.1") + "/data/http.token").trim()
+    );
+
+    let keys = json!([
+        {"key": "binary", "value_base64": "/wA=", "writer": NAME},
+        {"key": "changed", "value": "new", "written_at": "2025-01-25T09:17:38.836Z"},
+        {"key": "from/peer", "value": "3", "writer": PEER},
+        {"key": "load", "value": "0.7", "owner": NAME},
+    ]);
+    wait_for_keys(&node, "", &keys);
+    assert_eq!(node.convoke(&["kv", "get", "changed"]).stdout, "new");
+    node.convoke(&["kv", "import", "data/kv-backup-1.json"])
+        .expect_code(0);
+    let imported = json!([
+        {"key": "before/binary", "value_base64": "/wA="},
+        {"key": "before/text", "value": "1"},
+    ]);
+    wait_for_keys(&node, "before/", &imported);
+    assert_nothing_is_set_aside(&node);
+}
+
+fn assert_nothing_is_set_aside(node: &Node) {
+    for file in fs::read_dir(node.data_dir()).expect("the directory exists") {
+        let name = file.expect("the directory is readable").file_name();
+        assert!(!name.to_string_lossy().contains("damaged"), "{name:?}");
+    }
+}
+
+#[test]
+fn the_released_ca_directory_still_issues_and_revokes() {
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.1")
+        .env("CONVOKE_SECURITY_MODE", "pki")
+        .env("CONVOKE_SECURITY_CA", "ca/ca.pem")
+        .env("CONVOKE_SECURITY_CRL", "ca/crl.pem");
+    for args in [["revoke", "c@127.0.0.3"], ["issue", NAME]] {
+        let args = ["ca", "--dir", "ca", args[0], args[1]];
+        fleet.convoke(&args).expect_code(0);
+    }
+    // The released certificate, then the new one.
+    for stem in ["node", NAME] {
+        let launch = launch
+            .clone()
+            .env("CONVOKE_SECURITY_CERT", format!("{stem}.pem"));
+        let node = launch
+            .env("CONVOKE_SECURITY_KEY", format!("{stem}.key"))
+            .start();
+        let expected = json!({"mode": "pki", "issuer": "82e288126a80aee2", "revoked": 2});
+        assert_eq!(shape::check(&credentials(&node), &expected), Ok(()));
+    }
+}
+
+#[test]
+fn the_released_lease_ledger_and_record_of_reaped_members_open_whole() {
+    const TOKEN: u64 = 1_806_989_201_000_001;
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.2");
+    let node = launch.args(&["--secret-file", "secret"]).start();
+    wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
+    assert_eq!(node.view().cluster.id, "1c3e79c9d8620f8852bea28de1333990");
+
+    let led = node.convoke(&["lead", "job", "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
+    let token: u64 = led.expect_code(0).stdout.trim().parse().unwrap();
+    assert!(token > TOKEN, "{token}");
+    let absent: Value = read(node.data_dir().join("absent.json")).parse().unwrap();
+    let reaped = json!({"absent": {"members": [{"name": "c@127.0.0.3", "admission": 1}]}});
+    assert_eq!(shape::check(&absent, &reaped), Ok(()));
+    assert_nothing_is_set_aside(&node);
+}
+
+#[test]
+fn the_released_record_of_a_founder_opens_with_its_raised_floor() {
+    const TOKEN: u64 = 6_000_000_000_000_001;
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.3").env("CONVOKE_CLUSTER_EXPECT", "1");
+    let launch = launch.args(&["--discovery", "static", "--seed", NAME]);
+    let node = launch.args(&["--secret-file", "secret"]).start();
+    wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
+    let view = node.view();
+    assert!(view.cluster.voting.epoch >= Some(4_192_839_582));
+    assert_eq!(
+        json!(view.member(NAME).unwrap().tags),
+        json!({"plain": "1"})
+    );
+
+    // The floor also applies to an election that has had no leader.
+    for (name, least) in [("job", TOKEN + 1), ("other", TOKEN)] {
+        let led = node.convoke(&["lead", name, "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
+        let token: u64 = led.expect_code(0).stdout.trim().parse().unwrap();
+        assert!(token >= least, "{name}: {token}");
+    }
+    assert_nothing_is_set_aside(&node);
+}

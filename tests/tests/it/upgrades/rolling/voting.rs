@@ -1,0 +1,134 @@
+//! Quorum with voters of release 0.1.1 or later.
+
+use std::path::Path;
+use std::time::Duration;
+
+use convoke_tests::{Cut, Disk, Fleet, Network, Node};
+
+use super::{is_at_least, launch, released_binary, start_joined};
+use crate::partitions::voting::support::{
+    all, expect_no_lapse, keep_majority, lacks_quorum, observe, serves, wait, wait_until_settled,
+    with_seeds,
+};
+
+#[test]
+#[ignore = "needs TESTS_RELEASED_BINARY=$(tests/released-binary 0.1.1)"]
+fn a_campaign_is_refused_and_names_a_member_that_is_too_old() {
+    let (released, fleet) = (released_binary(), Fleet::new());
+    let nodes =
+        start_joined([launch(&fleet, 1, None), launch(&fleet, 2, Some(&released))].into_iter());
+    wait_until_settled(&nodes);
+    let lead = |node: &Node| fleet.convoke(&["--node", &node.name, "lead", "job", "--", "true"]);
+    lead(&nodes[0])
+        .expect_code(1)
+        .expect_complaint(&["upgrade", &nodes[1].name]);
+    lead(&nodes[1])
+        .expect_code(1)
+        .expect_complaint(&["a version without this command"]);
+}
+
+#[test]
+fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
+    let (released, fleet) = (released_binary(), Fleet::new());
+    let mut nodes = start_joined((1..=3).map(|n| launch(&fleet, n, Some(&released))));
+    wait_until_settled(&nodes);
+    // After the second round, all vote records have been written by the current version.
+    for binary in [None, None, Some(&*released)] {
+        for n in 0..nodes.len() {
+            let seen = nodes.iter().map(|node| node.events().last().unwrap().seq);
+            let seen: Vec<_> = seen.collect();
+            nodes[n].terminate();
+            nodes[n].restart_as(|launch| launch.binary(binary));
+            wait_until_settled(&nodes);
+            for other in (0..nodes.len()).filter(|&other| other != n) {
+                let events = nodes[other].events_since(seen[other]);
+                let lapse = events.iter().find(|event| event.event == "quorum_lost");
+                assert!(lapse.is_none(), "{}: {lapse:?}", nodes[other].name);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_stale_host_of_the_release_joins_a_rebuilt_cluster() {
+    let (released, fleet) = (released_binary(), Fleet::new());
+    let start = |hosts: &[u8], binary: Option<&Path>| {
+        let launch = |&n: &u8| with_seeds(keep_majority(launch(&fleet, n, binary)), &fleet, hosts);
+        let nodes = Node::start_all(hosts.iter().map(launch));
+        wait_until_settled(&nodes);
+        nodes
+    };
+    let mut old = start(&[1, 2, 3], Some(&released));
+    for node in &mut old {
+        node.terminate();
+    }
+    let mut nodes = start(&[4, 5, 6], None);
+    let mut stale = old.remove(0);
+    stale.restart_as(|with_old_seeds| {
+        // Since 0.1.3, a node that still has seeds in its old cluster stays in that cluster.
+        let launch = match is_at_least(&released, [0, 1, 3]) {
+            true => keep_majority(launch(&fleet, 1, Some(&released))),
+            false => with_old_seeds,
+        };
+        with_seeds(launch, &fleet, &[4])
+    });
+    nodes.push(stale);
+    wait("all four vote", &nodes, |status| {
+        serves(status) && status.cluster.voting.voters == 4
+    });
+    expect_no_lapse(&nodes[..3]);
+}
+
+#[test]
+fn a_node_hands_quorum_over_to_the_release_on_slow_disks() {
+    let (released, fleet, disk) = (released_binary(), Fleet::new(), Disk::new());
+    let binaries = [(1, Some(&*released)), (2, None)].into_iter();
+    let mut nodes = start_joined(binaries.map(|(n, it)| launch(&fleet, n, it).on_disk(&disk)));
+    wait_until_settled(&nodes);
+    disk.slow(Duration::from_millis(500));
+    nodes[1].terminate();
+    wait("the release is the only voter", &nodes[..1], |status| {
+        serves(status) && status.cluster.voting.voters == 1
+    });
+}
+
+#[test]
+fn force_leave_during_a_cut_gives_a_voter_of_the_release_no_quorum() {
+    let (released, network) = (released_binary(), Network::new(5));
+    let nodes = start_joined((1..=5).map(|host| {
+        let binary = (host % 2 == 0).then_some(&*released);
+        let launch = network.launch(host).binary(binary);
+        launch.env("CONVOKE_DETECTOR_SUSPICION_MIN", "8s")
+    }));
+    wait_until_settled(&nodes);
+    network.cut(&Cut::sides(&[1..=2, 3..=5]));
+    std::thread::scope(|scope| {
+        for removed in &nodes[3..] {
+            scope.spawn(|| {
+                let run = nodes[0].convoke(&["cluster", "force-leave", &removed.name]);
+                run.expect_code(1).expect_complaint(&["did not confirm"]);
+            });
+        }
+    });
+    wait("the minority loses quorum", &nodes[..2], lacks_quorum);
+    observe("only the majority serves", || {
+        all(&nodes[..2], lacks_quorum)?;
+        all(&nodes[2..], serves)
+    });
+}
+
+#[test]
+fn either_version_recovers_quorum_for_both() {
+    let released = released_binary();
+    for survivors in [[Some(&*released), None], [None, Some(&*released)]] {
+        let fleet = Fleet::new();
+        let binaries = (1..).zip(survivors.into_iter().chain([None; 2]));
+        let mut nodes = start_joined(binaries.map(|(n, it)| keep_majority(launch(&fleet, n, it))));
+        wait_until_settled(&nodes);
+        nodes.truncate(2);
+        wait("half is no quorum", &nodes, lacks_quorum);
+        let run = nodes[0].convoke(&["cluster", "force-leave", &fleet.name(3)]);
+        run.expect_code(0);
+        wait("both serve again", &nodes, serves);
+    }
+}

@@ -1,0 +1,5 @@
+//! The structure of the sources and of the test suite.
+
+mod dependencies;
+mod layers;
+mod twins;
