@@ -16,6 +16,10 @@ const START_FLAGS: &str = "--node-name a@192.0.2.1 --discovery static --seed b@1
 const CHECK_FLAGS: &str = "--check-http https://192.0.2.1/health --check-tcp 192.0.2.1:80 \
     --check-command true --check-interval 50ms --check-timeout 1h --check-passes 1 \
     --check-failures 100 --check-name web --check-ca-file ca.pem";
+/// Those that they share since 0.1.4.
+const REQUEST_FLAGS: &str = "--check-http https://192.0.2.1/health \
+    --check-server-name shop.example.org --check-header Accept:text/plain --check-header X-Key:1";
+const STOP_SIGNALS: &str = "TERM QUIT INT HUP USR1 USR2 WINCH KILL SIGQUIT quit 3";
 
 /// The last word of each command lists alternatives, separated by `|`.
 const COMMANDS: &[&str] = &[
@@ -101,6 +105,10 @@ const COMMANDS: &[&str] = &[
     "leader --json --raise-floor 0|8000000000000000",
     "owner key --prefer-local-zone --stale",
     "secret generate --token --out read.token",
+    // Since 0.1.4.
+    "maintenance enable|disable",
+    "maintenance enable --reason disk --config a.toml --data-dir data",
+    "maintenance disable --config a.toml --data-dir data",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {
@@ -136,8 +144,15 @@ fn the_released_forms_of_lead_and_run_parse() {
         "run --tag a=1 -- sleep --help",
         "run --tag a=1 --tag b=2 --stop-delay 0s --ttl 1s -- true",
         &format!("run --tag a=1 --ttl 1h {CHECK_FLAGS} -- true"),
+        "run --tag a=1 --start-without-agent -- true",
     ] {
         assert_eq!(error(line), None, "convoke {line}");
+    }
+    for command in ["lead job", "run --tag a=1"] {
+        for signal in STOP_SIGNALS.split(' ') {
+            let line = format!("{command} --stop-signal {signal} {REQUEST_FLAGS} -- true");
+            assert_eq!(error(&line), None, "convoke {line}");
+        }
     }
 }
 

@@ -222,6 +222,26 @@ fn findings_keep_their_names_and_fields() {
     }
 }
 
+/// Nodes exchange a host check as a probe whose only relay is the member itself.
+#[test]
+fn host_checks_keep_their_encoding_and_names() {
+    let member = || vec![name("a@h")];
+    for (answered, heard_nothing, said_nothing, word) in [
+        (true, member(), Vec::new(), "host_answered"),
+        (false, Vec::new(), member(), "host_silent"),
+    ] {
+        let released = What::Silent {
+            way: Way::Probe {
+                heard_nothing,
+                said_nothing,
+            },
+            refused: false,
+        };
+        assert_eq!(What::host_check(&name("a@h"), answered), released);
+        assert_finding(released, word, &json!({}));
+    }
+}
+
 #[test]
 fn released_documents_are_read_and_written() {
     assert_round_trip::<Cluster>(&json!({

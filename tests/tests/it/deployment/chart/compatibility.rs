@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::{find, render};
 
-/// The default values of each release, and what its chart rendered from them.
+/// The default values of each release, and what its chart rendered from them. The chart of 0.1.4
+/// differs from that of 0.1.3 only in its version and its alert rules.
 const RELEASES: [(&str, &str); 2] = [
     (
         include_str!("released/0.1.2-values.yaml"),
@@ -28,7 +29,7 @@ fn released_values_give_objects_that_can_replace_the_released_ones() {
 
 /// Without access to the cluster, the chart cannot look up the size of the existing volumes.
 #[test]
-fn the_default_values_give_objects_that_can_replace_those_of_0_1_3() {
+fn the_default_values_give_objects_that_can_replace_those_of_0_1_3_and_0_1_4() {
     assert_can_replace(&json!({}), RELEASES[1].1);
 }
 

@@ -35,7 +35,7 @@ const CHOICES: &[(&str, &str)] = &[
 #[test]
 fn every_released_key_is_read_from_every_source() {
     assert_keys_are_read(FILE);
-    for release in ["0.1.1", "0.1.2", "0.1.3"] {
+    for release in ["0.1.1", "0.1.2", "0.1.3", "0.1.4"] {
         assert_keys_are_read(&FILE.replace("compatibility/", &format!("compatibility/{release}/")));
     }
 }
@@ -64,9 +64,23 @@ fn assert_keys_are_read(path: &str) {
 
 #[test]
 fn every_released_field_of_a_check_is_read_from_every_source() {
-    let path = FILE.replace("configuration.toml", "0.1.3/checks.toml");
-    let text = std::fs::read_to_string(&path).unwrap();
-    let inline = text.parse::<Table>().unwrap()["node"]["checks"].to_string();
+    assert_checks_are_read("0.1.3", "");
+    // `config show` lists only the names of the headers.
+    let headers = r#"
+        node.checks.list.headers = ["accept: (hidden)", "x-key: (hidden)"]
+        node.checks.table.headers = ["x-key: (hidden)"]
+    "#;
+    assert_checks_are_read("0.1.4", headers);
+}
+
+/// `redacted` is TOML with the values that `config show` prints in place of those in the file.
+fn assert_checks_are_read(release: &str, redacted: &str) {
+    let path = FILE.replace("configuration.toml", &format!("{release}/checks.toml"));
+    let text = std::fs::read_to_string(&path).expect(&path);
+    let inline = text.parse::<Table>().expect("valid TOML")["node"]["checks"].to_string();
+    let mut expected = parse(&text);
+    expected.retain(|key, _| !key.contains(".headers"));
+    expected.extend(parse(redacted));
     let fleet = Fleet::new();
     let mut sources = [(); 3].map(|()| fleet.command(&["config", "show"]));
     let [file, variable, flag] = &mut sources;
@@ -75,7 +89,7 @@ fn every_released_field_of_a_check_is_read_from_every_source() {
     flag.args(["--set", &format!("node.checks={inline}")]);
     for source in &mut sources {
         let shown = show(source);
-        for (key, value) in &parse(&text) {
+        for (key, value) in &expected {
             assert_eq!(shown.get(key), Some(value), "{key} in {source:?}");
         }
     }

@@ -3,7 +3,7 @@
 //! `$id` stands for the `id` of the latest hold.
 
 use std::io::{BufRead, read_to_string};
-use std::time::Instant;
+use std::time::{Instant, UNIX_EPOCH};
 
 use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node, TIMEOUT, eventually};
@@ -55,6 +55,45 @@ fn the_routes_of_0_1_3_keep_their_status_codes_and_fields() {
         &launch.start(),
         include_str!("0.1.3/http-unreached.json"),
     );
+}
+
+#[test]
+fn the_routes_of_0_1_4_keep_their_status_codes_and_fields() {
+    replay_session(include_str!("0.1.4/http.json"));
+}
+
+/// This session uses TCP, because the control socket needs no token. It reads no event stream.
+#[test]
+fn the_service_token_keeps_its_routes() {
+    let launch = Fleet::new().launch(1);
+    let node = launch.env("CONVOKE_CLUSTER_EXPECT", "1").start();
+    eventually("the node is ready", || node.ready());
+    let token = std::fs::read_to_string(node.data_dir().join("http.service-token")).unwrap();
+    let session = include_str!("0.1.4/http-service-token.json");
+    for exchange in serde_json::from_str::<Vec<Exchange>>(session).unwrap() {
+        let body = exchange.body.map(|it| it.to_string()).unwrap_or_default();
+        let request = Request::new(&exchange.request, body).token(token.trim());
+        let request = request.header("Content-Type", "application/json");
+        let (head, stream) = request.open(node.http_address());
+        let expected = (exchange.status, exchange.content_type.as_deref());
+        let found = (head.status, head.header("content-type"));
+        assert_eq!(found, expected, "{}", exchange.request);
+        if expected.1.is_some_and(|it| it.ends_with("json")) {
+            let response: Value = serde_json::from_reader(stream).unwrap();
+            let checked = shape::check(&response, &exchange.response);
+            assert_eq!(checked, Ok(()), "{}", exchange.request);
+        }
+    }
+}
+
+/// Clients rely on this to resume a stream after a restart of the agent, also across an upgrade.
+#[test]
+fn event_numbers_begin_at_the_start_time_in_microseconds() {
+    let now = || u64::try_from(UNIX_EPOCH.elapsed().unwrap().as_micros()).unwrap();
+    let before = now();
+    let nodes = Fleet::new().start_cluster(2);
+    let first = nodes[0].events()[0].seq;
+    assert!((before..now()).contains(&first), "{before}, {first}");
 }
 
 fn replay_session(session: &str) {

@@ -1,10 +1,14 @@
-//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.3.
+//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.4, and the conditions and
+//! alerts of 0.1.4.
 //!
 //! Each line of `metrics.txt` has a metric's name, type and labels. A label with a fixed set of
-//! values also lists them.
+//! values also lists them. Each line of `conditions.txt` and `alerts.txt` has a name and a severity.
 
 use convoke_tests::Fleet;
 use convoke_tests::http::Request;
+use serde_json::{Value, json};
+
+use super::shape;
 
 #[test]
 fn released_metrics_keep_their_names_types_and_labels() {
@@ -18,6 +22,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
         include_str!("0.1.1/metrics.txt"),
         include_str!("0.1.2/metrics.txt"),
         include_str!("0.1.3/metrics.txt"),
+        include_str!("0.1.4/metrics.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let words: Vec<_> = line.split(' ').collect();
@@ -32,5 +37,36 @@ fn released_metrics_keep_their_names_types_and_labels() {
                 assert!(series.any(|series| series.contains(&pair)), "{name} {pair}");
             }
         }
+    }
+}
+
+#[test]
+fn released_conditions_keep_their_identifiers_and_severities() {
+    let node = Fleet::new().start(1);
+    let page = node.api().get("/metrics").unwrap();
+    for line in include_str!("0.1.4/conditions.txt").lines() {
+        let (id, severity) = line.split_once(' ').unwrap();
+        let labels = [format!("id=\"{id}\""), format!("severity=\"{severity}\"")];
+        let is_it = |series: &str| {
+            series.starts_with("convoke_condition{") && labels.iter().all(|it| series.contains(it))
+        };
+        assert!(page.lines().any(is_it), "{line}");
+    }
+}
+
+/// Alertmanager's routes and silences select alerts by these.
+#[test]
+fn released_alerts_keep_their_names_and_severities() {
+    let package = env!("CARGO_MANIFEST_DIR");
+    let text = std::fs::read_to_string(format!("{package}/../cli/deploy/monitoring/alerts.yml"));
+    let rules: Value = serde_saphyr::from_str(&text.unwrap()).unwrap();
+    for line in include_str!("0.1.4/alerts.txt").lines() {
+        let rule = match line.split_once(' ') {
+            Some((name, severity)) => json!({"alert": name, "labels": {"severity": severity}}),
+            // This alert has the severity of its condition.
+            None => json!({"alert": line}),
+        };
+        let expected = json!({"groups": [{"rules": [rule]}]});
+        assert!(shape::check(&rules, &expected).is_ok(), "{line}");
     }
 }

@@ -1,5 +1,5 @@
-//! Pins the interfaces of releases 0.1.0 (commit f587215), 0.1.1 (9ce2002), 0.1.2 (4130340) and
-//! 0.1.3 (801713c) that programs and scripts depend on.
+//! Pins the interfaces of releases 0.1.0 (commit f587215), 0.1.1 (9ce2002), 0.1.2 (4130340),
+//! 0.1.3 (801713c) and 0.1.4 (9f0187f9) that programs and scripts depend on.
 //!
 //! Additions pass; removals, renames and type changes fail. The fixtures come from those commits and
 //! stay as they are. Each product crate pins its private formats in its own `compatibility` module.

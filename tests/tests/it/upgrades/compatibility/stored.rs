@@ -6,6 +6,8 @@
 //! while it led an election.
 //! `0.1.3/stored` has that of a node that had founded its cluster, and was killed while it held a tag
 //! and led an election above a raised floor.
+//! `0.1.4/stored` has that of a node with `cluster.expect = 1` that two members had joined and left. It
+//! had led an election, and was stopped in maintenance while a client had a hold.
 
 use std::fs;
 use std::process::Command;
@@ -15,6 +17,7 @@ use serde_json::{Value, json};
 
 use super::shape;
 use crate::security::{credentials, read};
+use crate::services::elections::Process;
 
 const NAME: &str = "a@127.0.0.1";
 const PEER: &str = "b@127.0.0.2";
@@ -169,4 +172,70 @@ fn the_released_record_of_a_founder_opens_with_its_raised_floor() {
         assert!(token >= least, "{name}: {token}");
     }
     assert_nothing_is_set_aside(&node);
+}
+
+#[test]
+fn the_released_records_of_maintenance_holds_and_growth_take_effect() {
+    const TOKEN: u64 = 1_807_265_588_000_002;
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.4").env("CONVOKE_CLUSTER_EXPECT", "1");
+    let node = launch.args(&["--secret-file", "secret"]).start();
+    // The node waits 60 s for the recorded hold.
+    eventually("the node awaits the hold", || {
+        let body = node.api().send("GET /readyz?holds=true", "")?.body;
+        body.contains("[role=web]").then_some(()).ok_or(body)
+    });
+    wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
+    // The absent members count only because the cluster has outgrown `cluster.expect`.
+    let expected = json!({
+        "maintenance": {"reason": "new disk", "since": "2026-12-30T10:13:09.326Z"},
+        "conditions": [{"id": "no_margin", "details": ["<string>"]}, {"id": "maintenance"}],
+    });
+    eventually("the status shows the records", || {
+        shape::check(&node.api().json("/v1/status")?, &expected)
+    });
+    let file = "http.service-token";
+    let released = read(format!("{}/data/{file}", files("0.1.4")));
+    assert_eq!(read(node.data_dir().join(file)), released);
+
+    node.convoke(&["maintenance", "disable"]).expect_code(0);
+    let led = node.convoke(&["lead", "job", "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
+    let token: u64 = led.expect_code(0).stdout.trim().parse().unwrap();
+    assert!(token > TOKEN, "{token}");
+    assert_nothing_is_set_aside(&node);
+}
+
+/// A rollback needs this.
+#[test]
+fn the_records_of_maintenance_holds_and_growth_are_written_as_released() {
+    let fleet = Fleet::new();
+    let mut node = fleet.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1").start();
+    let peer = fleet.start(2);
+    peer.join(&node.name);
+    let data = node.data_dir();
+    let released = |file: &str| read(format!("{}/data/{file}", files("0.1.4")));
+    eventually("the growth is recorded", || {
+        let text = fs::read_to_string(data.join("state.json.outgrown")).unwrap_or_default();
+        (text == released("state.json.outgrown"))
+            .then_some(())
+            .ok_or(text)
+    });
+    let line = "run --tag role=web --ttl 1h -- sleep 600";
+    let _holder = Process::start(&mut node.command(&Vec::from_iter(line.split(' '))));
+    eventually("the tag is held", || {
+        shape::check(&node.api().json("/v1/tags")?, &json!({"role": "web"}))
+    });
+    node.convoke(&["maintenance", "enable", "--reason", "new disk"])
+        .expect_code(0);
+    assert_eq!(node.terminate().0, Some(0));
+
+    let written = |file: &str| read(data.join(file)).parse::<Value>().unwrap();
+    let holds: Value = released("tags.json.held").parse().unwrap();
+    assert_eq!(shape::check(&written("tags.json.held"), &holds), Ok(()));
+    let since = json!({"secs_since_epoch": "<integer>", "nanos_since_epoch": "<integer>"});
+    let maintenance = json!({"reason": "new disk", "since": since});
+    assert_eq!(
+        shape::check(&written("maintenance.json"), &maintenance),
+        Ok(())
+    );
 }
