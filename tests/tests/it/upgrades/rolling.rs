@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks between a release and the current build.
 //!
 //! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints for a release. Without
-//! it, the tests use 0.1.3. The tests in this file work with any release.
+//! it, the tests use 0.1.4. The tests in this file work with any release.
 
 mod elections;
 mod services;
@@ -116,6 +116,12 @@ fn each_command_line_operates_a_node_of_the_other_version() {
             // The release cannot hold tags, but follows those of other members.
             assert_held_tag_spreads(command(server), &nodes);
         }
+        if is_at_least(&released, [0, 1, 4]) {
+            for (action, expected) in [("enable", 1), ("disable", 0)] {
+                run(command(client).args(["maintenance", action])).expect_code(0);
+                assert_eq!(nodes[0].metric("convoke_maintenance"), Ok(expected));
+            }
+        }
         for args in [
             &["cluster", "status", "--wait-converged"][..],
             &["members"],
@@ -154,7 +160,7 @@ pub(crate) fn released_binary() -> PathBuf {
 }
 
 /// Whether `binary` has this version or a later one.
-fn is_at_least(binary: &Path, version: [u32; 3]) -> bool {
+pub(crate) fn is_at_least(binary: &Path, version: [u32; 3]) -> bool {
     let printed = run(Command::new(binary).arg("--version")).stdout;
     let numbers = printed.split_whitespace().nth(1).expect("a version");
     let numbers = numbers

@@ -5,12 +5,12 @@ use rustix::process::Signal;
 
 use super::{SERVICE, run, wait_for_tags};
 use crate::services::dns_interface::{server, wait_for_records};
-use crate::upgrades::rolling::released_binary;
+use crate::upgrades::rolling::{is_at_least, released_binary};
 
 #[test]
-fn srv_lists_each_port_and_a_released_member_lists_one_that_works() {
-    let fleet = Fleet::new();
-    let old = server(&fleet).binary(Some(&released_binary()));
+fn srv_lists_each_port_and_a_member_of_0_1_3_lists_one_that_works() {
+    let (fleet, released) = (Fleet::new(), released_binary());
+    let old = server(&fleet).binary(Some(&released));
     let mut nodes = [old.start(), fleet.start(2)];
     Node::form_cluster(&nodes);
     let serve = |node, port: u8| {
@@ -31,7 +31,10 @@ fn srv_lists_each_port_and_a_released_member_lists_one_that_works() {
         &nodes[1],
         "http_port=80 http_port.81=81 role=web",
     );
-    wait_for_ports(&[80]);
+    match is_at_least(&released, [0, 1, 4]) {
+        true => wait_for_ports(&[80, 81]),
+        false => wait_for_ports(&[80]),
+    }
     blue.signal(Signal::TERM);
     wait_for_ports(&[81]);
 

@@ -40,7 +40,7 @@ fn with_configured_checks_no_request_is_lost() {
     Site::start(true).operate();
 }
 
-/// Node 1 serves DNS, and the other two have a server each. The agents begin with the last release.
+/// Node 1 serves DNS, and the other two have a server each. The agents begin with a release.
 struct Site {
     fleet: Fleet,
     nodes: Vec<Node>,
