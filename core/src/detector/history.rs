@@ -100,6 +100,11 @@ impl History {
         self.last_refuted.is_some_and(|at| now.since(at) < window)
     }
 
+    /// When a member last refuted a local report.
+    pub(super) fn last_refuted(&self) -> Option<Instant> {
+        self.last_refuted
+    }
+
     #[cfg(feature = "sim")]
     pub(super) fn limits(&self, members_max: usize) -> [crate::limit::Limit; 3] {
         [

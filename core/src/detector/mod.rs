@@ -23,6 +23,7 @@ mod confirm;
 mod decision;
 mod declarations;
 mod escalation;
+mod expiry;
 mod flaps;
 mod hints;
 mod history;

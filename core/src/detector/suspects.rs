@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::expiry::{self, Facts, Reason, Verdict};
 use super::flaps::Flaps;
 use super::hints::REFUSED_WAIT;
-use super::observations::{Observations, unconfirmed_wait};
+use super::observations::Observations;
 use super::patience;
 use super::peers::{failure_quorum, send_control_ping};
 use super::report::{Report, Source};
@@ -16,19 +17,12 @@ use super::suspicion::Suspicion;
 use crate::case::What;
 use crate::context::{Context, Timer};
 use crate::member::{Life, Member};
-use crate::members::OBSERVERS_MAX;
 use crate::message::Failed;
 use crate::name::NodeId;
 use crate::time::Instant;
 
 /// Interval at which a postponed declaration is reconsidered.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// Maximum age of the failed probe behind a well-confirmed declaration, in multiples of
-/// `suspicion_min`. A poorly confirmed declaration needs a failed probe within one `suspicion_min`.
-const EVIDENCE_AGE_MAX: u32 = 2;
-/// How long a refutation keeps a connected node from declaring a failure that only it reports, in
-/// multiples of the wait of an unconfirmed suspicion.
-const SOLE_REPORTER_WAITS: u32 = 4;
 
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
@@ -162,76 +156,72 @@ impl Suspects {
         id: NodeId,
     ) -> Option<Expiry> {
         let suspicion = self.get(id)?;
-        let (now, present, since) = (cx.now, cx.roster.present(), suspicion.since());
-        let reporters = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
-        let refused = suspicion.is_refused(cx.config);
-        // With few reporters or few recent acks, the fault may be local, so wait longer. The acks
-        // do not matter if the port is closed, which proves that the network works. A small cluster
-        // skips this wait, because it cannot supply many reporters.
-        let lacks_witnesses = !refused && seen.lacks_witnesses(cx);
-        let unconfirmed = reporters < failure_quorum(cx) || lacks_witnesses;
-        let wait = unconfirmed_wait(cx.config);
-        // If others answer and none confirms, the local link is probably lossy, and then it also
-        // loses most refutations.
-        let doubt = match reporters <= 1 && !seen.may_be_cut_off(cx) {
-            true => wait * SOLE_REPORTER_WAITS,
-            false => wait,
-        };
-        let too_soon = now.since(since) < wait || seen.history.was_refuted_within(doubt, now);
-        // A suspect that this node has not probed is probed first, so that a healthy one can refute.
-        let was_probed = suspicion.probe_failed.is_some();
-        let must_wait = unconfirmed && was_probed && present > OBSERVERS_MAX * 2 && too_soon;
-        let connected = seen
-            .awareness
-            .may_declare(since, refused, present, cx.config, now);
-        // Recompute the deadline, because the slowdown may have begun after the timer was set.
-        let is_early = cx.overload.is_slowed() && now < deadline(cx, &self.flaps, id, suspicion);
-        let may_be_starved = !refused
-            && suspicion.host_answered()
-            && now.since(since) < patience::with_suspects(cx, seen, self);
-        let is_overloaded = is_early || may_be_starved || cx.overload.is_saturated(now);
-        if !connected && cx.requests.is_idle_for(cx.config.silence_min, now) {
-            // A node whose neighbors start all probes gets no reply unless it asks for one.
-            send_control_ping(cx, id);
+        let (facts, now) = (self.facts(cx, seen, id, suspicion), cx.now);
+        let refused = facts.is_refused;
+        match expiry::decide(&facts, cx.config) {
+            Verdict::Wait(reason) => {
+                // A node whose neighbors start all probes gets no reply unless it asks for one.
+                let is_idle = cx.requests.is_idle_for(cx.config.silence_min, now);
+                if reason == Reason::Disconnected && is_idle {
+                    send_control_ping(cx, id);
+                }
+                // Retry sooner after a conclusive hint, which can arrive before the reply that shows
+                // connectivity.
+                let retry = match refused && suspicion.conclusive {
+                    true => facts.age.clamp(REFUSED_WAIT, RETRY_INTERVAL),
+                    false => RETRY_INTERVAL,
+                };
+                cx.timers.set(Timer::Suspicion(id), now + retry);
+                None
+            }
+            Verdict::Recheck => {
+                cx.timers.set(Timer::Suspicion(id), now + RETRY_INTERVAL);
+                Some(Expiry::Recheck(suspicion.life))
+            }
+            Verdict::Declare => {
+                cx.stats.verdicts += 1;
+                let accusers = cx.names(suspicion.reporters().iter().copied());
+                cx.record(id, suspicion.life, What::Convicted { accusers, refused });
+                Some(Expiry::Declare(Failed {
+                    doubtful: facts.may_be_cut_off,
+                    refused,
+                    ..Failed::new(id, suspicion.life, cx.me, facts.reporters)
+                }))
+            }
         }
-        if !connected || must_wait || is_overloaded {
-            // Retry sooner after a conclusive hint, which can arrive before the reply that shows
-            // connectivity.
-            let retry = match refused && suspicion.conclusive {
-                true => now.since(since).clamp(REFUSED_WAIT, RETRY_INTERVAL),
-                false => RETRY_INTERVAL,
-            };
-            cx.timers.set(Timer::Suspicion(id), now + retry);
-            return None;
+    }
+
+    fn facts(
+        &self,
+        cx: &Context<'_>,
+        seen: &Observations,
+        id: NodeId,
+        suspicion: &Suspicion,
+    ) -> Facts {
+        let (config, now, members) = (cx.config, cx.now, cx.roster.present());
+        let (began, is_refused) = (suspicion.since(), suspicion.is_refused(config));
+        let (age, is_slowed) = (now.since(began), cx.overload.is_slowed());
+        let since = |at: Option<Instant>| at.map(|at| now.since(at));
+        Facts {
+            age,
+            reporters: u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX),
+            reporters_needed: failure_quorum(cx),
+            is_refused,
+            since_failed_probe: since(suspicion.probe_failed),
+            is_host_busy: suspicion.host_answered()
+                && age < patience::with_suspects(cx, seen, self),
+            is_deadline_ahead: is_slowed && now < deadline(cx, &self.flaps, id, suspicion),
+            members,
+            is_connected: seen
+                .awareness
+                .may_declare(began, is_refused, members, config, now),
+            may_be_cut_off: seen.may_be_cut_off(cx),
+            lacks_witnesses: seen.lacks_witnesses(cx),
+            since_lacked_witnesses: since(seen.lacked_witnesses_at()),
+            since_refutation: since(seen.history.last_refuted()),
+            is_slowed,
+            is_saturated: cx.overload.is_saturated(now),
         }
-        // Require a recent probe: the suspect, or the local node's connectivity, may have recovered
-        // since the last one.
-        let recent = cx.config.suspicion_min * EVIDENCE_AGE_MAX;
-        // Under overload, a probe takes so long that it may have begun before the last refutation.
-        // A poorly confirmed suspicion then needs a probe that has only just failed.
-        let may_predate = cx.overload.is_slowed() && seen.history.was_refuted_within(wait, now);
-        let age_max = match unconfirmed {
-            true if may_predate && !refused => Duration::ZERO,
-            true => cx.config.suspicion_min,
-            false => recent,
-        };
-        let cut_off = seen
-            .lacked_witnesses_at()
-            .filter(|_| !refused && !lacks_witnesses);
-        let is_stale =
-            |at| now.since(at) > age_max || cut_off.is_some_and(|end| at <= end + recent);
-        if suspicion.probe_failed.is_none_or(is_stale) {
-            cx.timers.set(Timer::Suspicion(id), now + RETRY_INTERVAL);
-            return Some(Expiry::Recheck(suspicion.life));
-        }
-        cx.stats.verdicts += 1;
-        let accusers = cx.names(suspicion.reporters().iter().copied());
-        cx.record(id, suspicion.life, What::Convicted { accusers, refused });
-        Some(Expiry::Declare(Failed {
-            doubtful: seen.may_be_cut_off(cx),
-            refused,
-            ..Failed::new(id, suspicion.life, cx.me, reporters)
-        }))
     }
 
     /// Records a refutation, which lengthens the member's next suspicions.

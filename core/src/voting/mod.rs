@@ -35,6 +35,7 @@ mod disputes;
 mod fleet;
 #[cfg(test)]
 mod golden;
+mod hand_over;
 mod lease;
 mod leaving;
 mod message;
@@ -45,6 +46,7 @@ mod proposer;
 mod record;
 mod removals;
 mod renewal;
+mod review;
 mod round;
 mod selection;
 mod spread;

@@ -423,7 +423,7 @@ impl VotingState {
                 break;
             }
         }
-        self.outcome.hand_over = self.hand_over(fleet);
+        self.outcome.hand_over = self.hand_over(fleet).limit(fleet.config);
     }
 
     // ---- changing the voter set ----

@@ -1,21 +1,15 @@
 //! How members leave the voter set: by a graceful leave, a change of cluster, or `force-leave`.
 
-use std::time::Duration;
-
 use super::VotingState;
 use crate::member::{Life, State};
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
+use crate::voting::hand_over::{self, Facts, HandOver};
 use crate::voting::leaving::Leaving;
 use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
 use crate::voting::voters::Voter;
-
-/// If more voters than this are leaving at once, each that notices stays for a possible vote. It
-/// hears of concurrent leaves mainly from its neighbors, so the limit must be less than half the
-/// number of neighbors.
-const CONCURRENT_LEAVES_MAX: usize = 3;
 
 impl VotingState {
     // ---- the local node ----
@@ -47,53 +41,47 @@ impl VotingState {
         self.per_cluster.resigning
     }
 
-    /// How long a node that is leaving or resigning should stay for the others' sake, counted from
-    /// when it began.
-    pub(super) fn hand_over(&self, fleet: Fleet<'_>) -> Duration {
-        let (config, me) = (fleet.config, fleet.me());
-        if self.per_cluster.leaving.is_none() && !self.per_cluster.resigning {
-            return Duration::ZERO;
+    /// What the node still stays for, if it is leaving or resigning.
+    pub(super) fn hand_over(&self, fleet: Fleet<'_>) -> HandOver {
+        match self.per_cluster.leaving.is_some() || self.per_cluster.resigning {
+            true => hand_over::decide(&self.hand_over_facts(fleet)),
+            false => HandOver::Done,
         }
-        if fleet.roster.present() == usize::from(fleet.roster.is_present(me)) {
-            return config.leave_linger * u32::from(fleet.now < self.joiner_due);
-        }
+    }
+
+    fn hand_over_facts(&self, fleet: Fleet<'_>) -> Facts {
+        let (config, me, change) = (fleet.config, fleet.me(), self.change(fleet));
+        let leaving = self.per_cluster.leaving.as_ref();
         let has_side = self.outcome.confirmed || self.per_set.inquiry.is_some();
-        let seated = self
+        let is_due = self.record.accepted().is_some() || self.per_set.renewal != Renewal::Unneeded;
+        let facts = Facts {
+            is_alone: fleet.roster.present() == usize::from(fleet.roster.is_present(me)),
+            expects_joiner: fleet.now < self.joiner_due,
+            is_vote_pending: (has_side && is_due)
+                || !self.per_cluster.removals.is_empty()
+                || leaving.is_some_and(Leaving::sees_vote),
+            awaits_neighbors: leaving.is_some_and(|it| !it.is_answered(fleet)),
+            holds_only_copy: leaving.is_none() && self.outcome.confirmed && !self.outcome.shared,
+            ..Facts::default()
+        };
+        let Some(set) = self
             .record
             .set()
-            .filter(|set| has_side && set.seat(me).is_some());
-        let change = self.change(fleet);
-        let is_needed = seated.is_some_and(|set| !set.serves(change.healthy(set), config));
-        // A voter that restarted may have lost its record. It then counts only if all other voters
-        // answer too.
+            .filter(|set| has_side && set.seat(me).is_some())
+        else {
+            return facts;
+        };
         let is_unheard = |voter: &Voter| {
-            let leaving = self.per_cluster.leaving.as_ref();
             fleet.restarted(voter).is_some() && leaving.is_some_and(|it| it.awaits(voter.id()))
         };
-        let depends_on_unheard = seated.is_some_and(|set| {
-            let healthy = change.healthy(set);
-            !is_needed && !set.serves(healthy.without(set.seats(is_unheard)), config)
-        });
-        let is_due = self.record.accepted().is_some() || self.per_set.renewal != Renewal::Unneeded;
-        let is_voting = (has_side && is_due)
-            || depends_on_unheard
-            || !self.per_cluster.removals.is_empty()
-            || self
-                .per_cluster
-                .leaving
-                .as_ref()
-                .is_some_and(Leaving::sees_vote);
-        let wanted = seated.and_then(|_| change.wanted(0));
         let has_left = |voter: &Voter| fleet.state(voter.id()) == Some(State::Left);
-        let is_one_of_many =
-            seated.is_some_and(|set| set.seats(has_left).len() > CONCURRENT_LEAVES_MAX);
-        let usual = config.leave_linger.saturating_mul(2);
-        match &self.per_cluster.leaving {
-            _ if is_voting || (is_needed && wanted.is_some()) => config.leave_max(),
-            _ if is_one_of_many || wanted.is_some_and(|set| set.seat(me).is_none()) => usual,
-            Some(leaving) if !leaving.is_answered(fleet) => config.leave_linger,
-            None if self.outcome.confirmed && !self.outcome.shared => usual,
-            _ => Duration::ZERO,
+        let healthy = change.healthy(set);
+        Facts {
+            is_needed: !set.serves(healthy, config),
+            needs_restarted_voter: !set.serves(healthy.without(set.seats(is_unheard)), config),
+            is_in_next_set: change.wanted(0).map(|next| next.seat(me).is_some()),
+            voters_left: set.seats(has_left).len(),
+            ..facts
         }
     }
 

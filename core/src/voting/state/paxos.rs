@@ -12,15 +12,9 @@ use crate::voting::lease::Handover;
 use crate::voting::message::{Body, Sender};
 use crate::voting::proposer::Attempt;
 use crate::voting::renewal::Renewal;
+use crate::voting::review::{self, Facts, Review};
 use crate::voting::round::Progress;
 use crate::voting::voters::{Voter, VoterSet};
-
-/// Caps the rank of a node that has met a rival, so that it proposes early. The nodes ranked before
-/// it may not know of the rival.
-const RIVAL_RANK_MAX: usize = 4;
-/// Among up to this many new nodes, all but the first take the second turn, because any of them may
-/// be the only founder. Among more, they would disturb each other's ballots.
-const FOUNDERS_AT_ONCE_MAX: usize = 16;
 
 impl VotingState {
     pub(super) fn on_paxos(
@@ -99,51 +93,54 @@ impl VotingState {
 
     /// Starts a vote if one is needed, can succeed, and is this node's to start.
     pub(super) fn review(&mut self, fleet: Fleet<'_>) -> Option<Attempt> {
-        let (change, pending) = (self.change(fleet), self.record.accepted().is_some());
-        let may_change = self.record.set().is_none_or(|set| {
-            // A lone voter waits, because the members that it meets may belong to a cluster whose
-            // set is on its way.
-            let waits = set.voters.len() == 1
-                && !(self.outcome.shared
-                    || self.is_commanded()
-                    || self.per_cluster.rival.is_some());
-            change.renewing || (!waits && (self.outcome.confirmed || set.version.epoch == 0))
-        });
+        let (change, mut facts) = (self.change(fleet), self.review_facts(fleet));
+        // These two visit every member, so they are computed only if they can matter.
+        let may_change = review::restraint(&facts).is_none();
         let wanted = may_change.then(|| change.wanted(0)).flatten();
-        let needed = self.per_cluster.non_voting.is_empty() && (pending || wanted.is_some());
-        let Some(electorate) = needed.then(|| change.electorate()).flatten() else {
+        let has_subject = wanted.is_some() || facts.is_vote_unfinished;
+        let electorate = has_subject.then(|| change.electorate()).flatten();
+        (facts.wants_change, facts.can_decide) = (wanted.is_some(), electorate.is_some());
+        let (Review::Propose(turn), Some(electorate)) = (review::decide(&facts), electorate) else {
             self.per_set.proposer.rest();
             self.forget_new_voters();
             return None;
         };
-        let is_growth = !pending && wanted.as_ref().is_some_and(|it| change.is_growth(it));
-        if let Some(set) = self.record.set().filter(|_| is_growth)
+        let is_growth = wanted.as_ref().is_some_and(|it| change.is_growth(it));
+        if let Some(set) = self
+            .record
+            .set()
+            .filter(|_| is_growth && !facts.is_vote_unfinished)
             && self.per_set.proposer.defers_growth(fleet, set.voters.len())
         {
             return None;
         }
-        let rank = match fleet.rank(self.record.set().map(Arc::as_ref)) {
-            _ if self.per_cluster.resigning || self.is_commanded() || self.needs_tokens_alone() => {
-                0
-            }
-            rank if self.per_cluster.rival.is_some() => rank.min(RIVAL_RANK_MAX),
-            rank if !self.record.has_set() && fleet.roster.present() <= FOUNDERS_AT_ONCE_MAX => {
-                rank.min(1)
-            }
-            // Take an earlier turn: the nodes ranked before this one may not know that a vote is
-            // needed, or may only be allowed to join.
-            rank if pending || self.is_bootstrapping() || self.needs_tokens(fleet) => {
-                (rank + 1).ilog2() as usize
-            }
-            rank => rank,
-        };
-        let is_turn = self.per_set.proposer.is_turn(fleet, rank)
+        let place = turn.place(fleet.rank(self.record.set().map(Arc::as_ref)));
+        let is_turn = self.per_set.proposer.is_turn(fleet, place)
             && !self.awaits_new_voters(fleet, wanted.as_ref());
         is_turn.then(|| {
             self.per_set
                 .proposer
                 .begin(fleet, self.record.promised(), self.rng.u64(..), electorate)
         })
+    }
+
+    /// The facts that are cheap to get.
+    fn review_facts(&self, fleet: Fleet<'_>) -> Facts {
+        let (set, outcome) = (self.record.set(), &self.outcome);
+        Facts {
+            is_suspended: !self.per_cluster.non_voting.is_empty(),
+            is_vote_unfinished: self.record.accepted().is_some(),
+            is_renewing: self.change(fleet).renewing,
+            is_unshared_lone_voter: set.is_some_and(|set| set.voters.len() == 1) && !outcome.shared,
+            is_unconfirmed: set.is_some_and(|set| set.version.epoch > 0) && !outcome.confirmed,
+            is_commanded: self.is_commanded(),
+            has_own_need: self.per_cluster.resigning || self.needs_tokens_alone(),
+            has_rival: self.per_cluster.rival.is_some(),
+            is_first_vote: !self.record.has_set(),
+            is_need_hidden: self.is_bootstrapping() || self.needs_tokens(fleet),
+            members: fleet.roster.present(),
+            ..Facts::default()
+        }
     }
 
     /// Advances an attempt as far as its answers allow. `send`: its request is due.

@@ -1,0 +1,181 @@
+//! What to do about a suspect whose time to refute is over.
+//!
+//! Silence proves a failure only if the local node would have heard an answer. The node therefore
+//! waits while the fault may be its own, or the suspect may only be slow. It then declares the
+//! failure on a probe that failed recently, and probes again if it has none.
+
+use std::time::Duration;
+
+use super::observations::unconfirmed_wait;
+use crate::config::Config;
+use crate::members::OBSERVERS_MAX;
+
+/// Maximum age of the failed probe behind a well-confirmed declaration, in multiples of
+/// `suspicion_min`. A poorly confirmed declaration needs a failed probe within one `suspicion_min`.
+const EVIDENCE_AGE_MAX: u32 = 2;
+/// How long a refutation keeps a connected node from declaring a failure that only it reports, in
+/// multiples of the wait of an unconfirmed suspicion.
+const SOLE_REPORTER_WAITS: u32 = 4;
+
+/// What the node knows about one suspect, and about itself. A `since_` field is `None` if its event
+/// has not happened.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Facts {
+    /// Time since the suspicion began.
+    pub(super) age: Duration,
+    pub(super) reporters: u8,
+    pub(super) reporters_needed: u8,
+    /// Enough reporters found the suspect's port closed, which also proves that the network works.
+    pub(super) is_refused: bool,
+    /// Time since a local probe of the suspect failed.
+    pub(super) since_failed_probe: Option<Duration>,
+    /// The suspect's host accepts connections, and its process may still be waiting for the CPU.
+    pub(super) is_host_busy: bool,
+    /// The deadline has moved, because a slowdown began after the timer was set.
+    pub(super) is_deadline_ahead: bool,
+
+    /// Number of live members.
+    pub(super) members: usize,
+    /// A recent request to any member was answered.
+    pub(super) is_connected: bool,
+    /// Most of the members that the node probes are silent.
+    pub(super) may_be_cut_off: bool,
+    /// Too few members answer to confirm a failure.
+    pub(super) lacks_witnesses: bool,
+    /// Time since a probe ended while the node lacked witnesses.
+    pub(super) since_lacked_witnesses: Option<Duration>,
+    /// Time since any member refuted a local report.
+    pub(super) since_refutation: Option<Duration>,
+    pub(super) is_slowed: bool,
+    pub(super) is_saturated: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Wait(Reason),
+    /// The local evidence is missing or too old: probe once more.
+    Recheck,
+    Declare,
+}
+
+/// Why a declaration is postponed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reason {
+    /// The local node gets no replies from anyone.
+    Disconnected,
+    /// Too few members confirm the suspicion, so the fault may be local.
+    Unconfirmed,
+    /// The local node is overloaded, and may not have read the refutation yet.
+    Overloaded,
+    /// The suspect may be waiting for the CPU.
+    HostBusy,
+}
+
+pub(super) fn decide(facts: &Facts, config: &Config) -> Verdict {
+    if !facts.is_connected {
+        Verdict::Wait(Reason::Disconnected)
+    } else if facts.awaits_confirmation(config) {
+        Verdict::Wait(Reason::Unconfirmed)
+    } else if facts.is_saturated || facts.is_deadline_ahead {
+        Verdict::Wait(Reason::Overloaded)
+    } else if facts.is_host_busy && !facts.is_refused {
+        Verdict::Wait(Reason::HostBusy)
+    } else if facts.lacks_recent_probe(config) {
+        Verdict::Recheck
+    } else {
+        Verdict::Declare
+    }
+}
+
+impl Facts {
+    fn is_unconfirmed(&self) -> bool {
+        self.reporters < self.reporters_needed || (self.lacks_witnesses && !self.is_refused)
+    }
+
+    fn was_refuted_within(&self, window: Duration) -> bool {
+        self.since_refutation.is_some_and(|time| time < window)
+    }
+
+    /// A small cluster does not wait, because it cannot supply many reporters. A suspect that this
+    /// node has not probed is probed first, so that a healthy one can refute.
+    fn awaits_confirmation(&self, config: &Config) -> bool {
+        let wait = unconfirmed_wait(config);
+        // If others answer and none confirms, the local link is probably lossy, and then it also
+        // loses most refutations.
+        let doubt = match self.reporters <= 1 && !self.may_be_cut_off {
+            true => wait * SOLE_REPORTER_WAITS,
+            false => wait,
+        };
+        self.is_unconfirmed()
+            && self.since_failed_probe.is_some()
+            && self.members > OBSERVERS_MAX * 2
+            && (self.age < wait || self.was_refuted_within(doubt))
+    }
+
+    /// Whether the suspect, or the local node's connectivity, may have recovered since the last probe.
+    fn lacks_recent_probe(&self, config: &Config) -> bool {
+        let recent = config.suspicion_min * EVIDENCE_AGE_MAX;
+        // Under overload, a probe takes so long that it may have begun before the last refutation.
+        // A poorly confirmed suspicion then needs a probe that has only just failed.
+        let may_predate = self.is_slowed && self.was_refuted_within(unconfirmed_wait(config));
+        let age_max = match self.is_unconfirmed() {
+            true if may_predate && !self.is_refused => Duration::ZERO,
+            true => config.suspicion_min,
+            false => recent,
+        };
+        let reconnected = self.since_lacked_witnesses;
+        let reconnected = reconnected.filter(|_| !self.is_refused && !self.lacks_witnesses);
+        let is_stale = |age| age > age_max || reconnected.is_some_and(|ago| ago <= age + recent);
+        self.since_failed_probe.is_none_or(is_stale)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Reason::*;
+    use super::Verdict::*;
+    use super::*;
+
+    fn secs(seconds: u64) -> Duration {
+        Duration::from_secs(seconds)
+    }
+
+    /// Each row changes the facts of an ordinary crash in a large cluster.
+    #[test]
+    fn each_situation_has_its_verdict() {
+        type Row = (&'static str, fn(&mut Facts), Verdict);
+        #[rustfmt::skip]
+        let table: [Row; 17] = [
+            ("an ordinary crash", |_| (), Declare),
+            ("nobody answers", |it| it.is_connected = false, Wait(Disconnected)),
+            ("too few reporters", |it| it.reporters = 2, Wait(Unconfirmed)),
+            ("the same in a small cluster", |it| (it.reporters, it.members) = (2, 12), Declare),
+            ("the same after the wait", |it| (it.reporters, it.age) = (2, secs(24)), Declare),
+            ("the same without a probe", |it| (it.reporters, it.since_failed_probe) = (2, None), Recheck),
+            ("a lossy link", |it| (it.reporters, it.age, it.since_refutation) = (1, secs(24), Some(secs(90))), Wait(Unconfirmed)),
+            ("a small side", |it| it.lacks_witnesses = true, Wait(Unconfirmed)),
+            ("a small side and a closed port", |it| (it.lacks_witnesses, it.is_refused) = (true, true), Declare),
+            ("a saturated node", |it| it.is_saturated = true, Wait(Overloaded)),
+            ("a new slowdown", |it| it.is_deadline_ahead = true, Wait(Overloaded)),
+            ("a busy host", |it| it.is_host_busy = true, Wait(HostBusy)),
+            ("a busy host and a closed port", |it| (it.is_host_busy, it.is_refused) = (true, true), Declare),
+            ("no probe", |it| it.since_failed_probe = None, Recheck),
+            ("an old probe", |it| it.since_failed_probe = Some(secs(7)), Recheck),
+            ("a probe just after a reconnection", |it| it.since_lacked_witnesses = Some(secs(8)), Recheck),
+            ("a probe long after one", |it| it.since_lacked_witnesses = Some(secs(9)), Declare),
+        ];
+        for (situation, change, expected) in table {
+            let mut facts = Facts {
+                age: secs(3),
+                reporters: 4,
+                reporters_needed: 3,
+                since_failed_probe: Some(secs(2)),
+                members: 100,
+                is_connected: true,
+                ..Facts::default()
+            };
+            change(&mut facts);
+            assert_eq!(decide(&facts, &Config::lan()), expected, "{situation}");
+        }
+    }
+}
