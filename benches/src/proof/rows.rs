@@ -12,7 +12,7 @@ pub(super) const GROUPS: [Group; 9] = [
     ("Mass failure", mass_crash),
     ("Slow members (Lifeguard's experiments)", slow_members),
     ("Packet loss", loss),
-    ("Partition recovery", partitions),
+    ("Partitions", partitions),
     ("Concurrent joins and restarts", storms),
     ("Idle load", idle),
     ("Across four regions, round trips of up to 290 ms", regions),
@@ -279,6 +279,12 @@ fn partitions(plan: &mut Plan) {
             // that, and the other rows omit the models.
             if (index, name) != (0, "halves") {
                 case = case.with_model_seeds(0);
+            }
+            if *minutes == 1 && cut != "cut=pairs" {
+                let what = format!("{name}: every node lists only its side");
+                plan.row(what, case.clone(), Failed, &[]);
+                let what = format!("{name}: every node reports the partition");
+                plan.row(what, case.clone().with_model_seeds(0), Known, &[]);
             }
             let what = format!("{name}, {length}: time to merge");
             // In a long partition the side with quorum reaps the other side, and the merge must

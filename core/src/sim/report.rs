@@ -155,7 +155,8 @@ pub struct Run {
     /// The [trace hash](super::World::trace). Equal runs have equal hashes on every machine.
     pub trace: u64,
     /// The time from a change until all nodes knew of it, with one sample per change. For a join
-    /// storm or a restart of all nodes, the time until all member lists agreed.
+    /// storm or a restart of all nodes, the time until all member lists agreed. For a partition, the
+    /// time until all nodes reported it.
     pub known_by_all: Vec<Duration>,
     /// The time from a change until a node knew of it, with one sample per node and change.
     pub known: Vec<Duration>,
@@ -163,7 +164,8 @@ pub struct Run {
     pub first_suspected: Vec<Duration>,
     /// The time from a crash until the first node marked the member failed.
     pub first_failed: Vec<Duration>,
-    /// The time from a crash until all surviving nodes had marked the member failed.
+    /// The time from a crash until all surviving nodes had marked the member failed. For a partition,
+    /// the time until every node listed only its side.
     pub failed_everywhere: Vec<Duration>,
     /// The time from the end of the fault until the cluster converged.
     pub healed: Vec<Duration>,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::Instant;
-use convoke_core::sim::report::{Run, Scenario};
+use convoke_core::sim::report::{Contender, Cut, Run, Scenario, Setup};
 use serde::Serialize;
 
 use super::plan::Plan;
@@ -142,8 +142,21 @@ impl Figures {
         }
     }
 
+    /// The timeouts of each outcome. The detection of a partition times out when the partition ends.
+    pub(super) fn never(&self, setup: &Setup) -> Never {
+        let mut never = self.missed_in(setup.scenario);
+        let has_sides = matches!(setup.params.cut, None | Some(Cut::Both | Cut::OneWay));
+        if setup.scenario == Scenario::Partition && has_sides {
+            never.failed = self.runs - self.failed_everywhere.len();
+            if setup.protocol == Contender::Convoke {
+                never.known = self.runs - self.known_by_all.len();
+            }
+        }
+        never
+    }
+
     /// Attributes the timeouts to the outcomes that this scenario waits for.
-    pub(super) fn never(&self, scenario: Scenario) -> Never {
+    fn missed_in(&self, scenario: Scenario) -> Never {
         let missed = self.missed;
         match scenario {
             Scenario::Leave | Scenario::JoinStorm => Never::known(missed),
@@ -285,7 +298,7 @@ impl Report {
             loss: setup.loss,
             trace_hash: figures.trace_hash(),
             failed_seeds: figures.failed_seeds.clone(),
-            result: Outcome::new(figures, figures.never(setup.scenario)),
+            result: Outcome::new(figures, figures.never(setup)),
             violations: violations.collect(),
             command: plan.command(),
         }
@@ -442,7 +455,7 @@ pub(super) mod tests {
             (&result["never_known"], &result["never_failed"]),
             (&0.into(), &0.into())
         );
-        let of = |scenario| figures.never(scenario);
+        let of = |scenario| figures.missed_in(scenario);
         assert_eq!(
             (of(Scenario::Crash).failed, of(Scenario::Crash).healed),
             (2, 0)

@@ -93,6 +93,7 @@ impl Page {
                 "until the first node declared it failed",
                 "until all other nodes declared it failed",
             ),
+            Scenario::Partition => ("", "", "until every node listed only its side"),
             _ => (
                 "from a crash to the first suspicion",
                 "until the first node declared it failed",
@@ -101,6 +102,7 @@ impl Page {
         };
         let known = match plan.setup.scenario {
             Scenario::JoinStorm | Scenario::RestartAll => "until all views converged",
+            Scenario::Partition => "until every node reported the partition",
             _ => "from the event until all nodes observed it",
         };
         let healed = match plan.setup.scenario {
@@ -108,7 +110,7 @@ impl Page {
             Scenario::Steady => "from the end of starvation to quorum and idle traffic",
             _ => "from the end of the fault to reconvergence",
         };
-        let never = figures.never(plan.setup.scenario);
+        let never = figures.never(&plan.setup);
         let rows: [(&str, &Distribution, u64, &str); 6] = [
             ("known by all", &figures.known_by_all, never.known, known),
             (

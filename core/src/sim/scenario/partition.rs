@@ -9,6 +9,8 @@ use super::stage::Stage;
 
 const LENGTH: Duration = Duration::from_secs(60);
 const LIMIT: Duration = Duration::from_secs(120);
+/// The resolution of the times of detection.
+const DETECTION_POLL: Duration = Duration::from_millis(10);
 /// With [`Cut::Pairs`], the number of nodes per failed link.
 const PAIRS_ONE_IN: usize = 16;
 
@@ -17,8 +19,8 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.plan(time + Duration::from_secs(30));
     stage.settle();
     stage.measure();
-    cut(stage);
-    stage.pass(time);
+    let sides = cut(stage);
+    time_detection(stage, &sides, time);
     stage.stop_measuring();
     stage.world.network.mend();
     stage.world.network.host_loss.clear();
@@ -30,7 +32,45 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.conclude(&stage.world.running(), healed.is_some());
 }
 
-fn cut<P: Protocol>(stage: &mut Stage<'_, P>) {
+/// Lets `time` pass, and records when every node first listed only its side, and when every node had
+/// reported the other sides as a partition.
+fn time_detection<P: Protocol>(stage: &mut Stage<'_, P>, sides: &[Vec<usize>], time: Duration) {
+    let (began, all) = (stage.world.now, stage.nodes);
+    let (mut listed, mut reported) = (None, None);
+    while stage.world.now < began + time {
+        stage.pass(DETECTION_POLL.min((began + time).since(stage.world.now)));
+        let (took, nodes) = (stage.world.now.since(began), &mut stage.world.nodes);
+        let mut all_nodes = |has: fn(&mut P, usize, usize) -> bool| {
+            let mut has = |n: usize, own: usize| {
+                let process = nodes[n].process.as_mut();
+                process.is_some_and(|process| has(&mut process.engine, own, all - own))
+            };
+            let mut is_done = |side: &Vec<usize>| side.iter().all(|&n| has(n, side.len()));
+            (!sides.is_empty() && sides.iter().all(&mut is_done)).then_some(took)
+        };
+        listed = listed.or_else(|| all_nodes(lists_only_its_side));
+        reported = reported.or_else(|| all_nodes(reports_partition));
+    }
+    stage.run.failed_everywhere.extend(listed);
+    stage.run.known_by_all.extend(reported);
+}
+
+/// An isolated Convoke node declares no failures, so its report counts instead.
+fn lists_only_its_side<P: Protocol>(node: &mut P, own: usize, lost: usize) -> bool {
+    node.size() == own || (own == 1 && reports_partition(node, own, lost))
+}
+
+/// The loss of a single member is a failure, not a partition.
+fn reports_partition<P: Protocol>(node: &mut P, own: usize, lost: usize) -> bool {
+    node.as_engine()
+        .is_some_and(|engine| match engine.partition() {
+            Some(partition) => partition.unreachable.len() == lost,
+            None => lost == 1 && engine.size() == own,
+        })
+}
+
+/// Returns the sides, or none if the fault does not separate the nodes.
+fn cut<P: Protocol>(stage: &mut Stage<'_, P>) -> Vec<Vec<usize>> {
     let mut nodes = stage.world.running();
     stage.rng.shuffle(&mut nodes);
     if stage.params.cut == Some(Cut::Pairs) {
@@ -39,7 +79,7 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) {
             stage.world.network.cut_pair(pair[0], pair[1]);
         }
         stage.mark(format!("{pairs} links down"));
-        return;
+        return Vec::new();
     }
     let parts = stage.params.split.clone().unwrap_or_else(|| vec![1, 1]);
     let sides = sides(&nodes, &parts);
@@ -57,6 +97,10 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) {
         _ => network.cut_into(&sides),
     }
     stage.mark(format!("partition: {}", sizes.join(" | ")));
+    match stage.params.cut {
+        Some(Cut::Lossy) => Vec::new(),
+        _ => sides,
+    }
 }
 
 /// Divides all nodes into sides in the proportions of `parts`. No side is empty.

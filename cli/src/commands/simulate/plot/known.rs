@@ -64,7 +64,16 @@ impl<'a> Subject<'a> {
                 up: "failures",
             },
         ];
-        subjects.into_iter().find(|subject| subject.times.len() > 0)
+        // The other times of a partition are those of its detection.
+        let count = if scenario == Scenario::Partition {
+            2
+        } else {
+            subjects.len()
+        };
+        subjects
+            .into_iter()
+            .take(count)
+            .find(|subject| subject.times.len() > 0)
     }
 }
 

@@ -45,7 +45,7 @@ const FOOTER: u32 = 40;
 /// If the drawing library fails.
 pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result<String> {
     let clock = Clock::new(first.began, shown(first));
-    let never = figures.never(plan.setup.scenario);
+    let never = figures.never(&plan.setup);
     let rows = grid::rows(&first.notes, &clock);
     let axis = (WIDTH - 2 * MARGIN) as i32 - theme::LEFT - theme::RIGHT;
     let marks = Marks::new(first, &clock, axis);
