@@ -7,9 +7,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 const TICK: Duration = Duration::from_millis(20);
-/// No node withholds quorum unless its timers are this late on average. From here on, an overdue vote
-/// is enough. The other causes need 80 ms, or replies that are 200 ms late.
-const LATE: Duration = Duration::from_millis(5);
+/// No node withholds quorum unless its timers are this late, or its replies are 200 ms late.
+const LATE: Duration = Duration::from_millis(80);
 
 /// A thread that sleeps repeatedly, and records when it last woke late. It ends after the drop.
 #[derive(Debug)]
