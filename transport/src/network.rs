@@ -62,6 +62,13 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     fn wall_clock(&self) -> SystemTime {
         SystemTime::now()
     }
+
+    /// Whether the network runs in virtual time. Default `false`. If it does, the node uses no other
+    /// thread, because the order of events would depend on the system's scheduler: it accesses its
+    /// files in ordinary tasks, and polls its credential files.
+    fn is_virtual(&self) -> bool {
+        false
+    }
 }
 
 /// A single datagram, without ECN.

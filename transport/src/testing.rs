@@ -24,7 +24,8 @@
 //! ```
 //!
 //! Keys and the protocol's choices are random, so two runs differ and a time limit needs a margin.
-//! The guide `docs/testing.md` in this package has a failover test, and lists what is not simulated.
+//! The guide `docs/testing.md` in this package has a failover test, shows how to replay a run from a seed,
+//! and lists what is not simulated.
 
 mod cluster;
 mod host;

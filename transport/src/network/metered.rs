@@ -60,6 +60,10 @@ impl Network for Metered<dyn Network> {
     fn wall_clock(&self) -> SystemTime {
         self.inner.wall_clock()
     }
+
+    fn is_virtual(&self) -> bool {
+        self.inner.is_virtual()
+    }
 }
 
 impl AsyncUdpSocket for Metered<dyn AsyncUdpSocket> {

@@ -17,6 +17,7 @@ use crate::identity::following::Following;
 use crate::identity::pki::Pki;
 use crate::options::Options;
 use crate::quic::node_state::Shared;
+use crate::runtime::tasks::Tasks;
 use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };
@@ -154,14 +155,15 @@ fn open_store(options: Options) -> Result<CredentialStore, CredentialError> {
 }
 
 /// Loads the credentials of a node that is about to start.
-pub(super) async fn open(options: &Options) -> Result<CredentialStore, StartError> {
+pub(super) async fn open(options: &Options, tasks: &Tasks) -> Result<CredentialStore, StartError> {
     let (has_files, options) = (Stamps::exist_for(&options.security), options.clone());
-    if has_files {
+    if has_files && tasks.uses_threads() {
         FileWatch::prepare();
     }
     let open = move || open_store(options);
     let opened = match has_files {
-        true => tokio::task::spawn_blocking(open)
+        true => tasks
+            .spawn_blocking(open)
             .await
             .expect("loading does not panic"),
         false => open(),

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use convoke_core::{Contact, Target};
 use tokio::sync::watch;
-use tokio::task::spawn_blocking;
 
 use super::bind::{Ports, Sockets};
 use crate::address::{Changes, Choice, Interfaces, Policy, SLOW_EVERY, Tracker};
@@ -131,7 +130,12 @@ impl Monitor {
     async fn follow(&mut self, tracker: &mut Tracker, is_stale: bool) {
         let snapshot = match is_stale {
             // Not on the protocol's thread, because a router's tables take long to read.
-            true => spawn_blocking(Interfaces::read).await.ok(),
+            true => self
+                .shared
+                .tasks
+                .spawn_blocking(Interfaces::read)
+                .await
+                .ok(),
             false => None,
         };
         if tracker.observe(snapshot) {
@@ -144,8 +148,9 @@ impl Monitor {
     }
 
     async fn check_fixed(&mut self, ip: IpAddr) {
+        let read = move || Interfaces::read().problem_with(ip);
         // The read fails only if the runtime is shutting down.
-        if let Ok(problem) = spawn_blocking(move || Interfaces::read().problem_with(ip)).await {
+        if let Ok(problem) = self.shared.tasks.spawn_blocking(read).await {
             self.report(problem);
         }
     }

@@ -84,7 +84,9 @@ pub(crate) struct Started {
 /// left running.
 pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.validate()?;
-    let credential_store = credentials::open(&options).await?;
+    let tasks = Tasks::new(!options.network.is_virtual());
+    let mut unwind = Unwind(Some(tasks.clone()));
+    let credential_store = credentials::open(&options, &tasks).await?;
     let Stored {
         store,
         remembered,
@@ -93,7 +95,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         reaped,
         maintenance,
         warnings: mut lasting_warnings,
-    } = open_files(&options).await?;
+    } = open_files(&options, &tasks).await?;
     options.tags = tags.tags();
     options.engine.crash_hints &= options.network.carries_tcp();
     let traffic = Arc::<Traffic>::default();
@@ -109,8 +111,6 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         Some(remembered) if !port_map.is_fixed() => Some(recall(remembered, &*port_map).await),
         remembered => remembered,
     };
-    let mut unwind = Unwind(Some(Tasks::new()));
-    let tasks = unwind.0.clone().expect("set above");
     let (sender, inputs) = mpsc::channel(INPUTS_MAX);
     let shared = Arc::new(Shared::new(
         credential_store,
@@ -134,7 +134,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
     let mut checkpointer = Checkpointer::new(&options, stopped);
     if let Some(store) = store {
-        let store = first_write(store, checkpointer.compose(&engine)).await?;
+        let store = first_write(store, checkpointer.compose(&engine), &shared.tasks).await?;
         checkpointer.keep(StateWriter::start(
             store,
             &shared.tasks,
@@ -261,7 +261,7 @@ struct Stored {
 
 /// Locks the data directory and reads its files. This is one blocking task, because on a busy host
 /// each switch between threads waits in the run queue.
-async fn open_files(options: &Options) -> Result<Stored, StartError> {
+async fn open_files(options: &Options, tasks: &Tasks) -> Result<Stored, StartError> {
     let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
     let (name, cluster_name) = (options.name.clone(), options.cluster_name.clone());
     let open = move || {
@@ -290,7 +290,8 @@ async fn open_files(options: &Options) -> Result<Stored, StartError> {
         })
     };
     match options.data_dir {
-        Some(_) => tokio::task::spawn_blocking(open)
+        Some(_) => tasks
+            .spawn_blocking(open)
             .await
             .expect("reading does not panic"),
         None => open(),
@@ -298,8 +299,12 @@ async fn open_files(options: &Options) -> Result<Stored, StartError> {
 }
 
 /// Writes the state before the node sends anything, so that an incarnation is never reused.
-async fn first_write(store: Store, remembered: StoredState) -> Result<Store, StartError> {
-    let writing = tokio::task::spawn_blocking(move || store.write(&remembered).map(|()| store));
+async fn first_write(
+    store: Store,
+    remembered: StoredState,
+    tasks: &Tasks,
+) -> Result<Store, StartError> {
+    let writing = tasks.spawn_blocking(move || store.write(&remembered).map(|()| store));
     Ok(writing.await.expect("writing a store does not panic")?)
 }
 

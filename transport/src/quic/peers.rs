@@ -38,8 +38,9 @@ pub(crate) enum Port {
 pub(crate) struct Peers {
     identity: Identity,
     gates: [Gate; 2],
-    /// By [`Connection::stable_id`].
-    open: DashMap<usize, Weak<Entry>>,
+    /// By serial number. A memory address as the key would change the order from run to run.
+    open: DashMap<u64, Weak<Entry>>,
+    serial_next: AtomicU64,
     budgets: DashMap<(Port, NodeId), Arc<AtomicU64>>,
     /// Connections closed because the peer's certificate was no longer accepted.
     pub(crate) rejected: Counter,
@@ -52,6 +53,7 @@ pub(crate) struct Admitted(Arc<Entry>);
 #[derive(Debug)]
 struct Entry {
     peers: Arc<Peers>,
+    serial: u64,
     connection: Connection,
     port: Port,
     name: NodeName,
@@ -69,6 +71,7 @@ impl Peers {
             identity,
             gates: [(); 2].map(|()| Gate::new(limits)),
             open: DashMap::new(),
+            serial_next: AtomicU64::default(),
             budgets: DashMap::new(),
             rejected: Counter::default(),
         }
@@ -103,6 +106,7 @@ impl Peers {
         let budget = self.budgets.entry((port, name.id())).or_default().clone();
         let entry = Arc::new(Entry {
             peers: self.clone(),
+            serial: self.serial_next.fetch_add(1, Relaxed),
             connection,
             port,
             name,
@@ -111,8 +115,7 @@ impl Peers {
             drain: Drain::default(),
             _place: place,
         });
-        self.open
-            .insert(entry.connection.stable_id(), Arc::downgrade(&entry));
+        self.open.insert(entry.serial, Arc::downgrade(&entry));
         // Read the credentials after the insertion, so that a change during the handshake is seen
         // either here or by the next review.
         let credentials = self.identity.credentials();
@@ -265,7 +268,7 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.peers.open.remove(&self.connection.stable_id());
+        self.peers.open.remove(&self.serial);
         drop(std::mem::take(&mut self.budget));
         let key = (self.port, self.name.id());
         self.peers

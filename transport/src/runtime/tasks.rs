@@ -33,6 +33,8 @@ struct Inner {
     /// The runtime that started the node. All tasks run there, because a caller's own runtime may
     /// end before they do.
     home: Handle,
+    /// Whether blocking work may run on other threads.
+    uses_threads: bool,
     tracker: TaskTracker,
     quic: DashMap<Id, AbortHandle>,
     own: DashMap<Id, AbortHandle>,
@@ -46,15 +48,21 @@ enum Kind {
 }
 
 impl Tasks {
-    /// An empty set, whose tasks will run on the current runtime.
-    pub(crate) fn new() -> Self {
+    /// An empty set, whose tasks will run on the current runtime. Without `uses_threads`, blocking
+    /// work runs in ordinary tasks, in an order that a test can replay.
+    pub(crate) fn new(uses_threads: bool) -> Self {
         Self(Arc::new(Inner {
             home: Handle::current(),
+            uses_threads,
             tracker: TaskTracker::new(),
             quic: DashMap::new(),
             own: DashMap::new(),
             ended: AtomicBool::new(false),
         }))
+    }
+
+    pub(crate) fn uses_threads(&self) -> bool {
+        self.0.uses_threads
     }
 
     /// Spawns a task that [`Tasks::abort`] ends.
@@ -72,10 +80,14 @@ impl Tasks {
         self.0
             .tracker
             .spawn_on(tokio::time::timeout(BLOCKING_TIMEOUT, ended), &self.0.home);
-        self.0.home.spawn_blocking(move || {
+        let work = move || {
             let _running = running;
             work()
-        })
+        };
+        match self.0.uses_threads {
+            true => self.0.home.spawn_blocking(work),
+            false => self.0.home.spawn(async move { work() }),
+        }
     }
 
     /// A runtime for Quinn that spawns its tasks into this set.
@@ -181,7 +193,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn no_short_task_stays_on_the_list() {
-        let tasks = Tasks::new();
+        let tasks = Tasks::new(true);
         for _ in 0..20_000 {
             tasks.spawn(async {});
         }
@@ -192,7 +204,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_task_outlives_its_callers_runtime() {
-        let tasks = Tasks::new();
+        let tasks = Tasks::new(true);
         let (go, gone) = tokio::sync::oneshot::channel();
         let (tell, told) = tokio::sync::oneshot::channel();
         let asking = tokio::task::spawn_blocking(move || {
@@ -208,7 +220,7 @@ mod tests {
 
     #[tokio::test]
     async fn finished_tasks_are_removed_and_running_ones_are_aborted() {
-        let tasks = Tasks::new();
+        let tasks = Tasks::new(true);
         let (ended, end) = tokio::sync::oneshot::channel::<()>();
         tasks.spawn(async {});
         tasks.spawn(async move {

@@ -144,7 +144,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_write_is_a_problem_from_its_deadline_until_it_ends() {
-        let (health, tasks) = (DiskHealth::default(), Tasks::new());
+        let (health, tasks) = (DiskHealth::default(), Tasks::new(true));
         for file in DataFile::ALL {
             let write = health.begin(&tasks, file);
             advance(OVERDUE_AFTER / 2).await;
@@ -158,7 +158,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_failure_lasts_until_the_same_file_is_written() {
-        let (health, tasks) = (DiskHealth::default(), Tasks::new());
+        let (health, tasks) = (DiskHealth::default(), Tasks::new(true));
         let full = failed("write", "kv.log".as_ref())(std::io::ErrorKind::StorageFull.into());
         health.begin(&tasks, DataFile::Keys).end(&Err(full));
         health.begin(&tasks, DataFile::State).end(&Ok(()));
@@ -170,7 +170,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn every_file_with_a_problem_is_named() {
-        let (health, tasks) = (DiskHealth::default(), Tasks::new());
+        let (health, tasks) = (DiskHealth::default(), Tasks::new(true));
         let _writes = DataFile::ALL.map(|file| health.begin(&tasks, file));
         advance(OVERDUE_AFTER).await;
         let problem = health.problem().unwrap();

@@ -220,7 +220,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_write_that_panics_has_failed() {
-        let result = attempt(&Tasks::new(), "state.json".into(), || panic!("in a write")).await;
+        let result = attempt(&Tasks::new(true), "state.json".into(), || {
+            panic!("in a write")
+        })
+        .await;
         assert!(result.unwrap_err().to_string().contains("panicked"));
     }
 
@@ -230,7 +233,7 @@ mod tests {
         let (dir, away) = (scratch.path().join("data"), scratch.path().join("away"));
         let name = "a@10.0.0.1".parse().unwrap();
         let (store, _) = Store::open(&dir, &name, "convoke").unwrap();
-        let tasks = Tasks::new();
+        let tasks = Tasks::new(true);
         let (sender, mut inputs) = mpsc::channel(1);
         let writer = StateWriter::start(store, &tasks, DiskHealth::default(), sender, |revision| {
             revision

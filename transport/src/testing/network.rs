@@ -179,6 +179,10 @@ impl Network for HostNetwork {
         let (wall, at) = *lock(&self.clock);
         wall + at.elapsed()
     }
+
+    fn is_virtual(&self) -> bool {
+        true
+    }
 }
 
 impl fmt::Debug for HostNetwork {

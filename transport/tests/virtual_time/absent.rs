@@ -189,7 +189,7 @@ async fn the_absent_members_are_named_exactly_in_random_histories() {
     } else {
         4
     };
-    for seed in 0..count {
+    for seed in history_seeds(count) {
         history(seed).await;
     }
 }

@@ -9,6 +9,7 @@ mod shared;
 
 use std::io;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +33,12 @@ pub(crate) const fn ms(millis: u64) -> Duration {
 
 pub(crate) const fn secs(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
+}
+
+/// The seeds of a test's `count` random histories. Each `TESTS_SEED` has its own.
+pub(crate) fn history_seeds(count: u64) -> Range<u64> {
+    let seed = std::env::var("TESTS_SEED").map_or(0, |it| it.parse::<u64>().unwrap());
+    seed * count..(seed + 1) * count
 }
 
 /// Hosts without discovery, on which no node runs yet.

@@ -18,6 +18,7 @@ mod port_check;
 mod port_map;
 mod refusal;
 mod removing;
+mod replay;
 mod restart;
 mod services;
 mod stall;

@@ -26,16 +26,26 @@ async fn turn(store: &Arc<CredentialStore>, tasks: &Tasks) -> Result<(), JoinErr
         store.reconfigured.notified().await;
         return Ok(());
     }
-    let check = move || (FileWatch::arm(stamp::files(&settings)), own.pending());
-    let (mut watch, pending) = tasks.spawn_blocking(check).await?;
+    let is_watched = tasks.uses_threads();
+    let check = move || {
+        let watch = is_watched.then(|| FileWatch::arm(stamp::files(&settings)));
+        (watch, own.pending())
+    };
+    let (watch, pending) = tasks.spawn_blocking(check).await?;
     if let Some(seen) = pending {
         sleep(SETTLE_TIME).await;
         let own = store.clone();
         tasks.spawn_blocking(move || own.reload(&seen)).await?;
         sleep(INTERVAL).await;
     } else {
+        let changed = async {
+            match watch {
+                Some(mut watch) => watch.changed(INTERVAL).await,
+                None => sleep(INTERVAL).await,
+            }
+        };
         tokio::select! {
-            () = watch.changed(INTERVAL) => {}
+            () = changed => {}
             () = store.reconfigured.notified() => {}
         }
     }

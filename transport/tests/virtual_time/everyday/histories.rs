@@ -4,9 +4,6 @@
 //!    node that has its data never waits for formation.
 //! 2. A ready node answers. Under `none` and `static:1`, a node that has its data is ready by itself.
 //! 3. A removed node with discovery is unready, and says how to rejoin.
-//!
-//! A seed fixes the settings and the steps, but not the protocol's choices. `HISTORIES` sets the
-//! number of seeds, and `FIRST_HISTORY` the first.
 
 #![expect(clippy::print_stdout, reason = "a failed history shows its steps")]
 
@@ -21,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use super::removal::assert_shut_out;
 use super::{Setup, is_ready, keep_restarting};
-use crate::common::{ms, secs};
+use crate::common::{history_seeds, ms, secs};
 
 const HISTORIES: u64 = 24;
 const STEPS: usize = 3;
@@ -195,10 +192,8 @@ impl History {
 
 #[tokio::test(start_paused = true)]
 async fn random_histories_keep_the_invariants() {
-    let count = std::env::var("HISTORIES").map_or(HISTORIES, |it| it.parse().unwrap());
-    let first = std::env::var("FIRST_HISTORY").map_or(0, |it| it.parse().unwrap());
-    for seed in first..first + count {
-        println!("-- FIRST_HISTORY={seed} HISTORIES=1");
+    for seed in history_seeds(HISTORIES) {
+        println!("-- history {seed}");
         let mut rng = Rng::with_seed(seed);
         let history = History::draw(&mut rng);
         tokio::select! {

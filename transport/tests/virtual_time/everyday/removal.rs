@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::{PATIENCE, Setup, is_ready};
-use crate::common::{address, ms, secs, stored_fleet};
+use crate::common::{address, history_seeds, ms, secs, stored_fleet};
 
 /// Asserts that the node is unready, names no owner, and says how to rejoin.
 #[track_caller]
@@ -91,7 +91,7 @@ async fn sides_that_removed_each_other_stay_clusters() {
 /// The members may dial a replacement, and two replacements may meet, before either has asked to join.
 #[tokio::test(start_paused = true)]
 async fn empty_replacements_of_removed_nodes_join() {
-    for seed in 0..24 {
+    for seed in history_seeds(24) {
         let (mut rng, cluster) = (Rng::with_seed(seed), Setup::Seeds.running(3).await);
         let lost = &cluster.hosts()[rng.usize(1..3)..];
         join_all(lost.iter().map(Host::power_off)).await;

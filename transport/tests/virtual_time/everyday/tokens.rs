@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::{PATIENCE, Setup, token};
-use crate::common::{address, secs};
+use crate::common::{address, history_seeds, secs};
 
 const YEAR: Duration = secs(365 * 24 * 3600);
 /// The tokens of one hour.
@@ -122,7 +122,7 @@ async fn recover(cluster: &Cluster, survivor: &Host) {
 /// tokens there, or a cluster that has lost its history would give lower ones.
 #[tokio::test(start_paused = true)]
 async fn tokens_rise_through_a_quick_restore_or_rebuild_whatever_came_before() {
-    for seed in 0..16 {
+    for seed in history_seeds(16) {
         let (mut rng, cluster) = (Rng::with_seed(seed), Setup::Seeds.running(3).await);
         let mut tokens = vec![token(&cluster[0]).await];
         for host in cluster.hosts().iter().cycle().take(24) {
