@@ -42,8 +42,8 @@ pub(super) struct Facts {
     pub(super) may_be_cut_off: bool,
     /// Too few members answer to confirm a failure.
     pub(super) lacks_witnesses: bool,
-    /// Time since a probe ended while the node lacked witnesses.
-    pub(super) since_lacked_witnesses: Option<Duration>,
+    /// Time since more members began to answer again.
+    pub(super) since_regained_witnesses: Option<Duration>,
     /// Time since any member refuted a local report.
     pub(super) since_refutation: Option<Duration>,
     pub(super) is_slowed: bool,
@@ -123,7 +123,7 @@ impl Facts {
             true => config.suspicion_min,
             false => recent,
         };
-        let reconnected = self.since_lacked_witnesses;
+        let reconnected = self.since_regained_witnesses;
         let reconnected = reconnected.filter(|_| !self.is_refused && !self.lacks_witnesses);
         let is_stale = |age| age > age_max || reconnected.is_some_and(|ago| ago <= age + recent);
         self.since_failed_probe.is_none_or(is_stale)
@@ -161,8 +161,8 @@ mod tests {
             ("a busy host and a closed port", |it| (it.is_host_busy, it.is_refused) = (true, true), Declare),
             ("no probe", |it| it.since_failed_probe = None, Recheck),
             ("an old probe", |it| it.since_failed_probe = Some(secs(7)), Recheck),
-            ("a probe just after a reconnection", |it| it.since_lacked_witnesses = Some(secs(8)), Recheck),
-            ("a probe long after one", |it| it.since_lacked_witnesses = Some(secs(9)), Declare),
+            ("a probe just after a reconnection", |it| it.since_regained_witnesses = Some(secs(8)), Recheck),
+            ("a probe long after one", |it| it.since_regained_witnesses = Some(secs(9)), Declare),
         ];
         for (situation, change, expected) in table {
             let mut facts = Facts {

@@ -26,8 +26,8 @@ pub(super) struct Observations {
     pub(super) has_ample_quorum: bool,
     /// Whether members join faster than votes admit them.
     pub(super) is_starting: bool,
-    /// When a probe last ended while `lacks_witnesses` was true.
-    lacked_witnesses: Option<Instant>,
+    /// When a probe last ended while `lacks_witnesses` was true, and how many the node then needed.
+    lacked_witnesses: Option<(Instant, u8)>,
     /// When the mass failure seen in gossip ends.
     mass_failure_until: Option<Instant>,
 }
@@ -66,7 +66,7 @@ impl Observations {
 
     pub(super) fn on_outcome(&mut self, cx: &Context<'_>, id: NodeId, acked: bool) {
         if self.lacks_witnesses(cx) {
-            self.lacked_witnesses = Some(cx.now);
+            self.lacked_witnesses = Some((cx.now, failure_quorum(cx)));
         }
         self.history.on_outcome(id, acked, cx.now);
     }
@@ -103,12 +103,19 @@ impl Observations {
 
     /// Whether the node may be cut off, on a side with too few members to confirm a failure.
     pub(super) fn lacks_witnesses(&self, cx: &Context<'_>) -> bool {
-        let (quorum, window) = (failure_quorum(cx).into(), unconfirmed_wait(cx.config));
-        self.history.lacks_witnesses(quorum, window, cx.now)
+        self.has_fewer_witnesses(cx, failure_quorum(cx))
     }
 
-    pub(super) fn lacked_witnesses_at(&self) -> Option<Instant> {
-        self.lacked_witnesses
+    fn has_fewer_witnesses(&self, cx: &Context<'_>, needed: u8) -> bool {
+        let window = unconfirmed_wait(cx.config);
+        self.history.lacks_witnesses(needed.into(), window, cx.now)
+    }
+
+    /// When the node last lacked witnesses, if it has found them since. A small side also needs fewer
+    /// once it has declared most others failed, but that is no sign of a changed network.
+    pub(super) fn regained_witnesses_at(&self, cx: &Context<'_>) -> Option<Instant> {
+        let (at, needed) = self.lacked_witnesses?;
+        (!self.has_fewer_witnesses(cx, needed)).then_some(at)
     }
 
     /// See [`History::is_unreliable`].

@@ -217,7 +217,7 @@ impl Suspects {
                 .may_declare(began, is_refused, members, config, now),
             may_be_cut_off: seen.may_be_cut_off(cx),
             lacks_witnesses: seen.lacks_witnesses(cx),
-            since_lacked_witnesses: since(seen.lacked_witnesses_at()),
+            since_regained_witnesses: since(seen.regained_witnesses_at(cx)),
             since_refutation: since(seen.history.last_refuted()),
             is_slowed,
             is_saturated: cx.overload.is_saturated(now),

@@ -304,7 +304,11 @@ impl Classifier {
                 }
             }
             (None, Return::SameProcess(Some(side))) => {
-                if let Some(&silent) = self.silent.get(&id) {
+                // As above, the id of a local member is no other side.
+                let is_counted = |it: &ReturnedSingles| it.sides.contains(&side);
+                let is_other = self.silent.contains_key(&side)
+                    || self.singles.as_ref().is_some_and(is_counted);
+                if let Some(&silent) = self.silent.get(&id).filter(|_| is_other) {
                     self.on_single_returned(side, silent, config);
                 }
             }

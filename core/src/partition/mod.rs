@@ -306,9 +306,12 @@ impl Partitions {
             .collect()
     }
 
-    /// Updates the description. Returns whether to announce the local profile again: a node whose
-    /// outbound packets are lost refutes suspicions before it detects the partition, so those
-    /// refutations carry no side id.
+    /// Updates the description. Returns whether to announce the local profile again, because the other
+    /// sides would read a wrong side id from it at the heal:
+    ///
+    /// - A node whose outbound packets are lost refutes suspicions before it detects the partition, so
+    ///   those refutations carry no side id.
+    /// - A node that was isolated has named itself as a side, and may since have found its real side.
     pub(crate) fn publish(
         &mut self,
         cx: &mut Context<'_>,
@@ -335,10 +338,15 @@ impl Partitions {
                 cx.roster.least_present()
             });
         }
-        let unannounced = self.classifier.active().is_some_and(|active| {
-            active.kind == PartitionKind::OneWay && active.side != cx.local.profile().side
+        let named = cx.local.profile().side;
+        let is_misleading = self.classifier.active().is_some_and(|active| {
+            let matters = match isolated {
+                true => active.kind == PartitionKind::OneWay,
+                false => named == Some(cx.me),
+            };
+            matters && active.side != named
         });
-        assessment.transition == Transition::Detected && isolated && unannounced
+        assessment.transition == Transition::Detected && is_misleading
     }
 
     /// Emits the event for an assessment, if it has one.

@@ -521,3 +521,41 @@ fn a_partition_after_flapping_includes_the_members_that_fail_late() {
         }
     }
 }
+
+/// Such a node announces its own id as its side, and that profile outranks its failure on the other side.
+#[test]
+fn a_node_that_was_unheard_at_the_start_of_a_partition_is_no_side_of_its_own() {
+    for unheard in 0..6 {
+        let mut world = settled(unheard as u64, 12, Config::lan());
+        let halves = [group(0, 6), group(6, 12)];
+        world.network.cut_into(&halves);
+        for other in (0..6).filter(|&other| other != unheard) {
+            world.network.cut_one_way(unheard, other);
+        }
+        world.run_for(s(8));
+        world.network.mend();
+        world.network.cut_into(&halves);
+        world.run_for(s(40));
+        let mended = world.now;
+        world.network.mend();
+        world.run_for(s(15));
+        for number in 0..12 {
+            assert_eq!(healed_sides(&world, number, mended), [2], "n{number}");
+        }
+    }
+}
+
+/// Its last declarations need fewer witnesses, which must not count as a reconnection.
+#[test]
+fn a_small_side_of_twelve_lists_only_itself_within_ten_seconds() {
+    for (seed, size) in (0..12).flat_map(|seed| [(seed, 2), (seed, 3)]) {
+        let mut world = settled(seed, 12, Config::lan());
+        let side = group(0, size);
+        world.network.cut_into(&[side.clone(), group(size, 12)]);
+        let took = world.run_until(s(24), |world| world.agree(&side));
+        assert!(
+            took.is_some_and(|it| it <= s(10)),
+            "seed {seed}, {size} nodes: {took:?}"
+        );
+    }
+}
