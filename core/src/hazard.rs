@@ -15,7 +15,7 @@ use crate::setting_names::{Setting, either};
 pub enum Hazard {
     /// Within the last hour, the node met this member of a cluster that was formed separately.
     TwoHistories(NodeName),
-    /// Discovery lists members of the node's cluster, and also this member of another one.
+    /// Discovery lists this member of another cluster, and the node stays in its own.
     ForeignSeed(NodeName),
     /// Another running process has the node's name and this gossip address.
     NameInUse(SocketAddr),
@@ -73,12 +73,9 @@ impl fmt::Display for Hazard {
             ),
             Self::ForeignSeed(seed) => write!(
                 f,
-                "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own. Remove that seed or give each cluster its own {}; to move this node, {}",
+                "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own. Remove that seed or give each cluster its own {}; to merge the two, {} on each node of the cluster whose keys you can give up",
                 Setting("cluster.name"),
-                either(
-                    format!("run `convoke cluster join {seed}`"),
-                    "join it with Node::join".to_owned()
-                )
+                either("run `convoke cluster join NODE`", "call Node::join")
             ),
             Self::NameInUse(address) => write!(
                 f,

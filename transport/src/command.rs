@@ -59,6 +59,8 @@ pub(crate) enum Command {
     ConcedeName,
     /// Discovery found an address.
     Propose(Target),
+    /// The target has begun to answer, so a dial that waits for it need not wait for its next retransmission.
+    Redial(Target),
     /// List the members that are not running.
     ListAbsent(Reply<Absentees>),
     /// Record the absent members that other nodes of this cluster reported, and reply with the full

@@ -16,6 +16,7 @@ mod maintenance;
 mod measure;
 mod membership;
 mod messaging;
+mod missing_seeds;
 mod monitor;
 mod rotation;
 pub(crate) mod seed_list;

@@ -200,6 +200,11 @@ impl View {
         self.members.get(name)
     }
 
+    /// Whether the node was removed, and has no cluster until an operator joins it again.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.quorum_status.awaited() == Some(&convoke_core::voting::NoQuorum::Removed)
+    }
+
     pub(crate) fn running_member(&self, name: &NodeName) -> Option<&MemberView> {
         self.member(name).filter(|member| member.state.is_running())
     }

@@ -194,6 +194,11 @@ impl Context<'_> {
 
     /// Sends a join request and returns its sequence number.
     pub(crate) fn request_join(&mut self, target: Target, intent: Intent) -> SeqNo {
+        self.request_join_as(target, intent, self.size_on_wire())
+    }
+
+    /// Like [`Self::request_join`], with the weight that decides which of two clusters yields.
+    pub(crate) fn request_join_as(&mut self, target: Target, intent: Intent, weight: u32) -> SeqNo {
         let to = match &target {
             Target::Node(contact) => contact.id(),
             Target::Address(_) => self.me,
@@ -204,23 +209,12 @@ impl Context<'_> {
             intent,
             cluster_name: self.local.cluster_name().clone(),
             cluster: self.local.cluster(),
-            size: self.merge_weight(),
+            size: weight,
             admitted: self.local.was_member(self.now),
             profile: self.local.profile().clone(),
         }));
         self.transmit(target, Class::Reliable, [request]);
         seq
-    }
-
-    /// The cluster's weight. When discovery brings two clusters together, the one with the lower
-    /// weight joins the other. New nodes have weight 0, so that even many of them cannot draw
-    /// members out of a running cluster. A new node that has already moved to another cluster has
-    /// weight 1, so that the other new nodes do not draw it back.
-    pub(crate) fn merge_weight(&self) -> u32 {
-        match self.local.is_forming() {
-            true => u32::from(self.local.has_moved()),
-            false => self.size_on_wire(),
-        }
     }
 
     /// The number of live members, as join messages carry it.

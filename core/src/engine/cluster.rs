@@ -35,7 +35,7 @@ impl Engine {
     /// on this; a member's state is left to the failure detector.
     pub fn handle_unreachable(&mut self, now: Instant, to: &Target, cause: &str) {
         let cx = &mut self.shared.at(now);
-        self.formation.requests.on_unreachable(cx, to);
+        self.formation.on_unreachable(cx, to);
         self.lifecycle.on_unreachable(cx, to, cause);
     }
 
@@ -78,10 +78,7 @@ impl Engine {
         {
             self.on_removed(now, from);
         }
-        let requests = &mut self.formation.requests;
-        if let Some(asked) = requests.take(refused.seq) {
-            requests.on_refused(now, asked, from, &refused.refusal);
-        }
+        self.formation.on_refused(now, from, &refused);
         self.lifecycle
             .on_refused(&mut self.shared.at(now), from, refused);
         self.update_formation(now);
@@ -95,12 +92,14 @@ impl Engine {
         fingerprint: Fingerprint,
         granted: JoinGranted,
     ) {
+        let has_quorum = self.has_quorum();
         let Some(grant) = self.lifecycle.on_granted(
             &mut self.shared.at(now),
             &mut self.formation,
             from,
             fingerprint,
             granted,
+            has_quorum,
         ) else {
             return;
         };
@@ -125,6 +124,7 @@ impl Engine {
             self.signal_membership();
         }
         self.catch_up(now, &grant, false);
+        self.update_formation(now);
     }
 
     fn switch_cluster(&mut self, now: Instant, grant: &Grant) {
@@ -303,7 +303,7 @@ impl Engine {
             Rumor::Removed { .. } if !local.was_member(now) => {
                 let cx = &mut self.shared.at(now);
                 if cx.local.has_discovery() {
-                    cx.request_join(Target::Node(from.clone()), Intent::Discovered);
+                    cx.request_join_as(Target::Node(from.clone()), Intent::Discovered, 0);
                 }
             }
             Rumor::Removed { admission, .. } if *admission >= local.life().admission => {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use super::Engine;
 use crate::output::{Class, Target};
 use crate::time::Instant;
+use crate::voting::Founding;
 
 impl Engine {
     /// The factor by which overload currently stretches the node's timeouts and intervals: a power
@@ -23,7 +24,7 @@ impl Engine {
     /// Whether the node is new and still waits for its seeds. It takes a seed's silence as a sign
     /// that no cluster runs there, so the driver must report silence only after a full handshake.
     pub fn awaits_seeds(&self) -> bool {
-        self.formation.abstains()
+        self.formation.founding() == Founding::Abstain
     }
 
     /// The factor by which the driver should stretch its handshake timeouts. A handshake that is

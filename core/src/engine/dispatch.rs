@@ -438,7 +438,7 @@ impl Engine {
         self.dissemination.on_stall(stall, now);
         self.reconnect.on_stall(stall, now);
         self.lifecycle.on_stall(cx, stall);
-        self.formation.requests.on_stall(now, stall);
+        self.formation.on_stall(now, stall);
     }
 
     fn sweep(&mut self, now: Instant) {

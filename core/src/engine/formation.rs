@@ -22,12 +22,12 @@ impl Engine {
     ///
     /// A new node forms no cluster until each such node has answered, or has been silent for
     /// [`Config::suspicion_min`](crate::Config::suspicion_min). If the silent ones are enough to be a
-    /// cluster, it waits for [`Config::suspicion_max`](crate::Config::suspicion_max).
+    /// cluster, it waits for [`Config::suspicion_max`](crate::Config::suspicion_max). If the target is the node
+    /// itself, it also waits until a second after its start, for the members of a running cluster to dial it.
     pub fn propose(&mut self, now: Instant, target: Target) {
-        let (cx, requests) = (&mut self.shared.at(now), &mut self.formation.requests);
-        if requests.on_listed(cx, &target) && self.lifecycle.is_idle() {
-            requests.ask(cx, target, true);
-        }
+        let may_ask = self.lifecycle.is_idle();
+        self.formation
+            .on_listed(&mut self.shared.at(now), target, may_ask);
         self.update_formation(now);
     }
 
@@ -55,7 +55,7 @@ impl Engine {
 
     /// Reports why the join request to a [proposed](Engine::propose) node will not be answered.
     pub fn handle_seed_fault(&mut self, now: Instant, seed: &Target, fault: SeedFault) {
-        self.formation.requests.on_fault(now, seed.address(), fault);
+        self.formation.on_fault(now, seed.address(), fault);
         self.update_formation(now);
     }
 
@@ -81,18 +81,27 @@ impl Engine {
         }
     }
 
-    /// Advances formation, and lets the founding vote begin when its stage has come.
+    /// Advances formation, and founds the cluster when its stage has come.
     pub(super) fn update_formation(&mut self, now: Instant) {
         if self.formation.has_reached() {
             return;
         }
-        let (backing, cx) = (self.backing(), &mut self.shared.at(now));
-        let bootstrap = self.quorum.voting().map(VotingState::bootstrap);
-        let may_vote = self.formation.update(cx, bootstrap, backing);
-        let restarting = self.formation.restarting(cx);
+        let may_vote = self.advance_stage(now);
+        if self.formation.starts_alone() {
+            self.vote(now, VotingState::start_alone);
+            return self.update_formation(now);
+        }
+        let restarting = self.formation.restarting(&self.shared.at(now));
         if may_vote || (self.quorum.voting()).is_some_and(|it| it.restarting() != restarting) {
             self.vote(now, |voting, fleet| voting.on_formation(fleet, restarting));
         }
+    }
+
+    /// Returns whether the node's part in founding has changed.
+    pub(super) fn advance_stage(&mut self, now: Instant) -> bool {
+        let (backing, cx) = (self.backing(), &mut self.shared.at(now));
+        let (voting, is_catching_up) = (self.quorum.voting(), self.lifecycle.is_catching_up());
+        self.formation.update(cx, voting, backing, is_catching_up)
     }
 
     // ---- certainty ----
@@ -151,7 +160,7 @@ impl Engine {
 
     pub(super) fn sweep_formation(&mut self, now: Instant) {
         let may_ask = self.lifecycle.is_idle();
-        (self.formation.requests).sweep(&mut self.shared.at(now), may_ask);
+        self.formation.sweep(&mut self.shared.at(now), may_ask);
         self.update_formation(now);
         let (hazards, status) = (self.find_hazards(now), self.quorum_status());
         if hazards != self.hazards || status != self.swept_status {

@@ -92,7 +92,7 @@ impl Engine {
             .limits(config.rumors_max)
             .into_iter()
             .try_for_each(check)?;
-        let limits = self.formation.requests.limits();
+        let limits = self.formation.limits();
         limits.into_iter().try_for_each(check)?;
         check(self.lifecycle.limit())
     }

@@ -5,7 +5,6 @@ use smallvec::SmallVec;
 use super::{Engine, Start};
 use crate::config::{Config, QuorumRule};
 use crate::context::Context;
-use crate::formation::resumes_alone;
 use crate::members::SMALL_CLUSTER_MAX;
 use crate::message::Contact;
 use crate::name::NodeId;
@@ -56,21 +55,17 @@ impl Engine {
     ) {
         let local = &self.shared.local;
         let has_set = stored.as_ref().map(VoteRecord::has_set);
-        // A withdrawn node without a set is waiting for an operator.
-        let runs_alone = local.is_withdrawn() && has_set != Some(false);
-        let bootstrap = match runs_alone {
-            true => Bootstrap::Alone,
-            false => bootstrap.normalized(),
-        };
+        let bootstrap = self.formation.on_start(local, has_set, bootstrap);
         let is_new = !local.is_admitted();
-        let resumes = runs_alone || (has_set == Some(true) && resumes_alone(local, &bootstrap));
         self.install(now, |fleet, seed| {
-            let mut voting = VotingState::new(fleet, stored, bootstrap, is_new, seed);
-            if resumes && voting.is_bootstrapping() {
-                voting.start_alone(fleet);
-            }
-            voting
+            VotingState::new(fleet, stored, bootstrap, is_new, seed)
         });
+        self.advance_stage(now);
+        if self.formation.starts_alone() {
+            let (quorum, cx, evidence) = self.quorum_at(now);
+            quorum.install_alone(&cx, evidence);
+            self.vote(now, |_, _| {});
+        }
         self.update_formation(now);
     }
 
@@ -137,6 +132,7 @@ impl Engine {
         self.vote(now, |voting, fleet| {
             voting.set_bootstrap(fleet, bootstrap);
         });
+        self.update_formation(now);
     }
 
     /// The voter set, and why the node has no quorum if it has none. A change is followed within
@@ -178,7 +174,7 @@ impl Engine {
             reach: self.partitions.reachability(),
             suspects: self.detector.suspect_count(),
             catching_up: self.lifecycle.is_catching_up(),
-            awaits_seeds: self.formation.abstains(),
+            founding: self.formation.founding(),
         };
         (&mut self.quorum, cx, evidence)
     }
@@ -211,6 +207,9 @@ impl Engine {
     }
 
     pub(super) fn on_vote_timer(&mut self, now: Instant) {
+        if self.shared.local.is_forming() {
+            self.update_formation(now);
+        }
         let cx = &mut self.shared.at(now);
         let query_at = self.quorum.voting().and_then(VotingState::query_at);
         let neighbors = match query_at.is_some_and(|at| at <= now) {

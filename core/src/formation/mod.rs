@@ -2,9 +2,9 @@
 //! for that cluster.
 //!
 //! ```text
-//!   no voter set:  Discovering ─▶ Asking ─▶ Listening ─▶ Voting ─┐        Removed
-//!                                                                ▼
-//!   a voter set:                                              Reaching ─▶ Reached
+//!   no voter set:  Discovering ─▶ Asking ─▶ Listening ─▶ Alone, Founding or Following    Removed
+//!                                                           ▼
+//!   a voter set:                                         Reaching ─▶ Reached
 //! ```
 //!
 //! A node goes from any stage to `Reaching` when it hears of a voter set, and starts again when it
@@ -17,22 +17,27 @@
 //! | `Asking` | A seed that is silent or does not resolve | `suspicion_min`, 3 s | `Seeds` |
 //! | | Such seeds, if they are enough to be a cluster | `suspicion_max`, 12 s | |
 //! | | A seed that refuses the node, or enough that reject its credentials | 60 s after the last time | |
-//! | `Listening` | Members to dial this node, their only seed | One discovery interval, 7 s | `OnlySeed` |
-//! | `Voting` | The [`Bootstrap`] condition | No limit | `Bootstrap`, `JoinOnly` |
+//! | `Listening` | Members to notice this node, one of their seeds | 1 s from the start | `Seeds`, empty |
+//! | `ListeningAlone` | Members to dial this node, their only seed | One discovery interval, 7 s | `OnlySeed` |
+//! | `Founding` | The [`Bootstrap`] condition | No limit | `Bootstrap` |
 //! | | A member that is silent in the vote | 3 × `suspicion_max` | `Bootstrap` |
 //! | | A member in an earlier stage | Its own wait, or its second quick restart | |
+//! | `Following` | Another node to found the cluster | No limit | `JoinOnly`, `NoVoterSet` |
 //! | `Removed` | An operator | No limit | `Removed` |
-//! | `Reaching` | A peer, or quorum | No limit | `VotersUnreachable` |
+//! | `Reaching` | The voter set that it has heard of | No limit | `NoVoterSet` |
+//! | | A peer, or quorum | No limit | `VotersUnreachable` |
 //! | | The other stored members, with a majority | `probe_interval`, 1 s | |
 //! | | The same, without one | `suspicion_min` | |
 //!
 //! Invariants:
 //!
-//! 1. A node takes part in the [vote on a first voter set](crate::voting) only in `Voting`.
-//! 2. A node that has a voter set starts in `Reaching`. Only [`resumes_alone`] makes an exception.
+//! 1. A node takes part in the [vote on a first voter set](crate::voting) only in `Founding` and `Following`.
+//! 2. A node that has a voter set starts in `Reaching`, unless it was alone and now has a cluster to find.
 //! 3. A node in `Reached` that has quorum is certain: a ready node answers.
+//! 4. Discovery never moves a node that has quorum to nodes that have none: see [`decision`].
 
 mod certainty;
+mod decision;
 mod faults;
 mod requests;
 mod restarts;
@@ -48,11 +53,12 @@ use crate::name::NodeId;
 use crate::output::Membership;
 use crate::time::Instant;
 use crate::uncertainty::{Support, Uncertainty};
-use crate::voting::{Bootstrap, NoQuorum};
+use crate::voting::{Bootstrap, Founding, NoQuorum, VotingState};
 use certainty::Certainty;
+use decision::NewNode;
 use requests::Requests;
 pub use requests::SeedFault;
-pub(crate) use requests::is_member;
+pub(crate) use requests::{Situation, is_member};
 use restarts::Restarts;
 
 /// A seed that discovery has not named for this long is taken to be no longer listed.
@@ -66,6 +72,10 @@ const ANSWER_WAIT: Duration = Duration::from_secs(30);
 const PROPOSAL_WAIT: Duration = Duration::from_millis(100);
 /// Time for a dial, after the discovery pass of another member.
 const DIAL_TIME: Duration = Duration::from_millis(750);
+/// Bounds of the time for which a new seed listens. Within them it is twice `probe_timeout_max`: members
+/// probe a missing seed every 0.5 s at the latest, and then need a few round trips.
+const LISTEN_MIN: Duration = Duration::from_secs(1);
+const LISTEN_MAX: Duration = Duration::from_secs(4);
 
 /// How far the driver's discovery has come: see [`Engine::handle_discovery`](crate::Engine::handle_discovery).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +98,13 @@ enum Stage {
     Discovering,
     Asking,
     Listening,
-    Voting,
+    ListeningAlone,
+    /// The node is about to become a cluster of one, without a vote.
+    Alone,
+    /// It proposes a first voter set once its bootstrap condition is met.
+    Founding,
+    /// It only votes on the first set of another node.
+    Following,
     Removed,
     Reaching,
     Reached,
@@ -110,7 +126,13 @@ pub(crate) struct Formation {
     discovery_due: Instant,
     /// By when a running member that lists this node as a seed has dialed it.
     dial_due: Instant,
-    pub(crate) requests: Requests,
+    /// When the node began to accept connections.
+    started: Instant,
+    /// See [`NewNode::was_alone`].
+    was_alone: bool,
+    /// Whether the node started new, with a bootstrap condition that it meets by itself.
+    may_start_alone: bool,
+    requests: Requests,
     restarts: Restarts,
     certainty: Certainty,
 }
@@ -121,20 +143,43 @@ impl Formation {
             stage: match (membership.withdrawn, membership.discovery) {
                 (true, _) => Stage::Removed,
                 (_, true) => Stage::Discovering,
-                _ => Stage::Voting,
+                _ => Stage::Following,
             },
             is_configured: membership.discovery,
             discovery_due: now + SEEDS_WAIT,
             dial_due: now,
+            started: now,
+            was_alone: false,
+            may_start_alone: false,
             requests: Requests::default(),
             restarts: Restarts::default(),
             certainty: Certainty::default(),
         }
     }
 
+    /// Records how the node has started, and returns its bootstrap condition. `has_set` tells whether
+    /// its stored vote record has a voter set.
+    pub(crate) fn on_start(
+        &mut self,
+        local: &LocalNode,
+        has_set: Option<bool>,
+        bootstrap: Bootstrap,
+    ) -> Bootstrap {
+        // A withdrawn node without a set is waiting for an operator.
+        let has_left = local.is_withdrawn() && has_set != Some(false);
+        let bootstrap = if has_left {
+            Bootstrap::Alone
+        } else {
+            bootstrap.normalized()
+        };
+        self.was_alone = has_left || has_set == Some(true);
+        self.may_start_alone = !local.is_admitted() && bootstrap.is_met_by(local.profile());
+        bootstrap
+    }
+
     /// Forgets the current cluster. `is_discovered` is true if discovery found the next one.
     pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
-        self.stage = Stage::Asking;
+        (self.stage, self.may_start_alone) = (Stage::Asking, false);
         (self.restarts, self.certainty) = Default::default();
         self.requests.reset(now, is_discovered);
     }
@@ -142,7 +187,9 @@ impl Formation {
     // ---- inputs ----
 
     pub(crate) fn on_discovery(&mut self, now: Instant, step: DiscoveryStep) {
-        self.is_configured |= step == DiscoveryStep::Configured;
+        if step == DiscoveryStep::Configured {
+            (self.is_configured, self.started) = (true, now);
+        }
         let wait = match step {
             DiscoveryStep::Unconfigured | DiscoveryStep::Configured => ATTACH_WAIT,
             DiscoveryStep::Asking(interval) => {
@@ -180,51 +227,70 @@ impl Formation {
         self.certainty.has_agreed = true;
     }
 
-    /// Advances the stage, and returns whether the node may begin to vote. `bootstrap` is `None` if
-    /// the engine does not vote.
+    /// Advances the stage, and returns whether the node's part in founding has changed. `voting` is
+    /// `None` if the engine does not vote.
     pub(crate) fn update(
         &mut self,
         cx: &mut Context<'_>,
-        bootstrap: Option<&Bootstrap>,
+        voting: Option<&VotingState>,
         backing: Backing,
+        is_catching_up: bool,
     ) -> bool {
         if self.stage == Stage::Removed {
             // An operator may have enabled discovery, whose first pass is yet to come.
             self.discovery_due = cx.now + ATTACH_WAIT;
         }
-        let (stage, due) = match bootstrap.filter(|_| cx.local.is_forming()) {
-            Some(bootstrap) => self.stage_without_set(cx, bootstrap),
-            None if self.has_reached() => (Stage::Reached, None),
-            None => (Stage::Reaching, self.certainty.update(cx, backing)),
+        let before = self.founding();
+        self.stage = match voting.filter(|_| cx.local.is_forming()) {
+            Some(voting) => decision::stage(&self.new_node(cx, voting, is_catching_up)),
+            None if self.has_reached() => Stage::Reached,
+            None => Stage::Reaching,
+        };
+        self.was_alone = false;
+        let due = match self.stage {
+            Stage::Discovering => Some(self.discovery_due),
+            Stage::Asking => self.requests.seeds.deadline(cx),
+            Stage::Listening => Some(self.probe_due(cx)),
+            Stage::ListeningAlone => Some(self.dial_due),
+            Stage::Reaching => self.certainty.update(cx, backing),
+            _ => None,
         };
         match due {
             Some(due) => cx.timers.set(Timer::Formation, due),
             None => cx.timers.stop(Timer::Formation),
         }
-        std::mem::replace(&mut self.stage, stage) != stage && stage == Stage::Voting
+        self.founding() != before && matches!(self.stage, Stage::Founding | Stage::Following)
     }
 
-    /// The stage of a new node, and when time alone may change it.
-    fn stage_without_set(
-        &self,
-        cx: &Context<'_>,
-        bootstrap: &Bootstrap,
-    ) -> (Stage, Option<Instant>) {
-        let (seeds, met) = (&self.requests.seeds, cx.roster.present());
-        let is_only_seed = !bootstrap.seeds().is_empty() && bootstrap.is_met_by(cx.local.profile());
-        if cx.local.is_withdrawn() {
-            (Stage::Removed, None)
-        } else if !cx.local.has_discovery() {
-            (Stage::Voting, None)
-        } else if self.awaits_discovery(cx.now) {
-            (Stage::Discovering, Some(self.discovery_due))
-        } else if seeds.are_awaited(cx, bootstrap.rivals_min(met)) {
-            (Stage::Asking, seeds.deadline(cx))
-        } else if is_only_seed && met == 1 && cx.now < self.dial_due {
-            (Stage::Listening, Some(self.dial_due))
-        } else {
-            (Stage::Voting, None)
+    fn new_node(&self, cx: &Context<'_>, voting: &VotingState, is_catching_up: bool) -> NewNode {
+        let (bootstrap, local, met) = (voting.bootstrap(), cx.local, cx.roster.present());
+        let suffices = bootstrap.is_met_by(local.profile());
+        let is_seed = self.requests.lists_local || bootstrap.lists(local.profile());
+        NewNode {
+            was_alone: self.was_alone && voting.is_bootstrapping(),
+            has_gained_discovery: local.has_discovery() && local.has_moved(),
+            is_withdrawn: local.is_withdrawn(),
+            has_discovery: local.has_discovery(),
+            awaits_discovery: cx.now < self.discovery_due,
+            awaits_seeds: self
+                .requests
+                .seeds
+                .are_awaited(cx, bootstrap.rivals_min(met)),
+            awaits_probe: is_seed && cx.now < self.probe_due(cx),
+            awaits_dial: suffices && !bootstrap.seeds().is_empty() && cx.now < self.dial_due,
+            has_peers: met > 1,
+            is_join_only: *bootstrap == Bootstrap::JoinOnly,
+            suffices,
+            is_untouched: self.may_start_alone && voting.is_blank(),
+            has_moved_in: !voting.is_bootstrapping(),
+            is_expected_to_found: *bootstrap == Bootstrap::Founder || bootstrap.needed() > 1,
+            is_learning: is_catching_up || cx.roster.has_unseen(),
         }
+    }
+
+    /// By when the members that miss this node as a seed have noticed and dialed it.
+    fn probe_due(&self, cx: &Context<'_>) -> Instant {
+        self.started + (cx.config.probe_timeout_max * 2).clamp(LISTEN_MIN, LISTEN_MAX)
     }
 
     /// Updates [`Self::uncertainty`], and returns whether it changed. `is_isolated` is true if the
@@ -245,13 +311,17 @@ impl Formation {
 
     // ---- queries ----
 
-    pub(crate) fn awaits_discovery(&self, now: Instant) -> bool {
-        now < self.discovery_due
+    /// The node's part in the vote on a first voter set.
+    pub(crate) fn founding(&self) -> Founding {
+        match self.stage {
+            Stage::Founding => Founding::Propose,
+            Stage::Alone | Stage::Following | Stage::Reaching | Stage::Reached => Founding::Accept,
+            _ => Founding::Abstain,
+        }
     }
 
-    /// Whether a new node must not help to form a cluster yet.
-    pub(crate) fn abstains(&self) -> bool {
-        !matches!(self.stage, Stage::Voting | Stage::Reaching | Stage::Reached)
+    pub(crate) fn starts_alone(&self) -> bool {
+        self.stage == Stage::Alone
     }
 
     pub(crate) fn is_removed(&self) -> bool {
@@ -272,15 +342,16 @@ impl Formation {
         self.restarts.looping(cx)
     }
 
-    /// Why the node [abstains](Self::abstains).
+    /// Why the node abstains from the first vote, if it does.
     pub(crate) fn reason(&self) -> Option<NoQuorum> {
         match self.stage {
             Stage::Discovering | Stage::Asking => {
                 Some(NoQuorum::Seeds(self.requests.seeds.unmet()))
             }
-            Stage::Listening => Some(NoQuorum::OnlySeed),
+            Stage::Listening => Some(NoQuorum::Seeds(Vec::new())),
+            Stage::ListeningAlone => Some(NoQuorum::OnlySeed),
             Stage::Removed => Some(NoQuorum::Removed),
-            Stage::Voting | Stage::Reaching | Stage::Reached => None,
+            _ => None,
         }
     }
 
@@ -295,12 +366,4 @@ impl Formation {
     pub(crate) fn hazards(&self) -> impl Iterator<Item = Hazard> {
         self.requests.faults.hazards()
     }
-}
-
-/// Whether a node that was a cluster of one without a vote still is after a restart. It is new
-/// instead if its configuration has come to name a cluster, as when a package started the node with
-/// the defaults: it has gained discovery, or waits for other nodes.
-pub(crate) fn resumes_alone(local: &LocalNode, bootstrap: &Bootstrap) -> bool {
-    let gained_discovery = local.has_discovery() && local.has_moved();
-    !gained_discovery && (*bootstrap == Bootstrap::JoinOnly || bootstrap.is_met_by(local.profile()))
 }

@@ -4,15 +4,19 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::Formation;
+use super::decision::{self, Answer, Follow, INVITATION_WEIGHT, Offer, Request};
 use super::faults::SeedFaults;
 use super::seeds::Seeds;
 use crate::context::Context;
-use crate::member::State;
-use crate::message::{Contact, Intent, JoinGranted, Refusal, SeqNo};
+use crate::local::History;
+use crate::member::{Profile, State};
+use crate::message::{Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Refusal, SeqNo};
+use crate::name::NodeId;
 use crate::output::Target;
 use crate::time::Instant;
 
-/// Maximum number of pending requests.
+/// Maximum number of pending requests, and of invitations.
 const PROPOSALS_MAX: usize = 64;
 /// Members that are met this soon after another are the same sign of a working network.
 const SAME_MEETING: Duration = Duration::from_secs(1);
@@ -32,8 +36,12 @@ pub enum SeedFault {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Requests {
+pub(super) struct Requests {
     proposals: BTreeMap<SeqNo, Proposal>,
+    /// The seeds that were told to ask this node, and until when it expects their requests.
+    invited: BTreeMap<NodeId, Instant>,
+    /// Whether discovery has named the local node.
+    pub(super) lists_local: bool,
     pub(super) seeds: Seeds,
     pub(super) faults: SeedFaults,
     /// When a new member last restarted the wait for the seeds.
@@ -42,46 +50,194 @@ pub(crate) struct Requests {
 
 /// A pending request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Proposal {
+struct Proposal {
     sent: Instant,
     address: SocketAddr,
     /// Whether the local node's discovery named the seed. Otherwise the seed asked first.
     is_listed: bool,
 }
 
+/// What the engine knows when a grant arrives.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Situation {
+    pub(crate) has_quorum: bool,
+    /// No join or leave is in progress. Otherwise the node has to ask again.
+    pub(crate) is_idle: bool,
+}
+
+impl Formation {
+    /// Records a seed that discovery named, and asks it for admission if `may_ask`.
+    pub(crate) fn on_listed(&mut self, cx: &mut Context<'_>, target: Target, may_ask: bool) {
+        let requests = &mut self.requests;
+        requests.lists_local |= cx.local.is(&target);
+        if cx.local.is(&target) || !cx.local.has_discovery() {
+            return;
+        }
+        let is_member = is_member(cx, &target);
+        if is_member || missing(cx, &target).is_some() {
+            requests.faults.on_own_seed(cx.now);
+        }
+        if cx.local.is_forming() && (is_member || is_joinable(cx, &target)) {
+            requests.seeds.on_listed(cx.now, &target);
+            if is_member {
+                requests.seeds.on_met(target.address());
+            }
+        }
+        if may_ask && !is_member {
+            requests.ask(cx, target, true, weight(cx));
+        }
+    }
+
+    /// Whether to refuse a request that discovery sent from another cluster, and to join that instead.
+    pub(crate) fn yields_to(&self, cx: &Context<'_>, request: &JoinRequest) -> bool {
+        let request = Request {
+            weight: request.size,
+            local_weight: weight(cx),
+            has_lower_id: request.cluster < cx.local.cluster(),
+            is_invited: self.requests.is_invited(cx, request.profile.id()),
+            has_discovery: cx.local.has_discovery(),
+        };
+        decision::answer(&request) == Answer::Yield
+    }
+
+    /// Asks for admission at a node to which this one has yielded.
+    pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
+        self.requests.ask(cx, Target::Node(to), false, weight(cx));
+    }
+
+    /// Returns whether to use a grant, or `None` if it does not answer a request of discovery.
+    pub(crate) fn on_granted(
+        &mut self,
+        cx: &mut Context<'_>,
+        seed: &Contact,
+        granted: &JoinGranted,
+        situation: Situation,
+    ) -> Option<bool> {
+        let asked = self.requests.proposals.remove(&granted.seq)?;
+        let follow = decision::follow(&self.offer(cx, seed, granted, asked, situation));
+        let requests = &mut self.requests;
+        match follow {
+            Follow::Join => return Some(requests.take_offer(cx, seed, granted, asked, situation)),
+            Follow::Invite => requests.invite(cx, seed, asked),
+            Follow::Keep | Follow::Ignore if !asked.is_listed => {}
+            Follow::Keep => requests.faults.on_declined_seed(cx.now, &seed.name),
+            Follow::Ignore => requests.faults.on_foreign_seed(cx.now, &seed.name),
+        }
+        Some(false)
+    }
+
+    fn offer(
+        &self,
+        cx: &Context<'_>,
+        seed: &Contact,
+        granted: &JoinGranted,
+        asked: Proposal,
+        situation: Situation,
+    ) -> Offer {
+        let (history, faults) = (cx.local.history(), &self.requests.faults);
+        let has_voted = matches!(history, History::Founded | History::Joined);
+        let may_list_own = cx.now < self.discovery_due && cx.roster.has_unseen();
+        Offer {
+            has_other_id: granted.cluster != cx.local.cluster(),
+            seed_has_quorum: granted.quorum,
+            seed_is_alone: granted.size <= 1,
+            seed_is_foreign: faults.is_foreign(&seed.name),
+            seed_is_listed: asked.is_listed,
+            seed_is_invited: self.requests.is_invited(cx, seed.id()),
+            knows_member: has_voted && granted.members.iter().any(|it| is_known(cx, it)),
+            is_new: cx.local.is_forming(),
+            has_voted,
+            is_founder: history == History::Founded,
+            has_quorum: situation.has_quorum,
+            is_alone: cx.roster.present() <= 1,
+            has_own_seed: faults.has_own_seed() || may_list_own,
+        }
+    }
+
+    pub(crate) fn on_refused(&mut self, now: Instant, from: &Contact, refused: &JoinRefused) {
+        let Requests {
+            proposals,
+            seeds,
+            faults,
+            ..
+        } = &mut self.requests;
+        let Some(asked) = proposals.remove(&refused.seq) else {
+            return;
+        };
+        seeds.on_refused(now, asked.address, &refused.refusal);
+        match refused.refusal {
+            Refusal::NameInUse { address } => faults.on_same_name(now, address),
+            Refusal::SmallerCluster | Refusal::Removed { .. } => {
+                faults.on_foreign_seed(now, &from.name)
+            }
+            _ => {}
+        }
+    }
+
+    /// Lets a new node ask again at the next sweep.
+    pub(crate) fn on_unreachable(&mut self, cx: &Context<'_>, to: &Target) {
+        if cx.local.is_forming() {
+            (self.requests.proposals).retain(|_, it| it.address != to.address());
+        }
+    }
+
+    pub(crate) fn on_fault(&mut self, now: Instant, address: SocketAddr, fault: SeedFault) {
+        self.requests.seeds.on_fault(now, address, fault);
+        if fault == SeedFault::SameName {
+            self.requests.faults.on_same_name(now, address);
+        }
+    }
+
+    pub(crate) fn on_stall(&mut self, now: Instant, stall: Duration) {
+        self.requests.seeds.on_stall(now, stall);
+        self.started = now.min(self.started + stall);
+    }
+
+    /// Expires old entries. If `may_ask`, it also repeats the requests that a new node waits for.
+    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, may_ask: bool) {
+        let requests = &mut self.requests;
+        let is_pending = |it: &Proposal| cx.now.since(it.sent) < cx.config.join_timeout;
+        requests.proposals.retain(|_, it| is_pending(it));
+        requests.invited.retain(|_, until| cx.now < *until);
+        requests.faults.sweep(cx);
+        for target in requests.seeds.sweep(cx) {
+            if may_ask && !is_asking(&requests.proposals, target.address()) {
+                requests.ask(cx, target, true, weight(cx));
+            }
+        }
+    }
+
+    #[cfg(feature = "sim")]
+    pub(crate) fn limits(&self) -> [crate::limit::Limit; 3] {
+        let Requests {
+            proposals,
+            invited,
+            seeds,
+            ..
+        } = &self.requests;
+        let proposals = ("proposals", proposals.len(), PROPOSALS_MAX);
+        [
+            proposals,
+            ("invitations", invited.len(), PROPOSALS_MAX),
+            seeds.limit(),
+        ]
+    }
+}
+
 impl Requests {
     /// Forgets the state of the current cluster. `is_discovered` is true if discovery found the
     /// next cluster, which therefore contains one of the seeds.
     pub(super) fn reset(&mut self, now: Instant, is_discovered: bool) {
-        self.proposals.clear();
+        (self.proposals, self.invited, self.faults) = Default::default();
         self.seeds.reset(now);
-        self.faults = SeedFaults::default();
         if is_discovered {
             self.faults.on_own_seed(now);
         }
     }
 
-    /// Records a seed that discovery named. Returns whether it is another node and not a live member.
-    pub(crate) fn on_listed(&mut self, cx: &Context<'_>, target: &Target) -> bool {
-        if cx.local.is(target) || !cx.local.has_discovery() {
-            return false;
-        }
-        let is_member = is_member(cx, target);
-        if is_member || missing(cx, target).is_some() {
-            self.faults.on_own_seed(cx.now);
-        }
-        if cx.local.is_forming() && (is_member || is_joinable(cx, target)) {
-            self.seeds.on_listed(cx.now, target);
-            if is_member {
-                self.seeds.on_met(target.address());
-            }
-        }
-        !is_member
-    }
-
     /// Asks a node for admission, if discovery is on, the node is joinable and not too many
     /// requests are pending.
-    pub(crate) fn ask(&mut self, cx: &mut Context<'_>, target: Target, is_listed: bool) {
+    fn ask(&mut self, cx: &mut Context<'_>, target: Target, is_listed: bool, weight: u32) {
         let has_room = self.proposals.len() < PROPOSALS_MAX;
         if cx.local.has_discovery() && has_room && is_joinable(cx, &target) {
             let (sent, address) = (cx.now, target.address());
@@ -91,62 +247,38 @@ impl Requests {
                 is_listed,
             };
             self.seeds.on_asked(sent, address);
-            let seq = cx.request_join(target, Intent::Discovered);
+            let seq = cx.request_join_as(target, Intent::Discovered, weight);
             self.proposals.insert(seq, proposal);
         }
     }
 
-    /// Expires old entries. If `may_ask`, it also repeats the requests that a new node waits for.
-    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, may_ask: bool) {
-        let is_pending = |it: &Proposal| cx.now.since(it.sent) < cx.config.join_timeout;
-        self.proposals.retain(|_, proposal| is_pending(proposal));
-        self.faults.sweep(cx);
-        for target in self.seeds.sweep(cx) {
-            if may_ask && !is_asking(&self.proposals, target.address()) {
-                self.ask(cx, target, true);
-            }
+    /// Makes a seed that has no cluster ask this node for admission. Earlier releases do so too.
+    fn invite(&mut self, cx: &mut Context<'_>, seed: &Contact, asked: Proposal) {
+        if self.invited.len() < PROPOSALS_MAX {
+            self.invited
+                .insert(seed.id(), cx.now + cx.config.suspicion_min);
+            self.ask(
+                cx,
+                Target::Node(seed.clone()),
+                asked.is_listed,
+                INVITATION_WEIGHT,
+            );
         }
     }
 
-    /// Lets a new node ask again at the next sweep.
-    pub(crate) fn on_unreachable(&mut self, cx: &Context<'_>, to: &Target) {
-        if cx.local.is_forming() {
-            self.proposals.retain(|_, it| it.address != to.address());
-        }
+    fn is_invited(&self, cx: &Context<'_>, id: NodeId) -> bool {
+        self.invited.get(&id).is_some_and(|&until| cx.now < until)
     }
 
-    pub(crate) fn on_fault(&mut self, now: Instant, address: SocketAddr, fault: SeedFault) {
-        self.seeds.on_fault(now, address, fault);
-        if fault == SeedFault::SameName {
-            self.faults.on_same_name(now, address);
-        }
-    }
-
-    /// Takes the request that a reply answers.
-    pub(crate) fn take(&mut self, seq: SeqNo) -> Option<Proposal> {
-        self.proposals.remove(&seq)
-    }
-
-    /// Returns whether to use the grant of a request. If `is_idle` is false, the node cannot enter
-    /// a cluster now, and has to ask again. `is_early` is true if discovery may name more seeds.
-    pub(crate) fn on_granted(
+    /// Returns whether to use a grant that the node may follow.
+    fn take_offer(
         &mut self,
         cx: &Context<'_>,
-        asked: Proposal,
         seed: &Contact,
         granted: &JoinGranted,
-        is_idle: bool,
-        is_early: bool,
+        asked: Proposal,
+        situation: Situation,
     ) -> bool {
-        if self
-            .faults
-            .declines(cx, seed, granted, asked.is_listed, is_early)
-        {
-            if asked.is_listed {
-                self.faults.on_foreign_seed(cx.now, &seed.name);
-            }
-            return false;
-        }
         let is_offer = cx.local.is_forming() && granted.quorum;
         if is_offer && self.seeds.prefers_another(cx, asked.address) {
             self.seeds.reopen(asked.address);
@@ -156,28 +288,11 @@ impl Requests {
         if is_own {
             self.faults.on_own_seed(cx.now);
         }
-        match is_own && (is_idle || cx.roster.is_present(seed.id())) {
+        match is_own && (situation.is_idle || cx.roster.is_present(seed.id())) {
             true => self.seeds.on_met(asked.address),
             false => self.seeds.reopen(asked.address),
         }
         true
-    }
-
-    pub(crate) fn on_refused(
-        &mut self,
-        now: Instant,
-        asked: Proposal,
-        from: &Contact,
-        refusal: &Refusal,
-    ) {
-        self.seeds.on_refused(now, asked.address, refusal);
-        match refusal {
-            Refusal::NameInUse { address } => self.faults.on_same_name(now, *address),
-            Refusal::SmallerCluster | Refusal::Removed { .. } => {
-                self.faults.on_foreign_seed(now, &from.name);
-            }
-            _ => {}
-        }
     }
 
     /// A member is running at this address. `is_new` is true if its name was not met before.
@@ -192,16 +307,20 @@ impl Requests {
             (self.seeds).restart(now, |address| is_asking(&self.proposals, address));
         }
     }
+}
 
-    pub(crate) fn on_stall(&mut self, now: Instant, stall: Duration) {
-        self.seeds.on_stall(now, stall);
-    }
+fn weight(cx: &Context<'_>) -> u32 {
+    let has_entered = cx.local.is_admitted() && cx.local.has_moved();
+    decision::weight(cx.local.is_forming(), has_entered, cx.size_on_wire())
+}
 
-    #[cfg(feature = "sim")]
-    pub(crate) fn limits(&self) -> [crate::limit::Limit; 2] {
-        let proposals = ("proposals", self.proposals.len(), PROPOSALS_MAX);
-        [proposals, self.seeds.limit()]
-    }
+/// Whether another node is or was a member, or has taken the address of a missing member.
+fn is_known(cx: &Context<'_>, node: &Profile) -> bool {
+    let id = node.id();
+    id != cx.me
+        && (cx.roster.member(id).is_some()
+            || cx.roster.acquaintance(id).is_some()
+            || missing(cx, &Target::Address(node.address)).is_some())
 }
 
 fn is_asking(proposals: &BTreeMap<SeqNo, Proposal>, address: SocketAddr) -> bool {
@@ -222,7 +341,7 @@ pub(super) fn is_joinable(cx: &Context<'_>, target: &Target) -> bool {
 }
 
 /// The last known state of the target, if it is a failed member or one unseen since the restart.
-pub(super) fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
+fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
     if cx.roster.missing() == 0 {
         return None;
     }

@@ -1,6 +1,5 @@
 //! Admission: whether a join request is granted, and under which join epoch.
 
-use std::cmp::Reverse;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -22,7 +21,7 @@ pub(crate) struct Applicant {
 pub(super) struct Conditions {
     /// A local join or leave has to finish first.
     pub(super) busy: bool,
-    /// The local node and the applicant are joining each other, and the local node has to move.
+    /// If the two are in different clusters, the local node is the one to move.
     pub(super) yields: bool,
     /// The local node is down, and the applicant is not a voter that could restore quorum.
     pub(super) closed: bool,
@@ -58,16 +57,9 @@ impl Applicant {
                 .filter(|_| automatic)
                 .map(|admission| Refusal::Removed { admission });
         }
-        let ours = (cx.merge_weight(), Reverse(cx.local.cluster()));
-        let is_smaller = ours < (request.size, Reverse(request.cluster));
         match request.intent {
             Intent::Discovered if cx.local.is_withdrawn() => Some(Refusal::Withdrawn),
-            // With discovery off the local node would not move, so it admits the applicant.
-            Intent::Discovered if is_smaller && cx.local.has_discovery() => {
-                Some(Refusal::SmallerCluster)
-            }
-            Intent::Explicit if local.yields => Some(Refusal::SmallerCluster),
-            _ => None,
+            _ => local.yields.then_some(Refusal::SmallerCluster),
         }
     }
 

@@ -60,7 +60,8 @@ fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
                     &mut formation(),
                     &contact(1),
                     Fingerprint(0),
-                    granted
+                    granted,
+                    true
                 )
                 .is_none()
         );

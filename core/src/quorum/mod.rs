@@ -30,7 +30,9 @@ use crate::output::{Downed, Event};
 use crate::partition::Reachability;
 use crate::time::Instant;
 use crate::uncertainty::Support;
-use crate::voting::{Elections, Fleet, NoQuorum, Outcome, QuorumStatus, VotePacket, VotingState};
+use crate::voting::{
+    Elections, Fleet, Founding, NoQuorum, Outcome, QuorumStatus, VotePacket, VotingState,
+};
 use census::Rule;
 use downing::Downing;
 use guard::Guard;
@@ -55,8 +57,7 @@ pub(crate) struct Evidence<'a> {
     pub(crate) slowed_and_unanswered: bool,
     /// The roster is still filling after a join.
     pub(crate) catching_up: bool,
-    /// A new node has not heard from all of its seeds.
-    pub(crate) awaits_seeds: bool,
+    pub(crate) founding: Founding,
 }
 
 impl Evidence<'_> {
@@ -70,7 +71,7 @@ impl Evidence<'_> {
             roster: cx.roster,
             isolated: self.reach.isolated,
             catching_up: self.catching_up,
-            awaits_seeds: self.awaits_seeds,
+            founding: self.founding,
             has_discovery: cx.local.has_discovery(),
             restarting: cx.roster.has_unseen(),
             slowdown: cx.overload.factor(),
@@ -226,6 +227,14 @@ impl Quorum {
         self.initialize(cx, evidence);
     }
 
+    /// Makes a node that has just started a cluster of one. No event reports its quorum.
+    pub(crate) fn install_alone(&mut self, cx: &Context<'_>, evidence: Evidence<'_>) {
+        if let Some(mut voting) = self.voting.take() {
+            voting.start_alone(evidence.fleet(cx));
+            self.install(cx, evidence, *voting);
+        }
+    }
+
     /// For a node that was down before its restart: takes it down again if any stored member is still
     /// unseen.
     pub(crate) fn resume_down(&mut self, cx: &mut Context<'_>) {
@@ -346,7 +355,7 @@ mod tests {
             suspects: 0,
             slowed_and_unanswered: false,
             catching_up: false,
-            awaits_seeds: false,
+            founding: Founding::Accept,
         }
     }
 

@@ -7,9 +7,13 @@ use crate::member::State;
 use crate::members::Acquaintance;
 use crate::message::{Contact, Intent};
 use crate::output::Target;
+use crate::time::Instant;
 
 /// Number of stored members asked per attempt.
 const CONTACTS: usize = 3;
+/// If the first members are silent, one attempt asks up to this many. A larger cluster gets no such
+/// attempt, because after a power cut all of its nodes would make it.
+const CONTACTS_MAX: usize = 32;
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
@@ -17,6 +21,8 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Rejoin {
     /// Zero before the first attempt.
     backoff: Duration,
+    /// When the attempt with [`CONTACTS_MAX`] members is due, until it has been made.
+    widen_at: Option<Instant>,
 }
 
 impl Rejoin {
@@ -30,7 +36,11 @@ impl Rejoin {
             self.backoff = Duration::ZERO;
             return;
         }
-        let mut contacts = pick(cx, has_peers);
+        if self.backoff.is_zero() {
+            self.widen_at = Some(cx.now + cx.overload.stretch(cx.config.cold_patience()));
+        }
+        let is_wide = self.widen_at.take_if(|at| *at <= cx.now).is_some() && !has_peers;
+        let mut contacts = pick(cx, has_peers, is_wide);
         if contacts.is_empty() {
             return;
         }
@@ -44,15 +54,14 @@ impl Rejoin {
             cx.request_join(target, Intent::Return);
         }
         self.backoff = (self.backoff * 2).clamp(BACKOFF_MIN, BACKOFF_MAX);
-        cx.timers.set(
-            Timer::Rejoin,
-            cx.now + self.backoff.mul_f64(0.5 + cx.rng.f64()),
-        );
+        let next = cx.now + self.backoff.mul_f64(0.5 + cx.rng.f64());
+        cx.timers
+            .set(Timer::Rejoin, self.widen_at.map_or(next, |at| at.min(next)));
     }
 }
 
 /// Random stored nodes. Without autoheal, they are from the node's own side if there is any.
-fn pick(cx: &mut Context<'_>, has_peers: bool) -> Vec<Contact> {
+fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool) -> Vec<Contact> {
     let (roster, autoheal) = (cx.roster, cx.config.autoheal);
     let fits = |entry: &&Acquaintance| {
         let was_live = entry.standing.state == State::Alive;
@@ -63,9 +72,17 @@ fn pick(cx: &mut Context<'_>, has_peers: bool) -> Vec<Contact> {
         stored.extend(roster.contactable());
     }
     cx.rng.shuffle(&mut stored);
+    let was_running = |entry: &&Acquaintance| roster.is_awaited(entry.name.id());
+    let fits_all = || stored.iter().copied().filter(was_running).count() <= CONTACTS_MAX;
     // Most are members that were running. One may be any node, because those may all be gone.
-    let running = stored.extract_if(.., |entry| roster.is_awaited(entry.name.id()));
-    let running: Vec<_> = running.take(CONTACTS - 1).collect();
-    let picked = running.into_iter().chain(stored).take(CONTACTS);
+    let (count, running) = match is_wide && fits_all() {
+        true => (CONTACTS_MAX, CONTACTS_MAX),
+        false => (CONTACTS, CONTACTS - 1),
+    };
+    let running: Vec<_> = stored
+        .extract_if(.., |it| was_running(it))
+        .take(running)
+        .collect();
+    let picked = running.into_iter().chain(stored).take(count);
     picked.map(Acquaintance::contact).collect()
 }

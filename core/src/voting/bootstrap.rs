@@ -13,7 +13,8 @@ const UNRESOLVED: &str = "unresolved-";
 /// that has quorum always ends the wait.
 ///
 /// With discovery, the node also waits for its seeds to answer, and forms no cluster if any of them
-/// has one: see [`Engine::propose`](crate::Engine::propose).
+/// has one: see [`Engine::propose`](crate::Engine::propose). A node that its own discovery lists waits for at
+/// least a second, because it may be replacing a seed of a running cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Bootstrap {
@@ -62,7 +63,7 @@ impl Bootstrap {
     }
 
     /// How many seeds or nodes must meet.
-    pub(super) fn needed(&self) -> usize {
+    pub(crate) fn needed(&self) -> usize {
         match self {
             Self::Expect(nodes) => *nodes as usize / 2 + 1,
             Self::JoinOnly => usize::MAX,
@@ -70,10 +71,8 @@ impl Bootstrap {
         }
     }
 
-    /// Whether a node may found a cluster with the waiting members that it has joined. Any node that
-    /// runs alone would otherwise make a second cluster of those that wait for the real one.
-    pub(super) fn founds_after_a_join(&self) -> bool {
-        *self == Self::Founder || self.needed() > 1
+    pub(crate) fn lists(&self, node: &Profile) -> bool {
+        self.seeds().iter().any(|seed| seed.is(node))
     }
 
     /// Whether `node` meets the condition by itself.

@@ -30,8 +30,8 @@ pub(super) struct Change<'a> {
     pub(super) rival: Option<Version>,
     /// The node is about to join another cluster.
     pub(super) resigning: bool,
-    /// The node must take no part in the vote on a first set.
-    pub(super) abstains: bool,
+    /// The node may propose a first set.
+    pub(super) may_found: bool,
     /// Members that keep restarting, and so never get to vote on a first set.
     pub(super) restarting: &'a [NodeId],
     pub(super) clocks: &'a Clocks,
@@ -186,7 +186,16 @@ impl Change<'_> {
             .count();
         match self.record.basis() {
             Basis::Voters(set) => answers.are_quorum(set, self.tally.base(), tie),
-            Basis::Joined if !self.is_unanimous(answers) => false,
+            // The node came from another cluster, so any member that is silent may have a voter set.
+            Basis::Joined
+                if !self
+                    .fleet
+                    .roster
+                    .by_id()
+                    .all(|(id, _)| answers.contains(id)) =>
+            {
+                false
+            }
             Basis::Members => {
                 let members =
                     VoterSet::new(Version::default(), false, selection::founders(self.fleet));
@@ -202,20 +211,9 @@ impl Change<'_> {
                     .filter(|&(id, _)| counts_all || answers.contains(id));
                 counted.map(|(_, weight)| weight).sum::<usize>() >= self.bootstrap.needed()
                     && (is_sample || self.has_heard_all(electorate, answers))
-                    && !self.abstains
+                    && self.may_found
             }
         }
-    }
-
-    /// Whether the node has peers, and every member that it has heard of has said that it knows of no
-    /// cluster. A node that came from another cluster needs that to found this one. It may be the
-    /// founder that the others wait for, but any member that is silent may have a voter set.
-    fn is_unanimous(&self, answers: &Answers) -> bool {
-        let fleet = self.fleet;
-        self.bootstrap.founds_after_a_join()
-            && fleet.roster.present() > 1
-            && !(fleet.restarting || fleet.catching_up)
-            && fleet.roster.by_id().all(|(id, _)| answers.contains(id))
     }
 
     /// Whether every member that can answer has said that it knows of no cluster.

@@ -11,6 +11,14 @@ use crate::name::{NodeId, NodeName};
 use crate::services::{is_at_least, is_since_0_1_2};
 use crate::time::Instant;
 
+/// A node's part in the vote on a first voter set, which formation decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Founding {
+    Abstain,
+    Accept,
+    Propose,
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct Fleet<'a> {
     pub(crate) now: Instant,
@@ -22,8 +30,7 @@ pub(crate) struct Fleet<'a> {
     pub(crate) isolated: bool,
     /// The roster is still filling after a join.
     pub(crate) catching_up: bool,
-    /// A new node has not heard from all of its seeds.
-    pub(crate) awaits_seeds: bool,
+    pub(crate) founding: Founding,
     pub(crate) has_discovery: bool,
     /// Some members stored before the restart have not yet been seen or declared failed.
     pub(crate) restarting: bool,

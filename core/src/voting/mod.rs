@@ -56,7 +56,7 @@ mod tally;
 mod voters;
 
 pub use bootstrap::{Bootstrap, Seed};
-pub(crate) use fleet::Fleet;
+pub(crate) use fleet::{Fleet, Founding};
 pub(crate) use lease::Handover;
 pub use lease::{
     Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,

@@ -185,6 +185,11 @@ impl VoteRecord {
         self.version().epoch > 0 || self.ledger.has_tokens()
     }
 
+    /// Whether it has acted, or has taken part in a vote.
+    pub(super) fn has_voted(&self) -> bool {
+        self.promised().round > 0 || self.has_acted()
+    }
+
     /// Whether `me` is a voter of `set`, and was voted in after this record was created.
     pub(super) fn is_known_to(&self, set: &VoterSet, me: NodeId) -> bool {
         set.voter(me)

@@ -18,7 +18,7 @@ use super::clocks::Clocks;
 use super::confirm::Inquiry;
 use super::disks::Disks;
 use super::disputes::Disputes;
-use super::fleet::{Fleet, cannot_vote};
+use super::fleet::{Fleet, Founding, cannot_vote};
 use super::leaving::Leaving;
 use super::message::VotePacket;
 use super::outbox::Outbox;
@@ -42,8 +42,6 @@ pub(crate) use outcome::Outcome;
 pub(crate) struct VotingState {
     record: VoteRecord,
     bootstrap: Bootstrap,
-    /// The node started new, with a bootstrap condition that it meets by itself.
-    may_start_alone: bool,
     /// See [`Self::new_until`].
     new_until: Instant,
     /// See [`Change::restarting`].
@@ -95,20 +93,18 @@ impl VotingState {
         is_new: bool,
         seed: u64,
     ) -> Self {
-        let has_voted = |record: &VoteRecord| record.promised().round > 0 || record.has_acted();
         let mut blank = VoteRecord::new(fleet.local.life.incarnation, Basis::Bootstrap);
         if !is_new {
             // The data directory was last written by a release without voting.
             blank.suspend(1);
         }
         let record = stored
-            .filter(|record| !is_new || has_voted(record))
+            .filter(|record| !is_new || record.has_voted())
             .unwrap_or(blank);
         let mut voting = Self {
             leases: Leases::new(fleet.now, &record),
             record,
             bootstrap: bootstrap.normalized(),
-            may_start_alone: false,
             new_until: if is_new {
                 Instant::NEVER
             } else {
@@ -128,8 +124,6 @@ impl VotingState {
             per_cluster: PerCluster::default(),
         };
         voting.forget_founding();
-        let suffices = voting.bootstrap.is_met_by(fleet.local);
-        voting.may_start_alone = is_new && suffices && !has_voted(&voting.record);
         voting.on_basis_changed(fleet);
         voting.leases.may_stand_alone =
             is_new && voting.has_voters() && matches!(voting.bootstrap, Bootstrap::Expect(..=1));
@@ -230,7 +224,6 @@ impl VotingState {
 
     /// The node was evicted, and is not to run alone.
     pub(crate) fn on_evicted(&mut self, fleet: Fleet<'_>) {
-        self.may_start_alone = false;
         self.restart(fleet, Basis::Bootstrap, false);
     }
 
@@ -411,7 +404,6 @@ impl VotingState {
 
     /// Delivers the node's messages to itself, and updates the outcome.
     pub(crate) fn settle(&mut self, fleet: Fleet<'_>) {
-        self.found_alone(fleet);
         loop {
             while let Some((me, packet)) = self.outbox.pop_own(fleet.me()) {
                 self.on_vote(fleet, &me, packet);
@@ -473,7 +465,7 @@ impl VotingState {
             removals: &self.per_cluster.removals,
             rival: self.per_cluster.rival,
             resigning: self.per_cluster.resigning,
-            abstains: self.abstains(fleet),
+            may_found: fleet.founding == Founding::Propose && !self.abstains(fleet),
             restarting: &self.restarting,
             clocks: &self.clocks,
             waited: self.per_set.proposer.waited(fleet.now),

@@ -30,6 +30,7 @@ pub(crate) mod x509;
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
 use convoke_core::{NodeId, NodeName};
@@ -61,6 +62,8 @@ pub struct Identity {
     initial: Arc<Credentials>,
     /// Shared by all clones, and by the QUIC settings made from them.
     current: Arc<ArcSwap<Credentials>>,
+    /// Whether the node is looking for its first cluster, and so answers the probes of missing seeds.
+    pub(crate) is_seeking: Arc<AtomicBool>,
 }
 
 /// The certificate library failed to generate a key or a certificate.
@@ -91,6 +94,7 @@ impl Identity {
             name: name.clone(),
             current: Arc::new(ArcSwap::new(initial.clone())),
             initial,
+            is_seeking: Arc::default(),
         }
     }
 

@@ -3,7 +3,7 @@
 use convoke_core::output::ForceLeaveError;
 use convoke_core::services::announced_version;
 use convoke_core::voting::Removal;
-use convoke_core::{Instant, NodeName, SeedFault, Target};
+use convoke_core::{Instant, NodeName, SeedFault};
 
 use super::Driver;
 use crate::command::{Command, Reply};
@@ -89,10 +89,7 @@ impl Driver {
             }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {
-                match &target {
-                    Target::Node(it) => self.seeds.propose(it.address, Some(it.id()), now),
-                    Target::Address(address) => self.seeds.propose(*address, None, now),
-                }
+                self.seeds.propose(&target, now);
                 let bound = self.shared.bound().gossip;
                 let is_foreign_family = address_of(&target).is_ipv4() != bound.is_ipv4()
                     && !(bound.is_ipv6() && bound.ip().is_unspecified());
@@ -102,6 +99,7 @@ impl Driver {
                         .handle_seed_fault(now, &target, SeedFault::NoPeer);
                 }
             }
+            Command::Redial(target) => self.dials.restart(&target),
             Command::ListAbsent(reply) => answer(reply, self.absent.list(&self.engine)),
             Command::LearnAbsent(cluster, theirs, reply) => {
                 answer(reply, self.absent.learn(&self.engine, cluster, theirs));

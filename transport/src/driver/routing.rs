@@ -68,6 +68,9 @@ impl Driver {
                 }
                 if let DialError::Myself(_) = error {
                     self.on_seed_answered(now, target, &self.shared.name().clone());
+                    // The node is one of its seeds, under another address.
+                    let own = Target::Address(self.engine.profile().address);
+                    self.engine.propose(now, own);
                     self.engine
                         .handle_seed_fault(now, target, SeedFault::NoPeer);
                 } else if self.seeds.dialed(address_of(target), None) {

@@ -119,6 +119,7 @@ impl Node {
         options.enabled = self.discovery_enabled();
         let (address, interval) = (self.discovery_identity().address, options.interval);
         strategy.set_local_address(address);
+        started.seeds.on_strategy(interval);
         if (turn_on || options.enabled) && lock(&self.0.watches).is_empty() {
             self.warn_if_founded();
         }

@@ -24,7 +24,7 @@ use crate::node::bind::{Ports, Sockets};
 use crate::node::maintenance::LocalMaintenance;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::node::tags::LocalTags;
-use crate::node::{absent, credentials};
+use crate::node::{absent, credentials, missing_seeds};
 use crate::options::Options;
 use crate::port_map::PortMap;
 use crate::quic::accept;
@@ -188,6 +188,11 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     shared
         .tasks
         .spawn(absent::follow(shared.clone(), published.clone()));
+    shared.tasks.spawn(missing_seeds::probe(
+        shared.clone(),
+        published.clone(),
+        seeds.clone(),
+    ));
     shared.tasks.spawn(credentials::maintain(shared.clone()));
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
     let address_warning = Monitor::spawn(&shared, &published, &ports, hints.clone());

@@ -12,7 +12,7 @@ use std::time::Duration;
 use convoke_core::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX, STARTING_MAX, STARTING_TIME};
 use convoke_core::{Class, Config as EngineConfig, Instant, NodeId, Target};
 use quinn::ClientConfig;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 
 use crate::address::Candidates;
@@ -63,6 +63,7 @@ struct Dial {
     packets: Packets,
     since: Instant,
     waiting: Arc<Waiting>,
+    restart: Arc<Notify>,
     /// Whether its task has started. Until then its key is in one queue or both.
     begun: bool,
 }
@@ -117,6 +118,13 @@ impl Dials {
         self.run();
     }
 
+    /// Begins the running dial to this target again, if there is one.
+    pub(crate) fn restart(&self, target: &Target) {
+        if let Some(dial) = self.open.get(&key(target)) {
+            dial.restart.notify_waiters();
+        }
+    }
+
     /// Whether a dial to this target is running or waiting.
     pub(crate) fn is_open(&self, target: &Target) -> bool {
         self.open.contains_key(&key(target))
@@ -143,6 +151,7 @@ impl Dials {
             packets,
             since: self.shared.now(),
             waiting: Arc::default(),
+            restart: Arc::default(),
             begun: false,
         };
         match class {
@@ -233,9 +242,14 @@ impl Dials {
             };
             self.running += 1;
             self.shared.counters.dials.add();
-            let starting = self.starting.clone();
+            let (starting, restart) = (self.starting.clone(), open.restart.clone());
             self.shared.tasks.spawn(async move {
-                let result = paced(&starting, attempt.dial()).await;
+                let result = loop {
+                    tokio::select! {
+                        result = paced(&starting, attempt.dial()) => break result,
+                        () = restart.notified() => {}
+                    }
+                };
                 let target = attempt.target;
                 attempt
                     .shared

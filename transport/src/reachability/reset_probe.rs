@@ -36,10 +36,19 @@ impl ResetProbe {
     pub(crate) fn new(identity: &Identity, name: &NodeName) -> Self {
         let (id, tag) = identity.credentials().probe(name);
         let token = tag.and_then(|tag| tag.as_ref().first_chunk().copied());
+        Self::with_id(&id, token)
+    }
+
+    /// A probe that any node answers while it looks for its first cluster. The token is unknown, so any reset counts.
+    pub(crate) fn for_anyone(identity: &Identity) -> Self {
+        Self::with_id(&identity.credentials().probe_anyone(), None)
+    }
+
+    fn with_id(id: &[u8], token: Option<[u8; TOKEN_BYTES]>) -> Self {
         let mut packet = random::<PROBE_BYTES>();
         // A QUIC short header: the fixed bit is set and the long header bit is clear.
         packet[0] = 0x40 | packet[0] & 0x3f;
-        packet[1..=id.len()].copy_from_slice(&id);
+        packet[1..=id.len()].copy_from_slice(id);
         Self { packet, token }
     }
 
@@ -76,6 +85,12 @@ impl ResetProbe {
             }
         }
         false
+    }
+
+    /// Like [`Self::is_answered`], without retransmissions.
+    pub(crate) async fn is_answered_once(&self, socket: &ProbeSocket, timeout: Duration) -> bool {
+        let _ = socket.send(&self.packet).await;
+        within(timeout, self.receive_reset::<PROBE_BYTES>(socket)).await == Some(true)
     }
 
     /// Waits for the reset. After an ICMP error it never completes: the error may be forged, so the
@@ -189,7 +204,8 @@ mod tests {
         let secret = Secret::generate();
         let (a, b) = (name("a@127.0.0.1"), name("b@127.0.0.1"));
         let caller = Identity::new(&a, &secret).unwrap();
-        let endpoint = endpoint(&Identity::new(&b, &secret).unwrap());
+        let callee = Identity::new(&b, &secret).unwrap();
+        let endpoint = endpoint(&callee);
         let at = endpoint.local_addr().unwrap();
         for _ in 0..50 {
             let socket = connected(at).await;
@@ -213,6 +229,11 @@ mod tests {
                 .is_answered(&socket, SOON)
                 .await
         );
+        let [own, foreign] = [caller, stranger].map(|it| ResetProbe::for_anyone(&it));
+        assert!(!own.is_answered(&connected(at).await, SOON).await);
+        callee.is_seeking.store(true, Relaxed);
+        assert!(!foreign.is_answered(&connected(at).await, SOON).await);
+        assert!(own.is_answered(&connected(at).await, PATIENCE).await);
     }
 
     #[tokio::test]

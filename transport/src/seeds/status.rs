@@ -1,13 +1,16 @@
 //! The status of every seed: whether it was resolved and joined, and why not.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use convoke_core::{Instant, NodeId, Profile};
+use convoke_core::{Instant, NodeId, Profile, Target as EngineTarget};
+use tokio::sync::Notify;
 
 use super::Target;
+use crate::peer::Peer;
 
 /// Room for the seed names of one discovery pass and for their addresses. When the table is full, it is
 /// emptied. That makes lasting failures appear in the log again, but no new failure is missed.
@@ -18,12 +21,20 @@ const UNLISTED_AFTER: Duration = Duration::from_secs(30);
 /// The status of each seed. Discovery records a lookup with the seed as written as its key, and the
 /// driver records a dial with the address as its key. Nothing waits, logs or does I/O under the lock.
 #[derive(Debug, Default)]
-pub(crate) struct SeedTable(Mutex<HashMap<Target, Status>>);
+pub(crate) struct SeedTable {
+    seeds: Mutex<HashMap<Target, Status>>,
+    /// Notified when discovery lists an address that it did not list before.
+    pub(crate) listed: Notify,
+    /// The longest interval of the node's strategies, in seconds.
+    interval_secs: AtomicU64,
+}
 
 #[derive(Debug, Default)]
 struct Status {
     proposed: Instant,
     is_unlisted: bool,
+    /// How the address was last proposed.
+    target: Option<EngineTarget>,
     /// Whether the last lookup or dial failed.
     is_lost: bool,
     /// The node that the seed names, or that answered at the seed's address. That node may advertise a
@@ -51,9 +62,34 @@ impl SeedTable {
         }
     }
 
-    /// Records that an address was proposed, with the node that is expected there.
-    pub(crate) fn propose(&self, address: SocketAddr, node: Option<NodeId>, now: Instant) {
-        self.list(key(address), now, |it| it.node = node.or(it.node));
+    /// Records that an address was proposed, perhaps with the node that is expected there.
+    pub(crate) fn propose(&self, target: &EngineTarget, now: Instant) {
+        let (address, node) = match target {
+            EngineTarget::Node(contact) => (contact.address, Some(contact.id())),
+            EngineTarget::Address(address) => (*address, None),
+        };
+        let is_new = self.list(key(address), now, |it| {
+            it.node = node.or(it.node);
+            it.target.replace(target.clone()).is_none()
+        });
+        if is_new {
+            self.listed.notify_waiters();
+        }
+    }
+
+    /// The proposed seeds that `select` accepts by their address and their node, sorted by address.
+    pub(crate) fn listed(
+        &self,
+        select: impl Fn(SocketAddr, Option<NodeId>) -> bool,
+    ) -> Vec<EngineTarget> {
+        let seed = |(seed, status): (&Target, &Status)| match seed {
+            Target::Peer(Peer::Address(address)) if select(*address, status.node) => {
+                Some((*address, status.target.clone()?))
+            }
+            _ => None,
+        };
+        let seeds: BTreeMap<_, _> = self.lock().iter().filter_map(seed).collect();
+        seeds.into_values().collect()
     }
 
     /// Records which node answered a dial, if any. Returns whether this is a seed that has become
@@ -97,10 +133,18 @@ impl SeedTable {
         self.lock().get(&key(address))?.node
     }
 
+    pub(crate) fn on_strategy(&self, interval: Duration) {
+        self.interval_secs.fetch_max(interval.as_secs(), Relaxed);
+    }
+
     /// Marks the seeds that discovery no longer lists.
     pub(crate) fn expire(&self, now: Instant) {
+        let passes = Duration::from_secs(self.interval_secs.load(Relaxed).saturating_mul(2));
         for status in self.lock().values_mut() {
             status.is_unlisted = status.proposed + UNLISTED_AFTER <= now;
+            status
+                .target
+                .take_if(|_| status.is_unlisted && now.since(status.proposed) > passes);
         }
     }
 
@@ -131,7 +175,7 @@ impl SeedTable {
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<Target, Status>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seeds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -151,7 +195,7 @@ mod tests {
     fn a_seed_is_reported_once_until_it_changes() {
         let (seeds, seed, node) = (SeedTable::default(), address(1), Some(NodeId(1)));
         assert!(!seeds.dialed(seed, None), "nobody proposed it");
-        seeds.propose(seed, None, Instant::ORIGIN);
+        seeds.propose(&EngineTarget::Address(seed), Instant::ORIGIN);
         let changes = [node, None, None, node].map(|answered| seeds.dialed(seed, answered));
         assert_eq!(changes, [false, true, false, true]);
     }
@@ -160,7 +204,7 @@ mod tests {
     fn a_full_table_still_reports_a_new_seed() {
         let seeds = SeedTable::default();
         for port in 1..=4 * SEEDS_MAX {
-            seeds.propose(address(port), None, Instant::ORIGIN);
+            seeds.propose(&EngineTarget::Address(address(port)), Instant::ORIGIN);
             assert!(seeds.dialed(address(port), None));
             assert!(seeds.lock().len() <= SEEDS_MAX);
         }
@@ -176,14 +220,14 @@ mod tests {
         };
         let (start, later) = (Instant::ORIGIN, Instant::ORIGIN + UNLISTED_AFTER);
         seeds.resolved(&host, Some("unknown"), start);
-        seeds.propose(address(1), None, start);
+        seeds.propose(&EngineTarget::Address(address(1)), start);
         seeds.failed(address(1), "silent", |_| false);
         assert_eq!(count(), 2);
         seeds.resolved(&host, None, start);
         assert_eq!(count(), 1);
         seeds.expire(later);
         assert_eq!(count(), 0);
-        seeds.propose(address(1), None, later);
+        seeds.propose(&EngineTarget::Address(address(1)), later);
         assert_eq!(count(), 0, "an expired reason does not return");
     }
 }

@@ -29,6 +29,12 @@ pub enum ServiceError {
     /// The node cannot answer a read, because it did not obtain the cluster's keys within 15 s.
     #[error("this node does not have the cluster's keys yet: retry when it is ready")]
     Synchronizing,
+    /// The node was removed from its cluster, and joining again would drop the write. Nothing has changed.
+    #[error(
+        "this node was removed from its cluster, and would lose the write when it joins again: write on a member, or first {} on this node",
+        crate::setting_names::either("run `convoke cluster join NODE`", "call Node::join")
+    )]
+    Removed,
     /// The node has stopped.
     #[error("the node has stopped")]
     Stopped,

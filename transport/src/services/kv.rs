@@ -48,7 +48,8 @@ impl<'a> Kv<'a> {
     /// It does not wait for other nodes. Dropping the future does not undo the write.
     ///
     /// # Errors
-    /// If the key is invalid or another node's, a size limit would be exceeded, or the disk fails.
+    /// If the key is invalid or another node's, a size limit would be exceeded, the disk fails, or the node
+    /// was removed and waits to be joined again.
     pub async fn put(
         self,
         key: impl Into<Key>,
@@ -60,7 +61,7 @@ impl<'a> Kv<'a> {
     /// Deletes a key, as durably as [`Kv::put`] sets one. Returns whether it had a value on this node.
     ///
     /// # Errors
-    /// If the key is invalid or another node's, or the disk fails.
+    /// If the key is invalid or another node's, the disk fails, or the node was removed.
     pub async fn delete(self, key: impl Into<Key>) -> Result<bool, ServiceError> {
         self.write(key.into(), None).await
     }
@@ -115,8 +116,11 @@ impl<'a> Kv<'a> {
 
     async fn write(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
         let write = self.services.run(move |task| {
-            let written = task.machine.write(task.now(), key, value);
-            written.map(|existed| (existed, task.disk.flush()))
+            if task.links.view().is_removed() {
+                return Err(ServiceError::Removed);
+            }
+            let existed = task.machine.write(task.now(), key, value)?;
+            Ok((existed, task.disk.flush()))
         });
         let (existed, flush) = write.await??;
         flush.done().await?;

@@ -35,6 +35,8 @@ pub(super) struct Status {
     pub(super) has_members: bool,
     /// Whether the cluster may have members that this node does not know.
     pub(super) is_uncertain: bool,
+    /// Whether the node was removed, so that no member will come to take its writes and events.
+    pub(super) is_removed: bool,
 }
 
 /// The work that a [drain](crate::Node::drain) could not finish in time.
@@ -203,7 +205,8 @@ impl Handle {
         // writes or events of its own. It does not wait just to hand over other nodes' data.
         let is_finished = |status: &Status| {
             let left = status.abandoned(0);
-            !status.work.is_handing_off && left.writes + left.events + left.queries == 0
+            let is_sent = status.is_removed || left.writes + left.events == 0;
+            !status.work.is_handing_off && is_sent && left.queries == 0
         };
         let finished = async { tokio::join!(self.wait_for(is_finished), self.links.calls.wait()) };
         let _ = timeout_at(deadline, finished).await;

@@ -62,7 +62,7 @@ pub(super) struct Task {
     pub(super) disk: Disk,
     pub(super) feeds: Arc<Feeds>,
     pub(super) conflicts: Conflicts,
-    links: Arc<Links>,
+    pub(super) links: Arc<Links>,
     cluster: ClusterId,
     manual_joins: u32,
     /// Whether the node has yet to belong to any cluster.
@@ -172,6 +172,7 @@ impl Task {
             let view = self.links.view();
             status.work = self.machine.outstanding();
             status.is_uncertain = view.uncertainty.is_some();
+            status.is_removed = view.is_removed();
             status.has_members = !view.quorum()
                 || status.is_uncertain
                 || view.count(MemberState::Failed) > 0

@@ -29,13 +29,14 @@ async fn lead(node: &Node) -> Leadership {
     node.campaign(&name, LEASE_MAX).await.unwrap()
 }
 
+/// New seeds listen for a second, in case they are replacing those of a running cluster.
 #[tokio::test(start_paused = true)]
-async fn a_first_start_with_all_seeds_is_ready_within_a_second() {
+async fn a_first_start_with_all_seeds_is_ready_within_two_seconds() {
     for size in [1, 2, 3, 13] {
         let cluster = Cluster::new(size);
         cluster.start().await.unwrap();
         let is_ready = |node: &Node| node.view().quorum() && node.view().size() == size;
-        cluster.wait_for(SECOND, is_ready).await.unwrap();
+        cluster.wait_for(2 * SECOND, is_ready).await.unwrap();
     }
 }
 

@@ -187,6 +187,13 @@ impl From<ServiceError> for Problem {
                 let detail = format!("{error}, or read what it has with --stale (stale=true)");
                 return Self::new(StatusCode::SERVICE_UNAVAILABLE, "synchronizing", detail);
             }
+            ServiceError::Removed => {
+                return Self::new(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    "removed",
+                    error.to_string(),
+                );
+            }
             ServiceError::NotDurable(_) => "not-persisted",
             _ => "storage-failed",
         };

@@ -6,7 +6,7 @@ use crate::lifecycle::admit::{Applicant, Conditions};
 use crate::lifecycle::{Lifecycle, Phase};
 use crate::message::{Contact, Intent, JoinRequest, Message, Refusal};
 use crate::name::NodeId;
-use crate::output::{Class, Target};
+use crate::output::Class;
 
 impl Lifecycle {
     /// Returns the applicant if it is to be granted now. `closed`: see [`Conditions::closed`].
@@ -76,6 +76,11 @@ impl Lifecycle {
             }
             Phase::PreparingJoin(_) | Phase::PreparingLeave | Phase::Leaving(_) => (true, false),
         };
+        let yields = match request.intent {
+            Intent::Discovered => formation.yields_to(cx, request),
+            Intent::Explicit => yields,
+            Intent::Return => false,
+        };
         let Some(refusal) = applicant.refusal(
             cx,
             Conditions {
@@ -90,8 +95,7 @@ impl Lifecycle {
             refusal == Refusal::SmallerCluster && request.intent == Intent::Discovered;
         applicant.refuse(cx, refusal);
         if joins_instead && self.is_idle() {
-            let target = Target::Node(applicant.contact);
-            formation.requests.ask(cx, target, false);
+            formation.on_yielded(cx, applicant.contact);
         }
         None
     }

@@ -1,7 +1,7 @@
 //! From a join request to its grant or refusal.
 
 use crate::context::{Context, Timer};
-use crate::formation::{Formation, is_member};
+use crate::formation::{Formation, Situation, is_member};
 use crate::lifecycle::join::Joining;
 use crate::lifecycle::{Grant, Lifecycle, Phase, stays_apart};
 use crate::member::Fingerprint;
@@ -68,6 +68,7 @@ impl Lifecycle {
         from: &Contact,
         fingerprint: Fingerprint,
         message: JoinGranted,
+        has_quorum: bool,
     ) -> Option<Grant> {
         let Some(request) = cx
             .requests
@@ -77,9 +78,6 @@ impl Lifecycle {
             cx.stats.unbelieved += 1;
             return None;
         };
-        let is_early = formation.awaits_discovery(cx.now);
-        let requests = &mut formation.requests;
-        let proposal = requests.take(message.seq);
         let grant = Grant {
             deadline: self.explicit_deadline(message.seq),
             message,
@@ -88,16 +86,19 @@ impl Lifecycle {
             fingerprint,
         };
         let (explicit, is_idle) = (grant.is_explicit(), self.is_idle());
-        if proposal.is_some_and(|asked| {
-            !requests.on_granted(cx, asked, from, &grant.message, is_idle, is_early)
-        }) {
+        let situation = Situation {
+            has_quorum,
+            is_idle,
+        };
+        let follows = formation.on_granted(cx, from, &grant.message, situation);
+        if follows == Some(false) {
             return None;
         }
         let changes_sides = explicit && is_from_removed_side(cx, &grant);
         if grant.message.cluster == cx.local.cluster() && !changes_sides {
             return (explicit || !stays_apart(cx, from.id())).then_some(grant);
         }
-        if explicit || (proposal.is_some() && cx.local.has_discovery() && is_idle) {
+        if explicit || (follows.is_some() && cx.local.has_discovery() && is_idle) {
             self.phase = Phase::PreparingJoin(Box::new(grant));
             cx.timers.stop(Timer::Join);
             cx.signal(Signal::Prepare(Change::Join));

@@ -16,7 +16,7 @@ use crate::services::is_at_least;
 use crate::time::Instant;
 use crate::uncertainty::Support;
 use crate::voting::bootstrap::Bootstrap;
-use crate::voting::fleet::Fleet;
+use crate::voting::fleet::{Fleet, Founding};
 use crate::voting::record::{Basis, Origin};
 use crate::voting::voters::{VOTERS_MAX, VoterSet};
 
@@ -90,7 +90,8 @@ impl VotingState {
 
     /// Whether the node must take no part in the vote on a first set.
     pub(super) fn abstains(&self, fleet: Fleet<'_>) -> bool {
-        !self.record.has_set() && (fleet.awaits_seeds || self.record.origin() == Origin::Joined)
+        let knows_of_set = self.record.origin() == Origin::Joined;
+        !self.record.has_set() && (fleet.founding == Founding::Abstain || knows_of_set)
     }
 
     /// The members to list in a `Prepare`. `None` unless the vote is on a first set and all members
@@ -132,18 +133,9 @@ impl VotingState {
         self.record.set_origin(origin);
     }
 
-    /// Makes the node a cluster of one if it meets its bootstrap condition by itself, unless it has
-    /// found other nodes or is still waiting for its seeds.
-    pub(super) fn found_alone(&mut self, fleet: Fleet<'_>) {
-        let is_due = self.may_start_alone
-            && self.is_bootstrapping()
-            && !self.abstains(fleet)
-            && self.record.promised().round == 0
-            && fleet.roster.present() == 1
-            && self.bootstrap.is_met_by(fleet.local);
-        if is_due {
-            self.start_alone(fleet);
-        }
+    /// Whether the node is new, and has taken no part in a vote.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.is_bootstrapping() && !self.record.has_voted()
     }
 
     pub(crate) fn start_alone(&mut self, fleet: Fleet<'_>) {

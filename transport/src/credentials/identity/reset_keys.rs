@@ -7,7 +7,12 @@
 //! In PKI mode nodes share no secret. Connections then use keys derived from the node's private
 //! key, and probes use a publicly known connection id key, so the token in the reply to a probe
 //! cannot reset a real connection.
+//!
+//! A node that is looking for its first cluster also answers probes for [`anyone`] on its gossip port,
+//! so that members notice a new seed whatever its name.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use convoke_core::NodeName;
@@ -26,21 +31,24 @@ const CONNECTION_ID_BYTES: usize = 8;
 /// The keys of one endpoint for one credential.
 pub(crate) struct KeyPair {
     connection_id: u64,
+    /// The connection id key of probes for [`anyone`], if the endpoint answers those.
+    anyone: Option<u64>,
     reset: hmac::Key,
 }
 
-/// The keys of one endpoint.
+/// The keys of one endpoint, and its [`Identity::is_seeking`].
 #[derive(Clone)]
-pub(crate) struct ResetKeys(Following<Vec<KeyPair>>);
+pub(crate) struct ResetKeys(Following<Vec<KeyPair>>, Arc<AtomicBool>);
 
 impl ResetKeys {
     /// The keys of the RPC port or the gossip port. If the two shared their reset keys, one port
     /// would reveal the token for a connection id that is in use on the other (RFC 9000 §21.11).
     pub(crate) fn new(identity: &Identity, is_rpc: bool) -> Self {
         let name = identity.name().clone();
-        Self(Following::new(identity, move |credentials| {
+        let pairs = Following::new(identity, move |credentials| {
             let pair = |shared: &DerivedKeys, private: &DerivedKeys| KeyPair {
                 connection_id: shared.connection_id_key(&name),
+                anyone: (!is_rpc).then(|| shared.connection_id_key(&anyone())),
                 reset: match is_rpc {
                     true => private.rpc_reset_key(&name),
                     false => private.reset_key(&name),
@@ -53,7 +61,8 @@ impl ResetKeys {
                 Mode::Secret => of_secrets.chain(of_pki).collect(),
                 Mode::Pki => of_pki.chain(of_secrets).collect(),
             }
-        }))
+        });
+        Self(pairs, identity.is_seeking.clone())
     }
 }
 
@@ -69,6 +78,16 @@ impl Credentials {
             secret.map(|keys| hmac::sign(&keys.reset_key(peer), &id)),
         )
     }
+
+    /// A connection id that every new node since 0.1.5 answers, if it accepts these credentials.
+    pub(crate) fn probe_anyone(&self) -> ConnectionId {
+        self.probe(&anyone()).0
+    }
+}
+
+/// The name in a probe for any node. It is part of the protocol.
+fn anyone() -> NodeName {
+    "anyone@seed.invalid".parse().expect("the name is valid")
 }
 
 fn public() -> DerivedKeys {
@@ -77,9 +96,13 @@ fn public() -> DerivedKeys {
 
 impl KeyPair {
     fn made(&self, id: &[u8]) -> bool {
-        let generator = HashedConnectionIdGenerator::from_key(self.connection_id);
-        id.len() == CONNECTION_ID_BYTES && generator.validate(&ConnectionId::new(id)).is_ok()
+        is_made_with(self.connection_id, id)
     }
+}
+
+fn is_made_with(key: u64, id: &[u8]) -> bool {
+    let generator = HashedConnectionIdGenerator::from_key(key);
+    id.len() == CONNECTION_ID_BYTES && generator.validate(&ConnectionId::new(id)).is_ok()
 }
 
 impl ConnectionIdGenerator for ResetKeys {
@@ -88,7 +111,14 @@ impl ConnectionIdGenerator for ResetKeys {
     }
 
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
-        let is_known = self.0.get().iter().any(|pair| pair.made(id));
+        let is_seeking = self.1.load(Relaxed);
+        let is_for_anyone =
+            |pair: &KeyPair| is_seeking && pair.anyone.is_some_and(|key| is_made_with(key, id));
+        let is_known = self
+            .0
+            .get()
+            .iter()
+            .any(|pair| pair.made(id) || is_for_anyone(pair));
         is_known.then_some(()).ok_or(InvalidCid)
     }
 

@@ -4,6 +4,8 @@
 //!    node that has its data never waits for formation.
 //! 2. A ready node answers. Under `none` and `static:1`, a node that has its data is ready by itself.
 //! 3. A removed node with discovery is unready, and says how to rejoin.
+//! 4. Whoever arrives, the running nodes keep their cluster ID, quorum, keys and leader, and no arrival
+//!    is ready without the keys.
 
 #![expect(clippy::print_stdout, reason = "a failed history shows its steps")]
 
@@ -11,11 +13,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke::testing::{Cluster, Host};
-use convoke::{NoQuorum, Node, Secret};
+use convoke::{Bootstrap, NoQuorum, Node, Secret};
 use fastrand::Rng;
 use futures_util::future::{join_all, pending};
 use tokio::time::{Instant, sleep};
 
+use super::arrivals::{Way, run_with_defaults, undisturbed};
 use super::removal::assert_shut_out;
 use super::{Setup, is_ready, keep_restarting};
 use crate::common::{history_seeds, ms, secs};
@@ -37,6 +40,8 @@ struct History {
     cluster: Cluster,
     setup: Setup,
     faulty: Option<(usize, Fault)>,
+    /// How many of the first hosts are seeds.
+    seeds: usize,
     /// The other hosts.
     sound: Vec<usize>,
 }
@@ -57,6 +62,7 @@ impl History {
             cluster,
             setup,
             faulty,
+            seeds,
             sound: sound.collect(),
         }
     }
@@ -92,16 +98,31 @@ impl History {
     }
 
     async fn play(&self, rng: &mut Rng) {
+        for host in self.hosts().filter(|_| rng.u8(..4) == 0) {
+            println!("{host:?} first runs with the defaults");
+            run_with_defaults(host, ms(100)).await;
+        }
         for host in self.hosts() {
             host.start().await.unwrap();
             sleep(ms(rng.choice([0, 0, 30, 700]).unwrap())).await;
         }
         self.expect_ready(false).await;
+        if rng.u8(..3) == 0 {
+            println!("from now on, no node may found a cluster");
+            self.cluster
+                .configure(|options| options.bootstrap = Bootstrap::JoinOnly);
+        }
         for _ in 0..STEPS {
             // The nodes store each other's addresses.
             sleep(ms(rng.u64(6_000..9_000))).await;
             let one = &self.cluster[rng.choice(self.sound.clone()).unwrap()];
-            match rng.u8(..5) {
+            // A voter that keeps crashing would itself take the quorum of a few nodes.
+            let is_calm = !matches!(self.faulty, Some((_, Fault::RestartsEvery(_))));
+            match rng.u8(..8) {
+                5 | 6 if is_calm && self.sound.last() >= Some(&self.seeds) => {
+                    self.replace_seeds(rng).await
+                }
+                6 | 7 if is_calm && self.sound.len() > 1 => self.remove_and_bring_back(rng).await,
                 0 => self.restart(one, true).await,
                 1 => self.restart(one, false).await,
                 2 => self.restart_all(true).await,
@@ -143,6 +164,74 @@ impl History {
         }
     }
 
+    /// The nodes of the sound hosts that run.
+    fn nodes(&self) -> Vec<Node> {
+        self.hosts().filter_map(Host::running).collect()
+    }
+
+    /// All seeds stop, and start together on empty disks.
+    async fn replace_seeds(&self, rng: &mut Rng) {
+        let seeds = self.sound.iter().filter(|&&n| n < self.seeds);
+        let seeds = Vec::from_iter(seeds.map(|&n| &self.cluster[n]));
+        let lose_power = seeds.len() * 2 < self.sound.len() && rng.bool();
+        let (pause, run_defaults) = (
+            ms(rng.choice([0, 2_000, 9_000]).unwrap() + rng.u64(..3_000)),
+            rng.u8(..4) == 0,
+        );
+        println!(
+            "the seeds are replaced after {pause:?}; power lost: {lose_power}; defaults: {run_defaults}"
+        );
+        for host in &seeds {
+            match lose_power {
+                true => host.power_off().await,
+                false => host.stop().await,
+            }
+            host.erase();
+        }
+        let arrival = async {
+            sleep(pause).await;
+            let hosts = seeds.iter().filter(|_| run_defaults);
+            join_all(hosts.map(|host| run_with_defaults(host, secs(2)))).await;
+            for started in join_all(seeds.iter().map(|host| host.start())).await {
+                started.unwrap();
+            }
+            self.expect_ready(false).await;
+        };
+        undisturbed(&self.cluster, &self.nodes(), self.setup, arrival).await;
+    }
+
+    /// The last hosts lose power and are removed, and then each comes back in its own way.
+    async fn remove_and_bring_back(&self, rng: &mut Rng) {
+        let kept = if rng.bool() {
+            1
+        } else {
+            rng.usize(1..self.sound.len())
+        };
+        let lost = self
+            .hosts()
+            .skip(kept)
+            .map(|host| (host, rng.choice(Way::ALL).unwrap()));
+        let lost = Vec::from_iter(lost);
+        println!("removed and brought back: {lost:?}");
+        join_all(lost.iter().map(|(host, _)| host.power_off())).await;
+        sleep(secs(15)).await;
+        let survivor = self.cluster[0].node();
+        for (host, _) in &lost {
+            survivor.force_leave(&host.name()).await.unwrap();
+        }
+        self.expect_ready(true).await;
+        sleep(secs(6)).await;
+        let arrival = async {
+            join_all(
+                lost.iter()
+                    .map(|(host, way)| way.bring_back(host, &survivor)),
+            )
+            .await;
+            self.expect_ready(false).await;
+        };
+        undisturbed(&self.cluster, &self.nodes(), self.setup, arrival).await;
+    }
+
     async fn remove(&self, while_running: bool) {
         let removed = self.hosts().last().unwrap();
         println!("{removed:?} is removed; running: {while_running}");
@@ -161,8 +250,7 @@ impl History {
 
     /// Waits until the sound nodes that run are one ready cluster.
     async fn expect_ready(&self, have_data: bool) {
-        let (began, nodes) = (Instant::now(), self.hosts().filter_map(Host::running));
-        let nodes: Vec<_> = nodes.collect();
+        let (began, nodes) = (Instant::now(), self.nodes());
         let serves = |node: &Node| {
             let view = node.view();
             let awaited = view.quorum_status().awaited();

@@ -1,6 +1,7 @@
 //! Starts, restarts and stops: how long they take, and that none gets stuck.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+mod arrivals;
 mod histories;
 mod removal;
 mod sheet;

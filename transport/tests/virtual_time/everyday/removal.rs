@@ -1,13 +1,13 @@
 //! What becomes of a node that was removed.
 
 use convoke::testing::{Cluster, Host};
-use convoke::{Node, Uncertainty};
+use convoke::{Node, ServiceError, Uncertainty};
 use fastrand::Rng;
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::{PATIENCE, Setup, is_ready};
-use crate::common::{address, history_seeds, ms, secs, stored_fleet};
+use crate::common::{address, history_seeds, ms, secs, stored_fleet, within};
 
 /// Asserts that the node is unready, names no owner, and says how to rejoin.
 #[track_caller]
@@ -45,6 +45,28 @@ async fn a_removed_node_with_discovery_is_unready_until_it_joins_again() {
         }
         cluster.converged(secs(2)).await.unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_refuses_writes_and_stops_at_once() {
+    let cluster = Setup::Seeds.running(3).await;
+    cluster.cut_off([2]);
+    let node = cluster[2].node();
+    node.kv().put("before", "v").await.unwrap();
+    sleep(secs(10)).await;
+    cluster[0].node().force_leave(node.name()).await.unwrap();
+    cluster.heal();
+    sleep(secs(15)).await;
+    assert_shut_out(&node);
+    assert_eq!(node.kv().put("k", "v").await, Err(ServiceError::Removed));
+    assert_eq!(node.kv().delete("before").await, Err(ServiceError::Removed));
+    assert_eq!(within(secs(1), node.drain()).await.writes, 1);
+    within(secs(1), cluster[2].stop()).await;
+
+    let node = cluster[2].start().await.unwrap();
+    assert_eq!(node.kv().put("k", "v").await, Err(ServiceError::Removed));
+    node.join(&address(&cluster[0].node())).await.unwrap();
+    node.kv().put("k", "v").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

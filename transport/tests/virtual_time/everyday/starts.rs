@@ -217,6 +217,26 @@ async fn joins_by_hand() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_replacement_of_all_seeds() {
+    let mut sheet = Sheet::new("Replacement of all seeds together");
+    for (size, seeds) in [(3, 2), (13, 3)] {
+        let cluster = Cluster::new(size);
+        Setup::Seeds.apply(&cluster, seeds);
+        cluster.start().await.unwrap();
+        settle(&cluster).await;
+        for host in &cluster.hosts()[..seeds] {
+            host.stop().await;
+            host.erase();
+        }
+        sleep(secs(10)).await;
+        sheet.begin((size, Setup::Seeds));
+        cluster.start().await.unwrap();
+        let has_joined = |node: &Node| is_ready(node) && node.view().size() == size;
+        sheet.wait(&cluster, "ready", secs(2), has_joined).await;
+    }
+}
+
 /// Replaces each of the first hosts as the manual says, and checks that no successor is ready
 /// without the key.
 async fn replace(cluster: &Cluster, sheet: &mut Sheet, case: (usize, Setup), limit: u64) {

@@ -81,6 +81,22 @@ async fn a_restart_after_a_crash() {
     }
 }
 
+/// The partition begins with the restart, so the node has stored all members as running.
+#[tokio::test(start_paused = true)]
+async fn a_restart_on_a_side_of_two() {
+    let mut sheet = Sheet::new("Restart, only one member is reachable");
+    for case @ (size, setup) in cases(&[3, 13, 33]) {
+        let cluster = setup.running(size).await;
+        cluster[0].kill().await;
+        cluster.cut_off([0, size - 1]);
+        sheet.begin(case);
+        let node = cluster[0].start().await.unwrap();
+        let peer = cluster[size - 1].name();
+        let has_found = |_: &Node| node.view().running().any(|it| *it == peer);
+        sheet.wait(&cluster, "found", secs(2), has_found).await;
+    }
+}
+
 /// A voter that restarts backs the former lease for its full length.
 #[tokio::test(start_paused = true)]
 async fn a_restart_of_a_majority_with_the_leader() {

@@ -25,9 +25,8 @@ pub(super) type Hosts = Range<usize>;
 pub(super) const HOSTS: usize = 12;
 /// The limit for a merge. A node tries to reach a lost member at least every 7.5 s.
 pub(super) const MERGE: Duration = secs(12);
-/// The limit for a restarted node to find its side when most stored members are unreachable. Each attempt
-/// asks three at random, and up to one attempt in five misses. This allows eight attempts.
-pub(super) const REJOIN: Duration = secs(35);
+/// The limit for a restarted node to find its side when most stored members are unreachable.
+pub(super) const REJOIN: Duration = secs(2);
 const POLL: Duration = ms(20);
 
 /// A [`Cluster`] that records the events of its nodes.

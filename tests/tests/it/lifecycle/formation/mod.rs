@@ -2,6 +2,7 @@
 //! mistakes are reported.
 
 mod answers;
+mod arrivals;
 mod founding;
 mod identity;
 

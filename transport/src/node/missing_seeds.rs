@@ -1,0 +1,137 @@
+//! Probes the seeds that are not running, so that a replacement hears from its cluster at once.
+//!
+//! Seeds that are replaced together list only each other. They would form a second cluster before a
+//! member's next discovery pass. A new seed therefore listens for a second, and within that time the
+//! cluster has to notice it. Dialing that often would cost kilobytes each time, so two members send a
+//! reset probe each, and dial only when it is answered. Only a node without a cluster answers.
+
+use std::collections::{HashMap, HashSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use convoke_core::Target;
+use convoke_core::services::release_of;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::command::Command;
+use crate::quic::address_of;
+use crate::quic::input::Input;
+use crate::quic::node_state::Shared;
+use crate::reachability::reset_probe::ResetProbe;
+use crate::reachability::socket::ProbeSocket;
+use crate::seeds::status::SeedTable;
+use crate::view::publish::Published;
+use crate::view::{MemberState, MemberView, View};
+
+/// The mean time between two probes of one seed, from the whole cluster.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Number of members that probe. With random ones, the gaps between probes would have no bound.
+const PROBERS: usize = 2;
+/// Maximum number of seeds that are probed. A longer list also names running members.
+const SEEDS_MAX: usize = 16;
+/// A seed is asked after each of this many answers in a row, because a request can be lost. Later
+/// answers are those of a node that cannot join, and are left to discovery.
+const REQUESTS_MAX: u32 = 8;
+/// Limits how often a change of the view makes the node look for missing seeds.
+const PAUSE: Duration = Duration::from_millis(100);
+const RELEASES_WITHOUT_PROBES: [&str; 5] = ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4"];
+
+/// Runs until the node ends.
+pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds: Arc<SeedTable>) {
+    let mut answers = HashMap::new();
+    loop {
+        let (changed, listed) = (published.changed.notified(), seeds.listed.notified());
+        let round = {
+            let (view, has_discovery) = (published.view.load(), published.discovery.load(Relaxed));
+            let has_cluster = view.quorum_status().voters().next().is_some();
+            shared
+                .identity
+                .is_seeking
+                .store(has_discovery && !has_cluster, Relaxed);
+            (has_discovery && has_cluster).then(|| round(&view, &seeds))
+        };
+        match round.flatten() {
+            Some((missing, period)) => {
+                answers = Box::pin(run_round(&shared, missing, period, &answers)).await;
+            }
+            None => {
+                answers.clear();
+                tokio::select! {
+                    () = changed => sleep(PAUSE).await,
+                    () = listed => {}
+                }
+            }
+        }
+    }
+}
+
+/// The seeds that this node has to probe, if any, and the time between its probes.
+fn round(view: &View, seeds: &SeedTable) -> Option<(Vec<Target>, Duration)> {
+    let can_probe = |it: &&MemberView| {
+        it.state == MemberState::Alive
+            && !RELEASES_WITHOUT_PROBES.contains(&release_of(&it.version))
+    };
+    let able = || view.members.unordered().filter(can_probe);
+    let mut earlier = able().filter(|it| it.name.id() < view.local().id());
+    if earlier.nth(PROBERS - 1).is_some() {
+        return None;
+    }
+    let running = view.members.unordered().filter(|it| it.state.is_running());
+    let (ids, addresses): (HashSet<_>, HashSet<_>) =
+        running.map(|it| (it.name.id(), it.address)).unzip();
+    let mut missing = seeds.listed(|address, id| {
+        !addresses.contains(&address) && id.is_none_or(|id| !ids.contains(&id))
+    });
+    missing.truncate(SEEDS_MAX);
+    let probers = able().take(PROBERS).count().max(1);
+    (!missing.is_empty()).then(|| (missing, INTERVAL * probers as u32))
+}
+
+/// Probes each seed once, and takes `period`. Returns how many times in a row each has answered.
+async fn run_round(
+    shared: &Shared,
+    seeds: Vec<Target>,
+    period: Duration,
+    before: &HashMap<SocketAddr, u32>,
+) -> HashMap<SocketAddr, u32> {
+    let (end, mut answers) = (Instant::now() + period, HashMap::new());
+    let probe = |seed| async move {
+        is_running(shared, address_of(&seed), period)
+            .await
+            .then_some(seed)
+    };
+    let mut probes: FuturesUnordered<_> = seeds.into_iter().map(probe).collect();
+    while let Some(outcome) = probes.next().await {
+        let Some(seed) = outcome else { continue };
+        let earlier = before.get(&address_of(&seed)).copied().unwrap_or(0);
+        answers.insert(address_of(&seed), earlier.saturating_add(1));
+        if earlier == 0 {
+            shared
+                .submit(Input::Command(Command::Redial(seed.clone())))
+                .await;
+        }
+        if earlier < REQUESTS_MAX {
+            shared.submit(Input::Command(Command::Propose(seed))).await;
+        }
+    }
+    sleep_until(end).await;
+    answers
+}
+
+async fn is_running(shared: &Shared, address: SocketAddr, timeout: Duration) -> bool {
+    let (local, probe) = (
+        shared.bound().gossip,
+        ResetProbe::for_anyone(&shared.identity),
+    );
+    if !shared.network.carries_knock(local, address) {
+        return false;
+    }
+    match ProbeSocket::connect(&*shared.network, local.ip(), address).await {
+        Ok(socket) => probe.is_answered_once(&socket, timeout).await,
+        Err(_) => false,
+    }
+}
