@@ -83,19 +83,22 @@ pub(super) struct Request {
     pub(super) is_invited: bool,
     /// Without discovery, the local node would not move.
     pub(super) has_discovery: bool,
+    pub(super) is_new: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     Admit,
-    /// Refuse, and ask the sender for admission instead.
+    /// Refuse, and with discovery ask the sender for admission instead.
     Yield,
 }
 
 pub(super) fn answer(request: &Request) -> Answer {
     let outweighs = (request.weight, request.has_lower_id) > (request.local_weight, false);
     let is_expected = request.is_invited && request.weight <= UNFORMED_WEIGHT_MAX;
-    match outweighs && request.has_discovery && !is_expected {
+    // A new node refuses a cluster even if it will not move, so that its grant never passes for a cluster's.
+    let is_formed = request.weight > UNFORMED_WEIGHT_MAX;
+    match outweighs && !is_expected && (request.has_discovery || (request.is_new && is_formed)) {
         true => Answer::Yield,
         false => Answer::Admit,
     }
@@ -113,6 +116,8 @@ pub(super) struct Offer {
     pub(super) seed_is_listed: bool,
     /// The node has just invited the seed. If it moved too, the two would swap their clusters.
     pub(super) seed_is_invited: bool,
+    /// The seed has granted that invitation, instead of yielding.
+    pub(super) answers_invitation: bool,
     /// The node knows a member of the seed's cluster, which therefore split from its own or replaced it.
     pub(super) knows_member: bool,
 
@@ -154,10 +159,14 @@ pub(super) fn follow(offer: &Offer) -> Follow {
         || offer.seed_is_foreign;
     let was_founded_twice = offer.is_founder && offer.seed_is_listed;
     let is_bound = offer.has_voted && offer.has_own_seed && !was_founded_twice;
+    // Only the node's own discovery repeats an invitation, or two nodes could ask each other forever.
+    let may_invite = !offer.answers_invitation && (offer.seed_is_listed || !offer.seed_is_invited);
+    // Such a seed has a cluster, which a node that has always been alone may join without quorum.
+    let is_formed = offer.answers_invitation && !offer.seed_is_alone;
     match would_move {
-        true if offer.seed_is_invited => Follow::Keep,
-        true if would_lose && offer.is_alone => Follow::Invite,
-        true if would_lose => Follow::Keep,
+        true if is_formed && !offer.has_voted => Follow::Join,
+        true if would_lose && offer.is_alone && may_invite => Follow::Invite,
+        true if would_lose || offer.seed_is_invited => Follow::Keep,
         _ if is_bound && is_cluster && !offer.knows_member => Follow::Ignore,
         _ => Follow::Join,
     }
@@ -222,6 +231,7 @@ mod tests {
             ("new nodes", |it| (it.weight, it.has_lower_id) = (0, true), Admit),
             ("a larger cluster", |it| it.weight = 2, Yield),
             ("the same without discovery", |it| (it.weight, it.has_discovery) = (2, false), Admit),
+            ("the same at a new node", |it| (it.weight, it.has_discovery, it.is_new) = (2, false, true), Yield),
             ("an invited node", |it| (it.is_invited, it.has_lower_id) = (true, true), Admit),
             ("an invited node that has a cluster", |it| (it.is_invited, it.weight) = (true, 2), Yield),
         ]);
@@ -244,7 +254,10 @@ mod tests {
             ("the same, for one with neither", |it| (it.seed_has_quorum, it.has_quorum, it.has_voted) = (false, false, false), Join),
             ("the same, for a new node", |it| (it.seed_has_quorum, it.is_new, it.has_voted) = (false, true, false), Join),
             ("new nodes with the same id", |it| (it.seed_has_quorum, it.has_other_id) = (false, false), Join),
-            ("the seed has not yielded", |it| it.seed_is_invited = true, Keep),
+            ("the seed may be about to yield", |it| it.seed_is_invited = true, Keep),
+            ("an invited seed is found again", |it| (it.seed_has_quorum, it.seed_is_invited) = (false, true), Invite),
+            ("it has a cluster without quorum", |it| (it.seed_has_quorum, it.answers_invitation) = (false, true), Keep),
+            ("the same, for a node that never voted", |it| (it.seed_has_quorum, it.answers_invitation, it.has_voted) = (false, true, false), Join),
             ("a larger cluster without quorum", |it| (it.seed_has_quorum, it.is_alone) = (false, false), Keep),
             ("neither cluster has quorum", |it| (it.seed_has_quorum, it.has_quorum, it.is_alone) = (false, false, false), Join),
             ("a lone seed", |it| it.seed_is_alone = true, Invite),

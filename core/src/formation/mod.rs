@@ -73,7 +73,7 @@ const PROPOSAL_WAIT: Duration = Duration::from_millis(100);
 /// Time for a dial, after the discovery pass of another member.
 const DIAL_TIME: Duration = Duration::from_millis(750);
 /// Bounds of the time for which a new seed listens. Within them it is twice `probe_timeout_max`: members
-/// probe a missing seed every 0.5 s at the latest, and then need a few round trips.
+/// probe a missing seed every 0.75 s at the latest, and then need a few round trips.
 const LISTEN_MIN: Duration = Duration::from_secs(1);
 const LISTEN_MAX: Duration = Duration::from_secs(4);
 

@@ -55,6 +55,8 @@ struct Proposal {
     address: SocketAddr,
     /// Whether the local node's discovery named the seed. Otherwise the seed asked first.
     is_listed: bool,
+    /// Whether it stated more than the node's weight.
+    is_invitation: bool,
 }
 
 /// What the engine knows when a grant arrives.
@@ -96,6 +98,7 @@ impl Formation {
             has_lower_id: request.cluster < cx.local.cluster(),
             is_invited: self.requests.is_invited(cx, request.profile.id()),
             has_discovery: cx.local.has_discovery(),
+            is_new: cx.local.is_forming(),
         };
         decision::answer(&request) == Answer::Yield
     }
@@ -144,6 +147,7 @@ impl Formation {
             seed_is_foreign: faults.is_foreign(&seed.name),
             seed_is_listed: asked.is_listed,
             seed_is_invited: self.requests.is_invited(cx, seed.id()),
+            answers_invitation: asked.is_invitation,
             knows_member: has_voted && granted.members.iter().any(|it| is_known(cx, it)),
             is_new: cx.local.is_forming(),
             has_voted,
@@ -237,7 +241,7 @@ impl Requests {
 
     /// Asks a node for admission, if discovery is on, the node is joinable and not too many
     /// requests are pending.
-    fn ask(&mut self, cx: &mut Context<'_>, target: Target, is_listed: bool, weight: u32) {
+    fn ask(&mut self, cx: &mut Context<'_>, target: Target, is_listed: bool, stated: u32) {
         let has_room = self.proposals.len() < PROPOSALS_MAX;
         if cx.local.has_discovery() && has_room && is_joinable(cx, &target) {
             let (sent, address) = (cx.now, target.address());
@@ -245,9 +249,10 @@ impl Requests {
                 sent,
                 address,
                 is_listed,
+                is_invitation: stated > weight(cx),
             };
             self.seeds.on_asked(sent, address);
-            let seq = cx.request_join_as(target, Intent::Discovered, weight);
+            let seq = cx.request_join_as(target, Intent::Discovered, stated);
             self.proposals.insert(seq, proposal);
         }
     }

@@ -36,7 +36,8 @@ impl Rejoin {
             self.backoff = Duration::ZERO;
             return;
         }
-        if self.backoff.is_zero() {
+        let running = cx.roster.unseen().filter(|&id| cx.roster.is_awaited(id));
+        if self.backoff.is_zero() && running.count() <= CONTACTS_MAX {
             self.widen_at = Some(cx.now + cx.overload.stretch(cx.config.cold_patience()));
         }
         let is_wide = self.widen_at.take_if(|at| *at <= cx.now).is_some() && !has_peers;
@@ -73,9 +74,8 @@ fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool) -> Vec<Contact> {
     }
     cx.rng.shuffle(&mut stored);
     let was_running = |entry: &&Acquaintance| roster.is_awaited(entry.name.id());
-    let fits_all = || stored.iter().copied().filter(was_running).count() <= CONTACTS_MAX;
     // Most are members that were running. One may be any node, because those may all be gone.
-    let (count, running) = match is_wide && fits_all() {
+    let (count, running) = match is_wide {
         true => (CONTACTS_MAX, CONTACTS_MAX),
         false => (CONTACTS, CONTACTS - 1),
     };

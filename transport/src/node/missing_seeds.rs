@@ -2,14 +2,14 @@
 //!
 //! Seeds that are replaced together list only each other. They would form a second cluster before a
 //! member's next discovery pass. A new seed therefore listens for a second, and within that time the
-//! cluster has to notice it. Dialing that often would cost kilobytes each time, so two members send a
-//! reset probe each, and dial only when it is answered. Only a node without a cluster answers.
+//! cluster has to notice it. Dialing that often would cost kilobytes each time, so three members send
+//! reset probes in turn, and dial only when it is answered. Only a node without a cluster answers.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use convoke_core::Target;
 use convoke_core::services::release_of;
@@ -29,8 +29,9 @@ use crate::view::{MemberState, MemberView, View};
 
 /// The mean time between two probes of one seed, from the whole cluster.
 const INTERVAL: Duration = Duration::from_millis(250);
-/// Number of members that probe. With random ones, the gaps between probes would have no bound.
-const PROBERS: usize = 2;
+/// Number of members that probe. With random ones, the gaps between probes would have no bound. One of
+/// them is enough, so the others may have their discovery off.
+const PROBERS: usize = 3;
 /// Maximum number of seeds that are probed. A longer list also names running members.
 const SEEDS_MAX: usize = 16;
 /// A seed is asked after each of this many answers in a row, because a request can be lost. Later
@@ -54,30 +55,51 @@ pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds:
                 .store(has_discovery && !has_cluster, Relaxed);
             (has_discovery && has_cluster).then(|| round(&view, &seeds))
         };
-        match round.flatten() {
-            Some((missing, period)) => {
-                answers = Box::pin(run_round(&shared, missing, period, &answers)).await;
+        let Some(Round {
+            missing,
+            period,
+            offset,
+        }) = round.flatten()
+        else {
+            answers.clear();
+            tokio::select! {
+                () = changed => sleep(PAUSE).await,
+                () = listed => {}
             }
-            None => {
-                answers.clear();
-                tokio::select! {
-                    () = changed => sleep(PAUSE).await,
-                    () = listed => {}
-                }
-            }
-        }
+            continue;
+        };
+        // The probers take turns if their clocks agree.
+        let wall = shared
+            .network
+            .wall_clock()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default();
+        let phase =
+            Duration::from_millis(((wall + offset).as_millis() % period.as_millis()) as u64);
+        answers = Box::pin(run_round(&shared, missing, period - phase, &answers)).await;
     }
 }
 
-/// The seeds that this node has to probe, if any, and the time between its probes.
-fn round(view: &View, seeds: &SeedTable) -> Option<(Vec<Target>, Duration)> {
+/// This node's part in probing.
+struct Round {
+    missing: Vec<Target>,
+    /// The time between two of its probes.
+    period: Duration,
+    /// How much earlier than the first prober it sends them.
+    offset: Duration,
+}
+
+fn round(view: &View, seeds: &SeedTable) -> Option<Round> {
     let can_probe = |it: &&MemberView| {
         it.state == MemberState::Alive
             && !RELEASES_WITHOUT_PROBES.contains(&release_of(&it.version))
     };
     let able = || view.members.unordered().filter(can_probe);
-    let mut earlier = able().filter(|it| it.name.id() < view.local().id());
-    if earlier.nth(PROBERS - 1).is_some() {
+    let rank = able()
+        .filter(|it| it.name.id() < view.local().id())
+        .take(PROBERS)
+        .count();
+    if rank == PROBERS {
         return None;
     }
     let running = view.members.unordered().filter(|it| it.state.is_running());
@@ -87,8 +109,11 @@ fn round(view: &View, seeds: &SeedTable) -> Option<(Vec<Target>, Duration)> {
         !addresses.contains(&address) && id.is_none_or(|id| !ids.contains(&id))
     });
     missing.truncate(SEEDS_MAX);
-    let probers = able().take(PROBERS).count().max(1);
-    (!missing.is_empty()).then(|| (missing, INTERVAL * probers as u32))
+    (!missing.is_empty()).then(|| Round {
+        missing,
+        period: INTERVAL * able().take(PROBERS).count().max(1) as u32,
+        offset: INTERVAL * rank as u32,
+    })
 }
 
 /// Probes each seed once, and takes `period`. Returns how many times in a row each has answered.
@@ -98,6 +123,8 @@ async fn run_round(
     period: Duration,
     before: &HashMap<SocketAddr, u32>,
 ) -> HashMap<SocketAddr, u32> {
+    // The timer and the wall clock may disagree about the end of the previous round.
+    let period = period.max(PAUSE);
     let (end, mut answers) = (Instant::now() + period, HashMap::new());
     let probe = |seed| async move {
         is_running(shared, address_of(&seed), period)

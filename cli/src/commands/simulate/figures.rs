@@ -441,6 +441,8 @@ pub(super) mod tests {
             healed: millis.map(|millis| MS * millis).into_iter().collect(),
             missed: u64::from(millis.is_none()),
             converged: millis.is_some(),
+            failed_everywhere: vec![MS],
+            known_by_all: millis.map(|_| MS).into_iter().collect(),
             ..Run::default()
         };
         let figures = figures(&[healed(None), healed(Some(900)), healed(None)]);
@@ -453,7 +455,7 @@ pub(super) mod tests {
         assert_eq!(result["healed_then_diverged"], 0);
         assert_eq!(
             (&result["never_known"], &result["never_failed"]),
-            (&0.into(), &0.into())
+            (&2.into(), &0.into())
         );
         let of = |scenario| figures.missed_in(scenario);
         assert_eq!(

@@ -212,6 +212,11 @@ fn a_single_member_that_names_its_side_was_cut_off() {
     let healed = Transition::Healed { lasted, sides: 2 };
     assert_eq!(back(Return::SameProcess(Some(NodeId(7)))), healed);
     assert_eq!(
+        back(BACK),
+        Transition::Same,
+        "a local member is no other side"
+    );
+    assert_eq!(
         back(Return::SameProcess(None)),
         Transition::Same,
         "a member that names no side was only paused"
@@ -272,7 +277,7 @@ fn a_pause_soon_after_a_partition_is_not_another_one() {
     let mut watch = Watch::default();
     for (silent, back, told) in [(10, 30, true), (33, 40, false), (60, 70, true)] {
         watch.falls_silent(7, silent);
-        watch.returns(7, BACK);
+        watch.returns(7, Return::SameProcess(Some(NodeId(7))));
         let healed = matches!(watch.look(CONNECTED, back), Transition::Healed { .. });
         assert_eq!(healed, told, "silent at {silent} s");
     }

@@ -120,6 +120,9 @@ fn a_first_start_waits_only_for_a_seed_that_is_missing() {
         let nodes = start_new(&mut world, 3 - missing, &Bootstrap::Expect(3));
         (0..missing).for_each(|_| _ = world.add_down());
         list(&mut world, &nodes, &group(0, 3));
+        // Each is one of its own seeds, and listens for a second.
+        world.run_for(ms(990));
+        assert!(with_quorum(&world).is_empty());
         world.run_for(ms(200));
         assert_eq!(with_quorum(&world).is_empty(), missing == 1);
         let status = world.nodes[0].engine().quorum_status();

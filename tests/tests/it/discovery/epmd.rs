@@ -291,6 +291,7 @@ fn floods_and_garbage_do_not_disturb_the_embedded_epmd() {
     let setup = EpmdFleet::new(Server::Ours);
     let [serving, other] = [1, 2].map(|n| setup.launch_seeded(n).unhurried().start());
     Node::wait_until_one(&[&serving, &other]);
+    eventually("the cluster has formed", || serving.ready());
     let at = ("127.0.0.1", setup.port);
     flood(at, 500);
     let (before, events) = (serving.resident(), serving.events().len());

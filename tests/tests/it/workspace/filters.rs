@@ -15,11 +15,12 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 4] = [
+const OTHER_MODULES: [(&str, &str); 5] = [
     ("benches/tests/it", "convergence"),
     ("benches/tests/it", "peers"),
     ("cli/tests/it", "simulate"),
     ("core/tests/it", "scenarios::voting"),
+    ("discovery/tests/it", "watch"),
 ];
 
 #[test]
@@ -52,6 +53,7 @@ fn test_names() -> Vec<String> {
     let mut names = Vec::from_iter(own.map(|name| format!("^{name}$")));
     for (directory, module) in OTHER_MODULES {
         let source = read(&format!("{directory}/{}.rs", module.replace("::", "/")));
+        let source = source.replace("#[tokio::test(start_paused = true)]\nasync ", "#[test]\n");
         let tests = source.split("#[test]\nfn ").skip(1);
         let tests = tests.filter_map(|rest| rest.split_once('('));
         names.extend(tests.map(|(name, _)| format!("^{module}::{name}$")));

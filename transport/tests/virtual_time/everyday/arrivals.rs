@@ -34,17 +34,23 @@ impl Way {
         Self::Defaults,
     ];
 
-    /// Brings back a host that was removed while it was off. `member` must be one of its seeds.
-    pub(super) async fn bring_back(self, host: &Host, member: &Node) {
+    /// Erases the disk and runs the defaults, if this way does. A node with the defaults is a cluster
+    /// that any new node may join, so this precedes all starts.
+    pub(super) async fn prepare(self, host: &Host) {
         if matches!(self, Self::EmptyDisk | Self::Defaults) {
             host.erase();
-            if matches!(self, Self::Defaults) {
-                run_with_defaults(host, secs(7)).await;
-            }
-            host.start().await.unwrap();
+        }
+        if matches!(self, Self::Defaults) {
+            run_with_defaults(host, secs(7)).await;
+        }
+    }
+
+    /// Brings back a prepared host that was removed while it was off. `member` must be one of its seeds.
+    pub(super) async fn bring_back(self, host: &Host, member: &Node) {
+        let node = host.start().await.unwrap();
+        if matches!(self, Self::EmptyDisk | Self::Defaults) {
             return;
         }
-        let node = host.start().await.unwrap();
         let is_withdrawn =
             node.wait_for(|view| view.hazards().iter().any(|it| it.kind() == "withdrawn"));
         within(PATIENCE, is_withdrawn).await;
@@ -142,6 +148,7 @@ async fn a_removed_host_joins_the_survivor_and_the_other_removal_stays() {
         let survivor = [lose_all_but_the_first(&cluster).await];
         cluster.configure(|options| options.bootstrap = Bootstrap::JoinOnly);
         let arrival = async {
+            way.prepare(&cluster[1]).await;
             way.bring_back(&cluster[1], &survivor[0]).await;
             cluster.converged(secs(2)).await.unwrap();
         };

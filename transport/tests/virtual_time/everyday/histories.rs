@@ -188,6 +188,11 @@ impl History {
             }
             host.erase();
         }
+        // `join` has left discovery off, and one of the three members that probe must have it.
+        let (nodes, is_off) = (self.nodes(), |node: &&Node| !node.discovery_enabled());
+        if nodes.iter().filter(is_off).count() >= nodes.len().min(3) {
+            join_all(nodes.iter().map(|node| node.set_discovery(true))).await;
+        }
         let arrival = async {
             sleep(pause).await;
             let hosts = seeds.iter().filter(|_| run_defaults);
@@ -222,6 +227,7 @@ impl History {
         self.expect_ready(true).await;
         sleep(secs(6)).await;
         let arrival = async {
+            join_all(lost.iter().map(|(host, way)| way.prepare(host))).await;
             join_all(
                 lost.iter()
                     .map(|(host, way)| way.bring_back(host, &survivor)),
