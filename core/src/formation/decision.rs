@@ -8,7 +8,7 @@
 use super::Stage;
 
 /// The highest weight of nodes that have not formed a cluster.
-const UNFORMED_WEIGHT_MAX: u32 = 1;
+pub(super) const UNFORMED_WEIGHT_MAX: u32 = 1;
 /// The weight of an invitation, to which such nodes yield.
 pub(super) const INVITATION_WEIGHT: u32 = UNFORMED_WEIGHT_MAX + 1;
 
@@ -81,24 +81,27 @@ pub(super) struct Request {
     /// Of two clusters with one weight, the one with the lower id stays.
     pub(super) has_lower_id: bool,
     pub(super) is_invited: bool,
-    /// Without discovery, the local node would not move.
     pub(super) has_discovery: bool,
-    pub(super) is_new: bool,
+    /// The local node is new, or has always been alone, as a host that runs with the defaults has.
+    pub(super) is_unattached: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Answer {
     Admit,
-    /// Refuse, and with discovery ask the sender for admission instead.
+    /// Refuse, and ask the sender for admission instead.
     Yield,
 }
 
 pub(super) fn answer(request: &Request) -> Answer {
     let outweighs = (request.weight, request.has_lower_id) > (request.local_weight, false);
     let is_expected = request.is_invited && request.weight <= UNFORMED_WEIGHT_MAX;
-    // A new node refuses a cluster even if it will not move, so that its grant never passes for a cluster's.
+    // Without discovery a node stays where it is, unless a whole cluster would have to move instead.
     let is_formed = request.weight > UNFORMED_WEIGHT_MAX;
-    match outweighs && !is_expected && (request.has_discovery || (request.is_new && is_formed)) {
+    match outweighs
+        && !is_expected
+        && (request.has_discovery || (request.is_unattached && is_formed))
+    {
         true => Answer::Yield,
         false => Answer::Admit,
     }
@@ -118,6 +121,8 @@ pub(super) struct Offer {
     pub(super) seed_is_invited: bool,
     /// The seed has granted that invitation, instead of yielding.
     pub(super) answers_invitation: bool,
+    /// The seed asked first, with a weight that only a formed cluster states.
+    pub(super) seed_has_asked_as_cluster: bool,
     /// The node knows a member of the seed's cluster, which therefore split from its own or replaced it.
     pub(super) knows_member: bool,
 
@@ -146,11 +151,11 @@ pub(super) fn follow(offer: &Offer) -> Follow {
     let would_move = offer.has_other_id && !offer.is_new;
     let would_lose = match offer.seed_has_quorum {
         false => offer.has_quorum || (offer.has_voted && offer.is_alone),
-        // A lone seed may be a host that runs with the defaults, and admits anyone. One of two real
-        // clusters of one has to move, and that is the one that was asked first.
+        // A lone seed may be a host that runs with the defaults. It gets one chance to yield.
         true => {
-            let has_yielded = offer.is_alone && !offer.seed_is_listed;
-            offer.has_quorum && offer.has_voted && offer.seed_is_alone && !has_yielded
+            let is_first_try = offer.seed_is_listed && !offer.answers_invitation;
+            let are_lone = offer.is_alone && offer.seed_is_alone;
+            offer.has_quorum && offer.has_voted && are_lone && is_first_try
         }
     };
     // Clusters with one name may share an id, so such a seed needs further evidence.
@@ -162,11 +167,13 @@ pub(super) fn follow(offer: &Offer) -> Follow {
     // Only the node's own discovery repeats an invitation, or two nodes could ask each other forever.
     let may_invite = !offer.answers_invitation && (offer.seed_is_listed || !offer.seed_is_invited);
     // Such a seed has a cluster, which a node that has always been alone may join without quorum.
-    let is_formed = offer.answers_invitation && !offer.seed_is_alone;
+    let is_formed =
+        offer.seed_has_asked_as_cluster || (offer.answers_invitation && !offer.seed_is_alone);
+    let may_yield = offer.seed_is_invited && !offer.answers_invitation;
     match would_move {
         true if is_formed && !offer.has_voted => Follow::Join,
         true if would_lose && offer.is_alone && may_invite => Follow::Invite,
-        true if would_lose || offer.seed_is_invited => Follow::Keep,
+        true if would_lose || may_yield => Follow::Keep,
         _ if is_bound && is_cluster && !offer.knows_member => Follow::Ignore,
         _ => Follow::Join,
     }
@@ -231,7 +238,8 @@ mod tests {
             ("new nodes", |it| (it.weight, it.has_lower_id) = (0, true), Admit),
             ("a larger cluster", |it| it.weight = 2, Yield),
             ("the same without discovery", |it| (it.weight, it.has_discovery) = (2, false), Admit),
-            ("the same at a new node", |it| (it.weight, it.has_discovery, it.is_new) = (2, false, true), Yield),
+            ("the same at a host with the defaults", |it| (it.weight, it.has_discovery, it.is_unattached) = (2, false, true), Yield),
+            ("new nodes that list that host", |it| (it.has_lower_id, it.has_discovery, it.is_unattached) = (true, false, true), Admit),
             ("an invited node", |it| (it.is_invited, it.has_lower_id) = (true, true), Admit),
             ("an invited node that has a cluster", |it| (it.is_invited, it.weight) = (true, 2), Yield),
         ]);
@@ -258,11 +266,12 @@ mod tests {
             ("an invited seed is found again", |it| (it.seed_has_quorum, it.seed_is_invited) = (false, true), Invite),
             ("it has a cluster without quorum", |it| (it.seed_has_quorum, it.answers_invitation) = (false, true), Keep),
             ("the same, for a node that never voted", |it| (it.seed_has_quorum, it.answers_invitation, it.has_voted) = (false, true, false), Join),
+            ("that cluster asked first", |it| (it.seed_has_quorum, it.seed_has_asked_as_cluster, it.has_voted) = (false, true, false), Join),
             ("a larger cluster without quorum", |it| (it.seed_has_quorum, it.is_alone) = (false, false), Keep),
             ("neither cluster has quorum", |it| (it.seed_has_quorum, it.has_quorum, it.is_alone) = (false, false, false), Join),
             ("a lone seed", |it| it.seed_is_alone = true, Invite),
             ("a lone seed that asked first", |it| (it.seed_is_alone, it.seed_is_listed) = (true, false), Join),
-            ("a lone seed admits a whole cluster", |it| (it.seed_is_alone, it.is_alone) = (true, false), Keep),
+            ("a lone seed that does not yield", |it| (it.seed_is_alone, it.seed_is_invited, it.answers_invitation) = (true, true, true), Join),
             ("seeds in two clusters", |it| it.has_own_seed = true, Ignore),
             ("two clusters with one id", |it| (it.has_own_seed, it.has_other_id) = (true, false), Ignore),
             ("the other one split off", |it| (it.has_own_seed, it.knows_member) = (true, true), Join),

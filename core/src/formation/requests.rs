@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::Formation;
-use super::decision::{self, Answer, Follow, INVITATION_WEIGHT, Offer, Request};
+use super::decision::{
+    self, Answer, Follow, INVITATION_WEIGHT, Offer, Request, UNFORMED_WEIGHT_MAX,
+};
 use super::faults::SeedFaults;
 use super::seeds::Seeds;
 use crate::context::Context;
@@ -48,13 +50,21 @@ pub(super) struct Requests {
     restarted: Option<Instant>,
 }
 
+/// Why the node asks a seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// Its own discovery named the seed.
+    Listed,
+    /// The seed asked first, with this weight.
+    Yielded(u32),
+}
+
 /// A pending request.
 #[derive(Clone, Copy, Debug)]
 struct Proposal {
     sent: Instant,
     address: SocketAddr,
-    /// Whether the local node's discovery named the seed. Otherwise the seed asked first.
-    is_listed: bool,
+    cause: Cause,
     /// Whether it stated more than the node's weight.
     is_invitation: bool,
 }
@@ -86,7 +96,7 @@ impl Formation {
             }
         }
         if may_ask && !is_member {
-            requests.ask(cx, target, true, weight(cx));
+            requests.ask(cx, target, Cause::Listed, weight(cx));
         }
     }
 
@@ -98,14 +108,16 @@ impl Formation {
             has_lower_id: request.cluster < cx.local.cluster(),
             is_invited: self.requests.is_invited(cx, request.profile.id()),
             has_discovery: cx.local.has_discovery(),
-            is_new: cx.local.is_forming(),
+            is_unattached: cx.local.is_forming()
+                || (cx.local.history() == History::Unvoted && !cx.local.is_admitted()),
         };
         decision::answer(&request) == Answer::Yield
     }
 
     /// Asks for admission at a node to which this one has yielded.
-    pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
-        self.requests.ask(cx, Target::Node(to), false, weight(cx));
+    pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact, its_weight: u32) {
+        self.requests
+            .ask(cx, Target::Node(to), Cause::Yielded(its_weight), weight(cx));
     }
 
     /// Returns whether to use a grant, or `None` if it does not answer a request of discovery.
@@ -117,12 +129,15 @@ impl Formation {
         situation: Situation,
     ) -> Option<bool> {
         let asked = self.requests.proposals.remove(&granted.seq)?;
+        if granted.cluster != cx.local.cluster() && !asked.cause.may_move(cx) {
+            return Some(false);
+        }
         let follow = decision::follow(&self.offer(cx, seed, granted, asked, situation));
         let requests = &mut self.requests;
         match follow {
             Follow::Join => return Some(requests.take_offer(cx, seed, granted, asked, situation)),
             Follow::Invite => requests.invite(cx, seed, asked),
-            Follow::Keep | Follow::Ignore if !asked.is_listed => {}
+            Follow::Keep | Follow::Ignore if asked.cause != Cause::Listed => {}
             Follow::Keep => requests.faults.on_declined_seed(cx.now, &seed.name),
             Follow::Ignore => requests.faults.on_foreign_seed(cx.now, &seed.name),
         }
@@ -145,7 +160,8 @@ impl Formation {
             seed_has_quorum: granted.quorum,
             seed_is_alone: granted.size <= 1,
             seed_is_foreign: faults.is_foreign(&seed.name),
-            seed_is_listed: asked.is_listed,
+            seed_is_listed: asked.cause == Cause::Listed,
+            seed_has_asked_as_cluster: matches!(asked.cause, Cause::Yielded(weight) if weight > UNFORMED_WEIGHT_MAX),
             seed_is_invited: self.requests.is_invited(cx, seed.id()),
             answers_invitation: asked.is_invitation,
             knows_member: has_voted && granted.members.iter().any(|it| is_known(cx, it)),
@@ -172,7 +188,7 @@ impl Formation {
         match refused.refusal {
             Refusal::NameInUse { address } => faults.on_same_name(now, address),
             Refusal::SmallerCluster | Refusal::Removed { .. } => {
-                faults.on_foreign_seed(now, &from.name)
+                faults.on_foreign_seed(now, &from.name);
             }
             _ => {}
         }
@@ -206,7 +222,7 @@ impl Formation {
         requests.faults.sweep(cx);
         for target in requests.seeds.sweep(cx) {
             if may_ask && !is_asking(&requests.proposals, target.address()) {
-                requests.ask(cx, target, true, weight(cx));
+                requests.ask(cx, target, Cause::Listed, weight(cx));
             }
         }
     }
@@ -239,16 +255,16 @@ impl Requests {
         }
     }
 
-    /// Asks a node for admission, if discovery is on, the node is joinable and not too many
+    /// Asks a node for admission, if the local node may move, the other is joinable and not too many
     /// requests are pending.
-    fn ask(&mut self, cx: &mut Context<'_>, target: Target, is_listed: bool, stated: u32) {
+    fn ask(&mut self, cx: &mut Context<'_>, target: Target, cause: Cause, stated: u32) {
         let has_room = self.proposals.len() < PROPOSALS_MAX;
-        if cx.local.has_discovery() && has_room && is_joinable(cx, &target) {
+        if cause.may_move(cx) && has_room && is_joinable(cx, &target) {
             let (sent, address) = (cx.now, target.address());
             let proposal = Proposal {
                 sent,
                 address,
-                is_listed,
+                cause,
                 is_invitation: stated > weight(cx),
             };
             self.seeds.on_asked(sent, address);
@@ -265,7 +281,7 @@ impl Requests {
             self.ask(
                 cx,
                 Target::Node(seed.clone()),
-                asked.is_listed,
+                asked.cause,
                 INVITATION_WEIGHT,
             );
         }
@@ -311,6 +327,14 @@ impl Requests {
             self.restarted = Some(now);
             (self.seeds).restart(now, |address| is_asking(&self.proposals, address));
         }
+    }
+}
+
+impl Cause {
+    /// Without discovery, a node moves only if it has yielded and has never had a peer.
+    fn may_move(self, cx: &Context<'_>) -> bool {
+        let has_no_ties = !cx.local.is_admitted() && !cx.local.is_withdrawn();
+        cx.local.has_discovery() || (self != Self::Listed && has_no_ties)
     }
 }
 

@@ -95,7 +95,7 @@ impl Lifecycle {
             refusal == Refusal::SmallerCluster && request.intent == Intent::Discovered;
         applicant.refuse(cx, refusal);
         if joins_instead && self.is_idle() {
-            formation.on_yielded(cx, applicant.contact);
+            formation.on_yielded(cx, applicant.contact, applicant.request.size);
         }
         None
     }

@@ -98,7 +98,7 @@ impl Lifecycle {
         if grant.message.cluster == cx.local.cluster() && !changes_sides {
             return (explicit || !stays_apart(cx, from.id())).then_some(grant);
         }
-        if explicit || (follows.is_some() && cx.local.has_discovery() && is_idle) {
+        if explicit || (follows.is_some() && is_idle) {
             self.phase = Phase::PreparingJoin(Box::new(grant));
             cx.timers.stop(Timer::Join);
             cx.signal(Signal::Prepare(Change::Join));

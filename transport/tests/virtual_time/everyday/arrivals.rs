@@ -187,6 +187,29 @@ async fn new_nodes_that_have_met_each_other_join_the_survivor() {
     }
 }
 
+/// The first node has no discovery, and is the only seed of the others.
+#[tokio::test(start_paused = true)]
+async fn a_replaced_first_node_without_seeds_joins_those_that_list_it() {
+    for size in [2, 3, 5].repeat(3) {
+        let cluster = Cluster::new(size);
+        cluster.set_seeds([0]);
+        cluster[0].configure(|options| {
+            (options.discovery, options.bootstrap) = (false, Bootstrap::Alone)
+        });
+        cluster.start().await.unwrap();
+        settle(&cluster).await;
+        cluster[0].stop().await;
+        cluster[0].erase();
+        let arrival = async {
+            cluster[0].start().await.unwrap();
+            // One discovery interval, because a node that has a cluster answers no probe.
+            cluster.converged(secs(7)).await.unwrap();
+        };
+        undisturbed(&cluster, &cluster.nodes(), Setup::Seeds, arrival).await;
+        assert!(cluster[0].node().kv().get("k").await.unwrap().is_some());
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_running_node_still_joins_a_waiting_one_by_command() {
     let cluster = Cluster::new(2);

@@ -120,7 +120,7 @@ impl History {
             let is_calm = !matches!(self.faulty, Some((_, Fault::RestartsEvery(_))));
             match rng.u8(..8) {
                 5 | 6 if is_calm && self.sound.last() >= Some(&self.seeds) => {
-                    self.replace_seeds(rng).await
+                    self.replace_seeds(rng).await;
                 }
                 6 | 7 if is_calm && self.sound.len() > 1 => self.remove_and_bring_back(rng).await,
                 0 => self.restart(one, true).await,
