@@ -280,7 +280,8 @@ fn partitions(plan: &mut Plan) {
             if (index, name) != (0, "halves") {
                 case = case.with_model_seeds(0);
             }
-            if *minutes == 1 && cut != "cut=pairs" {
+            // Detection does not depend on the duration, and a cut between pairs fails no member.
+            if index == 0 && cut != "cut=pairs" {
                 let what = format!("{name}: every node lists only its side");
                 plan.row(what, case.clone(), Failed, &[]);
                 let what = format!("{name}: every node reports the partition");

@@ -194,7 +194,7 @@ async fn a_replaced_first_node_without_seeds_joins_those_that_list_it() {
         let cluster = Cluster::new(size);
         cluster.set_seeds([0]);
         cluster[0].configure(|options| {
-            (options.discovery, options.bootstrap) = (false, Bootstrap::Alone)
+            (options.discovery, options.bootstrap) = (false, Bootstrap::Alone);
         });
         cluster.start().await.unwrap();
         settle(&cluster).await;
