@@ -132,6 +132,8 @@ pub(super) struct Offer {
     pub(super) is_founder: bool,
     pub(super) has_quorum: bool,
     pub(super) is_alone: bool,
+    /// It was alone when it asked. Others may have joined it since, which the seed could not weigh.
+    pub(super) has_asked_alone: bool,
     /// Discovery lists a member of its own cluster, or may be about to.
     pub(super) has_own_seed: bool,
 }
@@ -154,7 +156,7 @@ pub(super) fn follow(offer: &Offer) -> Follow {
         // A lone seed may be a host that runs with the defaults. It gets one chance to yield.
         true => {
             let is_first_try = offer.seed_is_listed && !offer.answers_invitation;
-            let are_lone = offer.is_alone && offer.seed_is_alone;
+            let are_lone = offer.has_asked_alone && offer.seed_is_alone;
             offer.has_quorum && offer.has_voted && are_lone && is_first_try
         }
     };
@@ -251,7 +253,7 @@ mod tests {
     fn a_node_follows_a_grant_only_if_it_loses_nothing() {
         let offer = Offer {
             has_other_id: true, seed_has_quorum: true, seed_is_listed: true,
-            has_voted: true, has_quorum: true, is_alone: true,
+            has_voted: true, has_quorum: true, is_alone: true, has_asked_alone: true,
             ..Offer::default()
         };
         check(offer, follow, &[
@@ -270,6 +272,8 @@ mod tests {
             ("a larger cluster without quorum", |it| (it.seed_has_quorum, it.is_alone) = (false, false), Keep),
             ("neither cluster has quorum", |it| (it.seed_has_quorum, it.has_quorum, it.is_alone) = (false, false, false), Join),
             ("a lone seed", |it| it.seed_is_alone = true, Invite),
+            ("others joined while a lone seed answered", |it| (it.seed_is_alone, it.is_alone) = (true, false), Keep),
+            ("a lone seed admits a whole cluster", |it| (it.seed_is_alone, it.is_alone, it.has_asked_alone) = (true, false, false), Join),
             ("a lone seed that asked first", |it| (it.seed_is_alone, it.seed_is_listed) = (true, false), Join),
             ("a lone seed that does not yield", |it| (it.seed_is_alone, it.seed_is_invited, it.answers_invitation) = (true, true, true), Join),
             ("seeds in two clusters", |it| it.has_own_seed = true, Ignore),

@@ -67,6 +67,7 @@ struct Proposal {
     cause: Cause,
     /// Whether it stated more than the node's weight.
     is_invitation: bool,
+    was_alone: bool,
 }
 
 /// What the engine knows when a grant arrives.
@@ -164,6 +165,7 @@ impl Formation {
             seed_has_asked_as_cluster: matches!(asked.cause, Cause::Yielded(weight) if weight > UNFORMED_WEIGHT_MAX),
             seed_is_invited: self.requests.is_invited(cx, seed.id()),
             answers_invitation: asked.is_invitation,
+            has_asked_alone: asked.was_alone,
             knows_member: has_voted && granted.members.iter().any(|it| is_known(cx, it)),
             is_new: cx.local.is_forming(),
             has_voted,
@@ -266,6 +268,7 @@ impl Requests {
                 address,
                 cause,
                 is_invitation: stated > weight(cx),
+                was_alone: weight(cx) <= UNFORMED_WEIGHT_MAX,
             };
             self.seeds.on_asked(sent, address);
             let seq = cx.request_join_as(target, Intent::Discovered, stated);
