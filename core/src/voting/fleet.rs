@@ -62,6 +62,15 @@ impl Fleet<'_> {
             .is_some()
     }
 
+    /// Whether a voter set names a later version of this member than gossip has delivered.
+    pub(super) fn lags_behind(&self, voter: &Voter) -> bool {
+        let known = match self.roster.member(voter.id()) {
+            Some(member) => Some(member.standing),
+            None => self.roster.acquaintance(voter.id()).map(|it| it.standing),
+        };
+        known.is_some_and(|standing| standing.life < voter.life)
+    }
+
     /// The profile of a live voter that has restarted or rejoined since it was voted in.
     pub(super) fn restarted(&self, voter: &Voter) -> Option<&Profile> {
         let member = self

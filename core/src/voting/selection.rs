@@ -130,8 +130,7 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
     let config = fleet.config;
     match fleet.roster.member(voter.id()) {
         _ if fleet.is_removed(voter) => false,
-        // The voter set has a later version of this member than gossip has delivered yet.
-        Some(member) if member.standing.life < voter.life => true,
+        Some(_) if fleet.lags_behind(voter) => true,
         // Under these policies the cluster may not survive a second missing voter, so a single
         // failed voter is voted out without waiting for autoclean.
         Some(member) if member.is_failed() => {

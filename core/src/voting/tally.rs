@@ -4,7 +4,8 @@
 //! tally does not wait for a failure declaration, which can take up to `suspicion_max` on a small
 //! side, where few nodes confirm a suspicion. A leaving voter counts for `suspicion_max`, the longest
 //! that it stays to be voted out. A removed one has the grace period too, because gossip about its
-//! removal can arrive before the set without it.
+//! removal can arrive before the set without it. So does a voter that has returned, because the set
+//! with it can arrive before the gossip about its return.
 
 use std::time::Duration;
 
@@ -104,6 +105,7 @@ impl Tally {
             None if fleet.is_reaped(voter.id()) || fleet.is_removed(voter) => false,
             None => self.is_learning(fleet),
         };
+        let reachable = reachable || (has_returned(fleet, voter) && self.is_learning(fleet));
         self.reachable.set(seat, reachable);
         self.healthy.set(seat, fleet.is_healthy(voter.id()));
         self.base
@@ -126,4 +128,9 @@ impl Tally {
         }
         fleet.now < end
     }
+}
+
+/// Whether a voter was voted in after the departure or failure that this node last heard of.
+fn has_returned(fleet: Fleet<'_>, voter: &Voter) -> bool {
+    !fleet.restarting && !fleet.is_removed(voter) && fleet.lags_behind(voter)
 }
