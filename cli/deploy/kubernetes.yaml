@@ -209,6 +209,7 @@ spec:
             httpGet: {path: /livez, port: http, scheme: HTTP}
             failureThreshold: 3
             periodSeconds: 10
+            terminationGracePeriodSeconds: 2
             timeoutSeconds: 3
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: HTTP}

@@ -22,6 +22,9 @@ clusterDomain: cluster.local
 #     node:
 #       tags: {role: api}
 config: {}
+# Keep the configuration in the pod template, so that a wrong key cannot stop the pods that were not updated.
+# If false, the pods of all revisions share one ConfigMap, which you can edit and reload with SIGHUP.
+configInPod: true
 
 secret:
   # A Secret with the keys `secret` and `read-token`. If empty, the chart generates one, once.
@@ -94,7 +97,8 @@ terminationGracePeriodSeconds: 35
 minReadySeconds: 10
 
 startupProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 60}
-livenessProbe: {periodSeconds: 10, timeoutSeconds: 3, failureThreshold: 3}
+# A stalled agent cannot stop gracefully, so it does not get the pod's grace period.
+livenessProbe: {periodSeconds: 10, timeoutSeconds: 3, failureThreshold: 3, terminationGracePeriodSeconds: 2}
 readinessProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
 
 # Leave out runAsUser, runAsGroup and fsGroup, which OpenShift assigns.

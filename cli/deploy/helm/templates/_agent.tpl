@@ -46,7 +46,13 @@
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
-  {{- with .Values.extraEnvFrom }}
+  {{- $sources := .Values.extraEnvFrom | default list }}
+  {{- if include "convoke.hasSizeMap" . }}
+  {{- /* Optional, because a rollback to an earlier chart deletes it while these pods still run. */}}
+  {{- $size := dict "name" (printf "%s-size" (include "convoke.fullname" .)) "optional" true }}
+  {{- $sources = prepend $sources (dict "configMapRef" $size) }}
+  {{- end }}
+  {{- with $sources }}
   envFrom:
     {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -69,7 +75,8 @@
   # Fails when the engine stalls. It ignores quorum, which a restart cannot restore.
   livenessProbe:
     httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
-    {{- toYaml .Values.livenessProbe | nindent 4 }}
+    {{- /* `helm upgrade --reuse-values` keeps the defaults of the earlier chart, which lack this key. */}}
+    {{- mergeOverwrite (dict "terminationGracePeriodSeconds" 2) .Values.livenessProbe | toYaml | nindent 4 }}
   readinessProbe:
     httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
     {{- /* Kubernetes 1.32 ignores minReadySeconds when it updates parallel pods. */}}

@@ -45,9 +45,19 @@
 {{- range $tables }}{{ include "convoke.toml" . }}{{ end }}
 {{- end }}
 
+{{/* The value is missing after `helm upgrade --reuse-values` from an earlier chart. */}}
+{{- define "convoke.configInPod" -}}
+{{- if ne (toString .Values.configInPod) "false" }}true{{ end }}
+{{- end }}
+
+{{/* Whether the pods read cluster.expect from a ConfigMap of its own, so that scaling does not change their template. */}}
+{{- define "convoke.hasSizeMap" -}}
+{{- if and (include "convoke.configInPod" .) (not (dig "cluster" "expect" "" .Values.config)) }}true{{ end }}
+{{- end }}
+
 {{/*
 Whether the image knows the settings of 0.1.3. The chart passes those as variables, because the pods of the
-previous revision read the same ConfigMap, and an earlier image refuses them.
+previous revision may read the same ConfigMap, and an earlier image refuses them.
 */}}
 {{- define "convoke.imageIsRecent" -}}
 {{- if not (regexMatch "^v?0\\.1\\.[0-2]([^0-9].*)?$" (toString .Values.image.tag)) }}true{{ end }}

@@ -32,7 +32,12 @@ spec:
       labels:
         {{- merge (include "convoke.selectorLabels" . | fromYaml) .Values.podLabels .Values.commonLabels | toYaml | nindent 8 }}
       annotations:
-        {{- merge (dict "checksum/config" (include "convoke.config" . | sha256sum)) .Values.podAnnotations | toYaml | nindent 8 }}
+        {{- $annotations := dict "checksum/config" (include "convoke.config" . | sha256sum) }}
+        {{- if include "convoke.configInPod" . }}
+        {{- $file := include "convoke.toml" (list list (include "convoke.config" . | fromJson)) | trim }}
+        {{- $_ := set $annotations "convoke/config" (printf "%s\n" $file) }}
+        {{- end }}
+        {{- merge $annotations .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       serviceAccountName: {{ include "convoke.serviceAccountName" . }}
       enableServiceLinks: false
@@ -60,8 +65,16 @@ spec:
         {{- end }}
       volumes:
         - name: config
+          {{- if include "convoke.configInPod" . }}
+          downwardAPI:
+            items:
+              - path: convoke.toml
+                fieldRef:
+                  fieldPath: metadata.annotations['convoke/config']
+          {{- else }}
           configMap:
             name: {{ include "convoke.fullname" . }}
+          {{- end }}
         - name: secret
           secret:
             secretName: {{ include "convoke.secretName" . }}

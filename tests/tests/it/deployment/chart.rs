@@ -5,7 +5,9 @@ mod installation;
 mod kubelet;
 mod pod;
 mod rollout;
+mod upgrade;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 use std::time::Duration;
@@ -38,6 +40,7 @@ fn modes() -> Vec<(&'static str, Value)> {
             }),
         ),
         ("monitored", monitored()),
+        ("shared", json!({"configInPod": false})),
         ("sidecar", sidecar),
         (
             "the.longest-name-of-a-release-has-fifty-three-letters",
@@ -80,6 +83,26 @@ fn find<'a>(objects: &'a [Value], kind: &str) -> &'a Value {
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
+}
+
+/// The `convoke.toml` that the kubelet writes for a pod or its template, from the pod alone.
+fn config_file(pod: &Value) -> &str {
+    let volume = list(&pod["spec"]["volumes"]).find(|it| it["name"] == "config");
+    let item = &volume.expect("it has the volume")["downwardAPI"]["items"][0];
+    assert_eq!(item["path"], "convoke.toml");
+    let field = item["fieldRef"]["fieldPath"].as_str().expect("a field");
+    let key = field.strip_prefix("metadata.annotations['");
+    let key = key.and_then(|it| it.strip_suffix("']")).expect(field);
+    pod["metadata"]["annotations"][key].as_str().expect(key)
+}
+
+/// The variables that a container takes from ConfigMaps, which `map` finds by name.
+fn variables_from_maps(container: &Value, map: impl Fn(&str) -> Value) -> BTreeMap<String, String> {
+    let names = list(&container["envFrom"]).filter_map(|it| it["configMapRef"]["name"].as_str());
+    let variables = |name| {
+        serde_json::from_value::<BTreeMap<String, String>>(map(name)["data"].take()).expect(name)
+    };
+    names.flat_map(variables).collect()
 }
 
 #[test]
@@ -142,6 +165,10 @@ fn wrong_values_are_refused_by_name() {
         (json!({"config": null}), "schema"),
         (json!({"startupProbe": null}), "startupProbe"),
         (
+            json!({"readinessProbe": {"terminationGracePeriodSeconds": 2}}),
+            "readinessProbe",
+        ),
+        (
             json!({"extraPorts": [{"name": "rpc", "port": 80}]}),
             "extraPorts",
         ),
@@ -164,6 +191,27 @@ fn a_change_of_configuration_restarts_the_pods_and_scaling_does_not() {
     let default = pod(json!({}));
     assert_eq!(pod(json!({"replicaCount": 5})), default);
     assert_ne!(pod(json!({"config": {"log": {"level": "debug"}}})), default);
+}
+
+/// The kubelet restarts a container after the failed probes, and then the probe's grace period.
+#[test]
+fn a_frozen_agent_is_killed_within_35_seconds() {
+    let probe = |values| {
+        let objects = render("shop", &values);
+        let pod = &find(&objects, "StatefulSet")["spec"]["template"]["spec"];
+        pod["containers"][0]["livenessProbe"].clone()
+    };
+    let default = probe(json!({}));
+    let [period, failures, timeout, grace] = [
+        "periodSeconds",
+        "failureThreshold",
+        "timeoutSeconds",
+        "terminationGracePeriodSeconds",
+    ]
+    .map(|key| default[key].as_u64().expect(key));
+    assert!(period * failures + timeout + grace <= 35, "{default}");
+    let patient = probe(json!({"livenessProbe": {"terminationGracePeriodSeconds": 20}}));
+    assert_eq!(patient["terminationGracePeriodSeconds"], 20);
 }
 
 #[test]

@@ -11,7 +11,7 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::list;
+use super::{config_file, list, variables_from_maps};
 use crate::deployment::container::{Container, Image, apply_fs_group};
 use crate::deployment::environment_of;
 
@@ -71,16 +71,15 @@ impl<'a> Kubelet<'a> {
             } else if self.pods.contains_key(name) {
                 self.probe(name)?;
             } else {
-                let started = self
-                    .start(name, &pod["spec"])
-                    .expect("the API server answers");
+                let started = self.start(name, pod).expect("the API server answers");
                 self.pods.insert(name.to_owned(), started);
             }
         }
         Ok(())
     }
 
-    fn start(&mut self, name: &str, spec: &Value) -> Result<Pod, String> {
+    fn start(&mut self, name: &str, pod: &Value) -> Result<Pod, String> {
+        let spec = &pod["spec"];
         let binding =
             json!({"metadata": {"name": name}, "target": {"kind": "Node", "name": "node"}});
         self.api.request(
@@ -99,6 +98,9 @@ impl<'a> Kubelet<'a> {
         container.user = format!("{}:{}", security["runAsUser"], security["runAsGroup"]);
         container.args = serde_json::from_value(agent["args"].clone()).expect("arguments");
         let typed = serde_json::from_value(agent.clone()).expect("a container");
+        container.env.extend(variables_from_maps(agent, |name| {
+            self.get(&format!("configmaps/{name}")).expect(name)
+        }));
         container.env.extend(environment_of(typed, name, ip.into()));
         container.env.extend([
             (
@@ -112,7 +114,7 @@ impl<'a> Kubelet<'a> {
         ]);
         for mount in list(&agent["volumeMounts"]) {
             let volume = list(&spec["volumes"]).find(|it| it["name"] == mount["name"]);
-            let path = self.fill(volume.expect("the mount has a volume"), spec)?;
+            let path = self.fill(volume.expect("the mount has a volume"), pod)?;
             let is_read_only = mount["readOnly"] == true;
             apply_fs_group(
                 &path,
@@ -149,18 +151,15 @@ impl<'a> Kubelet<'a> {
 
     /// Writes the volume's files and returns its directory. The directory of a persistent volume
     /// claim outlasts the pod.
-    fn fill(&self, volume: &Value, spec: &Value) -> Result<PathBuf, String> {
+    fn fill(&self, volume: &Value, pod: &Value) -> Result<PathBuf, String> {
         let text = |value: &Value| value.as_str().expect("a string").to_owned();
         let claim = volume["persistentVolumeClaim"]["claimName"].as_str();
         let own = format!("{}-{}", self.started, text(&volume["name"]));
         let directory = self.volumes.path().join(claim.unwrap_or(&own));
         fs::create_dir_all(&directory).expect("the folder is writable");
         let write = |name: &str, bytes: &[u8]| fs::write(directory.join(name), bytes).expect(name);
-        if let Some(name) = volume["configMap"]["name"].as_str() {
-            let map = self.get(&format!("configmaps/{name}"))?;
-            for (name, content) in map["data"].as_object().expect("files") {
-                write(name, text(content).as_bytes());
-            }
+        if volume["downwardAPI"].is_object() {
+            write("convoke.toml", config_file(pod).as_bytes());
         } else if let Some(name) = volume["secret"]["secretName"].as_str() {
             let secret = serde_json::from_value::<Secret>(self.get(&format!("secrets/{name}"))?);
             for (name, content) in secret.expect("a Secret").data.expect("files") {
@@ -169,7 +168,7 @@ impl<'a> Kubelet<'a> {
         } else if volume["projected"].is_object() {
             let path = format!(
                 "{NAMESPACE}/serviceaccounts/{}/token",
-                text(&spec["serviceAccountName"])
+                text(&pod["spec"]["serviceAccountName"])
             );
             let issued = self.api.request("POST", &path, &json!({}))?;
             write("token", text(&issued["status"]["token"]).as_bytes());

@@ -10,7 +10,7 @@ use convoke_tests::{Fleet, run};
 use k8s_openapi::api::core::v1::{Container, Secret};
 use serde_json::{Value, json};
 
-use super::{find, list, modes, render};
+use super::{config_file, find, list, modes, render, variables_from_maps};
 use crate::deployment::environment_of;
 
 #[test]
@@ -32,10 +32,39 @@ fn values_reach_the_configuration_unchanged_and_probes_follow_https() {
             assert_eq!(config[table][key], *value, "{table}.{key}");
         }
     }
-    assert_eq!(config["cluster"]["expect"], values["replicaCount"]);
     for probe in ["startupProbe", "livenessProbe", "readinessProbe"] {
         assert_eq!(agent(&objects)[probe]["httpGet"]["scheme"], "HTTPS");
     }
+}
+
+#[test]
+fn a_pod_expects_the_number_of_replicas_unless_the_configuration_has_another() {
+    let stated = json!({"cluster": {"expect": 7}});
+    for (values, expected) in [
+        (json!({"replicaCount": 5}), 5),
+        (json!({"replicaCount": 5, "configInPod": false}), 5),
+        (json!({"replicaCount": 5, "config": stated}), 7),
+    ] {
+        let fleet = Fleet::new();
+        let shown = run(pod(&fleet, &render("shop", &values)).args(["config", "show"]));
+        let line = format!("expect = {expected} ");
+        assert!(shown.expect_code(0).stdout.contains(&line), "{shown:#?}");
+    }
+}
+
+#[test]
+fn a_pod_that_was_not_updated_starts_after_an_update_with_a_wrong_key() {
+    let mut objects = render("shop", &json!({}));
+    let updated = render("shop", &json!({"config": {"log": {"levle": "debug"}}}));
+    let check = |objects: &[Value]| {
+        let fleet = Fleet::new();
+        run(pod(&fleet, objects).args(["config", "check"]))
+    };
+    check(&updated).expect_code(78).expect_complaint(&["levle"]);
+    // The pod keeps its template, and sees the new version of every other object.
+    objects.retain(|it| it["kind"] == "StatefulSet");
+    objects.extend(updated.into_iter().filter(|it| it["kind"] != "StatefulSet"));
+    check(&objects).expect_code(0);
 }
 
 #[test]
@@ -59,6 +88,9 @@ fn pods_have_the_names_that_discovery_derives() {
 }
 
 fn configuration(objects: &[Value]) -> &str {
+    if !list(&spec(objects)["volumes"]).any(|it| it["configMap"].is_object()) {
+        return config_file(&find(objects, "StatefulSet")["spec"]["template"]);
+    }
     let text = find(objects, "ConfigMap")["data"]["convoke.toml"].as_str();
     text.expect("it has the file")
 }
@@ -92,6 +124,11 @@ fn pod(fleet: &Fleet, objects: &[Value]) -> Command {
     let config = &container.args.as_ref().expect("it has arguments")[2];
     let mut command = fleet.command(&[]);
     command.env("CONVOKE_CONFIG", format!("{root}{config}"));
+    command.envs(variables_from_maps(agent(objects), |name| {
+        let mut maps = objects.iter().filter(|it| it["kind"] == "ConfigMap");
+        let map = maps.find(|it| it["metadata"]["name"] == name);
+        map.expect(name).clone()
+    }));
     command.envs(environment_of(container, "pod-0", fleet.address(1).into()));
     command
 }
@@ -102,7 +139,7 @@ fn files(fleet: &Fleet, objects: &[Value], volume: &Value) -> Vec<(String, Vec<u
         let content = fs::read(fleet.folder().join(from));
         (name.to_owned(), content.expect(name))
     };
-    if volume["configMap"].is_object() {
+    if volume["name"] == "config" {
         let moved = format!("\"{}/etc/", fleet.folder().display());
         let text = configuration(objects).replace("\"/etc/", &moved);
         return vec![("convoke.toml".into(), text.into())];

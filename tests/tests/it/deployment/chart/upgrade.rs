@@ -1,0 +1,76 @@
+//! `helm upgrade` from the released charts, which are in the Git history, on a real API server.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use convoke_tests::server::Kubernetes;
+use convoke_tests::{Fleet, require, run};
+use serde_json::{Value, json};
+
+use super::{config_file, file};
+
+const RELEASES: [(&str, &str); 3] = [
+    ("0.1.2", "4130340"),
+    ("0.1.3", "801713c"),
+    ("0.1.4", "9f0187f9"),
+];
+const SETS: &str = "/apis/apps/v1/namespaces/fleet/statefulsets";
+
+#[test]
+fn a_wrong_key_in_an_upgrade_does_not_reach_the_pods_of_a_released_chart() {
+    let fleet = Fleet::new();
+    let api = Kubernetes::start(fleet.address(251), None);
+    for (version, commit) in RELEASES {
+        require(&format!("release-{version}"));
+        let release = format!("convoke-{commit}");
+        let helm = |chart: &str, flags: &str| {
+            api.helm(&format!(
+                "upgrade --install {release} {chart} --disable-openapi-validation {flags}"
+            ));
+        };
+        let get = |path: &str| {
+            let object = api.request("GET", &format!("{path}/{release}"), &Value::Null);
+            object.expect(path)
+        };
+        let shared = || get("/api/v1/namespaces/fleet/configmaps")["data"]["convoke.toml"].take();
+        let set_revisions = |current: &str, update: &str| {
+            let status = json!({"status": {"currentRevision": current, "updateRevision": update}});
+            let patched = api.request("PATCH", &format!("{SETS}/{release}/status"), &status);
+            patched.expect("the status is writable");
+        };
+        let chart = unpack(commit, fleet.folder());
+        helm(chart.to_str().unwrap(), "--set=config.cluster.name=shop");
+        let released = shared();
+
+        helm("./chart", "--reuse-values --set=config.log.levle=debug");
+        let pod = get(SETS)["spec"]["template"].take();
+        let updated = config_file(&pod);
+        assert!(updated.contains("levle") && updated.contains("shop"));
+        let probe = &pod["spec"]["containers"][0]["livenessProbe"];
+        assert_eq!(probe["terminationGracePeriodSeconds"], 2, "{version}");
+        assert_eq!(shared(), released, "{version}");
+
+        // The update has paused at its first pod, and the next attempt is wrong too.
+        set_revisions("old", "new");
+        helm("./chart", "--set=config.log.leval=debug");
+        assert_eq!(shared(), released, "{version}");
+
+        set_revisions("new", "new");
+        helm("./chart", "--set=config.log.level=debug");
+        assert!(shared().as_str().unwrap().contains("level = "), "{version}");
+
+        api.helm(&format!("rollback {release} 1"));
+        assert_eq!(shared(), released, "{version}");
+        let volume = get(SETS)["spec"]["template"]["spec"]["volumes"][0].take();
+        assert_eq!(volume["configMap"]["name"], release, "{version}");
+    }
+}
+
+/// Returns the directory of the chart of this commit.
+fn unpack(commit: &str, folder: &Path) -> PathBuf {
+    let script = r#"git archive --prefix="$0/" "$0" cli/deploy | tar -xC "$1""#;
+    let mut unpack = Command::new("bash");
+    unpack.args(["-o", "pipefail", "-c", script, commit]);
+    run(unpack.arg(folder).current_dir(file("../.."))).expect_code(0);
+    folder.join(commit).join("cli/deploy/helm")
+}
