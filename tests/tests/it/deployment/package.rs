@@ -43,8 +43,7 @@ fn the_release_is_complete_and_its_program_runs_the_demo() {
             concat!("Version: ", env!("CARGO_PKG_VERSION")),
         ),
         ("DEBIAN/control", "Depends: libc6"),
-        ("DEBIAN/conffiles", "/etc/convoke/convoke.toml"),
-        ("etc/convoke/convoke.toml", "[cluster]"),
+        ("usr/share/convoke/convoke.toml", "[cluster]"),
         (
             "usr/lib/systemd/system/convoke.service",
             "ExecStart=/usr/bin/convoke start",
@@ -82,7 +81,7 @@ fn the_release_is_complete_and_its_program_runs_the_demo() {
     let packaged = fleet.launch(1).binary(Some(&root.join("usr/bin/convoke")));
     run(packaged
         .command(&["config", "check"])
-        .arg(root.join("etc/convoke/convoke.toml")))
+        .arg(root.join("usr/share/convoke/convoke.toml")))
     .expect_code(0);
     let demo = run_within(&mut packaged.command(&["demo", "--nodes", "8"]), PATIENCE);
     assert!(demo.expect_code(0).stdout.contains("heal"), "{demo:?}");
@@ -120,6 +119,63 @@ fn expect_same_in_archive(archive: &str, root: &Path, folder: &Path) {
         assert!(text.contains(expected), "no {expected:?} in {path}");
     }
     run(Command::new(prefix.join("bin/convoke")).arg("--version")).expect_code(0);
+}
+
+/// Builds `earlier.deb`, whose configuration is a conffile as in the packages up to 0.1.4, and
+/// `current.deb` and `later.deb`, whose default configurations differ.
+const PACKAGES: &str = r#"mv "$("$0" --binary "$1" --out .)" current.deb
+dpkg-deb --raw-extract current.deb tree
+pack() {
+    sed -i "s/^Version: .*/Version: $1/" tree/DEBIAN/control
+    echo "$2" | sed 's/^/#/' >>tree/usr/share/convoke/convoke.toml
+    dpkg-deb --root-owner-group --build tree "$2.deb"
+}
+: >tree/usr/bin/convoke
+pack 99 later
+mv tree/usr/share/convoke/convoke.toml tree/etc/convoke/
+echo /etc/convoke/convoke.toml >tree/DEBIAN/conffiles
+rm tree/DEBIAN/postinst
+pack 0.1.4 earlier"#;
+
+#[test]
+fn an_upgrade_keeps_the_operators_configuration_without_a_prompt() {
+    convoke_tests::require("dpkg-shlibdeps");
+    let folder = tempfile::tempdir().unwrap();
+    let mut pack = Command::new("sh");
+    pack.args(["-ec", PACKAGES])
+        .args([super::file("debian/build"), artifact("convoke")])
+        .env("DPKG_DEB_COMPRESSOR_TYPE", "none");
+    run_within(pack.current_dir(&folder), PATIENCE).expect_code(0);
+
+    let root = folder.path().join("root");
+    for directory in ["updates", "info"] {
+        fs::create_dir_all(root.join("var/lib/dpkg").join(directory)).unwrap();
+    }
+    fs::write(root.join("var/lib/dpkg/status"), "").unwrap();
+    // Without a terminal, a question fails the command. `--refuse` overrides the machine's dpkg.cfg.
+    let dpkg = |action: &str, package: &str| {
+        let mut dpkg = Command::new("dpkg");
+        dpkg.arg(format!("--root={}", root.display()))
+            .args(["--log=/dev/null", "--refuse-confold,confdef,confnew"])
+            .arg("--force-depends,script-chrootless,not-root,bad-path")
+            .args([action, package]);
+        run_within(dpkg.current_dir(&folder), PATIENCE).expect_code(0);
+    };
+    let (config, mine) = (root.join("etc/convoke/convoke.toml"), "[node]\n");
+    for (first, upgrades) in [
+        ("earlier.deb", &["current.deb", "later.deb"][..]),
+        ("current.deb", &["later.deb"]),
+    ] {
+        dpkg("--install", first);
+        assert!(fs::read_to_string(&config).unwrap().contains("[cluster]"));
+        fs::write(&config, mine).unwrap();
+        for package in upgrades {
+            dpkg("--install", package);
+            assert_eq!(fs::read_to_string(&config).unwrap(), mine, "{package}");
+        }
+        dpkg("--purge", "convoke");
+        assert!(!config.exists(), "a purge deletes it, after {first}");
+    }
 }
 
 #[test]
