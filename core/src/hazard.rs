@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use crate::name::NodeName;
 use crate::setting_names::{Setting, either};
 
-/// A condition that needs an operator. `Display` also gives the remedy.
+/// A condition that needs an operator. `Display` also gives the remedy, except with `{:#}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Hazard {
@@ -61,48 +61,75 @@ impl Hazard {
 
 impl fmt::Display for Hazard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.observation(f)?;
+        match f.alternate() {
+            true => Ok(()),
+            false => self.remedy(f),
+        }
+    }
+}
+
+impl Hazard {
+    fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TwoHistories(peer) => write!(
                 f,
-                "two separately formed clusters have met: this node's and that of {peer}. While both ran, each may have had quorum, leaders and its own keys. Check {} and the work of your leaders, and {} to prevent a repeat",
+                "two separately formed clusters have met: this node's and that of {peer}. While both ran, each may have had quorum, leaders and its own keys"
+            ),
+            Self::ForeignSeed(seed) => write!(
+                f,
+                "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own"
+            ),
+            Self::NameInUse(address) => write!(
+                f,
+                "another process at {address} has this node's name, so the two cannot be in one cluster"
+            ),
+            Self::RulesDiffer(member) => write!(
+                f,
+                "{member} has another {} or {} than this node, so both sides of a partition may serve",
+                Setting("cluster.quorum"),
+                Setting("cluster.split_brain")
+            ),
+            Self::StaticQuorum { least } => write!(
+                f,
+                "the cluster has at least twice the {least} members of its static quorum, so both sides of a partition may serve"
+            ),
+            Self::VotingSuspended(member) => write!(
+                f,
+                "{member} runs version 0.1.0, which cannot vote, so both sides of a partition may have quorum"
+            ),
+            Self::Withdrawn => f.write_str("this node is no longer in its former cluster"),
+        }
+    }
+
+    /// Continues the observation.
+    fn remedy(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let join = either("run `convoke cluster join NODE`", "call Node::join");
+        match self {
+            Self::TwoHistories(_) => write!(
+                f,
+                ". Check {} and the work of your leaders, and {} to prevent a repeat",
                 either("`convoke kv conflicts`", "Kv::conflicts"),
                 either(
                     "set cluster.founder",
                     "use Bootstrap::Founder on one node and Bootstrap::JoinOnly on the others"
                 )
             ),
-            Self::ForeignSeed(seed) => write!(
+            Self::ForeignSeed(_) => write!(
                 f,
-                "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own. Remove that seed or give each cluster its own {}; to merge the two, {} on each node of the cluster whose keys you can give up",
-                Setting("cluster.name"),
-                either("run `convoke cluster join NODE`", "call Node::join")
+                ". Remove that seed or give each cluster its own {}; to merge the two, {join} on each node of the cluster whose keys you can give up",
+                Setting("cluster.name")
             ),
-            Self::NameInUse(address) => write!(
+            Self::NameInUse(_) => write!(f, ": give each its own {}", Setting("node.name")),
+            Self::RulesDiffer(_) => f.write_str(": use the same values on all members"),
+            Self::StaticQuorum { .. } => write!(
                 f,
-                "another process at {address} has this node's name, so the two cannot be in one cluster: give each its own {}",
-                Setting("node.name")
-            ),
-            Self::RulesDiffer(member) => write!(
-                f,
-                "{member} has another {} or {} than this node, so both sides of a partition may serve: use the same values on all members",
-                Setting("cluster.quorum"),
-                Setting("cluster.split_brain")
-            ),
-            Self::StaticQuorum { least } => write!(
-                f,
-                "the cluster has at least twice the {least} members of its static quorum, so both sides of a partition may serve: raise {}, or set it to {}",
+                ": raise {}, or set it to {}",
                 Setting("cluster.quorum"),
                 either("\"majority\"", "QuorumRule::Majority")
             ),
-            Self::VotingSuspended(member) => write!(
-                f,
-                "{member} runs version 0.1.0, which cannot vote, so both sides of a partition may have quorum: upgrade or remove it"
-            ),
-            Self::Withdrawn => write!(
-                f,
-                "this node is no longer in its former cluster: {} on it, or stop it",
-                either("run `convoke cluster join`", "call Node::join")
-            ),
+            Self::VotingSuspended(_) => f.write_str(": upgrade or remove it"),
+            Self::Withdrawn => write!(f, ": {join} on it, or stop it"),
         }
     }
 }

@@ -313,7 +313,7 @@ pub enum Refusal {
     /// The returning node was removed while it was away.
     #[error(
         "the joining node was removed from the cluster by force-leave: {} on it to rejoin",
-        either("run `convoke cluster join`", "call Node::join")
+        either("run `convoke cluster join NODE`", "call Node::join")
     )]
     Removed {
         /// The admission that ended.

@@ -49,9 +49,9 @@ pub fn announced_version(release: &str, holds_keys: bool) -> String {
     [release, if holds_keys { HOLDS_KEYS } else { "" }].concat()
 }
 
-/// The release in an [announced version](announced_version).
+/// The release in an [announced version](announced_version): the text before its build metadata.
 pub fn release_of(version: &str) -> &str {
-    version.strip_suffix(HOLDS_KEYS).unwrap_or(version)
+    version.split_once('+').map_or(version, |it| it.0)
 }
 
 /// A running member, as the services see it.

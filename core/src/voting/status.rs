@@ -39,7 +39,7 @@ pub enum UnsafeStop {
     NoMargin(Vec<NodeName>),
 }
 
-/// Why a node has no quorum. `Display` also gives the remedy.
+/// Why a node has no quorum. `Display` also gives the remedy, except with `{:#}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum NoQuorum {
@@ -185,11 +185,16 @@ impl NoQuorum {
 
 impl fmt::Display for NoQuorum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let remove = either(
-            "run `convoke cluster force-leave NODE`",
-            "call Node::remove_member",
-        );
-        let way_out = format!("If they are permanently gone, {remove} for each, on this side only");
+        self.observation(f)?;
+        match self.remedy().filter(|_| !f.alternate()) {
+            Some(remedy) => write!(f, ". {remedy}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl NoQuorum {
+    fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Bootstrap { met, needed, .. } if met >= needed => f.write_str("waiting for the vote on the first voter set"),
             Self::Bootstrap { met, needed, seeds } => {
@@ -202,20 +207,42 @@ impl fmt::Display for NoQuorum {
             Self::Seeds(seeds) if seeds.is_empty() => f.write_str("waiting for discovery to say whether a cluster exists"),
             Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for {} at most, and one that refuses this node until it has not done so for a minute", list(seeds), Setting("detector.suspicion_max")),
             Self::JoinOnly => write!(f, "waiting to join a member that has quorum: {} does not let this node form a cluster", Setting("cluster.founder")),
-            Self::OnlySeed => write!(f, "this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it. For a cluster of one, set {}", either("cluster.expect = 1", "Bootstrap::Expect(1)")),
-            Self::Removed => write!(f, "this node was removed from its cluster, or lost a name conflict. To rejoin, {} on it, naming a member; to run it alone, restart it without discovery", either("run `convoke cluster join NODE`", "call Node::join")),
-            Self::NoVoterSet => write!(f, "waiting for the voter set from the other members. {way_out}"),
-            Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}. {way_out}", list(names)),
-            Self::Unconfirmed(names) => {
-                f.write_str("waiting for the voters to confirm quorum")?;
-                match names.is_empty() {
-                    true => write!(f, ". If this lasts, repair the voters' disks, or {remove} for each voter that cannot write or has the data directory of another cluster"),
-                    false => write!(f, "; unreachable: {}. {way_out}", list(names)),
-                }
-            }
-            Self::Overloaded => f.write_str("this node or its peers are overloaded, so a partition might go unnoticed. Check CPU and network saturation; quorum returns by itself"),
-            Self::TooFewMembers => write!(f, "too few members are reachable for {}. Start more members; under the majority rule, {remove} for each that is permanently gone", Setting("cluster.quorum")),
+            Self::OnlySeed => f.write_str("this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it"),
+            Self::Removed => f.write_str("this node was removed from its cluster, or lost a name conflict"),
+            Self::NoVoterSet => f.write_str("waiting for the voter set from the other members"),
+            Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}", list(names)),
+            Self::Unconfirmed(names) if names.is_empty() => f.write_str("waiting for the voters to confirm quorum"),
+            Self::Unconfirmed(names) => write!(f, "waiting for the voters to confirm quorum; unreachable: {}", list(names)),
+            Self::Overloaded => f.write_str("this node or its peers are overloaded, so a partition might go unnoticed"),
+            Self::TooFewMembers => write!(f, "too few members are reachable for {}", Setting("cluster.quorum")),
         }
+    }
+
+    /// `None` for a wait that ends by itself, or whose observation names what it needs.
+    fn remedy(&self) -> Option<String> {
+        let remove = either(
+            "run `convoke cluster force-leave NODE`",
+            "call Node::remove_member",
+        );
+        Some(match self {
+            Self::Bootstrap { .. } | Self::Seeds(_) | Self::JoinOnly | Self::OnlySeed => {
+                return None;
+            }
+            Self::Removed => format!(
+                "To rejoin, {} on it, naming a member; to run it alone, restart it without discovery",
+                either("run `convoke cluster join NODE`", "call Node::join")
+            ),
+            Self::Unconfirmed(names) if names.is_empty() => format!(
+                "If this lasts, repair the voters' disks, or {remove} for each voter that cannot write or has the data directory of another cluster"
+            ),
+            Self::NoVoterSet | Self::VotersUnreachable(_) | Self::Unconfirmed(_) => {
+                format!("If they are permanently gone, {remove} for each, on this side only")
+            }
+            Self::Overloaded => "Check CPU and network saturation; quorum returns by itself".into(),
+            Self::TooFewMembers => format!(
+                "Start more members; under the majority rule, {remove} for each that is permanently gone"
+            ),
+        })
     }
 }
 

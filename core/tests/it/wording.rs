@@ -22,7 +22,7 @@ fn messages_name_the_fields_and_methods_of_the_library() {
             "EngineConfig::suspicion_max",
         ),
         (&NoQuorum::JoinOnly, "Options::bootstrap"),
-        (&NoQuorum::OnlySeed, "Bootstrap::Expect(1)"),
+        (&NoQuorum::OnlySeed, "the only seed"),
         (&NoQuorum::Removed, "Node::join"),
         (&NoQuorum::NoVoterSet, "Node::remove_member"),
         (&NoQuorum::TooFewMembers, "EngineConfig::quorum"),
