@@ -268,7 +268,9 @@ impl Policy {
         }
     }
 
-    /// The address with the best [`Rank`]. Of equal ones, a preferred one, or else the first.
+    /// The address with the best [`Rank`]. Of equal ones, the host's own should win over one that hosts
+    /// share or pass around. The evidence is, in this order: it is in the node's name, it is preferred,
+    /// the kernel sends from it, and it belongs to a subnet.
     fn best(
         &self,
         machine: Machine<'_>,
@@ -278,7 +280,14 @@ impl Policy {
         addresses.filter(|ip| self.allows(*ip)).min_by_key(|ip| {
             let preference = machine.preferred.iter().position(|it| it == ip);
             let rank = Rank::of(*ip, machine.interfaces, by_route);
-            (rank, preference.unwrap_or(usize::MAX))
+            let assigned = machine.interfaces.find(*ip);
+            (
+                rank,
+                self.name.host() != Host::Ip(*ip),
+                preference.unwrap_or(usize::MAX),
+                !assigned.is_some_and(|at| at.is_source),
+                assigned.is_some_and(|at| at.is_single),
+            )
         })
     }
 
@@ -356,6 +365,36 @@ mod tests {
             &[],
             resolved.collect(),
         )
+    }
+
+    #[test]
+    fn the_hosts_own_address_wins_over_a_shared_one() {
+        let (shared, own) = ("10.0.0.100", "10.0.0.1");
+        let routed = "eth0 10.0.0.100 0, lo 10.0.0.1 single source";
+        for (name, last, machine) in [
+            ("a@box", None, "lo 10.0.0.100 single, eth0 10.0.0.1"),
+            ("a@box", None, "eth0 10.0.0.100 0 single, eth1 10.0.0.1"),
+            ("a@box", None, "eth0 10.0.0.100, eth0 10.0.0.1 source"),
+            ("a@box", None, routed),
+            ("a@box", Some("10.0.0.7"), routed),
+            (
+                "a@box",
+                Some(own),
+                "eth0 10.0.0.100 source, lo 10.0.0.1 single",
+            ),
+            (
+                "a@10.0.0.1",
+                Some(shared),
+                "eth0 10.0.0.100 source, eth0 10.0.0.1",
+            ),
+        ] {
+            let mut policy = Policy::parse("- - 10.0.0.0/8");
+            policy.name = name.parse().unwrap();
+            let last = last.map(|ip| ip.parse().unwrap());
+            let interfaces = Interfaces::parse(machine);
+            let choice = policy.choose_resolved(&interfaces, last.as_slice(), Ok(Vec::new()));
+            assert_eq!(choice.unwrap().advertise.to_string(), own, "{machine}");
+        }
     }
 
     #[test]

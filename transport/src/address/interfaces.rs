@@ -12,6 +12,11 @@ use thiserror::Error;
 const NAME_BYTES_MAX: usize = 15;
 /// Maximum number of addresses listed in an error message.
 const SHOWN_MAX: usize = 8;
+/// Addresses that are reserved for documentation, so only a default route leads to them.
+const DISTANT: [IpAddr; 2] = [
+    IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)),
+    IpAddr::V6(Ipv6Addr::new(0x3fff, 0, 0, 0, 0, 0, 0, 1)),
+];
 
 /// Selects a local address by interface name (`eth1`), network (`10.0.0.0/8`) or address.
 /// `0.0.0.0/0` and `::/0` select the address on the default route, and never one on loopback.
@@ -88,6 +93,10 @@ pub(super) struct Assigned {
     pub(super) status: Status,
     /// Whether the interface is switched off or has no carrier. It may keep its addresses meanwhile.
     pub(super) is_down: bool,
+    /// Whether the kernel sends from this address on the default route.
+    pub(super) is_source: bool,
+    /// Whether it is on the loopback device or has no subnet, as a load balancer's address usually does.
+    pub(super) is_single: bool,
 }
 
 impl Assigned {
@@ -137,8 +146,13 @@ impl Interfaces {
             true => statuses(&table("/proc/net/if_inet6")),
             false => HashMap::new(),
         };
+        let sources = DISTANT.map(source_towards);
         let assigned = found.into_iter().map(|found| {
             let ip = found.ip();
+            let is_single = match &found.addr {
+                if_addrs::IfAddr::V4(address) => address.prefixlen == 32,
+                if_addrs::IfAddr::V6(address) => address.prefixlen == 128,
+            };
             let routes = if ip.is_ipv4() { &v4 } else { &v6 };
             Assigned {
                 default_route: routes.get(found.name.as_str()).copied(),
@@ -147,6 +161,8 @@ impl Interfaces {
                 // This is `IFF_RUNNING`, which is also set for devices that report no link state,
                 // such as tunnels.
                 is_down: !found.is_oper_up() && !ip.is_loopback(),
+                is_source: sources.contains(&Some(ip)),
+                is_single: is_single || found.name == "lo",
                 interface: found.name,
             }
         });
@@ -159,12 +175,8 @@ impl Interfaces {
     /// Instead, this connects a UDP socket to the address: the route to an interface's primary
     /// address has that same address as its source.
     pub(crate) fn is_local(ip: IpAddr) -> bool {
-        let is_source = || {
-            let socket = UdpSocket::bind((wildcard(ip), 0)).ok()?;
-            socket.connect((ip, 1)).ok()?;
-            Some(socket.local_addr().ok()?.ip() == ip)
-        };
-        ip.is_unspecified() || ip.is_loopback() || is_source() == Some(true) || Self::read().has(ip)
+        let is_source = || source_towards(ip) == Some(ip);
+        ip.is_unspecified() || ip.is_loopback() || is_source() || Self::read().has(ip)
     }
 
     /// Where the machine has this address. Of several interfaces, one that is up and has a
@@ -190,6 +202,13 @@ impl Interfaces {
             false => ip.is_loopback() || self.positions.contains_key(&ip),
         }
     }
+}
+
+/// The address from which the kernel would send to `destination`. Sends nothing.
+fn source_towards(destination: IpAddr) -> Option<IpAddr> {
+    let socket = UdpSocket::bind((wildcard(destination), 0)).ok()?;
+    socket.connect((destination, 1)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 /// The unspecified address of the same family.
@@ -266,7 +285,8 @@ mod tests {
     use super::*;
 
     impl Interfaces {
-        /// Parses a list of `INTERFACE ADDRESS [METRIC OF ITS DEFAULT ROUTE] [down] [STATUS]`.
+        /// Parses a list of `INTERFACE ADDRESS [METRIC OF ITS DEFAULT ROUTE] [down] [source]
+        /// [single] [STATUS]`.
         pub(in crate::address) fn parse(list: &str) -> Self {
             let assigned = list.split(',').filter_map(|entry| {
                 let words: Vec<_> = entry.split_whitespace().collect();
@@ -275,6 +295,8 @@ mod tests {
                     ip: words[1].parse().unwrap(),
                     default_route: words.get(2).and_then(|metric| metric.parse().ok()),
                     is_down: words.contains(&"down"),
+                    is_source: words.contains(&"source"),
+                    is_single: words.contains(&"single"),
                     status: match *words.last()? {
                         "temporary" => Status::Temporary,
                         "deprecated" => Status::Deprecated,

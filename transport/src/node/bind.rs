@@ -38,10 +38,11 @@ pub(crate) struct Sockets {
 }
 
 impl Ports {
-    pub(crate) async fn bind(options: &Options) -> Result<Self, StartError> {
+    /// The address of the `last` run wins over others that are equally good.
+    pub(crate) async fn bind(options: &Options, last: Option<IpAddr>) -> Result<Self, StartError> {
         let policy = options.address_policy();
         let interfaces = Interfaces::read();
-        let choice = policy.choose_from(&interfaces, &[]).await?;
+        let choice = policy.choose_from(&interfaces, last.as_slice()).await?;
         let mut warnings = Vec::from_iter(policy.unused_setting(choice));
         let gossip = bind_gossip(options, choice.listen)?;
         let rpc = bind_rpc(options, gossip.1, &mut warnings)?;

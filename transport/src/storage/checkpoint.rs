@@ -165,6 +165,7 @@ impl Checkpointer {
         StoredState {
             node: self.node.clone(),
             cluster_name: self.cluster_name.clone(),
+            address: Some(engine.profile().address.ip()),
             membership,
             discovery_stopped: self.discovery_stopped,
             contacts,

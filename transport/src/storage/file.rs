@@ -9,6 +9,7 @@
 use std::borrow::Cow;
 use std::fs::File;
 use std::io;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use convoke_core::voting::VoteRecord;
@@ -36,6 +37,8 @@ pub(crate) struct StoredState {
     pub(crate) node: NodeName,
     /// The cluster name that the node was configured with.
     pub(crate) cluster_name: String,
+    /// The IP address that the node advertised. `None` in a file from before version 0.1.5.
+    pub(crate) address: Option<IpAddr>,
     /// The cluster id and join epoch. The incarnation is a ceiling: no higher one has been used.
     pub(crate) membership: Membership,
     /// Whether discovery was stopped, by a leave or by an operator.
@@ -101,7 +104,7 @@ impl Store {
             Found::Damaged { bytes, cause } => {
                 let then = &format!(
                     "the node starts without its cluster, as after a lost disk. Unless discovery finds the cluster, {}",
-                    either("run `convoke cluster join`", "call Node::join")
+                    either("run `convoke cluster join NODE`", "call Node::join")
                 );
                 store.warning = Some(damaged::set_aside(dir, FILE, &bytes, &cause, then)?);
                 return Ok((store, None));
@@ -200,6 +203,8 @@ struct Format {
 struct Content<'a> {
     node: NodeName,
     cluster_name: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    address: Option<IpAddr>,
     cluster_id: String,
     admission: Admission,
     admitted: bool,
@@ -226,6 +231,7 @@ fn to_text(remembered: &StoredState) -> String {
     let StoredState {
         node,
         cluster_name,
+        address,
         membership,
         discovery_stopped,
         contacts,
@@ -235,6 +241,7 @@ fn to_text(remembered: &StoredState) -> String {
     let content = Content {
         node: node.clone(),
         cluster_name: cluster_name.clone(),
+        address: *address,
         cluster_id: membership.cluster.to_string(),
         admission: membership.admission,
         admitted: membership.admitted,
@@ -278,6 +285,7 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
     Ok(StoredState {
         node: content.node,
         cluster_name: content.cluster_name,
+        address: content.address,
         membership: Membership {
             cluster: ClusterId(cluster),
             admission: content.admission,
@@ -345,6 +353,7 @@ mod tests {
         StoredState {
             node: name("a@10.0.0.1"),
             cluster_name: "convoke".to_owned(),
+            address: None,
             membership,
             discovery_stopped: false,
             contacts: vec![Acquaintance {

@@ -202,6 +202,7 @@ mod tests {
         StoredState {
             node: "a@10.0.0.1".parse().unwrap(),
             cluster_name: "convoke".to_owned(),
+            address: None,
             membership: Membership {
                 cluster: ClusterId(1),
                 admission: Admission(1),

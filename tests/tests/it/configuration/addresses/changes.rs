@@ -201,3 +201,19 @@ fn temporary_deprecated_and_tentative_addresses_are_passed_over() {
     host.ip("addr add fd78::4/64 dev eth0 nodad\naddr change fd78::1/64 dev eth0 nodad preferred_lft 0\n");
     wait_for_address(&node, &node, "[fd78::4]:4370");
 }
+
+#[test]
+fn a_restart_keeps_the_hosts_own_address_beside_a_shared_one() {
+    let network = Network::new(2);
+    let launch = |n| named(&network, n, HOSTS).args(&["--interface", "10.0.0.0/8"]);
+    network.host(1).ip("addr add 10.77.0.100/32 dev lo\n");
+    let mut nodes = pair(launch);
+    wait_for_address(&nodes[1], &nodes[0], "10.77.0.1:4370");
+    // Only the last run tells this address from the host's own, because the kernel now sends from it.
+    (network.host(2))
+        .ip("addr add 10.77.0.101/32 dev lo\nroute add default dev eth0 src 10.77.0.101\n");
+    nodes[1].terminate();
+    nodes[1].restart();
+    Node::wait_until_one(&[&nodes[0], &nodes[1]]);
+    wait_for_address(&nodes[0], &nodes[1], "10.77.0.2:4370");
+}
