@@ -12,10 +12,17 @@ pub(super) struct Hosts {
 }
 
 impl Hosts {
-    /// An unreadable file counts as empty.
+    /// An unreadable file counts as empty, and the first such failure is logged.
     pub(super) fn of_system() -> Self {
-        let read =
-            |path| String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned();
+        static LOGGED: std::sync::Once = std::sync::Once::new();
+        let read = |path| match std::fs::read(path) {
+            Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => String::new(),
+            Err(error) => {
+                LOGGED.call_once(|| tracing::warn!("DNS discovery ignores {path}: {error}"));
+                String::new()
+            }
+        };
         Self::new(read("/etc/hosts"), &read("/etc/nsswitch.conf"))
     }
 

@@ -88,7 +88,8 @@ pub(crate) fn is_replaceable(path: &Path) -> bool {
     })
 }
 
-/// Writes a file atomically and durably, following symbolic links. A new file gets `mode`. An
+/// Writes a file atomically and durably, following symbolic links. A new file gets `mode` and,
+/// if root creates it, the owner of its directory. An
 /// existing file keeps its owner if this process may set it. It also keeps its permissions, except
 /// that they are masked with `mode | 0o640`, or with `mode | 0o600` if its group changes.
 pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
@@ -107,6 +108,11 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
             .mode(0o600)
             .open(&temporary)?;
         let existing = path.metadata().ok();
+        if existing.is_none() && rustix::process::geteuid().is_root() {
+            let owner = directory.metadata()?;
+            // This fails in a user namespace that does not map the owner.
+            let _ = fchown(&file, Some(owner.uid()), Some(owner.gid()));
+        }
         let mode = existing.map_or(mode, |existing| {
             let has_same_group = fchown(&file, None, Some(existing.gid())).is_ok();
             let _ = fchown(&file, Some(existing.uid()), None);
