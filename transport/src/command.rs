@@ -8,12 +8,13 @@ use std::time::Duration;
 
 use convoke_core::marker::Marker;
 use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
-use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal};
-use convoke_core::{ClusterId, Departure, DiscoveryStep, Instant, NodeName, Target};
+use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal, Seed};
+use convoke_core::{ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName, Target};
 use tokio::sync::oneshot;
 
 use crate::absent::Absentees;
 use crate::storage::writer::StateWriter;
+use crate::view::serving::{KeyState, NotServing};
 
 /// Where the outcome of a command goes.
 pub(crate) type Reply<T> = oneshot::Sender<T>;
@@ -27,8 +28,12 @@ pub(crate) enum Command {
     Leave(Departure, Reply<Result<(), LeaveError>>),
     /// Remove a member.
     ForceLeave(NodeName, Reply<Result<Removal, ForceLeaveError>>),
-    /// Replace this node's tags.
-    SetTags(BTreeMap<String, String>, Reply<Result<(), TagsError>>),
+    /// Replace this node's tags, and the reason that its held tags are withdrawn.
+    SetTags(
+        BTreeMap<String, String>,
+        Option<NotServing>,
+        Reply<Result<(), TagsError>>,
+    ),
     /// Turn discovery on or off.
     SetDiscovery(bool, Reply<()>),
     /// Change how long failed and left members are kept.
@@ -53,8 +58,10 @@ pub(crate) enum Command {
     ObserveElections(Duration),
     /// Advertise another gossip address.
     SetAddress(SocketAddr),
-    /// Announce whether this node holds keys of the key-value state.
-    AnnounceKeys(bool),
+    /// Announce whether this node holds keys of the key-value state, or has long lacked them.
+    AnnounceKeys(KeyState),
+    /// List those of these seeds that are neither running nor removed. Each has its node, if known.
+    ListMissing(Vec<(Seed, Option<NodeId>)>, Reply<Vec<Seed>>),
     /// Give up the name to the process that answers at the advertised address.
     ConcedeName,
     /// Discovery found an address.

@@ -43,6 +43,7 @@ use crate::seeds::bootstrap::BootstrapSeeds;
 use crate::seeds::status::SeedTable;
 use crate::storage::checkpoint::Checkpointer;
 use crate::view::publish::Publisher;
+use crate::view::serving::Announcement;
 
 /// Maximum number of inputs handled before the outputs are drained.
 const BATCH_MAX: usize = 256;
@@ -80,6 +81,8 @@ pub(crate) struct Driver {
     replies: Replies,
     beat: Beat,
     queried: removals::RecentQueries,
+    /// What the version in the local profile says.
+    pub(crate) announcement: Announcement,
 }
 
 impl Driver {
@@ -115,6 +118,7 @@ impl Driver {
             deadline: None,
             beat,
             queried: removals::RecentQueries::default(),
+            announcement: Announcement::default(),
         }
     }
 

@@ -154,7 +154,7 @@ pub use services::{
 pub use stats::NodeStats;
 #[doc(hidden)]
 pub use view::lone_publisher::LonePublisher;
-pub use view::{Down, MemberState, MemberView, Partition, View};
+pub use view::{Down, MemberState, MemberView, NotServing, Partition, View};
 pub use warning::Warning;
 pub use why::{Testimony, Witness};
 

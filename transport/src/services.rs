@@ -16,6 +16,7 @@ mod call;
 mod conflicts;
 mod disk;
 mod error;
+mod fetch;
 mod handle;
 mod kv;
 mod lifecycle;

@@ -9,6 +9,7 @@ pub(crate) mod lone_publisher;
 mod members;
 mod owners;
 pub(crate) mod publish;
+pub(crate) mod serving;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -25,6 +26,7 @@ use convoke_core::{
 };
 
 use crate::view::members::Members;
+pub use crate::view::serving::NotServing;
 
 /// An immutable snapshot of the cluster as one node saw it. Get one from
 /// [`Node::view`](crate::Node::view).
@@ -268,6 +270,12 @@ impl MemberView {
     /// Whether the member's release has the [services](crate::services). Release 0.1.0 does not.
     pub fn supports_services(&self) -> bool {
         convoke_core::services::is_supported_by(&self.version)
+    }
+
+    /// Why the member is not serving, if it is running and has said so. Releases before 0.1.5 never do.
+    /// A change emits no event: use [`Node::wait_for`](crate::Node::wait_for) to follow it.
+    pub fn not_serving(&self) -> Option<NotServing> {
+        NotServing::in_version(&self.profile.version).filter(|_| self.state.is_running())
     }
 
     /// The member's tags.

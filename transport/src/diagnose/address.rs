@@ -171,7 +171,7 @@ fn misadvertised(name: &NodeName, known: SocketAddr, actual: SocketAddr) -> Find
             Check::Name,
             format!("the member list has {known}, which is {kind}: the node answers at {actual}"),
             format!(
-                "set node.advertise to {actual} on {name} and restart it; if it already advertises that address, run `convoke cluster join` there"
+                "set node.advertise to {actual} on {name} and restart it; if it already advertises that address, run `convoke cluster join NODE` there"
             ),
         )
     }

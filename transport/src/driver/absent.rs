@@ -1,11 +1,12 @@
 //! Keeps this node's record of reaped members in step with the engine.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use convoke_core::output::MemberEvent;
-use convoke_core::voting::Removal;
-use convoke_core::{ClusterId, Engine, Member, NodeId};
+use convoke_core::voting::{Removal, Seed};
+use convoke_core::{Acquaintance, ClusterId, Engine, Member, NodeId};
 
 use crate::absent::{Absentee, Absentees, RECORDED_MAX};
 use crate::quic::node_state::Shared;
@@ -134,6 +135,27 @@ impl AbsentRecord {
         all.overflow.take_if(|it| !status.secrets.contains(it));
         all
     }
+}
+
+/// Those of these seeds that are neither running nor removed, by name where that is known.
+pub(super) fn missing_seeds(engine: &Engine, seeds: Vec<(Seed, Option<NodeId>)>) -> Vec<Seed> {
+    let (known, tombstones) = (engine.acquaintances(), engine.tombstones());
+    let missing = seeds.into_iter().filter_map(|(seed, id)| {
+        let former = known.iter().find(|it| match id {
+            Some(id) => it.name.id() == id,
+            None => seed == Seed::Address(it.address),
+        });
+        let is_excused = match (former, id) {
+            (Some(Acquaintance { name, .. }), _) => {
+                is_running(engine, name.id()) || engine.removal(name) == Removal::Done
+            }
+            (None, Some(id)) => is_running(engine, id) || tombstones.iter().any(|it| it.0 == id),
+            // A tombstone has no address, so any of them may be this seed's.
+            (None, None) => !tombstones.is_empty(),
+        };
+        (!is_excused).then(|| former.map_or(seed, |it| Seed::Name(it.name.clone())))
+    });
+    Vec::from_iter(BTreeSet::from_iter(missing))
 }
 
 fn is_running(engine: &Engine, id: NodeId) -> bool {

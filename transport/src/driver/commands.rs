@@ -1,11 +1,10 @@
 //! Applies the application's commands to the engine.
 
 use convoke_core::output::ForceLeaveError;
-use convoke_core::services::announced_version;
 use convoke_core::voting::Removal;
 use convoke_core::{Instant, NodeName, SeedFault};
 
-use super::Driver;
+use super::{Driver, absent};
 use crate::command::{Command, Reply};
 use crate::driver::replies::answer;
 use crate::quic::address_of;
@@ -32,7 +31,10 @@ impl Driver {
                 }
                 refused => answer(reply, refused),
             },
-            Command::SetTags(tags, reply) => {
+            Command::SetTags(tags, withdrawal, reply) => {
+                // The second edit supersedes the first before either is sent.
+                self.announcement.withdrawal = withdrawal;
+                self.engine.set_version(now, &self.announcement.version());
                 let set = self.engine.set_tags(now, tags);
                 self.drain();
                 answer(reply, set);
@@ -82,10 +84,16 @@ impl Driver {
                 answer(reply, begun);
             }
             Command::ObserveElections(time) => self.engine.observe_elections(now, time),
-            Command::SetAddress(address) => self.engine.set_address(now, address),
-            Command::AnnounceKeys(holds_keys) => {
-                let version = announced_version(env!("CARGO_PKG_VERSION"), holds_keys);
-                self.engine.set_version(now, &version);
+            Command::SetAddress(address) => {
+                self.engine.set_address(now, address);
+                self.checkpointer.write(&self.engine);
+            }
+            Command::AnnounceKeys(keys) => {
+                self.announcement.keys = keys;
+                self.engine.set_version(now, &self.announcement.version());
+            }
+            Command::ListMissing(seeds, reply) => {
+                answer(reply, absent::missing_seeds(&self.engine, seeds));
             }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {

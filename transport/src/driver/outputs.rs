@@ -175,7 +175,7 @@ impl Driver {
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
-                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {} on it", either("run `convoke cluster join`", "call Node::join"));
+                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {} on it", either("run `convoke cluster join NODE`", "call Node::join"));
             }
             Signal::NameConflict { winner } => {
                 tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node has left its cluster. Stop or rename it");
@@ -196,6 +196,9 @@ impl Driver {
             } => {
                 let reason = format!("({}) refused this node: {refusal}", peer.name);
                 self.on_seed_failed(peer.address, &format!("{} {reason}", peer.address));
+                if matches!(refusal, convoke_core::message::Refusal::ClusterName { .. }) {
+                    self.seeds.mismatched(peer.address);
+                }
                 self.shared.log_limited(peer.address, || reason);
             }
         }

@@ -63,6 +63,7 @@ impl Driver {
             }
             Err(error) => {
                 let cause = error.to_string();
+                let is_mismatch = matches!(error, DialError::Refused(SeedFault::Mismatch, _));
                 if let DialError::Refused(fault, _) = error {
                     self.engine.handle_seed_fault(now, target, fault);
                 }
@@ -77,6 +78,9 @@ impl Driver {
                     tracing::warn!(node = %self.shared.name(), "cannot reach seed: {cause}");
                 }
                 self.on_unreachable(now, target, &cause);
+                if is_mismatch {
+                    self.seeds.mismatched(address_of(target));
+                }
             }
         }
     }

@@ -212,6 +212,13 @@ impl Node {
             })
     }
 
+    /// Those of the [failed seeds](Node::seed_failures) that run, but do not match this node: they have
+    /// other credentials, another cluster name, or not the expected node name.
+    pub fn mismatched_seeds(&self) -> Vec<SocketAddr> {
+        let failed = self.seed_failures().into_iter().map(|(address, _)| address);
+        Vec::from_iter(failed.filter(|it| self.0.started.seeds.is_mismatch(*it)))
+    }
+
     /// Warns if the first strategy comes too late to keep the node from forming its own cluster.
     fn warn_if_founded(&self) {
         let view = self.view();

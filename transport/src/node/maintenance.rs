@@ -60,6 +60,10 @@ impl LocalMaintenance {
             writing,
         })
     }
+
+    pub(super) fn is_on(&self) -> bool {
+        lock(&self.state).is_some()
+    }
 }
 
 impl Node {

@@ -370,7 +370,7 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
 }
 
 fn removal() -> &'static str {
-    either("`convoke cluster force-leave`", "Node::remove_member")
+    either("`convoke cluster force-leave NODE`", "Node::remove_member")
 }
 
 /// Failed and left members, and voters that this node has not met.

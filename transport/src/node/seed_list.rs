@@ -16,8 +16,8 @@ use crate::peer::Peer;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
-use crate::view::View;
 use crate::view::publish::Published;
+use crate::view::{MemberView, View};
 
 /// A strategy like [`Static`](crate::discovery::Static) that accepts every form of [`Target`].
 ///
@@ -90,17 +90,9 @@ impl SeedList {
     /// As for the first quorum, a host name may stand for several nodes, and a node that is listed in
     /// several forms counts once. A host does not count until a pass has looked it up.
     pub fn node_count(&self) -> usize {
-        let seeds: Vec<_> = {
-            let state = lock(&self.state);
-            let seeds = |target: &Target| match target.endpoint() {
-                None => vec![target.bootstrap_seed()],
-                Some(_) => state.resolved.get(target).cloned().unwrap_or_default(),
-            };
-            state.targets.iter().flat_map(seeds).collect()
-        };
         let view = self.published.view.load();
         let (mut nodes, mut addresses) = (BTreeSet::new(), BTreeSet::new());
-        for seed in seeds {
+        for seed in self.counted() {
             match seed {
                 BootstrapSeed::Name(name) => nodes.insert(name.id()),
                 BootstrapSeed::Address(address) => addresses.insert(address),
@@ -114,6 +106,45 @@ impl SeedList {
         }
         addresses.retain(|at| self.seeds.node_at(*at).map(|id| nodes.insert(id)).is_none());
         nodes.len() + addresses.len()
+    }
+
+    /// The seeds that are not running members and were not removed, sorted. One that has been a member
+    /// is listed by its name. Empty once the node has stopped. Cancel safe.
+    pub async fn missing(&self) -> Vec<BootstrapSeed> {
+        let Some(node) = self.node.upgrade() else {
+            return Vec::new();
+        };
+        let view = node.view();
+        let identify = |seed: BootstrapSeed| {
+            let id = match &seed {
+                BootstrapSeed::Name(name) => Some(name.id()),
+                BootstrapSeed::Address(address) => self.seeds.node_at(*address),
+                _ => None,
+            };
+            let member = id.and_then(|id| view.members.by_id(id));
+            let is_here = |it: &MemberView| {
+                it.state.is_running() && seed == BootstrapSeed::Address(it.address)
+            };
+            let runs = member.is_some_and(|it| it.state.is_running())
+                || view.members.unordered().any(is_here);
+            (!runs).then_some((seed, id))
+        };
+        let seeds = Vec::from_iter(self.counted().into_iter().filter_map(identify));
+        if seeds.is_empty() {
+            return Vec::new();
+        }
+        let missing = node.command(|reply| Command::ListMissing(seeds, reply));
+        missing.await.unwrap_or_default()
+    }
+
+    /// What the targets stand for. A host that no pass has looked up is left out.
+    fn counted(&self) -> Vec<BootstrapSeed> {
+        let state = lock(&self.state);
+        let seeds = |target: &Target| match target.endpoint() {
+            None => vec![target.bootstrap_seed()],
+            Some(_) => state.resolved.get(target).cloned().unwrap_or_default(),
+        };
+        state.targets.iter().flat_map(seeds).collect()
     }
 
     /// Keeps the previous result if the lookup has failed, so that a DNS outage changes no count.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use convoke_core::services::announced_version;
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::{StreamExt, stream};
 use tokio::sync::{mpsc, watch};
@@ -44,6 +43,7 @@ use crate::storage::kv_log::{KvLog, Opened};
 use crate::storage::tags::StoredTags;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::{Published, Publisher};
+use crate::view::serving::{Announcement, NotServing};
 use crate::warning::Warning;
 
 /// The timeout for looking up the ports of stored peers. After it, their stored ports are used, so
@@ -103,7 +103,8 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         inner: options.network,
         traffic: traffic.clone(),
     });
-    let ports = Ports::bind(&options).await?;
+    let last_address = remembered.as_ref().and_then(|it| it.address);
+    let ports = Ports::bind(&options, last_address).await?;
     let port_map = options.port_map.clone();
     let announced = port_map.announce(&options.name, ports.advertised.port());
     announced.await.map_err(StartError::PortMap)?;
@@ -130,7 +131,10 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let resumed_discovery = options.discovery && remembered.is_some();
     let state = kv.as_ref().and_then(|kv| kv.state.as_ref());
     let has_keys = state.is_some_and(|state| state.values().next().is_some());
-    let mut engine = engine(&options, &shared, &ports, remembered, stopped, has_keys);
+    let mut announcement = Announcement::default();
+    announcement.keys.holds_keys = has_keys;
+    announcement.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
+    let mut engine = engine(&options, &shared, &ports, remembered, stopped, announcement);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
     let mut checkpointer = Checkpointer::new(&options, stopped);
     if let Some(store) = store {
@@ -175,7 +179,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     let absent_writer = options.data_dir.clone().map(start_writer);
     let record = AbsentRecord::new(shared.clone(), &engine, reaped, absent_writer);
     let campaigns = Campaigns::new(shared.clone(), options.services.drain_timeout);
-    let driver = Driver::new(
+    let mut driver = Driver::new(
         shared.clone(),
         engine,
         publisher,
@@ -184,6 +188,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         campaigns.clone(),
         &options,
     );
+    driver.announcement = announcement;
     let seeds = driver.seeds.clone();
     shared
         .tasks
@@ -349,7 +354,7 @@ fn engine(
     ports: &Ports,
     remembered: Option<StoredState>,
     discovery_stopped: bool,
-    has_keys: bool,
+    announcement: Announcement,
 ) -> Engine {
     let started_ms = shared.clock.started_ms();
     let discovery = options.discovery && !discovery_stopped;
@@ -390,7 +395,7 @@ fn engine(
             .rpc_advertise_port
             .map_or(ports.sockets.bound.rpc.port(), NonZeroU16::get),
         instance: Instance::new(started_ms, u64::from_le_bytes(random())),
-        version: announced_version(env!("CARGO_PKG_VERSION"), has_keys).into(),
+        version: announcement.version().into(),
         tags: options.tags.clone(),
         cluster_name: options.cluster_name.as_str().into(),
         membership,

@@ -2,6 +2,7 @@
 
 mod held;
 mod table;
+mod withdrawal;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -12,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::held::HeldTags;
 use self::table::{Table, Tags, check_keys, check_size};
+use self::withdrawal::Withdrawal;
 use super::{Node, WeakNode, answer_or_end};
 use crate::command::Command;
 use crate::error::TagsError;
@@ -23,6 +25,8 @@ use crate::storage::writer::RETRY_INTERVAL;
 /// The state behind a node's tags.
 pub(crate) struct LocalTags {
     table: Mutex<Table>,
+    /// Locked only while `table` is, so that both are published as one change.
+    withdrawal: Mutex<Withdrawal>,
     /// Locked during a disk write. It is separate from `table`, so that a slow write does not delay the
     /// withdrawal of a held tag.
     stored: tokio::sync::Mutex<StoredTags>,
@@ -38,6 +42,7 @@ impl LocalTags {
     pub(super) fn new(stored: StoredTags) -> Self {
         Self {
             table: Table::new(stored.tags()).into(),
+            withdrawal: Mutex::default(),
             left_out: stored.left_out_warning().into(),
             stored: stored.into(),
             publishing: ().into(),
@@ -152,7 +157,15 @@ impl Node {
 
     /// Withdraws the held tags, or lets them return. The caller publishes the change.
     pub(super) fn suspend_held_tags(&self, is_suspended: bool) {
-        self.tag_table().suspend(is_suspended);
+        self.edit_holders(|table, withdrawal| {
+            table.suspend(is_suspended);
+            withdrawal.is_in_maintenance = is_suspended;
+        });
+    }
+
+    fn edit_holders<T>(&self, edit: impl FnOnce(&mut Table, &mut Withdrawal) -> T) -> T {
+        let mut table = self.tag_table();
+        edit(&mut table, &mut lock(&self.0.started.tags.withdrawal))
     }
 
     fn tag_table(&self) -> MutexGuard<'_, Table> {
@@ -163,8 +176,8 @@ impl Node {
     /// or `None` if the node has stopped.
     pub(super) async fn publish_tags(&self) -> Option<Tags> {
         let _order = self.0.started.tags.publishing.lock().await;
-        let tags = self.tag_table().published();
-        let set = self.command(|reply| Command::SetTags(tags.clone(), reply));
+        let (tags, reason) = self.edit_holders(|table, it| (table.published(), it.reason()));
+        let set = self.command(|reply| Command::SetTags(tags.clone(), reason, reply));
         set.await?.expect("the table's tags fit");
         Some(tags)
     }

@@ -41,6 +41,8 @@ struct Status {
     /// different address.
     node: Option<NodeId>,
     failure: Option<String>,
+    /// Whether that failure is a refusal of credentials or of the cluster name.
+    is_mismatch: bool,
 }
 
 impl SeedTable {
@@ -114,7 +116,19 @@ impl SeedTable {
             && !status.node.is_some_and(is_present)
         {
             (status.failure, status.is_unlisted) = (Some(reason.to_owned()), false);
+            status.is_mismatch = false;
         }
+    }
+
+    /// Marks the failure that was just recorded as a mismatch.
+    pub(crate) fn mismatched(&self, address: SocketAddr) {
+        if let Some(status) = self.lock().get_mut(&key(address)) {
+            status.is_mismatch = true;
+        }
+    }
+
+    pub(crate) fn is_mismatch(&self, address: SocketAddr) -> bool {
+        (self.lock().get(&key(address))).is_some_and(|it| it.is_mismatch)
     }
 
     /// Clears the failure of a seed that became a member.

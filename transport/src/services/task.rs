@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 
 use super::conflicts::{self, Conflicts};
 use super::disk::Disk;
+use super::fetch::Fetch;
 use super::lifecycle::Status;
 use super::links::Links;
 use super::listener::{Feed, Missed};
@@ -28,6 +29,7 @@ use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use crate::command::Command;
 use crate::quic::input::Input as DriverInput;
 use crate::quic::node_state::Shared;
+use crate::view::serving::KeyState;
 use crate::view::{MemberState, View};
 
 /// Inputs that are handled between two yields.
@@ -109,7 +111,7 @@ impl Task {
     /// Runs until the node ends. `self` is boxed, so that the future does not reserve space for it twice.
     pub(super) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
         let (shared, published) = (self.links.shared.clone(), self.links.published.clone());
-        let (mut batch, mut announced) = (Vec::new(), None);
+        let (mut batch, mut announced, mut fetch) = (Vec::new(), None, Fetch::default());
         loop {
             let changed = published.changed.notified();
             let inputs_due = std::mem::take(&mut batch);
@@ -127,13 +129,17 @@ impl Task {
                     tokio::task::yield_now().await;
                 }
             }
-            let holds_keys = self.machine.holds_keys();
-            if announced.replace(holds_keys) != Some(holds_keys) {
-                let announce = Command::AnnounceKeys(holds_keys);
+            fetch.follow(shared.now(), self.machine.lifecycle().phase);
+            let keys = KeyState {
+                holds_keys: self.machine.holds_keys(),
+                is_unready: fetch == Fetch::Overdue,
+            };
+            if announced.replace(keys) != Some(keys) {
+                let announce = Command::AnnounceKeys(keys);
                 shared.submit(DriverInput::Command(announce)).await;
             }
             let timer = async {
-                match wake {
+                match wake.into_iter().chain(fetch.due()).min() {
                     Some(at) => tokio::time::sleep_until(shared.clock.timer(at)).await,
                     None => pending().await,
                 }

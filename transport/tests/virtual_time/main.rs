@@ -21,6 +21,7 @@ mod removing;
 mod replay;
 mod restart;
 mod services;
+mod serving;
 mod stall;
 mod start;
 mod testing;

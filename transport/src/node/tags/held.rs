@@ -79,7 +79,10 @@ impl Node {
 
     /// Withdraws all held tags, and refuses new ones for good.
     pub(in crate::node) async fn withdraw_held_tags(&self) {
-        self.tag_table().drain();
+        self.edit_holders(|table, withdrawal| {
+            table.drain();
+            withdrawal.drain();
+        });
         self.0.started.tags.draining.cancel();
         self.publish_tags_soon();
         let _ = tokio::time::timeout(WITHDRAW_TIMEOUT, self.publish_tags()).await;
@@ -91,10 +94,28 @@ impl HeldTags {
     ///
     /// Every change is gossiped to the whole cluster, so damp a condition that can flap.
     pub fn set_active(&self, is_active: bool) {
+        self.set(is_active, false);
+    }
+
+    /// Withdraws the tags like `set_active(false)`, because their health check fails. Until the next
+    /// [`HeldTags::set_active`], the other members see this node as
+    /// [`NotServing::CheckFailing`](crate::NotServing::CheckFailing). Never waits.
+    pub fn set_failing(&self) {
+        self.set(false, true);
+    }
+
+    fn set(&self, is_active: bool, is_failing: bool) {
         let Some(node) = self.node.upgrade() else {
             return;
         };
-        if node.tag_table().set_active(self.id, is_active) {
+        let has_changed = node.edit_holders(|table, withdrawal| {
+            let is_news = match is_failing {
+                true => withdrawal.failing.insert(self.id),
+                false => withdrawal.failing.remove(&self.id),
+            };
+            table.set_active(self.id, is_active) || is_news
+        });
+        if has_changed {
             node.publish_tags_soon();
         }
     }
@@ -140,7 +161,10 @@ impl HeldTags {
 impl Drop for HeldTags {
     fn drop(&mut self) {
         if let Some(node) = self.node.upgrade() {
-            node.tag_table().remove(self.id);
+            node.edit_holders(|table, withdrawal| {
+                table.remove(self.id);
+                withdrawal.failing.remove(&self.id);
+            });
             node.publish_tags_soon();
         }
     }
