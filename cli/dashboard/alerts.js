@@ -1,10 +1,11 @@
 // Banners: a lost connection, and the conditions that the node reports.
 
 import { commandButton } from "./commands.js";
+import { conditionCards } from "./conditions.js";
 import { byId, html, render } from "./dom.js";
 import { clock, count, icon, memberLink, printable } from "./format.js";
 
-/** @import { Condition, Member, Partition, Status } from "./api.js" */
+/** @import { Member, Partition, Status } from "./api.js" */
 
 /** Number of members named for each side of a partition. */
 const NAMES_MAX = 12;
@@ -14,8 +15,6 @@ const CONNECTIONS = {
   lost: "Disconnected",
   denied: "Locked",
 };
-/** The member state that lends its symbol and color. @type {Record<string, import("./api.js").State>} */
-const SEVERITIES = { critical: "failed", warning: "suspect", info: "left" };
 
 /** @param {import("./live.js").Live} live */
 export function renderConnection({ connection, reason, status, updatedAt }) {
@@ -39,39 +38,15 @@ export function renderConnection({ connection, reason, status, updatedAt }) {
 
 /** @param {Status} status @param {Member[]} members In display order. */
 export function renderAlerts({ conditions, cluster: { partition } }, members) {
-  const banners = conditions?.map((condition) =>
-    conditionBanner(
-      condition,
-      condition.id === "partition" && partition && sides(partition, members),
-    ),
-  );
+  const banners =
+    conditions &&
+    conditionCards(
+      conditions,
+      (id) => id === "partition" && partition && sides(partition, members),
+    );
   // A proxy may send the requests of this page to a member that runs an earlier release.
   const unknown = "The node runs an earlier release, which reports no conditions. Upgrade it.";
   render("alerts", ...(banners ?? [banner("Problems may be missing here", unknown)]));
-}
-
-/** @param {Condition} condition @param {Element | false | null} extra */
-function conditionBanner({ id, severity, title, message, details = [], remedy }, extra) {
-  const state = SEVERITIES[severity] ?? "suspect";
-  return html(
-    "div",
-    { class: "alert", "data-condition": id, "data-severity": severity },
-    html(
-      "h2",
-      { class: state },
-      icon(state),
-      ` ${printable(title)} `,
-      html("span", { class: "muted" }, printable(`${severity} · ${id}`)),
-    ),
-    ...[message, ...details].map((line) => html("p", {}, printable(line))),
-    html("p", {}, html("b", {}, "Remedy: "), ...withCode(printable(remedy))),
-    extra,
-  );
-}
-
-/** Turns the commands between backticks into code. @param {string} text */
-function withCode(text) {
-  return text.split("`").map((part, index) => (index % 2 ? html("code", {}, part) : part));
 }
 
 /** @param {string} title @param {string} text @param {Element} [extra] */

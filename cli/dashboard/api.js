@@ -3,10 +3,13 @@
 /**
  * @typedef {"alive" | "suspect" | "failed" | "left"} State
  *
+ * @typedef {State | "maintenance" | "not-serving"} Mark A symbol, with its color.
+ *
  * @typedef {object} Member
  * @property {string} name
  * @property {string} address
  * @property {State} state
+ * @property {string} [not_serving] Why a running member is not serving. Later releases may add words.
  * @property {number} incarnation
  * @property {string} since
  * @property {number | null} rtt_ms
@@ -32,7 +35,7 @@
  *
  * @typedef {{name: string, holder: string, token: number}} Leader
  *
- * @typedef {{name: string, state: string, since: string, output: string, tags: Record<string, string>}} Check
+ * @typedef {{name: string, state: string, since: string, output: string, tags?: Record<string, string>}} Check
  *
  * @typedef {object} Status
  * @property {Cluster} cluster
@@ -59,7 +62,14 @@
  * @property {string} [name]
  * @property {number} [token]
  *
+ * @typedef {object} Report
+ * @property {Condition[]} conditions
+ * @property {Check[]} checks
+ * @property {{reason: string | null, since: string}} [maintenance]
+ *
  * @typedef {object} Why
+ * @property {Report} [report]
+ * @property {string} [report_error]
  * @property {{name: string, error: string | null}[]} asked
  * @property {{at: string, node: string, finding: string, description: string}[]} findings
  *

@@ -12,7 +12,13 @@ import { renderLatency } from "./latency.js";
 import { Live } from "./live.js";
 import { MemberMap } from "./map.js";
 import { theme, token } from "./storage.js";
-import { renderChecks, renderCounts, renderIdentity, renderLeaders } from "./summary.js";
+import {
+  renderChecks,
+  renderCounts,
+  renderIdentity,
+  renderLeaders,
+  renderNotServing,
+} from "./summary.js";
 import { eventList } from "./timeline.js";
 
 /** Browsers limit how often a page may change its URL. */
@@ -55,7 +61,8 @@ function renderView() {
   const matches = fleet.search(view.search, view.state);
   const total = fleet.members.length;
   render("matches", matches.length < total && `${count(matches.length)} of `, count(total));
-  renderCounts(status.cluster, fleet.counts, view.state);
+  renderCounts(status, fleet, view.state);
+  renderNotServing(fleet.notServing, view.state);
   renderGroupings();
   map.show(group(matches, grouping.value), status.local, view.member);
   detail.show(view.member);

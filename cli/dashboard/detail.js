@@ -1,12 +1,13 @@
-// One member: its attributes, round-trip time, history and failure detector decisions (`why`).
+// One member: its attributes, own report, round-trip time, history and failure detector decisions.
 
 import { explain, get } from "./api.js";
 import { commandButton } from "./commands.js";
 import { demoMemberButton } from "./demo.js";
 import { byId, html, onClick, render } from "./dom.js";
-import { tags } from "./fleet.js";
+import { reasonMark, tags } from "./fleet.js";
 import { clock, empty, icon, printable } from "./format.js";
 import { memberLatency } from "./latency.js";
+import { memberReport } from "./report.js";
 import { token } from "./storage.js";
 import { eventList, timeline } from "./timeline.js";
 
@@ -41,10 +42,19 @@ export class Detail {
     this.#element.hidden = !name;
     byId("events", HTMLElement).hidden = Boolean(name);
     const member = this.#live.fleet.members.find((candidate) => candidate.name === name);
-    const subject = [name, member?.state, member?.incarnation, this.#live.connection].join();
+    const { state, incarnation, not_serving } = member ?? {};
+    // The token decides whether the report has the output of checks.
+    const subject = [
+      name,
+      state,
+      incarnation,
+      not_serving,
+      this.#live.connection,
+      token.get(),
+    ].join();
     if (subject !== this.#requested) {
       this.#requested = subject;
-      this.#why = "Querying its observers…";
+      this.#why = "Querying the member and its observers…";
       if (name) this.#request();
     }
     if (name) this.#draw(member);
@@ -69,11 +79,22 @@ export class Detail {
   #draw(member) {
     const name = this.#name;
     const { demo, events, samples, status } = this.#live;
+    const why = this.#why;
+    const refresh = () => html("button", { class: "link", "data-refresh-why": "" }, "Refresh");
     const isPeer = member && name !== status?.local;
     render(
       "detail",
       html("header", {}, html("h2", {}, name), html("button", { "data-member": "" }, "Close")),
       member ? attributes(member) : empty("Not in the cluster."),
+      member &&
+        html(
+          "div",
+          { id: "report" },
+          html("h3", {}, "Its own report", refresh()),
+          ...(typeof why === "string"
+            ? [html("p", { class: "muted" }, printable(why))]
+            : memberReport(why)),
+        ),
       html(
         "div",
         { class: "actions" },
@@ -84,8 +105,8 @@ export class Detail {
       memberLatency(samples, name),
       html("h3", {}, "History"),
       eventList(events.filter((event) => event.node === name)),
-      html("h3", {}, "Why", html("button", { class: "link", "data-refresh-why": "" }, "Refresh")),
-      ...(typeof this.#why === "string" ? [empty(printable(this.#why))] : decisions(this.#why)),
+      html("h3", {}, "Why", refresh()),
+      ...(typeof why === "string" ? [empty(printable(why))] : decisions(why)),
     );
   }
 }
@@ -95,6 +116,9 @@ function attributes(member) {
   const chips = tags(member).map((tag) => html("code", { class: "tag" }, printable(tag)));
   const rows = Object.entries({
     State: [icon(member.state), html("b", {}, ` ${member.state}`), ` since ${clock(member.since)}`],
+    ...(member.not_serving && {
+      "Not serving": [icon(reasonMark(member)), html("b", {}, ` ${printable(member.not_serving)}`)],
+    }),
     Address: [member.address],
     Version: [printable(member.version) || "unknown"],
     Incarnation: [String(member.incarnation)],

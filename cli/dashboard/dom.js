@@ -55,7 +55,8 @@ function patch(current, wanted) {
     return;
   }
   for (const name of current.getAttributeNames()) {
-    if (!wanted.hasAttribute(name)) current.removeAttribute(name);
+    // The user owns the `open` of a <details>.
+    if (!wanted.hasAttribute(name) && name !== "open") current.removeAttribute(name);
   }
   for (const { name, value } of wanted.attributes) {
     if (current.getAttribute(name) !== value) current.setAttribute(name, value);

@@ -1,10 +1,14 @@
 // Sorts, searches and groups the member list. No DOM access.
 
-/** @import { Member, State } from "./api.js" */
+/** @import { Mark, Member, State } from "./api.js" */
 /** @typedef {{title: string, members: Member[]}} Group */
 
 /** @type {State[]} */
 export const STATES = ["alive", "suspect", "failed", "left"];
+/** @type {Mark[]} */
+export const MARKS = [...STATES, "maintenance", "not-serving"];
+/** The filter that selects members by `not_serving` instead of their state. */
+export const NOT_SERVING = "not-serving";
 
 /** Further groups are merged into one. */
 const GROUPS_MAX = 48;
@@ -21,20 +25,27 @@ export class Fleet {
   constructor(members) {
     this.members = sortNaturally(members, (member) => member.name);
     this.counts = countStates(members);
+    /** Faults first, then planned work. */
+    this.notServing = this.members
+      .filter((member) => member.not_serving)
+      .sort((a, b) => Number(isInMaintenance(a)) - Number(isInMaintenance(b)));
     this.tagKeys = commonTagKeys(members);
     this.#searchTexts = this.members.map((member) =>
-      [member.name, member.address, member.state, member.version, ...tags(member)]
+      [member.name, member.address, describe(member), member.version, ...tags(member)]
         .join(" ")
         .toLowerCase(),
     );
   }
 
-  /** The members that contain every word, in `state` if set. @param {string} query @param {string} state */
+  /**
+   * The members that contain every word.
+   * @param {string} query @param {string} state A state, `NOT_SERVING`, or empty for all.
+   */
   search(query, state) {
     const words = query.toLowerCase().split(/\s+/);
     return this.members.filter(
       (member, index) =>
-        (!state || member.state === state) &&
+        (!state || (state === NOT_SERVING ? member.not_serving : member.state === state)) &&
         words.every((word) => this.#searchTexts[index].includes(word)),
     );
   }
@@ -50,8 +61,28 @@ export function tags(member) {
   return Object.entries(member.tags).map(([key, value]) => `${key}=${value}`);
 }
 
+/** The state, followed by the reason if the member is not serving. @param {Member} member */
+export function describe({ state, not_serving }) {
+  return not_serving ? `${state}, not serving: ${not_serving}` : state;
+}
+
+/** A suspicion is more urgent than a reason for not serving. @param {Member} member @returns {Mark} */
+export function markOf(member) {
+  return member.state === "alive" && member.not_serving ? reasonMark(member) : member.state;
+}
+
+/** @param {Member} member One that is not serving. @returns {Mark} */
+export function reasonMark(member) {
+  return isInMaintenance(member) ? "maintenance" : "not-serving";
+}
+
+/** @param {Member} member */
+function isInMaintenance(member) {
+  return member.not_serving === "maintenance";
+}
+
 /** @param {Member[]} members */
-export function countStates(members) {
+function countStates(members) {
   const counts = { alive: 0, suspect: 0, failed: 0, left: 0 };
   for (const member of members) counts[member.state] += 1;
   return counts;
@@ -74,8 +105,8 @@ export function group(members, grouping) {
 
 /** @param {string} grouping @returns {(member: Member) => string} */
 function groupTitle(grouping) {
-  if (grouping === "state" || grouping === "version")
-    return (member) => member[grouping] || "unknown";
+  if (grouping === "state") return describe;
+  if (grouping === "version") return (member) => member.version || "unknown";
   if (!grouping.startsWith("tag:")) return () => "All members";
   const key = grouping.slice("tag:".length);
   return (member) =>

@@ -34,12 +34,12 @@ export function printable(text) {
   );
 }
 
-/** @param {import("./api.js").State} state */
-export function icon(state) {
+/** @param {import("./api.js").Mark} mark */
+export function icon(mark) {
   return svg(
     "svg",
-    { class: `icon ${state}`, "aria-hidden": "true" },
-    svg("use", { href: `#${state}` }),
+    { class: `icon ${mark}`, "aria-hidden": "true" },
+    svg("use", { href: `#${mark}` }),
   );
 }
 

@@ -1,7 +1,8 @@
 // Keeps a copy of the node's view up to date.
 //
 // Events arrive over SSE and trigger a status request, so the page never has to derive membership
-// from events. A slower poll samples round-trip times and notices a node that has frozen.
+// from events. A slower poll samples round-trip times, notices a node that has frozen, and picks up
+// `not_serving`, which changes without an event.
 
 import { ApiError, events, explain, get, isDenied } from "./api.js";
 import { Fleet } from "./fleet.js";

@@ -1,13 +1,13 @@
 // The member map: labelled tiles for a small cluster, and a grid of symbols for a large one.
 //
-// A grid is one pattern-filled path per state, so its element count does not grow with the cluster.
+// A grid is one pattern-filled path per symbol, so its element count does not grow with the cluster.
 // In both forms the map is a single list box whose cursor moves with the arrow keys.
 
 import { byId, html, render, svg } from "./dom.js";
-import { STATES, countStates } from "./fleet.js";
+import { MARKS, describe, markOf, reasonMark } from "./fleet.js";
 import { count, empty, icon, milliseconds, printable } from "./format.js";
 
-/** @import { Member } from "./api.js" */
+/** @import { Mark, Member } from "./api.js" */
 /** @import { Group } from "./fleet.js" */
 
 /** Above this many members, symbols replace tiles. */
@@ -15,7 +15,7 @@ const TILES_MAX = 128;
 /** Above this many members, symbols are small. */
 const LARGE_CELLS_MAX = 1500;
 const PIXELS = { group: 270, gap: 20, tile: 130, character: 8, largeCell: 16, smallCell: 8 };
-const HINT = "Select a member for its history. Arrow keys move, Enter opens, Esc closes.";
+const HINT = "Select a member for its details. Arrow keys move, Enter opens, Esc closes.";
 
 export class MemberMap {
   #element = byId("map", HTMLElement);
@@ -78,7 +78,7 @@ export class MemberMap {
           : html("div", { class: "tiles" }, ...members.map(this.#tile, this)),
       ),
     );
-    render("patterns", ...STATES.map((state) => pattern(state, this.#cell)));
+    render("patterns", ...MARKS.map((mark) => pattern(mark, this.#cell)));
     render("map", ...groups, groups.length === 0 && empty("No members match."));
     this.#element.setAttribute("aria-activedescendant", this.#cursor && optionId(this.#cursor));
   }
@@ -112,13 +112,18 @@ export class MemberMap {
 
   /** @param {Member} member */
   #tile(member) {
-    const { name, state, rtt_ms } = member;
+    const { name, state, rtt_ms, not_serving } = member;
     const [short, host] = name.split("@");
     const rtt = state === "alive" && rtt_ms !== null && milliseconds(rtt_ms);
     const note = name === this.#local ? "this node" : rtt;
     return html(
       "div",
-      { class: `tile ${state}`, title: name, "data-member": name, ...this.#option(member) },
+      {
+        class: `tile ${markOf(member)}`,
+        title: name,
+        "data-member": name,
+        ...this.#option(member),
+      },
       // A long name wraps, because any part of it may be what tells it from the others.
       html(
         "div",
@@ -128,33 +133,36 @@ export class MemberMap {
         html("span", { class: "muted" }, `@${host}`),
       ),
       html("div", { class: "muted truncated" }, icon(state), ` ${state}`, note && ` · ${note}`),
+      not_serving &&
+        html("div", { class: "reason" }, icon(reasonMark(member)), ` ${printable(not_serving)}`),
     );
   }
 
   /** @param {Member[]} members @param {number} group */
   #cells(members, group) {
     const [size, columns] = [this.#cell, this.#columns];
-    const paths = { alive: "", suspect: "", failed: "", left: "" };
+    const paths = Object.fromEntries(MARKS.map((mark) => [mark, ""]));
+    const symbols = members.map(markOf);
     /** @type {Element[]} */
-    const marks = [];
+    const outlines = [];
     let run = 0;
     members.forEach((member, index) => {
       const [x, y] = [(index % columns) * size, Math.floor(index / columns) * size];
       if (member.name === this.#cursor || member.name === this.#selected) {
-        marks.push(svg("rect", { x, y, width: size, height: size, ...this.#option(member) }));
+        outlines.push(svg("rect", { x, y, width: size, height: size, ...this.#option(member) }));
       }
-      // Adjacent members in the same state share one rectangle.
+      // Adjacent members with the same symbol share one rectangle.
       run += size;
-      if ((index + 1) % columns !== 0 && members[index + 1]?.state === member.state) return;
-      paths[member.state] += `M${x + size} ${y}v${size}h-${run}v-${size}z`;
+      if ((index + 1) % columns !== 0 && symbols[index + 1] === symbols[index]) return;
+      paths[symbols[index]] += `M${x + size} ${y}v${size}h-${run}v-${size}z`;
       run = 0;
     });
     const height = Math.ceil(members.length / columns) * size;
     return svg(
       "svg",
       { class: "cells", role: "none", width: columns * size, height, "data-group": group },
-      ...STATES.map((state) => svg("path", { d: paths[state], fill: `url(#${state}-cells)` })),
-      ...marks,
+      ...MARKS.map((mark) => svg("path", { d: paths[mark], fill: `url(#${mark}-cells)` })),
+      ...outlines,
     );
   }
 
@@ -208,19 +216,22 @@ function tileWidth(members) {
 
 /** @param {string} title @param {Member[]} members */
 function heading(title, members) {
-  const counts = countStates(members);
-  const totals = STATES.filter((state) => counts[state] > 0).map((state) =>
-    html("span", { class: "muted", title: state }, icon(state), ` ${count(counts[state])}`),
-  );
+  const byMark = Map.groupBy(members, markOf);
+  const totals = MARKS.map((mark) => {
+    const total = byMark.get(mark)?.length ?? 0;
+    return (
+      total > 0 && html("span", { class: "muted", title: mark }, icon(mark), ` ${count(total)}`)
+    );
+  });
   const name = html("strong", { class: "truncated", title: printable(title) }, printable(title));
   return html("div", { class: "group-title", "aria-hidden": "true" }, name, ...totals);
 }
 
-/** @param {string} state @param {number} size */
-function pattern(state, size) {
+/** @param {Mark} mark @param {number} size */
+function pattern(mark, size) {
   const box = { width: size, height: size };
-  const shape = svg("use", { href: `#${state}`, class: state, ...box });
-  return svg("pattern", { id: `${state}-cells`, patternUnits: "userSpaceOnUse", ...box }, shape);
+  const shape = svg("use", { href: `#${mark}`, class: mark, ...box });
+  return svg("pattern", { id: `${mark}-cells`, patternUnits: "userSpaceOnUse", ...box }, shape);
 }
 
 /** @param {string} name */
@@ -230,7 +241,7 @@ function optionId(name) {
 
 /** @param {Member} member */
 function label(member) {
-  return `${member.name}, ${member.state}`;
+  return `${member.name}, ${printable(describe(member))}`;
 }
 
 /** Names the member under the pointer or cursor. @param {Member} [member] */

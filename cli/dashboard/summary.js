@@ -1,11 +1,20 @@
-// The header, the member counts, the leaders, the checks and the footer.
+// The header, the member counts, the members that are not serving, the leaders, the checks and the footer.
 
 import { commandButton } from "./commands.js";
 import { html, render } from "./dom.js";
-import { STATES } from "./fleet.js";
+import { NOT_SERVING, STATES, reasonMark } from "./fleet.js";
 import { clock, count, icon, memberLink, printable } from "./format.js";
 
-/** @import { Check, Cluster, Leader, NodeDetails, State, Status } from "./api.js" */
+/** @import { Check, Leader, Mark, Member, NodeDetails, Status } from "./api.js" */
+/** @import { Fleet } from "./fleet.js" */
+
+/** Number of members named as not serving. The filter shows the rest. */
+const NAMES_MAX = 8;
+/** What the quorum card says about these conditions, which outlast the reaping of a member. */
+const SHORTFALLS = new Map([
+  ["members_missing", "Members are missing."],
+  ["no_margin", "No margin."],
+]);
 
 /** @param {Status} status @param {NodeDetails} node */
 export function renderIdentity({ cluster, local, lifecycle }, { version, discovery }) {
@@ -28,39 +37,81 @@ export function renderIdentity({ cluster, local, lifecycle }, { version, discove
   );
 }
 
-/** @param {Cluster} cluster @param {Record<State, number>} counts @param {string} filter The selected state. */
-export function renderCounts({ quorum, voting }, counts, filter) {
-  const cards = STATES.map((state) =>
+/** @param {Status} status @param {Fleet} fleet @param {string} filter The selected card. */
+export function renderCounts(status, { counts, notServing }, filter) {
+  /** @param {string} key @param {string} label @param {Mark} mark @param {number} total */
+  const card = (key, label, mark, total) =>
     html(
       "button",
       {
         class: "card",
-        title: `Show only ${state} members`,
-        "data-state": state,
-        "aria-pressed": String(state === filter),
+        title: `Filter the members: ${label}`,
+        "data-state": key,
+        "aria-pressed": String(key === filter),
       },
-      html("span", { class: "label" }, icon(state), ` ${state} `),
-      html(
-        "strong",
-        { class: counts[state] > 0 && state !== "alive" && state },
-        count(counts[state]),
-      ),
+      html("span", { class: "label" }, icon(mark), ` ${label} `),
+      html("strong", { class: total > 0 && mark !== "alive" && mark }, count(total)),
+    );
+  const worst = notServing.length > 0 ? reasonMark(notServing[0]) : "not-serving";
+  render(
+    "counts",
+    ...STATES.map((state) =>
+      card(state, state[0].toUpperCase() + state.slice(1), state, counts[state]),
     ),
+    card(NOT_SERVING, "Not serving", worst, notServing.length),
+    quorumCard(status),
   );
+}
+
+/** @param {Status} status */
+function quorumCard({ cluster: { quorum, voting }, conditions }) {
   const reachable = voting.voters - voting.unreachable.length;
-  const quorumCard = html(
+  const shortfalls = [...SHORTFALLS]
+    .filter(([id]) => conditions?.some((condition) => condition.id === id))
+    .map(([, text]) => text);
+  const withQuorum = shortfalls.length > 0 ? "suspect" : "alive";
+  const mark = quorum ? withQuorum : "failed";
+  return html(
     "div",
     { id: "quorum", class: "card" },
-    html("span", { class: "label" }, icon(quorum ? "alive" : "failed"), " Quorum "),
-    html("strong", { class: !quorum && "failed" }, quorum ? "Yes " : "No "),
+    html("span", { class: "label" }, icon(mark), " Quorum "),
+    html("strong", { class: mark !== "alive" && mark }, quorum ? "Yes " : "No "),
     voting.voters > 0 &&
       html(
         "span",
         { class: "muted" },
-        `${count(reachable)} of ${count(voting.voters)} voters reachable`,
+        `${count(reachable)} of ${count(voting.voters)} voters reachable `,
       ),
+    shortfalls.length > 0 && html("p", { class: "suspect" }, shortfalls.join(" ")),
   );
-  render("counts", ...cards, quorumCard);
+}
+
+/** The panel is hidden while it is empty. @param {Member[]} members @param {string} filter */
+export function renderNotServing(members, filter) {
+  const entries = members
+    .slice(0, NAMES_MAX)
+    .map((member) =>
+      html(
+        "p",
+        {},
+        icon(reasonMark(member)),
+        " ",
+        memberLink(member.name),
+        ` ${printable(member.not_serving ?? "")}`,
+      ),
+    );
+  const more = members.length - entries.length;
+  const toggle = {
+    class: "link",
+    "data-state": NOT_SERVING,
+    "aria-pressed": String(filter === NOT_SERVING),
+  };
+  render(
+    "not-serving-list",
+    entries.length > 0 && html("h2", {}, "Not serving"),
+    ...entries,
+    more > 0 && html("button", toggle, `and ${count(more)} more`),
+  );
 }
 
 /** The panel is hidden while it is empty. @param {Leader[]} leaders */
@@ -79,17 +130,20 @@ export function renderLeaders(leaders) {
 
 /** The panel is hidden while it is empty. @param {Check[]} checks */
 export function renderChecks(checks) {
-  const entries = checks.map(({ name, state, since, output, tags }) => {
-    const pairs = Object.entries(tags).map(([key, value]) => `${key}=${value}`);
-    return html(
-      "p",
-      {},
-      icon(state === "passing" ? "alive" : "failed"),
-      html("b", {}, ` ${printable(name)} `),
-      `${state} since ${clock(since)} `,
-      pairs.length > 0 && printable(`[${pairs.join(", ")}] `),
-      html("span", { class: "muted" }, printable(output)),
-    );
-  });
+  const entries = checks.map(checkLine);
   render("checks", entries.length > 0 && html("h2", {}, "Checks of this node"), ...entries);
+}
+
+/** @param {Check} check */
+export function checkLine({ name, state, since, output, tags = {} }) {
+  const pairs = Object.entries(tags).map(([key, value]) => `${key}=${value}`);
+  return html(
+    "p",
+    {},
+    icon(state === "passing" ? "alive" : "failed"),
+    html("b", {}, ` ${printable(name)} `),
+    `${printable(state)} since ${clock(since)} `,
+    pairs.length > 0 && printable(`[${pairs.join(", ")}] `),
+    html("span", { class: "muted" }, printable(output)),
+  );
 }

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { createInterface } from "node:readline";
 import axe from "axe-core";
+import { generateMembers } from "../../benches/dashboard/server.mjs";
 import { openPage } from "./chromium.js";
 
 const { browser, page, problems } = await openPage();
@@ -14,6 +15,14 @@ let networkChanged = false;
 page.on("requestfailed", (request) => {
   networkChanged ||= request.failure().errorText.includes("ERR_NETWORK_CHANGED");
 });
+
+/** Changes the node's further status responses. */
+function editStatus(edit) {
+  return page.route("**/v1/status", async (route) => {
+    const status = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...status, ...edit(status) } });
+  });
+}
 
 const actions = {
   // Chromium cancels its requests when a new namespace's IPv6 addresses come up.
@@ -40,12 +49,19 @@ const actions = {
       `html, ${selector}`,
     );
   },
-  async conditions(json) {
-    await page.route("**/v1/status", async (route) => {
-      const status = await (await route.fetch()).json();
-      await route.fulfill({ json: { ...status, conditions: JSON.parse(json) } });
-    });
+  async onScreen(selector, hasText) {
+    const element = page.locator(selector, { hasText }).first();
+    await element.waitFor();
+    const { y, height } = await element.boundingBox();
+    assert(y >= 0 && y + height <= page.viewportSize().height, `it is at y = ${y}`);
   },
+  scrollToTop: () => page.evaluate(() => window.scrollTo(0, 0)),
+  conditions: (json) => editStatus(() => ({ conditions: JSON.parse(json) })),
+  members: (size, json) =>
+    editStatus(({ members }) => {
+      const generated = generateMembers(Number(size) - members.length);
+      return { members: [...members, ...generated.map((it) => ({ ...it, ...JSON.parse(json) }))] };
+    }),
   async audit() {
     await page.evaluate(axe.source);
     const { violations } = await page.evaluate(() =>

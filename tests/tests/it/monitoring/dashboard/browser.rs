@@ -29,8 +29,13 @@ impl Browser {
         let mut driver = script(host, "browser/driver.js");
         driver.stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut browser = Self(driver.spawn().expect("the driver starts"));
-        browser.step(&["open", url]);
+        browser.visit(url);
         browser
+    }
+
+    #[track_caller]
+    pub(super) fn visit(&mut self, url: &str) {
+        self.step(&["open", url]);
     }
 
     #[track_caller]
@@ -87,6 +92,24 @@ impl Browser {
     #[track_caller]
     pub(super) fn sees_all_of(&mut self, selector: &str) {
         self.step(&["unclipped", selector]);
+    }
+
+    /// Waits for an element that contains `text`, which must be visible without scrolling.
+    #[track_caller]
+    pub(super) fn sees_on_screen(&mut self, selector: &str, text: &str) {
+        self.step(&["onScreen", selector, text]);
+    }
+
+    #[track_caller]
+    pub(super) fn scroll_to_top(&mut self) {
+        self.step(&["scrollToTop"]);
+    }
+
+    /// Fills the member list of the node's further responses up to `size`, with generated members that
+    /// have these fields.
+    #[track_caller]
+    pub(super) fn receives_members(&mut self, size: u32, fields: &serde_json::Value) {
+        self.step(&["members", &size.to_string(), &fields.to_string()]);
     }
 
     /// Replaces the conditions in the node's further responses.

@@ -1,6 +1,6 @@
 //! The dashboard shows every condition that its node reports.
 
-use convoke_tests::Network;
+use convoke_tests::{Network, Node};
 use serde_json::{Value, json};
 
 use super::browser::{BANNERS, Browser};
@@ -15,19 +15,61 @@ fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
     page.lacks(BANNERS);
 
     page.receives_conditions(&json!(examples()));
+    page.click("#alerts summary");
     for condition in examples() {
         let (id, severity) = (text(&condition["id"]), text(&condition["severity"]));
-        let banner = format!("#alerts [data-condition={id}]");
-        page.sees(&format!("{banner} h2"), &format!("{severity} · {id}"));
+        let banner = format!("#alerts [data-condition~={id}]");
+        page.sees(&format!("{banner} h2"), &format!("{severity} · "));
+        page.sees(&format!("{banner} h2"), id);
         let details = condition["details"].as_array().into_iter().flatten();
         for part in details.chain([&condition["title"], &condition["message"]]) {
             page.sees(&banner, text(part));
         }
-        page.sees(&banner, &text(&condition["remedy"]).replace('`', ""));
+        let remedy = text(&condition["remedy"]).replace('`', "");
+        page.sees(&format!("{banner} p"), &remedy);
     }
     page.lacks("main s");
     page.audit();
 
     page.receives_conditions(&Value::Null);
     page.sees("#alerts", "Problems may be missing");
+}
+
+#[test]
+fn a_dead_host_has_one_card() {
+    let network = Network::new(3);
+    let (mut page, nodes) = watch_a_host_die(&network, "1h");
+    page.sees(BANNERS, "members_failed, members_missing, no_margin");
+    page.sees(BANNERS, &nodes[2].name);
+    page.lacks(&format!("{BANNERS} >> nth=1"));
+    page.click("#alerts summary");
+    page.sees("#alerts details p", "Fewer members than expected");
+    page.audit();
+}
+
+#[test]
+fn the_summary_warns_of_a_dead_host_after_it_is_reaped() {
+    let network = Network::new(3);
+    let (mut page, _nodes) = watch_a_host_die(&network, "1s");
+    page.sees("#timeline", "was reaped");
+    page.sees(
+        "#quorum:has(.icon.suspect)",
+        "Yes 2 of 2 voters reachable Members are missing. No margin",
+    );
+    page.sees(BANNERS, "warning · members_missing, no_margin");
+    page.lacks(&format!("{BANNERS} >> nth=1"));
+}
+
+/// Opens the page of the first of three nodes, and kills the third.
+fn watch_a_host_die(network: &Network, autoclean: &str) -> (Browser, Vec<Node>) {
+    let mut nodes = Node::start_all((1..=3).map(|n| {
+        let launch = network.launch(n).env("CONVOKE_CLUSTER_EXPECT", "3");
+        launch.env("CONVOKE_CLUSTER_AUTOCLEAN", autoclean)
+    }));
+    Node::form_cluster(&nodes);
+    let url = format!("http://{}/", nodes[0].http_address());
+    let mut page = Browser::open(network.host(1), &url);
+    page.sees("#quorum:has(.icon.alive)", "Yes 3 of 3");
+    nodes[2].kill();
+    (page, nodes)
 }

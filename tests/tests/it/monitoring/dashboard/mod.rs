@@ -5,6 +5,7 @@ mod cluster;
 mod commands;
 mod conditions;
 mod demo;
+mod not_serving;
 
 use std::time::Duration;
 
