@@ -1,5 +1,9 @@
 # Prometheus alert rules for Convoke. They assume one job per cluster, named convoke or convoke-<name>.
-# Cluster-wide conditions raise one alert per job, however many nodes report them.
+# Cluster-wide conditions raise one alert per job, however many nodes report them. Its summary names
+# one of those nodes: a label would restart the alert's wait whenever that node changed.
+#
+# Planned work raises no alert. A node's checks may fail while it is in maintenance, and a node that
+# was in maintenance at its last scrape may be down for 30 minutes.
 #
 # Every condition in convoke_condition fires one alert. Where a rule adds another metric with `or`, that
 # covers embedded nodes and earlier releases, which report no conditions.
@@ -14,7 +18,10 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} node(s) of {{ $labels.job }} have no quorum"
+          summary: >-
+            {{ $value }} node(s) of {{ $labels.job }} have no quorum.
+            {{- range printf "topk(1, convoke_quorum{job=%q} == 0)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokenoquorum
 
       - alert: ConvokePartition
@@ -25,7 +32,10 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} node(s) of {{ $labels.job }} see a network partition"
+          summary: >-
+            {{ $value }} node(s) of {{ $labels.job }} see a network partition.
+            {{- range printf "topk(1, convoke_partition{job=%q} == 1)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokepartition
 
       - alert: ConvokeDowned
@@ -35,7 +45,10 @@ groups:
           )
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} node(s) of {{ $labels.job }} were downed by the split-brain policy"
+          summary: >-
+            {{ $value }} node(s) of {{ $labels.job }} were downed by the split-brain policy.
+            {{- range printf "topk(1, convoke_downed{job=%q} == 1)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokedowned
 
       - alert: ConvokeSeparateClusters
@@ -43,7 +56,10 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "The nodes of {{ $labels.job }} form {{ $value }} clusters"
+          summary: >-
+            The nodes of {{ $labels.job }} form {{ $value }} clusters.
+            {{- range printf "topk(1, convoke_node_info{job=%[1]q} and on (cluster_id) bottomk(1, count by (cluster_id) (convoke_node_info{job=%[1]q})))" $labels.job | query }}
+            {{ .Labels.instance }} is in the smallest.{{ end }}
           runbook: cli/docs/runbook.md#convokeseparateclusters
 
       - alert: ConvokeTwoHistories
@@ -53,7 +69,10 @@ groups:
           )
         labels: {severity: critical}
         annotations:
-          summary: "Two separately formed clusters have met in {{ $labels.job }}"
+          summary: >-
+            Two separately formed clusters have met in {{ $labels.job }}.
+            {{- range printf "topk(1, convoke_hazard{job=%q, kind='two_histories'} == 1)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convoketwohistories
 
       - alert: ConvokeHazard
@@ -68,7 +87,10 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} node(s) of {{ $labels.job }} report {{ $labels.kind }}"
+          summary: >-
+            {{ $value }} node(s) of {{ $labels.job }} report {{ $labels.kind }}.
+            {{- range printf "topk(1, convoke_hazard{job=%q, kind=%q} == 1)" $labels.job $labels.kind | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokehazard
 
       - alert: ConvokeQuorumAtRisk
@@ -77,21 +99,31 @@ groups:
             convoke_quorum == 1
             and convoke_voters_unreachable > 0
             and 2 * (convoke_voters_unreachable + 1) >= convoke_voters
+            unless convoke_voters_unreachable <= on (job) group_left count by (job) (
+              up{job=~"convoke.*"} == 0 and on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
+            )
             or convoke_quorum == 1 and convoke_voters_unwritable > 0 and convoke_quorum_margin == 0
           )
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} loses its majority if one more voter fails"
+          summary: >-
+            {{ $labels.job }} loses its majority if one more voter fails.
+            {{- range printf "topk(1, convoke_quorum{job=%q} == 1 and (convoke_voters_unreachable > 0 or convoke_voters_unwritable > 0))" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokequorumatrisk
 
-      # A join restarts the wait of the next two alerts, so a rolling restart fires neither. Joins no longer
-      # count once the condition has held for 30 minutes without a break, as they may be a crash loop.
+      # A join restarts the wait of the next two alerts, so a rolling restart fires neither. They also wait
+      # while every node that has recently disappeared was in maintenance. Both exceptions end once the
+      # condition has held for 30 minutes without a break: the joins may be a crash loop.
       - alert: ConvokeNoMargin
         expr: |
           count by (job) (convoke_condition{id="no_margin"} == 1)
           unless on (job) (
-            irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+            (
+              irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+              or min by (job) (last_over_time(convoke_maintenance[35m]) unless convoke_maintenance) == 1
+            )
             unless on (job) (
               min_over_time(convoke_condition{id="no_margin"}[30m]) == 1 and convoke_condition offset 30m == 1
             )
@@ -99,14 +131,20 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} is short of members, and one more failure ends its quorum"
+          summary: >-
+            {{ $labels.job }} is short of members, and one more failure ends its quorum.
+            {{- range printf "topk(1, convoke_condition{job=%q, id='no_margin'} == 1)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokenomargin
 
       - alert: ConvokeMembersMissing
         expr: |
           count by (job) (convoke_condition{id="members_missing"} == 1)
           unless on (job) (
-            irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+            (
+              irate(convoke_events_total{kind="member_joined"}[5m]) > 0
+              or min by (job) (last_over_time(convoke_maintenance[35m]) unless convoke_maintenance) == 1
+            )
             unless on (job) (
               min_over_time(convoke_condition{id="members_missing"}[30m]) == 1 and convoke_condition offset 30m == 1
             )
@@ -114,17 +152,42 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.job }} has fewer members than its configuration expects"
+          summary: >-
+            {{ $labels.job }} has fewer members than its configuration expects.
+            {{- range printf "topk(1, convoke_condition{job=%q, id='members_missing'} == 1)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokemembersmissing
 
       - alert: ConvokeMembersFailed
         expr: |
           max by (job) (convoke_condition{id="members_failed"} == 1 or convoke_members{state="failed"} > 0)
+          unless max by (job) (convoke_members{state="failed"}) <= count by (job) (
+            up{job=~"convoke.*"} == 0 and on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
+          )
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} member(s) of {{ $labels.job }} have failed"
+          summary: >-
+            {{ $value }} member(s) of {{ $labels.job }} have failed.
+            {{- range printf "topk(1, convoke_members{job=%q, state='failed'})" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokemembersfailed
+
+      # The other members report this, because the member itself may be no scrape target. If it is one,
+      # and reports that its keys are out of sync, ConvokeKeysOutOfSync fires instead.
+      - alert: ConvokeMemberUnready
+        expr: |
+          group by (job, member) (convoke_member_not_serving{reason="unready"})
+          unless on (job, member) label_replace(
+            convoke_node_info and on (job, instance) convoke_kv_out_of_sync == 1, "member", "$1", "node_name", "(.+)"
+          )
+          or group by (job) (convoke_condition{id="members_unready"} == 1)
+          unless on (job) convoke_member_not_serving{reason="unready"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ or $labels.member "A member" }} of {{ $labels.job }} lacks the keys and stays unready'
+          runbook: cli/docs/runbook.md#convokememberunready
 
       - alert: ConvokeViewsDiverged
         expr: |
@@ -136,16 +199,32 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The nodes of {{ $labels.job }} hold {{ $value }} different member lists"
+          summary: >-
+            The nodes of {{ $labels.job }} hold {{ $value }} different member lists.
+            {{- range printf "topk(1, convoke_view_fingerprint{job=%[1]q}) or bottomk(1, convoke_view_fingerprint{job=%[1]q})" $labels.job | query }}
+            {{ .Labels.instance }} holds one.{{ end }}
           runbook: cli/docs/runbook.md#convokeviewsdiverged
 
       - alert: ConvokeTargetDown
-        expr: up{job=~"convoke.*"} == 0
+        expr: |
+          up{job=~"convoke.*"} == 0 unless on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
           runbook: cli/docs/runbook.md#convoketargetdown
+
+      # Maintenance is no exception here: nothing serves, and no other alert can see the cluster.
+      - alert: ConvokeAllTargetsDown
+        expr: max by (job) (up{job=~"convoke.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Prometheus cannot scrape any node of {{ $labels.job }}.
+            {{- range printf "topk(1, up{job=%q})" $labels.job | query }}
+            Start with {{ .Labels.instance }}.{{ end }}
+          runbook: cli/docs/runbook.md#convokealltargetsdown
 
       - alert: ConvokeNoTargets
         expr: absent(up{job=~"convoke.*"})
@@ -232,7 +311,10 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Discovery fails on {{ $value }} node(s) of {{ $labels.job }}"
+          summary: >-
+            Discovery fails on {{ $value }} node(s) of {{ $labels.job }}.
+            {{- range printf "topk(1, convoke_discovery_failing{job=%q} == 1)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokediscoveryfailing
 
       - alert: ConvokeStorageFailing
@@ -301,11 +383,17 @@ groups:
           summary: "{{ $labels.instance }} cannot load its changed credential files"
           runbook: cli/docs/runbook.md#convokecredentialsnotreloading
 
-      # Also fires for a check that flaps, and so passes now and then.
+      # Also fires for a check that flaps, and so passes now and then. Falls during maintenance do not
+      # count afterwards.
       - alert: ConvokeCheckFailing
         expr: |
-          convoke_check_passing == 0 or increase(convoke_check_falls_total[5m]) > 2
-          or on (job, instance) convoke_condition{id="check_failing"} == 1
+          (
+            convoke_check_passing == 0
+            or increase(convoke_check_falls_total[5m]) > 2
+              unless on (job, instance) max_over_time(convoke_maintenance[5m]) == 1
+            or on (job, instance) convoke_condition{id="check_failing"} == 1
+          )
+          unless on (job, instance) convoke_maintenance == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -319,12 +407,15 @@ groups:
             convoke_condition{severity!="info"} == 1
             unless convoke_condition{id=~"no_quorum|partition|downed|two_histories|discovery_failing|engine_stalled|timers_late"}
             unless convoke_condition{id=~"storage_failing|keys_out_of_sync|certificate_expiring|certificate_invalid|crl_ineffective|crl_outdated"}
-            unless convoke_condition{id=~"credentials_not_reloading|members_failed|check_failing|no_margin|members_missing"}
+            unless convoke_condition{id=~"credentials_not_reloading|members_failed|members_unready|check_failing|no_margin|members_missing"}
             unless convoke_condition{id=~"foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"}
           )
         for: 15m
         annotations:
-          summary: "{{ $value }} node(s) of {{ $labels.job }} report {{ $labels.id }}"
+          summary: >-
+            {{ $value }} node(s) of {{ $labels.job }} report {{ $labels.id }}.
+            {{- range printf "topk(1, convoke_condition{job=%q, id=%q} == 1)" $labels.job $labels.id | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokecondition
 
       - alert: ConvokeNotice
