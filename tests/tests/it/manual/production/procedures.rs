@@ -1,0 +1,265 @@
+//! Follows "Routine procedures" on the production page's three hosts, and after growing to five.
+//!
+//! The [`Workload`] runs throughout. The procedures are divided among tests that run side by side.
+
+use convoke_tests::{eventually, require};
+use serde_json::Value;
+
+use super::machine::Machine;
+use super::page::{Block, Page};
+use super::site::{MONITOR, Site, address};
+use super::workload::Workload;
+use crate::manual::read;
+
+const ADD: &str = "Add a host";
+const REMOVE: &str = "Remove a host";
+const BRING_BACK: &str = "Bring a removed host back";
+const CONFIGURE: &str = "Change the configuration";
+const ROTATE_TOKEN: &str = "Rotate a token";
+const ROTATE_SECRET: &str = "Rotate the secret";
+const REBOOT: &str = "Reboot hosts in turn";
+const UPGRADE: &str = "Upgrade the package";
+const RECOVER: &str = "Recover from the loss of two hosts";
+
+/// The service stops at once, so that only a procedure's own steps protect its requests.
+const NO_DELAY: &str = "0s";
+/// The default, on which a restart of the service's unit relies.
+const DEFAULT_DELAY: &str = "5s";
+
+#[test]
+fn the_page_has_no_other_procedure() {
+    let page = Page::open("procedures.md");
+    let tested = [
+        ADD,
+        REMOVE,
+        BRING_BACK,
+        CONFIGURE,
+        ROTATE_TOKEN,
+        ROTATE_SECRET,
+        REBOOT,
+        UPGRADE,
+        RECOVER,
+    ];
+    assert_eq!(Vec::from_iter(page.headings()), tested);
+    let blocks = tested.map(|section| page.blocks(section)).concat();
+    assert_eq!(page.all_blocks()[1..], blocks);
+}
+
+#[test]
+fn three_hosts_rotate_their_tokens_and_upgrade() {
+    rotate_tokens_and_upgrade(3);
+}
+
+#[test]
+fn five_hosts_rotate_their_tokens_and_upgrade() {
+    rotate_tokens_and_upgrade(5);
+}
+
+#[test]
+fn three_hosts_change_their_configuration_and_reboot() {
+    configure_and_reboot(3);
+}
+
+#[test]
+fn five_hosts_change_their_configuration_and_reboot() {
+    configure_and_reboot(5);
+}
+
+#[test]
+fn three_hosts_shrink_rotate_the_secret_and_recover() {
+    Cluster::of(3, NO_DELAY).change_members();
+}
+
+#[test]
+fn five_hosts_shrink_rotate_the_secret_and_recover() {
+    Cluster::of(5, NO_DELAY).change_members();
+}
+
+fn rotate_tokens_and_upgrade(size: u8) {
+    let mut cluster = Cluster::of(size, DEFAULT_DELAY);
+    cluster.rotate_tokens();
+    cluster.restart_by(UPGRADE);
+}
+
+fn configure_and_reboot(size: u8) {
+    let mut cluster = Cluster::of(size, NO_DELAY);
+    cluster.configure();
+    cluster.restart_by(REBOOT);
+}
+
+struct Cluster {
+    site: Site,
+    workload: Workload,
+}
+
+impl Cluster {
+    fn of(size: u8, stop_delay: &'static str) -> Self {
+        require("dig");
+        let mut site = Site::new();
+        for section in ["Install", "Secret", "Seeds", "Firewall"] {
+            site.follow(section);
+        }
+        // The client is on another host, so that it outlasts every member.
+        for machine in site.member_hosts() {
+            edit(machine, r#"s/^listen = "127.0.0.1"/listen = "0.0.0.0"/"#);
+        }
+        site.follow("Start");
+        let workload = Workload::start(&site, stop_delay);
+        let mut cluster = Self { site, workload };
+        for n in 4..=size {
+            cluster.add(n);
+        }
+        cluster
+    }
+
+    /// Runs a procedure that must restart every agent.
+    fn restart_by(&mut self, section: &str) {
+        let before = self.agents();
+        self.perform(section);
+        assert!(self.agents().iter().all(|id| !before.contains(id)));
+    }
+
+    fn change_members(&mut self) {
+        // A seed leaves, and misses a rotation.
+        self.site.members.retain(|&n| n != 2);
+        self.site.perform(&self.blocks(REMOVE), &[], &[2]);
+        self.check(REMOVE);
+        let old = self.file(2, "secret");
+        self.perform(ROTATE_SECRET);
+        self.site.perform(&self.blocks(BRING_BACK), &[2], &[]);
+        self.site.members.push(2);
+        self.check(BRING_BACK);
+        for &n in &self.site.members {
+            assert!(!self.file(n, "secret").contains(old.trim()), "host{n}");
+        }
+
+        let lost = [1, 3];
+        self.site.lose(&lost);
+        self.site.perform(&self.blocks(RECOVER), &[], &lost);
+        self.expect_healthy(RECOVER);
+        self.workload.check_after_loss(&self.site, &lost, RECOVER);
+        // The new host has the address of one that was removed.
+        self.add(1);
+    }
+
+    fn add(&mut self, n: u8) {
+        self.site.install(n);
+        self.site.perform(&self.blocks(ADD), &[n], &[]);
+        self.workload.start_services(&self.site, n);
+        self.site.members.push(n);
+        self.check(ADD);
+    }
+
+    fn configure(&mut self) {
+        let [reload, restart] = self.blocks(CONFIGURE).try_into().expect("two blocks");
+        let first = self.site.host(1);
+        edit(first, r#"/^\[node\]/a tagz = ["rack=a"]"#);
+        let refused = first.shell("systemctl reload convoke");
+        refused.expect_code(1).expect_complaint(&["tagz"]);
+        eventually("the refusal is a condition", || {
+            let shown = conditions(first)?;
+            let is_shown = shown.iter().any(|it| it["id"] == "reload_refused");
+            is_shown.then_some(()).ok_or(format!("{shown:?}"))
+        });
+        for machine in self.site.member_hosts() {
+            edit(machine, "/^tagz/d");
+            edit(machine, r#"/^\[node\]/a tags = ["rack=a"]"#);
+        }
+        self.site.perform(&[reload], &[], &[]);
+        self.check("a reload");
+        for machine in self.site.member_hosts() {
+            machine.expect("convoke health --serving --tag rack=a --wait 2m");
+            edit(machine, r#"/^\[dns\]/a ttl = "3s""#);
+        }
+        self.site.perform(&[restart], &[], &[]);
+        self.check("a restart");
+        for machine in self.site.member_hosts() {
+            let query = "dig @127.0.0.1 -p 8600 +noall +answer web.role.tag.convoke";
+            assert_eq!(machine.expect(query).split_whitespace().nth(1), Some("3"));
+        }
+    }
+
+    fn rotate_tokens(&mut self) {
+        require("curl");
+        let service_token = |n| format!("convoke@{}/http.service-token", address(n));
+        let old = |&n: &u8| {
+            [
+                self.file(n, "convoke-read.token"),
+                self.file(n, &service_token(n)),
+            ]
+        };
+        let old = Vec::from_iter(self.site.members.iter().map(old));
+        self.site.host(MONITOR).expect("mkdir /etc/prometheus");
+        self.perform(ROTATE_TOKEN);
+        let monitor = self.site.host(MONITOR);
+        let new = read(&monitor.path("etc/prometheus/convoke-read.token"));
+        for (&n, old) in self.site.members.iter().zip(old) {
+            let status = |token: &str| {
+                let url = format!("http://{}:18083/v1/node", address(n));
+                monitor.expect(&format!(
+                    "curl -so /dev/null -w '%{{http_code}}' -H 'Authorization: Bearer {}' {url}",
+                    token.trim()
+                ))
+            };
+            assert_eq!(status(&new), "200", "host{n}");
+            assert_eq!(old.map(|it| status(&it)), ["401"; 2], "host{n}");
+        }
+    }
+
+    fn blocks(&self, section: &str) -> Vec<Block> {
+        self.site.procedures.blocks(section)
+    }
+
+    /// Runs a procedure that changes no member.
+    fn perform(&mut self, section: &str) {
+        self.site.perform(&self.blocks(section), &[], &[]);
+        self.check(section);
+    }
+
+    #[expect(clippy::print_stderr, reason = "explains a failed test")]
+    fn check(&mut self, step: &str) {
+        self.expect_healthy(step);
+        self.workload.check(&self.site, step);
+        eprintln!("done: {step}");
+    }
+
+    /// Every member is ready and has no condition, and no agent has exited by itself.
+    fn expect_healthy(&self, step: &str) {
+        let size = self.site.members.len();
+        for machine in self.site.member_hosts() {
+            machine.expect(&format!(
+                "convoke health --wait 2m && convoke cluster status --wait-size {size} --timeout 1m"
+            ));
+            eventually(&format!("{step}: a member has no condition"), || {
+                let shown = conditions(machine)?;
+                shown.is_empty().then_some(()).ok_or(format!("{shown:?}"))
+            });
+            assert!(!machine.path("run/convoke.exits").exists(), "{step}");
+        }
+    }
+
+    /// A file in a host's `/var/lib/convoke`.
+    fn file(&self, n: u8, name: &str) -> String {
+        read(&self.site.host(n).path("var/lib/convoke").join(name))
+    }
+
+    /// The process ids of the members' agents.
+    fn agents(&self) -> Vec<String> {
+        let id = |machine: &Machine| read(&machine.path("run/convoke.main"));
+        self.site.member_hosts().map(id).collect()
+    }
+}
+
+fn edit(machine: &Machine, script: &str) {
+    machine.expect(&format!("sed -i '{script}' /etc/convoke/convoke.toml"));
+}
+
+/// The node's conditions, apart from those of a busy machine.
+fn conditions(machine: &Machine) -> Result<Vec<Value>, String> {
+    let run = machine.shell("convoke cluster status --json");
+    let mut status: Value = run.stdout.parse().map_err(|_| run.stderr)?;
+    let mut shown: Vec<Value> =
+        serde_json::from_value(status["conditions"].take()).expect("a list of conditions");
+    shown.retain(|it| it["id"] != "timers_late" && it["id"] != "overloaded");
+    Ok(shown)
+}

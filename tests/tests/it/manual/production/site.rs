@@ -1,0 +1,177 @@
+//! The machines of the production page, and the steps that its reader takes on them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use convoke_tests::{Network, artifact, eventually, run};
+
+use super::machine::Machine;
+use super::page::{Block, Page};
+use crate::manual::repository;
+
+/// Host `n` has the address 10.0.0.`n`, as on the page.
+pub(super) const MONITOR: u8 = 9;
+/// The monitor's place in the network, after those of up to five members.
+pub(super) const MONITOR_PLACE: u8 = 6;
+
+/// Packs the files that the page uses, in the layout that `deploy::package` checks. It does not
+/// compress them, which would take longer than the rest of the test.
+const PACK: &str = r#"install -Ds "$0" top/bin/convoke
+install -Dm644 -t top/lib/systemd/system "$1/convoke.service"
+install -Dm644 -t top/share/convoke "$1"/monitoring/*
+tar -cf convoke-0.tar.gz --remove-files top
+sha256sum convoke-0.tar.gz >convoke-0.sha256
+install -d -m 755 shared"#;
+
+pub(super) struct Site {
+    pub(super) production: Page,
+    pub(super) procedures: Page,
+    /// The blocks of the production page that have run.
+    pub(super) done: BTreeSet<Block>,
+    /// The hosts in the cluster. The first is the procedures' `PEER`.
+    pub(super) members: Vec<u8>,
+    machines: BTreeMap<u8, Machine>,
+    network: Network,
+    folder: tempfile::TempDir,
+}
+
+impl Site {
+    /// Three hosts and the monitor, with nothing but the release files.
+    pub(super) fn new() -> Self {
+        let mut site = Self {
+            production: Page::open("production.md"),
+            procedures: Page::open("procedures.md"),
+            done: BTreeSet::new(),
+            members: vec![1, 2, 3],
+            machines: BTreeMap::new(),
+            network: Network::new(MONITOR_PLACE),
+            folder: tempfile::tempdir().expect("the temporary folder is writable"),
+        };
+        pack_release(site.folder.path());
+        for n in [1, 2, 3, MONITOR] {
+            site.provide(n);
+        }
+        site
+    }
+
+    /// Gives host `n` a new machine, with the release files.
+    pub(super) fn provide(&mut self, n: u8) {
+        self.machines.remove(&n);
+        let (folder, host) = (self.folder.path(), self.network.host(n.min(MONITOR_PLACE)));
+        let machine = Machine::new(host, address(n), folder);
+        for file in ["convoke-0.tar.gz", "convoke-0.sha256"] {
+            fs::hard_link(folder.join(file), machine.path("root").join(file)).expect(file);
+        }
+        self.machines.insert(n, machine);
+    }
+
+    pub(super) fn host(&self, n: u8) -> &Machine {
+        &self.machines[&n]
+    }
+
+    pub(super) fn member_hosts(&self) -> impl Iterator<Item = &Machine> {
+        self.members.iter().map(|&n| self.host(n))
+    }
+
+    /// Where the test finds a file of `/var/lib/shared`, which is the same on all machines.
+    pub(super) fn shared(&self, file: &str) -> PathBuf {
+        self.folder.path().join("shared").join(file)
+    }
+
+    /// Runs a block of the production page on each of its hosts in turn, and returns the output.
+    pub(super) fn run(&mut self, block: &Block) -> String {
+        self.done.insert(block.clone());
+        let number = |name: &str| match name.strip_prefix("host") {
+            Some(n) => n.parse().expect(name),
+            None if name == "monitor" => MONITOR,
+            None => panic!("unknown host {name:?}"),
+        };
+        let hosts = block.hosts().split(", ").map(number);
+        hosts.map(|n| self.host(n).expect(&block.script)).collect()
+    }
+
+    /// Runs a section of the production page.
+    pub(super) fn follow(&mut self, section: &str) -> String {
+        let blocks = self.production.blocks(section);
+        blocks.iter().map(|block| self.run(block)).collect()
+    }
+
+    /// Gives host `n` a new machine, and installs the release on it.
+    pub(super) fn install(&mut self, n: u8) {
+        self.provide(n);
+        for block in self.production.blocks("Install") {
+            self.host(n).expect(&block.script);
+        }
+    }
+
+    /// Cuts the power of these members, and waits until the first of the others has noticed.
+    pub(super) fn lose(&mut self, hosts: &[u8]) {
+        self.members.retain(|n| !hosts.contains(n));
+        for &n in hosts {
+            self.host(n).unplug();
+        }
+        self.machines.retain(|n, _| !hosts.contains(n));
+        eventually("the lost hosts are listed as failed", || {
+            let listed = (self.host(self.members[0])).expect("convoke members --state failed");
+            let is_listed = |&n: &u8| listed.contains(&format!("convoke@{}", address(n)));
+            hosts.iter().all(is_listed).then_some(()).ok_or(listed)
+        });
+    }
+
+    /// Runs blocks of the procedures page, which concern the hosts that are `arriving` or `gone`.
+    /// Neither are in `members`.
+    pub(super) fn perform(&self, blocks: &[Block], arriving: &[u8], gone: &[u8]) {
+        let list = |hosts: &[u8]| Vec::from_iter(hosts.iter().map(|&n| address(n))).join(" ");
+        let function = self.procedures.all_blocks().remove(0);
+        assert_eq!(function.hosts(), "any host, in each new shell");
+        let prelude = format!(
+            "PEER={} MEMBERS='{}' GONE='{}'\n{}",
+            address(self.members[0]),
+            list(&[&self.members[..], arriving].concat()),
+            list(gone),
+            function.script
+        );
+        let run = |n, block: &Block| self.host(n).expect(&format!("{prelude}{}", block.script));
+        let mut blocks = blocks.iter().peekable();
+        while let Some(block) = blocks.next() {
+            let after_boot =
+                blocks.next_if(|it| it.hosts() == "the same host, after it has booted");
+            let hosts = match block.hosts() {
+                "every member" | "every member, in turn" => &self.members,
+                "every member but PEER" => &self.members[1..],
+                "PEER" => &self.members[..1],
+                "the new host" | "the host that returns" => arriving,
+                "the host that leaves" => gone,
+                "monitor" => &[MONITOR],
+                other => panic!("unknown hosts {other:?}"),
+            };
+            assert_ne!(hosts, [0; 0], "{block:?}");
+            for &n in hosts {
+                run(n, block);
+                if let Some(block) = after_boot {
+                    self.host(n).boot();
+                    run(n, block);
+                }
+                if block.hosts().ends_with("in turn") {
+                    let tags = self.host(n).expect("convoke tags list");
+                    assert!(tags.contains("role=web"), "host{n} is not back: {block:?}");
+                }
+            }
+        }
+    }
+}
+
+pub(super) fn address(n: u8) -> String {
+    format!("10.0.0.{n}")
+}
+
+fn pack_release(folder: &Path) {
+    let mut pack = Command::new("sh");
+    pack.args(["-ec", PACK]).arg(artifact("convoke"));
+    run(pack
+        .arg(repository().join("cli/deploy"))
+        .current_dir(folder))
+    .expect_code(0);
+}
