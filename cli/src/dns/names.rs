@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use convoke::Profile;
 use convoke::elections::ElectionName;
+use convoke::ports::{declared, has_tag};
 use convoke_core::NodeName;
 use hickory_proto::rr::Name;
 
@@ -77,16 +78,17 @@ pub(super) enum Data {
 pub(super) fn records(member: &Profile, domain: &Name) -> Vec<(Key, Data)> {
     let ip = member.address.ip().to_canonical();
     let branch = |label: &str| Key::default().child(label);
-    let tags = member
-        .tags
-        .iter()
-        .filter_map(|(key, value)| Some(branch("tag").child(label(key)?).child(label(value)?)));
+    let tags = member.tags.iter().filter_map(|(key, value)| {
+        Some((key, branch("tag").child(label(key)?).child(label(value)?)))
+    });
     let tags: Vec<_> = tags.collect();
     let own = key(&host(&member.name, domain), domain).into_iter();
-    let addressed = own.chain([branch("members")]).chain(tags.iter().cloned());
+    let tagged = tags.iter().map(|(_, name)| name.clone());
+    let addressed = own.chain([branch("members")]).chain(tagged);
     let mut records: Vec<_> = addressed.map(|key| (key, Data::Address(ip))).collect();
-    for (service, port) in member.tags.iter().filter_map(service) {
-        let parents = [Key::default()].into_iter().chain(tags.iter().cloned());
+    for (service, instance @ (_, port)) in member.tags.iter().filter_map(service) {
+        let own = (tags.iter()).filter(|(key, _)| has_tag(&member.tags, instance, key));
+        let parents = own.map(|(_, name)| name.clone()).chain([Key::default()]);
         records.extend(parents.map(|parent| {
             let data = Data::Service(port, member.name.clone(), ip);
             (parent.child("_tcp").child(&service), data)
@@ -118,10 +120,11 @@ fn under_node(labels: impl IntoIterator<Item = String>, domain: &Name) -> Option
     name.append_domain(domain).ok()
 }
 
-/// The service label and the port that a tag declares: `http_port=80` gives `_http` and 80.
-pub(super) fn service((key, value): (&String, &String)) -> Option<(String, u16)> {
-    let (name, port) = convoke::ports::declared(key, value)?;
-    Some((label(&format!("_{name}"))?.to_ascii_lowercase(), port))
+/// The service label and the instance that a tag declares: `http_port=80` gives `_http`, and `http`
+/// with 80.
+pub(super) fn service<'a>((key, value): (&'a String, &String)) -> Option<(String, (&'a str, u16))> {
+    let instance @ (name, _) = declared(key, value)?;
+    Some((label(&format!("_{name}"))?.to_ascii_lowercase(), instance))
 }
 
 /// Turns text into a label, replacing ASCII punctuation by `-`. Non-ASCII text has no label,

@@ -4,6 +4,7 @@
 //! filter over the members.
 
 use convoke::Profile;
+use convoke::ports::has_tag;
 
 use super::names::{self, Data, Key, has_label, is_label_of};
 
@@ -56,19 +57,19 @@ impl<'a> Selection<'a> {
     /// The member's records for this name. `None` if the member matches neither this name nor any
     /// name below it.
     pub(super) fn records(&self, member: &Profile) -> Option<Vec<Data>> {
-        let has_tag = |&(key, value): &(&[u8], &[u8])| {
-            (member.tags.iter()).any(|tag| is_label_of(key, tag.0) && is_label_of(value, tag.1))
-        };
-        if !self.tags.iter().all(has_tag) {
+        if !self.is_met(member, |_| true) {
             return None;
         }
         let ip = member.address.ip().to_canonical();
-        let mut services = member.tags.iter().filter_map(names::service);
+        let services = member.tags.iter().filter_map(names::service);
+        let mut services =
+            services.filter(|it| self.is_met(member, |key| has_tag(&member.tags, it.1, key)));
         match self.wanted {
             Wanted::Addresses => Some(vec![Data::Address(ip)]),
             Wanted::Service(wanted) => {
                 let ports = services.filter(|(service, _)| service.as_bytes() == wanted);
-                let records = ports.map(|(_, port)| Data::Service(port, member.name.clone(), ip));
+                let records =
+                    ports.map(|(_, (_, port))| Data::Service(port, member.name.clone(), ip));
                 Some(Vec::from_iter(records)).filter(|records| !records.is_empty())
             }
             Wanted::Parent(b"_tcp") => services.next().map(|_| Vec::new()),
@@ -76,5 +77,13 @@ impl<'a> Selection<'a> {
                 .any(|tag| is_label_of(key, tag.0) && has_label(tag.1))
                 .then(Vec::new),
         }
+    }
+
+    /// Whether the member has all required tags, among those whose key `counts`.
+    fn is_met(&self, member: &Profile, counts: impl Fn(&str) -> bool) -> bool {
+        self.tags.iter().all(|(key, value)| {
+            let mut tags = member.tags.iter();
+            tags.any(|it| is_label_of(key, it.0) && is_label_of(value, it.1) && counts(it.0))
+        })
     }
 }

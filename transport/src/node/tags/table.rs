@@ -2,15 +2,15 @@
 //!
 //! Three invariants hold. The plain tags and the tags of all holders, active or not, together fit the size
 //! limit. No key is both plain and held. Holders that share a key agree on its value, unless the values
-//! are [ports](crate::ports), each of which then reserves a key of its own. So activating or dropping a
-//! holder cannot fail.
+//! are [ports](crate::ports), each of which then reserves a key of its own, and its scopes. So activating or
+//! dropping a holder cannot fail.
 
 use std::collections::BTreeMap;
 
 use convoke_core::member::TAGS_BYTES_MAX;
 use convoke_core::services::Rejected;
 
-use crate::ports::instance_key;
+use crate::ports::{instance_key, scopes};
 use crate::services::ServiceError;
 use crate::storage::tags::{Changes, apply};
 
@@ -39,6 +39,7 @@ pub(super) struct Table {
 struct Batch {
     plain: Tags,
     held: Tags,
+    scopes: Tags,
     /// Number of overlapping batches.
     count: usize,
 }
@@ -60,7 +61,13 @@ impl Table {
     /// The tags to gossip.
     pub(super) fn published(&self) -> Tags {
         let plain = self.batch.as_ref().map_or(&self.plain, |it| &it.plain);
-        plain.clone().into_iter().chain(self.held()).collect()
+        let scopes = match &self.batch {
+            _ if self.is_draining || self.is_suspended => Tags::new(),
+            Some(batch) => batch.scopes.clone(),
+            None => self.active_scopes(),
+        };
+        let tags = plain.clone().into_iter().chain(self.held());
+        tags.chain(scopes).collect()
     }
 
     /// The tags of the active holders.
@@ -73,8 +80,13 @@ impl Table {
     }
 
     pub(super) fn begin_batch(&mut self) {
-        let (plain, held, count) = (self.plain.clone(), self.active(), 0);
-        self.batch.get_or_insert(Batch { plain, held, count }).count += 1;
+        let batch = Batch {
+            plain: self.plain.clone(),
+            held: self.active(),
+            scopes: self.active_scopes(),
+            count: 0,
+        };
+        self.batch.get_or_insert(batch).count += 1;
     }
 
     pub(super) fn end_batch(&mut self) {
@@ -153,6 +165,14 @@ impl Table {
         tags
     }
 
+    fn active_scopes(&self) -> Tags {
+        scopes(self.holders.values().map(|it| (&it.tags, it.is_active)))
+    }
+
+    fn reserved_scopes(&self) -> Tags {
+        scopes(self.holders.values().map(|it| (&it.tags, true)))
+    }
+
     /// The tags of all holders, each with the key that it has at most: that of a further instance if
     /// the holders have several ports under its key.
     fn reserved(&self) -> impl Iterator<Item = (&String, String, &String)> {
@@ -168,6 +188,7 @@ impl Table {
 
     fn is_held(&self, key: &str) -> bool {
         self.reserved().any(|it| it.0 == key || it.1 == key)
+            || (key.ends_with(']') && self.reserved_scopes().contains_key(key))
     }
 
     fn edit(&mut self, edit: impl FnOnce(&mut Self)) -> Result<(), ServiceError> {
@@ -181,7 +202,10 @@ impl Table {
 
     fn check_with(&self, mut plain: Tags) -> Result<(), ServiceError> {
         let mut held = Tags::new();
-        for (key, own, value) in self.reserved() {
+        let scopes = self.reserved_scopes();
+        let scopes = scopes.iter().map(|(key, ports)| (key, key.clone(), ports));
+        let reserved = Vec::from_iter(self.reserved());
+        for (key, own, value) in reserved.into_iter().chain(scopes) {
             if let Some(set) = [key, &own].into_iter().find(|it| plain.contains_key(*it)) {
                 return Err(ServiceError::TagSet(set.clone()));
             }
@@ -244,6 +268,70 @@ mod tests {
         assert!(table.set_plain(filler(486)).is_err());
         table.set_plain(filler(485)).unwrap();
         assert!(table.reserve(port("3")).is_err());
+    }
+
+    fn parse(text: &str) -> Tags {
+        let tags = text
+            .split_whitespace()
+            .map(|it| it.split_once('=').unwrap());
+        tags.map(|(key, value)| (key.into(), value.into()))
+            .collect()
+    }
+
+    #[test]
+    fn scopes_appear_only_where_the_holders_of_one_service_differ() {
+        // A holder that begins with `!` is inactive.
+        for (holders, expected) in [
+            ("a=1 x_port=1, b=1 x_port=2", "x_port[a]=1 x_port[b]=2"),
+            ("a=1 x_port=1, a=1 b=1 x_port=2", "x_port[b]=2"),
+            ("a=1 x_port=1, a=1 x_port=2", ""),
+            ("a=1 x_port=1, x_port=2 y_port=3", ""),
+            ("a=1 x_port=1, b=1 x_port=1", ""),
+            ("a=1 x_port=1, b=1 y_port=2", ""),
+            ("a=1 x_port=1, !b=1 x_port=2", ""),
+            ("a=1 x_port=1, a=1 x_port=2, b=1", ""),
+            ("a=1 x_port=1, !b=1 x_port=2, b=1", "x_port[b]="),
+            (
+                "a=1 x_port=1, b=1 x_port=2, x_port=3",
+                "x_port[a]=1+3 x_port[b]=2+3",
+            ),
+        ] {
+            let mut table = Table::default();
+            for holder in holders.split(", ") {
+                let id = table.reserve(parse(holder.trim_start_matches('!')));
+                table.set_active(id.unwrap(), !holder.starts_with('!'));
+            }
+            let (mut scopes, held) = (table.published(), table.held());
+            scopes.retain(|key, _| !held.contains_key(key));
+            assert_eq!(scopes, parse(expected), "{holders}");
+            table.set_plain(table.published()).unwrap();
+            table.suspend(true);
+            assert_eq!(table.published(), Tags::new(), "{holders}");
+        }
+    }
+
+    #[test]
+    fn in_a_full_table_the_scopes_of_any_holders_fit() {
+        for seed in 0..200 {
+            let (mut rng, mut table) = (fastrand::Rng::with_seed(seed), Table::default());
+            let ids = [(); 5].map(|()| {
+                let port = format!("x_port={}", rng.u8(1..4));
+                let tags = ["a=1", "b=1", "y_port=9", &port, &port];
+                let tags = Vec::from_iter(tags.into_iter().filter(|_| rng.bool()));
+                table.reserve(parse(&tags.join(" "))).unwrap()
+            });
+            let filler = |bytes| Tags::from([("z".into(), "z".repeat(bytes))]);
+            let sizes = Vec::from_iter(0..TAGS_BYTES_MAX);
+            let fitting = sizes.partition_point(|it| table.clone().set_plain(filler(*it)).is_ok());
+            table.set_plain(filler(fitting - 1)).unwrap();
+            for _ in 0..50 {
+                match (rng.u8(..20), ids[rng.usize(..ids.len())]) {
+                    (0, id) => table.remove(id),
+                    (_, id) => _ = table.set_active(id, rng.bool()),
+                }
+                assert_eq!(check_size(&table.published()), Ok(()), "seed {seed}");
+            }
+        }
     }
 
     #[test]
