@@ -51,11 +51,13 @@ async fn monitor(
         let result = prober.probe(&current).await;
         let state = damper.record(Instant::now().into_std(), result.is_ok(), &current.timing);
         let is_undecided = state == CheckState::Starting && result.is_ok();
+        let probe_failed = result.is_err();
         let (Ok(output) | Err(output)) = result;
         report(CheckReport {
             name: current.name,
             state,
             output: bounded(&output),
+            probe_failed,
         });
         head_start = head_start.filter(|_| is_undecided);
         let interval = match head_start {
@@ -75,5 +77,6 @@ fn starting(check: &Check) -> CheckReport {
         name: check.name.clone(),
         state: CheckState::Starting,
         output: String::new(),
+        probe_failed: false,
     }
 }

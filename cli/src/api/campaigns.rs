@@ -148,6 +148,15 @@ impl Campaigns {
         answer.map_or(Resignation::NotHeld, |()| effect)
     }
 
+    /// The elections whose clients may still be working, even if the node no longer renews the lease.
+    pub(super) fn working(&self) -> Vec<ElectionName> {
+        self.holders
+            .borrow()
+            .keys()
+            .map(|it| it.0.clone())
+            .collect()
+    }
+
     fn holder(&self, grant: &GrantId) -> Option<Holder> {
         self.holders.borrow().get(grant).cloned()
     }

@@ -8,8 +8,8 @@ use clap::{Args, Subcommand};
 pub(crate) enum MaintenanceCommand {
     /// Withdraw the node's held tags, hand over its leaders and stop campaigning
     ///
-    /// Returns when the leaders have handed over. If no node is running, the one that `start` would
-    /// run begins in maintenance.
+    /// Returns when the node's `lead` commands have ended, or exits with 4 after 20 s. If no node is
+    /// running, the one that `start` would run begins in maintenance.
     Enable {
         /// Text for the status and the dashboard, up to 256 bytes
         #[arg(long, value_name = "TEXT")]

@@ -36,8 +36,8 @@ impl Group {
                     if has_changed {
                         on_change(&report);
                     }
-                    all[index] = report;
-                    has_changed
+                    let before = std::mem::replace(&mut all[index], report);
+                    has_changed || before.probe_failed != all[index].probe_failed
                 });
             };
             monitors.spawn(monitor(
@@ -63,7 +63,8 @@ impl Reports {
         self.0.borrow_and_update().clone()
     }
 
-    /// Waits until the state of a check has changed since the last call of [`Self::latest`].
+    /// Waits until a check's state, or whether its last probe failed, has changed since the last call
+    /// of [`Self::latest`].
     pub(crate) async fn changed(&mut self) {
         if self.0.changed().await.is_err() {
             pending::<()>().await;

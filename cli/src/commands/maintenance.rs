@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use convoke::Maintenance;
 
-use super::{Wanted, config};
+use super::{Wanted, config, report};
 use crate::args::{MaintenanceCommand, StartArgs, StoppedNodeArgs};
 use crate::client::{self, Client};
 use crate::escape;
@@ -70,8 +70,19 @@ async fn set_running(
     let request = MaintenanceRequest { enabled, reason };
     let state: MaintenanceState = client.post("/v1/maintenance", &request).await?;
     let Some(maintenance) = state.maintenance else {
+        if enabled {
+            let message = format!("{name} is in service: another client has disabled maintenance");
+            return Err(Exit::error(Code::Refused, message));
+        }
         return Ok(writeln!(out, "{name} is in service.")?);
     };
+    if !state.last_tags.is_empty() {
+        report(&format!(
+            "warning: no other running member has {}: `convoke maintenance disable` puts {name} back \
+             into service",
+            state.last_tags.join(", ")
+        ));
+    }
     if !state.leading.is_empty() {
         let message = format!(
             "{name} is in maintenance, but has not handed over {} yet: repeat this command to keep \

@@ -1,9 +1,11 @@
 //! Maintenance of the local node.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use convoke::Node;
-use convoke::elections::CandidacyState;
+use convoke::elections::ElectionName;
+use convoke::ports::declared;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -32,8 +34,12 @@ pub(crate) struct MaintenanceRequest {
 pub(crate) struct MaintenanceState {
     /// Null while the node is in service.
     pub(crate) maintenance: Option<Maintenance>,
-    /// The elections that the node leads. In maintenance, their leaders are still handing over.
+    /// The elections that the node leads, or whose work may still run there. In maintenance, their
+    /// leaders are still handing over.
     pub(crate) leading: Vec<String>,
+    /// The tags, as `KEY=VALUE`, that this request has withdrawn and that no other running member has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) last_tags: Vec<String>,
 }
 
 impl Maintenance {
@@ -46,15 +52,33 @@ impl Maintenance {
 }
 
 impl MaintenanceState {
-    pub(crate) fn of(node: &Node) -> Self {
+    /// `working` are the elections whose clients have neither resigned nor run out of time. The
+    /// voters also know of the leases from before a restart of the node.
+    pub(crate) fn of(node: &Node, working: Vec<ElectionName>) -> Self {
         let elections = node.elections();
-        let campaigns = elections.campaigns.iter();
-        let leading = campaigns.filter(|it| matches!(it.state, CandidacyState::Leading { .. }));
+        let own = (elections.leaders.iter()).filter(|it| it.holder == *node.name());
+        let leading = BTreeSet::from_iter(own.map(|it| &it.name).chain(&working));
         Self {
             maintenance: Maintenance::of(node),
-            leading: leading.map(|it| it.name.to_string()).collect(),
+            leading: leading.iter().map(ToString::to_string).collect(),
+            last_tags: Vec::new(),
         }
     }
+}
+
+/// The node's held tags that no other running member has. Any port of a service stands in for another.
+pub(crate) fn last_tags(node: &Node) -> Vec<String> {
+    let view = node.view();
+    let others = (view.members()).filter(|it| it.state.is_running() && it.name != *node.name());
+    let mut tags = node.held_tags();
+    for (key, value) in others.flat_map(|it| it.tags()) {
+        let service = declared(key, value).map(|it| it.0);
+        tags.retain(|own_key, own| match declared(own_key, own) {
+            Some((name, _)) => !service.is_some_and(|it| it.eq_ignore_ascii_case(name)),
+            None => (own_key, &*own) != (key, value),
+        });
+    }
+    Vec::from_iter(tags.iter().map(|(key, value)| format!("{key}={value}")))
 }
 
 impl fmt::Display for Maintenance {

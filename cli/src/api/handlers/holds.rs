@@ -49,8 +49,12 @@ pub(in crate::api) async fn open_hold(
     };
     apply(&service, &id, update).await?;
     let ended = holder.ended(ttl);
-    let events = stream::iter([HoldEvent::Opened { id }])
-        .chain(stream::once(ended).map(|reason| HoldEvent::Ended { reason }));
+    let opened = HoldEvent::Opened {
+        id,
+        accepts_probe_failed: true,
+    };
+    let events =
+        stream::iter([opened]).chain(stream::once(ended).map(|reason| HoldEvent::Ended { reason }));
     let frames = events.map(|event| (Event::default(), event));
     Ok(super::events::respond(frames, permit))
 }

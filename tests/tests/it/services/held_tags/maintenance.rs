@@ -4,8 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use convoke_tests::{Fleet, Node};
+use rustix::process::Signal;
+use serde_json::json;
 
-use super::{SERVICE, run, wait_for_tags};
+use super::{SERVICE, run, signal, wait_for_check, wait_for_tags};
 use crate::services::elections::{Process, is_running};
 use crate::upgrades::rolling::released_binary;
 
@@ -80,4 +82,108 @@ fn a_mistyped_name_or_another_hosts_member_is_not_taken_for_a_new_node() {
     }
     enable(&fleet.name(2)).expect_code(0);
     assert_eq!(fleet.start(2).metric("convoke_maintenance"), Ok(1));
+}
+
+/// The job outlasts the node's drain timeout, or the agent that got its lease.
+#[test]
+fn enable_succeeds_only_when_a_job_that_ignores_its_stop_signal_has_ended() {
+    let fleet = Fleet::new();
+    let launch = fleet.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1");
+    let mut node = launch.env("CONVOKE_NODE_DRAIN_TIMEOUT", "1s").start();
+    let lead = Process::lead(&node, "60s", &format!("trap '' TERM; {SERVICE}"));
+    let enable = |node: &Node| Process::start(&mut node.command(&["maintenance", "enable"]));
+    let leading = |node: &Node| node.api().json("/v1/maintenance").unwrap()["leading"].take();
+
+    let job = lead.number("pid", 0);
+    let mut enabling = enable(&node);
+    node.wait_for_log(&["did not hand over in time"]);
+    assert_eq!(leading(&node), json!(["job"]));
+    assert_eq!(enabling.output(), "");
+    signal(job, Signal::KILL);
+    assert_eq!(enabling.exit_code(), Some(0), "{}", enabling.output());
+
+    node.convoke(&["maintenance", "disable"]).expect_code(0);
+    let job = lead.number("pid", 1);
+    node.terminate();
+    node.restart();
+    let mut enabling = enable(&node);
+    node.wait_for_metric("convoke_maintenance", 1..=1);
+    assert_eq!(leading(&node), json!(["job"]));
+    assert_eq!(enabling.output(), "");
+    signal(job, Signal::KILL);
+    assert_eq!(enabling.exit_code(), Some(0), "{}", enabling.output());
+}
+
+#[test]
+fn enable_warns_of_the_tags_that_no_other_member_has() {
+    let fleet = Fleet::new();
+    let nodes = fleet.start_cluster(2);
+    let _servers = [
+        run(&nodes[0], "--tag role=web --tag http_port=80", SERVICE),
+        run(&nodes[1], "--tag role=web --tag http_port=81", SERVICE),
+    ];
+    wait_for_tags(&nodes[0], &nodes[0], "http_port=80 role=web");
+    wait_for_tags(&nodes[0], &nodes[1], "http_port=81 role=web");
+    wait_for_tags(&nodes[1], &nodes[0], "http_port=80 role=web");
+    let enable = |node: &Node| node.convoke(&["maintenance", "enable"]);
+    assert_eq!(enable(&nodes[0]).expect_code(0).stderr, "");
+    wait_for_tags(&nodes[1], &nodes[0], "");
+    let warning = "warning: no other running member has http_port=81, role=web";
+    (enable(&nodes[1]).expect_code(0)).expect_complaint(&[warning]);
+}
+
+#[test]
+fn after_disable_a_tag_returns_only_if_its_latest_probe_passed() {
+    let fleet = Fleet::new();
+    let file = fleet.folder().join("healthy");
+    let probe = format!("cat {}", file.display());
+    // Neither check fails during the test.
+    let check = format!("command = '{probe}', interval = '500ms', timeout = '1m', failures = 100");
+    let checks = format!("{{web = {{{check}, tags = ['a=1']}}}}");
+    fs::write(&file, "").unwrap();
+    let node = fleet.launch(1).env("CONVOKE_NODE_CHECKS", checks).start();
+    let flags = "run --tag b=1 --check-name web --check-interval 500ms --check-timeout 1m \
+                 --check-failures 100 --ttl 1h --check-command";
+    let mut command = node.command(&Vec::from_iter(flags.split(' ')));
+    let _web = Process::start(command.args([&probe, "--", "sleep", "600"]));
+    let set = |action| _ = node.convoke(&["maintenance", action]).expect_code(0);
+    let stop_server = |state| {
+        fs::remove_file(&file).unwrap();
+        for name in ["web", "web-command"] {
+            wait_for_check(&node, name, state, "No such file");
+        }
+    };
+    let tags = || node.api().get("/v1/tags").unwrap();
+    wait_for_tags(&node, &node, "a=1 b=1");
+    for is_stopped_first in [false, true] {
+        if is_stopped_first {
+            stop_server("passing");
+            assert_eq!(tags(), r#"{"a":"1","b":"1"}"#);
+            set("enable");
+        } else {
+            set("enable");
+            stop_server("failing");
+        }
+        set("disable");
+        assert_eq!(tags(), "{}");
+        fs::write(&file, "").unwrap();
+        wait_for_tags(&node, &node, "a=1 b=1");
+    }
+}
+
+/// That agent refuses a report with a field that it does not know.
+#[test]
+fn beside_a_released_agent_run_keeps_its_tags_through_a_failed_probe() {
+    let fleet = Fleet::new();
+    let node = fleet.launch(1).binary(Some(&released_binary())).start();
+    let file = fleet.folder().join("healthy");
+    fs::write(&file, "").unwrap();
+    let flags = "run --tag a=1 --check-interval 500ms --check-failures 100 --check-command";
+    let mut command = fleet.command(&Vec::from_iter(flags.split(' ')));
+    let probe = format!("cat {}", file.display());
+    let web = Process::start(command.args([&probe, "--", "sleep", "600"]));
+    wait_for_tags(&node, &node, "a=1");
+    fs::remove_file(&file).unwrap();
+    wait_for_check(&node, "sleep-command", "passing", "No such file");
+    assert!(!web.output().contains("cannot hold"), "{}", web.output());
 }
