@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{ArgGroup, Args};
+use clap::{ArgGroup, Args, ValueEnum};
 use rustix::process::Signal;
 
 use crate::config::check_request::{Header, RequestOptions, server_name};
@@ -41,6 +41,23 @@ pub(crate) struct StopSignalArgs {
     /// The signal that the command gets instead of SIGTERM, such as QUIT for nginx
     #[arg(long, value_name = "SIGNAL", default_value = "TERM", value_parser = stop_signal)]
     pub(crate) stop_signal: Signal,
+    /// Which processes get the signal that stops the command
+    #[arg(long, value_name = "MODE", default_value = "group")]
+    kill_mode: KillMode,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum KillMode {
+    /// Its whole process group
+    Group,
+    /// Its own process, and the rest after that has exited
+    Mixed,
+}
+
+impl StopSignalArgs {
+    pub(crate) fn is_mixed(&self) -> bool {
+        self.kill_mode == KillMode::Mixed
+    }
 }
 
 #[derive(Clone, Debug, Args)]

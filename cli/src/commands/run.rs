@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::hold::Hold;
-use super::job::{Job, Order, Outcome, Signals, Stage, status_after};
+use super::job::{Job, Order, Outcome, Received, Signals, Stage, status_after};
 use super::{Wanted, is_refusal, report};
 use crate::args::RunArgs;
 use crate::checks::{Group, verify_ca_files};
@@ -35,6 +35,7 @@ const HURRIED_WITHDRAWAL_WAIT: Duration = Duration::from_secs(1);
 const STOPPING: [Signal; 3] = [Signal::TERM, Signal::QUIT, Signal::INT];
 
 pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
+    let ignored = Signals::catch_ignored().context("cannot catch the ignored signals")?;
     crate::logging::queue_errors()?;
     let mut tags = BTreeMap::new();
     add_tags(&mut tags, args.tags.clone()).map_err(|it| Exit::new(Code::Usage, it))?;
@@ -50,15 +51,16 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
         false => hold.reserve().await?,
     }
     let node = hold.local_node().map(String::from);
-    let mut signals = Signals::listen().context("cannot install signal handlers")?;
+    let mut signals = Signals::listen(ignored).context("cannot install signal handlers")?;
     let mut job = Job::prepare(&args.command, node.as_deref(), None)
         .context("cannot start the supervisor process")?;
     job.order(&Order::Run {
         grace: BACKGROUND_GRACE,
-        stop_signal: args.stop.stop_signal.as_raw(),
+        stop: (&args.stop).into(),
     })
     .await;
-    let holding = hold_while_running(&mut hold, job.stages(), checks, node);
+    let (stages, mut stale_token) = (job.stages(), None);
+    let holding = async { stale_token = hold_while_running(&mut hold, stages, checks, node).await };
     let mut command = Supervised {
         job,
         signals: &mut signals,
@@ -67,9 +69,17 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let outcome = match command.until_stop(holding).await {
         Interruption::Ended(outcome) => outcome,
         Interruption::Signal(signal) => command.stop(signal, &mut hold, args.stop_delay).await,
+        Interruption::Done if stale_token.is_some() => {
+            report("the node keeps refusing the token, so the command is stopped");
+            let signal = args.stop.stop_signal;
+            command.stop(signal, &mut hold, args.stop_delay).await
+        }
         Interruption::Done => command.finish().await,
     };
     let _ = timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await;
+    if let Some(error) = stale_token {
+        return Err(error);
+    }
     let code = match outcome? {
         Outcome::Exited(code) | Outcome::Stopped(code) => code,
         Outcome::Killed => status_after(Signal::KILL),
@@ -100,22 +110,24 @@ async fn reserve_if_possible(hold: &mut Hold, wanted: &Wanted) -> anyhow::Result
     }
 }
 
-/// Completes when the command's own process has ended and the tags are withdrawn.
+/// Completes when the command's own process has ended and the tags are withdrawn, or with the error of
+/// a token that the node keeps refusing.
 async fn hold_while_running(
     hold: &mut Hold,
     mut stages: watch::Receiver<Stage>,
     checks: Vec<Check>,
     node: Option<String>,
-) {
+) -> Option<anyhow::Error> {
     let _ = stages.wait_for(|stage| *stage != Stage::Prepared).await;
     let checks = Group::start(checks, node.as_deref(), |it| report(&it.to_string()));
     tokio::select! {
         biased;
         _ = stages.wait_for(|stage| *stage == Stage::Ended) => {}
-        () = hold.keep(checks.reports()) => {}
+        stale = hold.keep(checks.reports()) => return Some(stale),
     }
     drop(checks);
     let _ = timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await;
+    None
 }
 
 /// The running command, and the signals for it.
@@ -138,15 +150,17 @@ impl Supervised<'_> {
     async fn until_stop(&mut self, work: impl Future<Output = ()>) -> Interruption {
         tokio::pin!(work);
         loop {
-            let signal = tokio::select! {
+            let received = tokio::select! {
                 outcome = self.job.outcome() => return Interruption::Ended(outcome),
                 () = &mut work => return Interruption::Done,
-                signal = self.signals.next() => signal,
+                received = self.signals.next() => received,
             };
-            if STOPPING.contains(&signal) || signal == self.stop_signal {
+            if let Received::Handled(signal) = received
+                && (STOPPING.contains(&signal) || signal == self.stop_signal)
+            {
                 return Interruption::Signal(signal);
             }
-            self.job.order(&Order::Signal(signal.as_raw())).await;
+            self.job.order(&received.order()).await;
         }
     }
 
@@ -184,7 +198,7 @@ impl Supervised<'_> {
         loop {
             tokio::select! {
                 outcome = self.job.outcome() => return outcome,
-                signal = self.signals.next() => self.job.order(&Order::Signal(signal.as_raw())).await,
+                received = self.signals.next() => self.job.order(&received.order()).await,
             }
         }
     }

@@ -126,7 +126,22 @@ impl Descendants {
     pub(crate) fn signal_server(&self, signal: Signal) {
         self.signal_leader(signal);
         let leader = Process::read(self.leader);
-        if self.leader_status.is_some() || !leader.is_some_and(|it| it.ignores(signal)) {
+        if leader.is_some_and(|it| it.ignores(signal)) {
+            self.signal_below(signal, Process::ignores);
+        }
+    }
+
+    /// Like [`Self::signal_server`], but spares the command's own process if the signal would end it.
+    pub(crate) fn signal_handlers(&self, signal: Signal) {
+        match Process::read(self.leader) {
+            Some(it) if it.catches(signal) || it.ignores(signal) => self.signal_server(signal),
+            _ => self.signal_below(signal, |it, signal| !it.catches(signal)),
+        }
+    }
+
+    /// Signals the processes of the leader's group that catch the signal, and have only wrappers above them.
+    fn signal_below(&self, signal: Signal, is_wrapper: fn(Process, Signal) -> bool) {
+        if self.leader_status.is_some() {
             return;
         }
         let mut wrappers = vec![self.leader()];
@@ -134,7 +149,7 @@ impl Descendants {
             if process.group != self.leader() || !wrappers.contains(&process.parent) {
                 continue;
             }
-            if process.ignores(signal) {
+            if is_wrapper(process, signal) {
                 wrappers.push(process.id.as_raw_pid());
             } else if process.catches(signal) {
                 // An error means that it has ended, or belongs to another user.
@@ -194,7 +209,8 @@ impl Descendants {
         &self.survivors
     }
 
-    fn has_jobs(&self) -> bool {
+    /// Whether a process remains that [`Self::kill`] applies to.
+    pub(crate) fn has_jobs(&self) -> bool {
         // With daemons included and no unrelated children, every child is a job, even one that
         // `/proc` hides.
         (self.includes_daemons && self.unrelated.is_empty() && has_child(WaitId::All))

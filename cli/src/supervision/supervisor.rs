@@ -70,6 +70,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
 }
 
 async fn supervise() -> io::Result<()> {
+    super::unblock_signals()?;
     let socket = std::io::stdout().as_fd().try_clone_to_owned()?;
     let socket = std::os::unix::net::UnixStream::from(socket);
     socket.set_nonblocking(true)?;

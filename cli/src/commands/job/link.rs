@@ -10,6 +10,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::unix::pipe;
 
 use super::resignation::Resignation;
+use crate::args::StopSignalArgs;
 
 /// From `lead`. Deadlines are values of [`now`](super::system::now).
 #[derive(Serialize, Deserialize)]
@@ -18,8 +19,7 @@ pub(in crate::commands) enum Order {
     Hold {
         lease: Duration,
         resignation: Resignation,
-        /// The signal that the command gets instead of SIGTERM.
-        stop_signal: i32,
+        stop: Stop,
     },
     Start {
         token: u64,
@@ -29,15 +29,35 @@ pub(in crate::commands) enum Order {
     Run {
         /// Time between the stop signal and SIGKILL for the processes that the command leaves behind.
         grace: Duration,
-        stop_signal: i32,
+        stop: Stop,
     },
     Extend(Duration),
     /// Sends the stop signal, unless it has already been forwarded. The command may keep running for
     /// as long as its deadline is extended.
     Stop,
     Signal(i32),
+    /// A signal that `lead` was started to ignore. It is only for a process that handles it.
+    Offer(i32),
     /// The node has answered the resignation.
     Resigned,
+}
+
+/// How the command is told to stop.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(in crate::commands) struct Stop {
+    /// The signal that the command gets instead of SIGTERM.
+    pub(super) signal: i32,
+    /// The command's other processes get it only after its own process has exited.
+    pub(super) is_mixed: bool,
+}
+
+impl From<&StopSignalArgs> for Stop {
+    fn from(args: &StopSignalArgs) -> Self {
+        Self {
+            signal: args.stop_signal.as_raw(),
+            is_mixed: args.is_mixed(),
+        }
+    }
 }
 
 /// To `lead`.
@@ -49,6 +69,8 @@ pub(super) enum Report {
     Extended(Duration),
     /// The command's own process has exited. Others may remain.
     Exited,
+    /// It has succeeded without being told to stop, and others do remain, as when a server daemonizes.
+    LeftProcesses,
     /// All of the command's processes have ended.
     Finished(Outcome),
 }

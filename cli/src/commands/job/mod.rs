@@ -24,7 +24,7 @@ use tokio::sync::watch;
 use self::link::{Link, Report};
 pub(super) use self::link::{Order, Outcome};
 pub(super) use self::resignation::Resignation;
-pub(super) use self::signals::Signals;
+pub(super) use self::signals::{Received, Signals};
 use self::supervisor::ARGUMENT;
 use self::system::Timer;
 pub(super) use self::system::now;
@@ -32,6 +32,8 @@ use super::report;
 use crate::supervision::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
+const LEFT_PROCESSES: &str = "the command has exited, so the processes that it left in the background \
+    are being stopped: run a server in the foreground, as with `nginx -g 'daemon off;'`";
 
 /// Dropping it kills the command. If the lease has not been released yet, the supervisor releases it.
 pub(super) struct Job {
@@ -120,6 +122,7 @@ impl Job {
                         self.stage.send_replace(Stage::Running);
                     }
                     Some(Report::Exited) => _ = self.stage.send_replace(Stage::Ended),
+                    Some(Report::LeftProcesses) => super::report(LEFT_PROCESSES),
                     Some(Report::Extended(deadline)) => self.deadline = Some(deadline),
                     Some(Report::Finished(outcome)) => return Ok(outcome),
                     None => break,

@@ -16,13 +16,14 @@ use std::time::Duration;
 use anyhow::Context as _;
 use rustix::process::{Signal, getppid};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
+use tokio::signal::unix::{self, SignalKind};
 use tokio::time::timeout;
 
-use super::link::{Link, Order, Outcome, Report};
+use super::link::{Link, Order, Outcome, Report, Stop};
 use super::signals::Signals;
 use super::system::{self, Timer};
 use super::terminal::Terminal;
-use crate::supervision::Descendants;
+use crate::supervision::{Descendants, unblock_signals};
 
 /// The first argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-leader";
@@ -36,6 +37,7 @@ pub(crate) fn main() -> anyhow::Result<()> {
         anyhow::bail!("{ARGUMENT} is internal: use `convoke lead`");
     };
     let supervised = crate::commands::block_on(async {
+        unblock_signals()?;
         let mut link = Link::new(inherit(input, false)?, inherit(output, true)?)?;
         Ok(supervise(&mut link, Command::new(program).args(arguments)).await?)
     });
@@ -56,17 +58,17 @@ fn inherit(number: &OsString, is_output: bool) -> io::Result<OwnedFd> {
 
 async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
     // Catch signals, so that one sent to every `convoke` process does not leave the command unsupervised.
-    let _signals = Signals::listen()?;
+    let _signals = Signals::listen(None)?;
     let (timer, terminal) = (Timer::new()?, Terminal::open()?);
     let lead = getppid();
-    let (lease, resignation, stop_signal) = match link.receive().await {
+    let (lease, resignation, stop) = match link.receive().await {
         Some(Order::Hold {
             lease,
             resignation,
-            stop_signal,
-        }) => (lease, resignation, stop_signal),
-        Some(Order::Run { grace, stop_signal }) => {
-            let plan = Plan::new(Duration::MAX, Duration::ZERO, grace, stop_signal);
+            stop,
+        }) => (lease, resignation, stop),
+        Some(Order::Run { grace, stop }) => {
+            let plan = Plan::new(Duration::MAX, Duration::ZERO, grace, stop);
             let outcome = run(link, command, plan, timer, terminal).await;
             link.send(&Report::Finished(outcome)).await;
             return Ok(());
@@ -75,14 +77,14 @@ async fn supervise(link: &mut Link, command: &mut Command) -> io::Result<()> {
     };
     if let Some(Order::Start { token, deadline }) = link.receive().await {
         command.env("CONVOKE_FENCING_TOKEN", token.to_string());
-        let plan = Plan::new(deadline, lease, lease / 5, stop_signal);
+        let plan = Plan::new(deadline, lease, lease / 5, stop);
         let outcome = run(link, command, plan, timer, terminal).await;
         link.send(&Report::Finished(outcome)).await;
         if timeout(RESIGN_WAIT, has_resigned(link)).await == Ok(true) {
             return Ok(());
         }
     }
-    let mut signals = Signals::listen()?;
+    let mut signals = Signals::listen(None)?;
     close_standard_streams();
     tokio::select! {
         () = resignation.deliver(lease, || getppid() == lead) => {}
@@ -116,6 +118,9 @@ async fn run(
     terminal: Terminal,
 ) -> Outcome {
     command.process_group(0);
+    // The command must not inherit its stop signal as ignored, and it inherits no handler. This fails
+    // only for SIGKILL.
+    drop(unix::signal(SignalKind::from_raw(plan.stop.signal)));
     let spawned = (system::now() < plan.terminate_at()).then(|| Descendants::spawn(command));
     match spawned {
         None => Outcome::Stopped(super::status_after(Signal::TERM)),
@@ -158,26 +163,28 @@ struct Plan {
     lease: Duration,
     /// How long the processes that the command leaves behind may take to end.
     grace: Duration,
-    /// The signal that tells the command to stop.
-    stop_signal: i32,
+    stop: Stop,
     /// The command has been told to stop, and the next step is SIGKILL.
     is_stopping: bool,
     /// The deadline is no longer extended.
     is_final: bool,
     /// `lead` has received SIGTERM, or the stop signal itself.
     got_stop_signal: bool,
+    /// `lead` has received SIGINT or SIGQUIT.
+    was_interrupted: bool,
 }
 
 impl Plan {
-    fn new(deadline: Duration, lease: Duration, grace: Duration, stop_signal: i32) -> Self {
+    fn new(deadline: Duration, lease: Duration, grace: Duration, stop: Stop) -> Self {
         Self {
             deadline,
             lease,
             grace,
-            stop_signal,
+            stop,
             is_stopping: false,
             is_final: false,
             got_stop_signal: false,
+            was_interrupted: false,
         }
     }
 
@@ -206,8 +213,12 @@ impl Run {
         let status = self.run_command(link).await;
         // The command also counts as stopped if `lead` has killed it at the deadline.
         let was_stopped = self.plan.is_stopping || system::now() >= self.plan.deadline;
-        if status.is_some() {
+        if let Some(status) = status {
             link.send(&Report::Exited).await;
+            let was_asked = was_stopped || self.plan.got_stop_signal || self.plan.was_interrupted;
+            if status.success() && !was_asked && self.descendants.has_jobs() {
+                link.send(&Report::LeftProcesses).await;
+            }
             self.end_background_jobs(link).await;
         }
         self.descendants.kill();
@@ -242,6 +253,11 @@ impl Run {
                     }
                     Order::Stop => self.terminate(),
                     Order::Signal(number) => self.forward(number),
+                    Order::Offer(number) => {
+                        if let Some(signal) = Signal::from_named_raw(number) {
+                            self.descendants.signal_handlers(signal);
+                        }
+                    }
                     Order::Hold { .. } | Order::Start { .. } | Order::Run { .. } | Order::Extend(_) | Order::Resigned => {}
                 },
                 status = self.descendants.leader_exited() => return Some(status),
@@ -259,6 +275,10 @@ impl Run {
 
     /// Gives the processes that the command has left behind time to end.
     async fn end_background_jobs(&mut self, link: &mut Link) {
+        if std::mem::take(&mut self.plan.stop.is_mixed) {
+            // So far, only the command's own process has been signalled.
+            (self.plan.is_stopping, self.plan.got_stop_signal) = (false, false);
+        }
         self.terminate();
         self.descendants.terminate_other_groups();
         let limit = self.plan.kill_at().min(system::now() + self.plan.grace);
@@ -273,17 +293,20 @@ impl Run {
     /// cleanup of many programs.
     fn terminate(&mut self) {
         if !std::mem::replace(&mut self.plan.is_stopping, true) && !self.plan.got_stop_signal {
-            self.signal_group(self.plan.stop_signal);
+            self.signal_to_stop(self.plan.stop.signal);
         }
     }
 
-    /// A signal that stops the command goes to its whole group, so that it reaches a server below a
-    /// shell script. The others mean "reload" or "reopen the logs", and would kill a server's workers.
+    /// The signals that do not stop the command mean "reload" or "reopen the logs", and would kill a
+    /// server's workers.
     fn forward(&mut self, number: i32) {
         match Signal::from_named_raw(number) {
             Some(Signal::TERM) => self.forward_stop(),
-            _ if number == self.plan.stop_signal => self.forward_stop(),
-            Some(Signal::INT | Signal::QUIT) => self.signal_group(number),
+            _ if number == self.plan.stop.signal => self.forward_stop(),
+            Some(Signal::INT | Signal::QUIT) => {
+                self.plan.was_interrupted = true;
+                self.signal_to_stop(number);
+            }
             Some(signal) => {
                 self.descendants.signal_server(signal);
                 self.descendants.signal_leader(Signal::CONT);
@@ -295,13 +318,18 @@ impl Run {
     /// The command gets a second stop signal only if `lead` has received two.
     fn forward_stop(&mut self) {
         if std::mem::replace(&mut self.plan.got_stop_signal, true) || !self.plan.is_stopping {
-            self.signal_group(self.plan.stop_signal);
+            self.signal_to_stop(self.plan.stop.signal);
         }
     }
 
-    fn signal_group(&self, number: i32) {
+    /// Signals the whole group, which reaches a server below a shell script. In the mixed mode, the
+    /// command's own process is left to end its workers.
+    fn signal_to_stop(&self, number: i32) {
         if let Some(signal) = Signal::from_named_raw(number) {
-            self.descendants.signal_group(signal);
+            match self.plan.stop.is_mixed {
+                true => self.descendants.signal_leader(signal),
+                false => self.descendants.signal_group(signal),
+            }
             // A stopped process would not act on the signal.
             self.descendants.signal_group(Signal::CONT);
         }

@@ -1,11 +1,11 @@
 //! What a job needs from the operating system: a clock that includes suspend and that all
-//! processes share, a timer on it, and the set of ignored signals.
+//! processes share, a timer on it, and the signals that are ignored.
 
 use std::time::Duration;
 
 use rustix::time::clock_gettime;
 
-pub(super) use self::imp::{Timer, ignored_signals};
+pub(super) use self::imp::{IgnoredSignals, Timer, ignored_signals};
 
 /// The time since an arbitrary start.
 pub(in crate::commands) fn now() -> Duration {
@@ -25,8 +25,12 @@ impl Timer {
 #[cfg(target_os = "linux")]
 mod imp {
     use std::io;
+    use std::os::fd::AsFd as _;
     use std::time::Duration;
 
+    use nix::sys::signal::{self, SigSet};
+    use nix::sys::signalfd::{SfdFlags, SignalFd};
+    use rustix::process::Signal;
     use rustix::time::{
         ClockId, Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec,
         timerfd_create, timerfd_settime,
@@ -58,6 +62,46 @@ mod imp {
         }
     }
 
+    /// Linux queues an ignored signal while all threads block it. Child processes inherit the block.
+    pub(in crate::commands) struct IgnoredSignals {
+        queue: SignalFd,
+        /// A copy of the descriptor, to wait on.
+        waker: pipe::Receiver,
+    }
+
+    impl IgnoredSignals {
+        pub(in crate::commands::job) fn catch(signals: &[Signal]) -> io::Result<Self> {
+            let signals = signals
+                .iter()
+                .map(|it| signal::Signal::try_from(it.as_raw()));
+            let set = signals.collect::<Result<SigSet, _>>()?;
+            set.thread_block()?;
+            let queue = SignalFd::with_flags(&set, SfdFlags::SFD_NONBLOCK | SfdFlags::SFD_CLOEXEC)?;
+            let waker =
+                pipe::Receiver::from_owned_fd_unchecked(queue.as_fd().try_clone_to_owned()?)?;
+            Ok(Self { queue, waker })
+        }
+
+        /// Skips those from the terminal, such as Ctrl-C, which are meant for the foreground job.
+        /// `None` if the queue cannot be read. Cancel safe.
+        pub(in crate::commands::job) async fn next(&self) -> Option<Signal> {
+            let read = || {
+                self.queue
+                    .read_signal()?
+                    .ok_or(io::ErrorKind::WouldBlock.into())
+            };
+            loop {
+                self.waker.readable().await.ok()?;
+                match self.waker.try_io(read) {
+                    Ok(signal) if signal.ssi_code == nix::libc::SI_KERNEL => {}
+                    Ok(signal) => return Signal::from_named_raw(signal.ssi_signo.cast_signed()),
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                    Err(_) => return None,
+                }
+            }
+        }
+    }
+
     /// Bit `n - 1` is set if signal `n` is ignored.
     pub(in crate::commands::job) fn ignored_signals() -> u64 {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
@@ -72,6 +116,7 @@ mod imp {
     use std::io;
     use std::time::Duration;
 
+    use rustix::process::Signal;
     use rustix::time::ClockId;
 
     /// On macOS this clock keeps counting while the host sleeps.
@@ -88,6 +133,19 @@ mod imp {
 
         pub(super) async fn sleep_at_most(&mut self, time: Duration) {
             tokio::time::sleep(time).await;
+        }
+    }
+
+    /// Here no signal is known to be ignored.
+    pub(in crate::commands) struct IgnoredSignals;
+
+    impl IgnoredSignals {
+        pub(in crate::commands::job) fn catch(_: &[Signal]) -> io::Result<Self> {
+            Ok(Self)
+        }
+
+        pub(in crate::commands::job) async fn next(&self) -> Option<Signal> {
+            std::future::pending().await
         }
     }
 

@@ -18,7 +18,7 @@ use rustix::process::Signal;
 
 use self::campaign::{Grant, Update};
 use self::candidate::Candidate;
-use super::job::{self, Job, Order, Outcome, Signals, status_after};
+use super::job::{self, Job, Order, Outcome, Received, Signals, status_after};
 use super::{Wanted, report};
 use crate::args::LeadArgs;
 use crate::checks::Reports;
@@ -28,9 +28,10 @@ use crate::logging;
 const NOT_RENEWED: &str = "the lease was not renewed in time";
 
 pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> {
+    let ignored = Signals::catch_ignored().context("cannot catch the ignored signals")?;
     logging::queue_errors()?;
     let mut candidate = Candidate::new(args, wanted).await?;
-    let mut signals = Signals::listen().context("cannot install signal handlers")?;
+    let mut signals = Signals::listen(ignored).context("cannot install signal handlers")?;
     let mut has_led = false;
     let code = loop {
         // Started in advance, so that a takeover does not wait for it.
@@ -54,7 +55,7 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
         job.order(&Order::Hold {
             lease: args.lease,
             resignation: resignation.clone(),
-            stop_signal: args.stop.stop_signal.as_raw(),
+            stop: (&args.stop).into(),
         })
         .await;
         let deadline = tokio::select! {
@@ -108,9 +109,10 @@ async fn lead(
     let outcome = loop {
         tokio::select! {
             outcome = job.outcome() => break outcome,
-            signal = signals.next() => {
-                is_exiting |= [Signal::TERM, Signal::INT, args.stop.stop_signal].contains(&signal);
-                job.order(&Order::Signal(signal.as_raw())).await;
+            received = signals.next() => {
+                let stopping = [Signal::TERM, Signal::INT, args.stop.stop_signal];
+                is_exiting |= stopping.map(Received::Handled).contains(&received);
+                job.order(&received.order()).await;
             }
             failing = checks.failure(), if is_healthy => {
                 is_healthy = false;

@@ -13,11 +13,12 @@ use crate::monitoring::top::Terminal;
 use crate::services::elections::{Process, is_running, wait_until_gone, wrapped};
 use crate::upgrades::rolling::released_binary;
 
-const WRAPPERS: [&str; 2] = ["run --tag role=web --stop-delay 0", "lead job --lease 60s"];
+pub(super) const WRAPPERS: [&str; 2] =
+    ["run --tag role=web --stop-delay 0", "lead job --lease 60s"];
 /// Keeps a shell running, and lets it handle signals at once.
 const IDLE: &str = "sleep 600 & echo pid $!; while :; do wait; sleep 0.1; done";
 
-fn single(fleet: &Fleet) -> Node {
+pub(super) fn single(fleet: &Fleet) -> Node {
     fleet.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1").start()
 }
 
