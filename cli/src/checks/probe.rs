@@ -29,7 +29,7 @@ const COMMAND_OUTPUT_BYTES_MAX: usize = 64 << 10;
 pub(crate) fn verify_ca_files(checks: &[Check]) -> anyhow::Result<()> {
     for check in checks {
         if let (Probe::Http(url), Some(ca_file)) = (&check.probe, &check.request.ca_file) {
-            Connector::new(&tls_name(url, check), Some(ca_file))?;
+            Connector::for_check(&tls_name(url, check), Some(ca_file))?;
         }
     }
     Ok(())
@@ -109,7 +109,7 @@ impl Prober {
         let address = url.authority().expect("the URL of a check has a host");
         let stream = if check.probe.is_https() {
             let (name, ca_file) = (tls_name(url, check), check.request.ca_file.clone());
-            let load = move || Connector::new(&name, ca_file.as_deref());
+            let load = move || Connector::for_check(&name, ca_file.as_deref());
             let tls = match self.system_tls.take() {
                 Some(tls) => tls,
                 None => tokio::task::spawn_blocking(load).await??,

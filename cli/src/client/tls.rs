@@ -1,5 +1,7 @@
 //! The client's side of HTTPS: whom it trusts, and why a handshake failed.
 
+mod version1;
+
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -18,6 +20,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
+use self::version1::Version1;
 use crate::escape;
 
 /// Makes TLS connections to one host.
@@ -30,6 +33,16 @@ pub(crate) struct Connector {
 impl Connector {
     /// Trusts only the certificates in `ca_file`, or the system's certificates if it is `None`. Blocks.
     pub(crate) fn new(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
+        Self::build(host, ca_file, false)
+    }
+
+    /// Like [`Self::new`], but a server whose own certificate is in `ca_file` may have any name. A
+    /// check asks for a loopback address, which a service's certificate seldom has.
+    pub(crate) fn for_check(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
+        Self::build(host, ca_file, ca_file.is_some())
+    }
+
+    fn build(host: &str, ca_file: Option<&Path>, is_pinning: bool) -> anyhow::Result<Self> {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.context("the URL's host cannot be the name in a certificate")?;
         let mut roots = RootCertStore::empty();
@@ -59,7 +72,11 @@ impl Connector {
         let mut config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .dangerous()
-            .with_custom_certificate_verifier(Arc::new(Verifier { chains, trusted }))
+            .with_custom_certificate_verifier(Arc::new(Verifier {
+                chains,
+                trusted,
+                is_pinning,
+            }))
             .with_no_client_auth();
         // A resumed session skips the certificate, so a check would not notice that it has expired.
         config.resumption = Resumption::disabled();
@@ -103,6 +120,15 @@ fn is_untrusted(error: &Error) -> bool {
     ) || is_ca(error)
 }
 
+/// The name is checked last, so the certificate is otherwise valid.
+fn has_other_name(error: &Error) -> bool {
+    use CertificateError::{NotValidForName, NotValidForNameContext};
+    matches!(
+        error,
+        Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. })
+    )
+}
+
 /// Whether the server's certificate was rejected for being marked as a CA. The validity period is
 /// checked first, so such a certificate is within that period.
 fn is_ca(error: &Error) -> bool {
@@ -116,6 +142,8 @@ fn is_ca(error: &Error) -> bool {
 struct Verifier {
     chains: Arc<WebPkiServerVerifier>,
     trusted: Vec<CertificateDer<'static>>,
+    /// Such a certificate identifies the server by itself, whatever names it has.
+    is_pinning: bool,
 }
 
 impl ServerCertVerifier for Verifier {
@@ -128,10 +156,17 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let is_trusted = || self.trusted.iter().any(|it| it[..] == leaf[..]);
+        let is_pinned = self.is_pinning && is_trusted();
+        if is_pinned && let Some(certificate) = Version1::parse(leaf) {
+            return certificate.verify_period(now);
+        }
         match self
             .chains
             .verify_server_cert(leaf, intermediates, name, ocsp, now)
         {
+            Err(error) if is_pinned && (is_untrusted(&error) || has_other_name(&error)) => {
+                Ok(ServerCertVerified::assertion())
+            }
             Err(error) if is_untrusted(&error) && is_trusted() => {
                 verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
                 Ok(ServerCertVerified::assertion())
@@ -146,7 +181,10 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls12_signature(message, leaf, signature)
+        match Version1::parse(leaf) {
+            Some(certificate) => certificate.verify_tls12_signature(message, signature),
+            None => self.chains.verify_tls12_signature(message, leaf, signature),
+        }
     }
 
     fn verify_tls13_signature(
@@ -155,7 +193,10 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.chains.verify_tls13_signature(message, leaf, signature)
+        match Version1::parse(leaf) {
+            Some(certificate) => certificate.verify_tls13_signature(message, signature),
+            None => self.chains.verify_tls13_signature(message, leaf, signature),
+        }
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
