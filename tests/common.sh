@@ -77,6 +77,7 @@ can_run() {
             release-*) needed="a Git clone with the commit of ${requirement/-/ }: git fetch --unshallow" ;;
             kube-apiserver) needed="micromamba, or kube-apiserver and kubectl on PATH" ;;
             kube-controller-manager | helm | vault) needed="micromamba, or $requirement on PATH" ;;
+            systemd-resolved) needed="apt-get, or systemd-resolved on PATH" ;;
             fmt | clippy) needed="cargo $requirement" ;;
             *) needed="the package ${packages[$requirement]}" ;;
         esac

@@ -4,13 +4,15 @@ mod forwarding;
 mod wildcard;
 
 use std::collections::BTreeSet;
-use std::io::{Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream, UdpSocket};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use convoke_tests::server::Haproxy;
 use convoke_tests::{Fleet, Launch, Node, eventually, run, throughout};
+
+use super::held_tags::haproxy::request;
 
 const WAIT: Duration = Duration::from_secs(40);
 const MANUAL: &str = include_str!("../../../../cli/docs/dns.md");
@@ -80,7 +82,10 @@ fn web_server(fleet: &Fleet, n: u8) -> Node {
     );
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
-            let _ = stream.write_all(&[n]);
+            let mut head = BufReader::new(&stream).lines().map_while(Result::ok);
+            if head.any(|line| line.is_empty()) {
+                let _ = write!(stream, "HTTP/1.0 200 OK\r\n\r\n{n}");
+            }
         }
     });
     let launch = fleet.launch(n).args(&["--tag", "role=web", "--tag", &port]);
@@ -91,9 +96,7 @@ fn web_server(fleet: &Fleet, n: u8) -> Node {
 
 /// The number of the member that a new connection reaches.
 fn reply(proxy: &str) -> Option<u8> {
-    let (mut stream, mut reply) = (TcpStream::connect(proxy).ok()?, [0]);
-    stream.set_read_timeout(Some(WAIT)).ok()?;
-    stream.read_exact(&mut reply).ok().map(|()| reply[0])
+    request(proxy, "/", WAIT).ok()
 }
 
 #[test]

@@ -1,9 +1,10 @@
-//! The manual's recipes for resolvers, tested with DNS rebinding protection and DNSSEC validation enabled.
+//! The manual's recipes for resolvers. dnsmasq and Unbound have DNS rebinding protection, and Unbound
+//! validates DNSSEC.
 
 use std::process::Command;
 
 use convoke_tests::server::{Dnsmasq, Process};
-use convoke_tests::{Fleet, eventually, run};
+use convoke_tests::{Fleet, Network, eventually, require, run};
 
 use super::{PORT, recipe, server, web_server};
 
@@ -66,5 +67,66 @@ fn dnsmasq_and_unbound_forward_the_zone_and_follow_its_changes() {
         &format!("convoke2.{}.node.convoke.", fleet.address(2)),
     );
     web.terminate();
+    expect("web.role.tag.convoke", "NXDOMAIN");
+}
+
+/// It runs as `nobody`, with a network, `/run` and `/etc/systemd` of its own, so it cannot reach or
+/// change the machine's resolver. It sends no query unless its host has a link besides loopback.
+#[test]
+fn systemd_resolved_forwards_the_zone_and_follows_its_changes() {
+    for requirement in ["root", "systemd-resolved", "dig"] {
+        require(requirement);
+    }
+    let network = Network::new(1);
+    let launch = network.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1");
+    let node = launch.env("CONVOKE_DNS_LISTEN", "127.0.0.1:8600").start();
+    let on_host = |words: &[&str]| {
+        let mut command = Command::new(words[0]);
+        let path = std::env::var_os("PATH").unwrap_or_default();
+        network
+            .host(1)
+            .wrap(command.args(&words[1..]).env("PATH", path))
+    };
+    let listener = "[Resolve]\nDNSStubListener=no\nDNSStubListenerExtra=127.0.0.53:5353\nLLMNR=no\n\
+                    MulticastDNS=no\nFallbackDNS=\n";
+    // The program is copied, because `nobody` may not be able to reach it.
+    let script = r#"umask 022
+        mount -t tmpfs none /run; mount -t tmpfs none /etc/systemd
+        mkdir -p /run/program /run/systemd/resolve /etc/systemd/resolved.conf.d
+        chown 65534 /run/systemd/resolve
+        echo "$0" > /etc/systemd/resolved.conf.d/convoke.conf; echo "$1" > /etc/systemd/resolved.conf
+        program=$(command -v systemd-resolved)
+        cp "$program" $(find "${program%/*}" -maxdepth 1 -name 'libsystemd-*.so') /run/program
+        export LD_LIBRARY_PATH=/run/program SYSTEMD_LOG_TARGET=console
+        exec setpriv --reuid=65534 --regid=65534 --clear-groups --bounding-set=-all \
+            /run/program/systemd-resolved"#;
+    let words = [
+        "unshare",
+        "--mount",
+        "sh",
+        "-ec",
+        script,
+        recipe("resolved"),
+        listener,
+    ];
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let _resolved = Process::start(&mut on_host(&words), log.path());
+
+    let expect = |question: &str, answer: &str| {
+        eventually(&format!("{question} is {answer}"), || {
+            let line = format!("dig -r @127.0.0.53 -p 5353 {question}");
+            let output = run(&mut on_host(&Vec::from_iter(line.split(' ')))).stdout;
+            let log = std::fs::read_to_string(&log).unwrap_or_default();
+            output.contains(answer).then_some(()).ok_or(output + &log)
+        });
+    };
+    expect("web.role.tag.convoke", "NXDOMAIN");
+    (node.convoke(&["tags", "set", "role=web", "http_port=80"])).expect_code(0);
+    expect(
+        "+short web.role.tag.convoke",
+        &format!("{}\n", Network::address(1)),
+    );
+    expect("+short _http._tcp.web.role.tag.convoke SRV", "1 1 80 ");
+    node.convoke(&["tags", "delete", "role"]).expect_code(0);
     expect("web.role.tag.convoke", "NXDOMAIN");
 }

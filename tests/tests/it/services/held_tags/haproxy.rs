@@ -29,7 +29,7 @@ server.serve_forever()
 "#;
 
 /// Sends a request through the proxy, and returns the number of the server that answers.
-pub(super) fn request(proxy: &str, path: &str, timeout: Duration) -> io::Result<u8> {
+pub(crate) fn request(proxy: &str, path: &str, timeout: Duration) -> io::Result<u8> {
     let (mut stream, mut response) = (TcpStream::connect(proxy)?, String::new());
     stream.set_read_timeout(Some(timeout))?;
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;

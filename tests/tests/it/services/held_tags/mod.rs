@@ -1,14 +1,17 @@
 //! Held tags and health checks: `run`, `lead`, the routes and the configuration.
 
+mod certificates;
 mod checks;
 mod commands;
-mod haproxy;
+mod deployments;
+pub(crate) mod haproxy;
 mod history;
 mod instances;
 mod maintenance;
 mod reload;
 mod servers;
 mod signals;
+mod stopping;
 pub(crate) mod users;
 
 use convoke_tests::{Node, eventually};

@@ -182,10 +182,16 @@ fn a_blocked_check_takes_over_a_deleted_tag_without_a_gap() {
     reload(&fleet, &node, &check.replace("role=web", "v=1"));
     wait_for_tags(&node, &node, "v=1");
     let own = || node.api().json("/v1/status").unwrap()["members"][0].take();
-    let before = own();
+    let before = eventually("it is marked as failing", || {
+        let own = own();
+        let is_marked = own["not_serving"] == "check-failing";
+        is_marked.then(|| own.clone()).ok_or(own.to_string())
+    });
     node.convoke(&["tags", "delete", "v"]).expect_code(0);
     assert_eq!(node.api().get("/v1/tags").unwrap(), r#"{"v":"1"}"#);
-    assert_eq!(own()["incarnation"], before["incarnation"]);
+    // The one update removes that mark. A gap would take two.
+    let next = before["incarnation"].as_u64().unwrap() + 1;
+    assert_eq!(own()["incarnation"], next);
 }
 
 #[test]

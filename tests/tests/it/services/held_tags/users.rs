@@ -11,18 +11,19 @@ use rustix::process::Signal;
 use super::{SERVICE, signal, wait_for_tags};
 use crate::services::elections::{Process, wrapped};
 
-const NOBODY: u32 = 65534;
+pub(crate) const NOBODY: u32 = 65534;
 
 /// The manual's unit for `convoke run`.
 pub(crate) fn unit_of_run() -> &'static str {
-    let manual = include_str!("../../../../../cli/docs/checks.md");
-    let (_, rest) = manual.split_once("```ini\n").expect("it has a unit");
+    let manual = include_str!("../../../../../cli/docs/production.md");
+    let (_, section) = (manual.split_once("## Services under systemd\n")).expect("its heading");
+    let (_, rest) = section.split_once("```ini\n").expect("it has a unit");
     rest.split_once("```").expect("the block ends").0
 }
 
 /// Runs `command` as the user `nobody`, in a mount namespace that the shell line `prepare` sets up. The
 /// program is started through a descriptor, because that user may not be able to reach its file.
-fn as_nobody(prepare: &str, command: &Command) -> Command {
+pub(crate) fn as_nobody(prepare: &str, command: &Command) -> Command {
     require("root");
     require("namespaces");
     let script = format!(
