@@ -458,3 +458,28 @@ fn a_restarted_minority_counts_members_beyond_the_address_book() {
         assert_eq!(with_quorum(&world), group(0, 5));
     }
 }
+
+/// Lost datagrams let the set that seats them overtake the gossip of their joins.
+#[test]
+fn members_that_return_take_no_quorum_from_a_voter_that_has_not_heard_of_it() {
+    for seed in 0..4 {
+        let mut world = settled(seed, 5, Config::lan());
+        for node in 2..5 {
+            world.shut_down(node);
+            world.run_for(s(1));
+        }
+        world.run_for(s(15));
+        world.network.cut_datagrams(0, 1);
+        for node in 2..5 {
+            world.forget(node, ClusterId(99));
+            world.start(node);
+            world.send_join(node, 0);
+            world.run_for(ms(40));
+        }
+        world.run_for(ms(400));
+        world.network.mend();
+        world.run_for(s(5));
+        assert_eq!(voters(&world, 1), 5, "seed {seed}");
+        assert!(!ever_lost_quorum(&world, 1), "seed {seed}");
+    }
+}
