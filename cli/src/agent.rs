@@ -3,6 +3,9 @@
 mod banner;
 pub(crate) mod credentials;
 mod expected_size;
+mod file_access;
+pub(crate) mod preflight;
+mod reread;
 mod start;
 
 use std::path::{Path, PathBuf};
@@ -11,16 +14,17 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use convoke::file_watch::FileWatch;
-use convoke::{Health, Node, View};
+use convoke::{Health, Node, View, Warning};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tracing::{error, info, warn};
 
 use self::credentials::Credentials;
-use crate::api::{Api, Service};
+use crate::api::{Api, Service, tcp};
+use crate::borrowed_port;
 use crate::checks;
-use crate::conditions::{Outgrown, UnusedDirectories};
+use crate::conditions::{NextStart, Outgrown, UnusedDirectories};
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
 use crate::discovery::Discovery;
 use crate::dns;
@@ -64,7 +68,7 @@ pub(crate) async fn run(
     // Installed before the node reports that it is up, so that a signal sent then is handled.
     let mut signals = Signals::listen().context("cannot install signal handlers")?;
     let mut agent = tokio::select! {
-        agent = Agent::start(settings, thread) => agent?,
+        agent = Agent::start(sources, effective, thread) => agent?,
         number = signals.end() => return Err(interrupted(number)),
     };
     banner::print(&agent, effective);
@@ -114,12 +118,18 @@ struct Agent {
     handlers: handlers::configured::Handlers,
     checks: checks::Configured,
     holders: Holders,
+    next_start: NextStart,
     data_dir: PathBuf,
     drain_timeout: Duration,
 }
 
 impl Agent {
-    async fn start(settings: &Settings, thread: &Handle) -> anyhow::Result<Self> {
+    async fn start(
+        sources: &Sources,
+        effective: &Effective,
+        thread: &Handle,
+    ) -> anyhow::Result<Self> {
+        let settings = &effective.settings;
         FileWatch::prepare();
         let places = Places::of_process();
         let data_dir = settings.node.data_dir.clone();
@@ -129,9 +139,10 @@ impl Agent {
             UnusedDirectories::follow(&settings.node.name, &settings.cluster.name.0, &data_dir);
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
-            Some(address) => Some(dns::Sockets::bind(address).await?),
+            Some(address) => Some(borrowed_port::retry(|| dns::Sockets::bind(address)).await?),
             None => None,
         };
+        tcp::await_port(&settings.http, &settings.node.name).await?;
         let epmd = Epmd::of(settings, &Environment::of_process())?;
         let options = settings.options(
             credentials.security(settings),
@@ -165,11 +176,16 @@ impl Agent {
         service.expected.send_replace(settings.cluster.expect);
         service.outgrown = Outgrown::follow(&node, service.expected.subscribe(), &data_dir);
         service.unused_directories = unused_directories;
+        let next_start = reread::next_start(sources, effective);
+        service.next_start = next_start.clone();
+        service.is_autoheal_off = !settings.engine.autoheal;
         let holders = service.holders.clone();
         // Both come first, so that the API never reports readiness without them.
         holders.expect_clients(&data_dir);
         let checks = checks::Configured::start(&node, &holders, &settings.checks.0);
-        let api = match Api::start(service, &settings.http, &places) {
+        let hidden = effective.hidden_file.iter();
+        let warnings = Vec::from_iter(hidden.map(|it| Warning::UntilRestart(it.to_string())));
+        let api = match Api::start(service, &settings.http, &places, warnings) {
             Ok(api) => api,
             Err(error) => {
                 drop(checks);
@@ -182,6 +198,7 @@ impl Agent {
         Ok(Self {
             checks,
             holders,
+            next_start,
             data_dir,
             node,
             discovery,
@@ -209,7 +226,10 @@ impl Agent {
         loop {
             tokio::select! {
                 heard = signals.next() => match heard {
-                    SignalRequest::Reload => self.reload(sources, running, level).await,
+                    SignalRequest::Reload => {
+                        self.reload(sources, running, level).await;
+                        self.next_start.test().await;
+                    }
                     SignalRequest::Stop(number) => {
                         info!(signal = number, "leaving the cluster gracefully; send a second signal to exit \
                          immediately");
@@ -240,7 +260,7 @@ impl Agent {
     /// that the agent started with.
     async fn reload(&mut self, sources: &Sources, running: &Effective, level: &LevelHandle) {
         self.api.reload_certificate();
-        let changed = config::load(sources)
+        let changed = reread::load(sources, running.file.as_deref())
             .map_err(anyhow::Error::from)
             .and_then(|effective| {
                 level.set(&effective.settings.log.level.0)?;

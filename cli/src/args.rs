@@ -2,6 +2,7 @@
 
 mod demo;
 mod elections;
+mod groups;
 mod hints;
 mod maintenance;
 mod measure;
@@ -22,12 +23,13 @@ use crate::member_filter::NamePattern;
 use crate::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
+pub(crate) use groups::with_grouped_help;
 pub(crate) use hints::{print_usage_error, suggest_command};
 pub(crate) use maintenance::{MaintenanceCommand, StoppedNodeArgs};
 pub(crate) use measure::MeasureArgs;
 use operate::hidden_selectors;
 pub(crate) use operate::{HealthArgs, LocalArgs, RemoteArgs, StopArgs};
-pub(crate) use run::RunArgs;
+pub(crate) use run::{RunArgs, StopSignalArgs};
 pub(crate) use security::{CaArgs, CaCommand, RotateArgs};
 pub(crate) use services::{
     CallArgs, EventArgs, KeyFormat, KvCommand, MonitorArgs, OwnerArgs, QueryArgs, TagsCommand,
@@ -44,7 +46,7 @@ pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share,
 )]
 #[command(
     after_help = "Exit codes: 0 success; 1 refused or failed; 2 usage error; 3 node not running on this \
-     host; 4 timed out while waiting; 75 no usable address yet; 78 configuration error; \
+     host; 4 timed out while waiting; 75 temporary failure, such as no usable address yet; 78 configuration error; \
      79 downed by cluster.split_brain; 130 interrupted by Ctrl-C (start and monitor shut down cleanly and \
      exit 0)."
 )]
@@ -70,7 +72,7 @@ pub(crate) enum Command {
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited
     Stop(StopArgs),
-    /// Check whether a node is ready or live; exits 0 if so and 1 if not
+    /// Check whether a node is ready, serving or live; exits 0 if so and 1 if not
     Health(HealthArgs),
     /// Join, leave or inspect the cluster
     #[command(subcommand)]
@@ -116,9 +118,10 @@ pub(crate) enum Command {
     Leader(LeaderArgs),
     /// Show members and events live in the terminal
     Top,
-    /// Explain the state of NODE: who suspected it, which probes failed, and when
+    /// Explain the state of NODE: its own conditions and checks, who suspected it, and when
     ///
-    /// Collects failure detector decisions from up to 16 nodes, including the local node, NODE and
+    /// Asks NODE for its conditions and checks. Their output needs the control socket or the operator
+    /// token. Also collects failure detector decisions from up to 16 nodes, including the local node, NODE and
     /// its observers (the members that probe it). Each keeps its last 32 decisions per member.
     /// Timestamps use this host's clock.
     Why(WhyArgs),

@@ -4,26 +4,33 @@
 //! long as its cause. `cluster status`, `top`, the dashboard and the metric `convoke_condition`
 //! only show it, and the alert rules follow that metric.
 //!
-//! `kind` is the catalogue. `cluster`, `size` and `node` decide which conditions hold.
+//! `kind` is the catalogue. `cluster`, `size` and `node` decide which conditions hold, and `remedy`
+//! what to do about those with several causes.
 
 mod cluster;
 #[cfg(test)]
 pub(crate) mod examples;
 mod kind;
+mod next_start;
 mod node;
 mod outgrown;
+mod remedy;
 mod size;
 #[cfg(test)]
 mod tests;
 mod unused_directories;
 mod warnings;
 
-use convoke::Warning;
+use std::fmt::Display;
+use std::net::SocketAddr;
+
 use convoke::security::ConcernKind;
+use convoke::{BootstrapSeed, Hazard, NoQuorum, Warning};
 use convoke_core::NodeName;
 
 pub(crate) use self::kind::Kind;
 use self::kind::Severity;
+pub(crate) use self::next_start::NextStart;
 pub(crate) use self::outgrown::Outgrown;
 pub(crate) use self::size::{Expected, needs_absent_members};
 pub(crate) use self::unused_directories::{UnusedDirectories, UnusedDirectory};
@@ -43,6 +50,21 @@ pub(crate) struct Facts {
     /// The members that are not running and were never removed, including reaped ones. Needed only
     /// if [`needs_absent_members`].
     pub(crate) absent: Vec<NodeName>,
+    /// The static seeds that are neither running nor removed.
+    pub(crate) missing_seeds: Vec<BootstrapSeed>,
+    /// The other nodes that discovery has found.
+    pub(crate) seeds: Vec<String>,
+    /// The seeds that run, but with other credentials or another name.
+    pub(crate) mismatched_seeds: Vec<SocketAddr>,
+    /// What the status document's `voting.reason` and `hazards` were made from. An agent of an earlier
+    /// release gives only the texts.
+    pub(crate) wait: Option<NoQuorum>,
+    pub(crate) hazards: Vec<Hazard>,
+    /// The other members that say that they have long lacked the keys.
+    pub(crate) unready: Vec<NodeName>,
+    pub(crate) is_autoheal_off: bool,
+    /// Why the configuration would keep the node from starting again.
+    pub(crate) start_failure: Option<String>,
     pub(crate) is_overloaded: bool,
     /// The problems of the node's certificate files, with their messages.
     pub(crate) concerns: Vec<(ConcernKind, String)>,
@@ -62,7 +84,7 @@ pub(crate) struct Facts {
 /// The conditions that hold, the most severe first. Does not read `status.members`.
 pub(crate) fn list(status: &Status, facts: &Facts) -> Vec<Condition> {
     let mut all = node::conditions(status, facts);
-    all.extend(cluster::conditions(status));
+    all.extend(cluster::conditions(status, facts));
     all.extend(size::conditions(status, facts));
     all.sort_by_key(|it| Kind::named(&it.id));
     all
@@ -103,8 +125,9 @@ fn incomplete() -> Condition {
     }
 }
 
-fn name_some(names: &[NodeName]) -> String {
-    let named = Vec::from_iter(names.iter().take(NAMED_MAX).map(NodeName::as_str)).join(", ");
+/// Lists the first few, and counts the rest.
+pub(crate) fn name_some(names: &[impl Display]) -> String {
+    let named = Vec::from_iter(names.iter().take(NAMED_MAX).map(ToString::to_string)).join(", ");
     match names.len().saturating_sub(NAMED_MAX) {
         0 => named,
         more => format!("{named} and {more} more"),

@@ -176,9 +176,8 @@ fn is_retryable(error: &EpmdError) -> bool {
 /// The message for a failure to register with the local `epmd`.
 fn unregistered(error: &EpmdError) -> String {
     format!(
-        "not registered with epmd, so peers cannot find this node by name: {error}. Start \
-         epmd on this host (`epmd -daemon`, Debian package erlang-base) or set \
-         node.epmd_embedded = true; registration is retried automatically"
+        "not registered with epmd, so peers cannot find this node by name: {error}. {}",
+        EpmdState::ADVICE
     )
 }
 

@@ -55,6 +55,8 @@ struct Entry {
     held: Result<HeldTags, ServiceError>,
     /// Tags from before a reload, which are held while the holder's check is starting.
     inherited: Option<HeldTags>,
+    /// A guard without tags, which tells the other members of the failure while `held` is an error.
+    blocked: Option<HeldTags>,
     is_active: bool,
     /// `None` for a configured check.
     client: Option<Recorded>,
@@ -136,10 +138,8 @@ impl Holders {
             let mut entries = self.lock();
             for entry in entries.values_mut().filter(|it| it.held.is_err()) {
                 entry.held = self.node.reserve_tags(entry.tags.clone());
-                if let Ok(held) = &entry.held {
-                    held.set_active(entry.is_active);
-                }
                 entry.derive_checks();
+                entry.publish(&self.node);
             }
             output
         };
@@ -159,14 +159,17 @@ impl Holders {
         if entry.held.is_err() {
             entry.held = self.node.reserve_tags(entry.tags.clone());
         }
-        if let Some(reports) = update.checks {
-            entry.reports = reports;
-            entry.derive_checks();
-        }
         let was_active = entry.is_active;
         entry.is_active = update.active.unwrap_or(was_active);
+        if let Some(reports) = update.checks {
+            entry.reports = reports;
+            if !was_active || self.node.maintenance().is_some() {
+                entry.end_grace();
+            }
+            entry.derive_checks();
+        }
+        entry.publish(&self.node);
         let held = entry.held.as_ref().ok();
-        held.inspect(|held| held.set_active(entry.is_active));
         if !entry.is_starting() {
             entry.inherited = None;
             if entry.client.is_some() && (entry.is_active || !entry.checks.is_empty()) {
@@ -180,6 +183,18 @@ impl Holders {
                 applied.await;
             }
         })
+    }
+
+    /// Call it before maintenance ends, so that only the tags whose last probes passed return.
+    pub(crate) fn end_grace(&self) {
+        for entry in self.lock().values_mut() {
+            if entry.reports.iter().any(|it| it.probe_failed) {
+                entry.inherited = None;
+            }
+            entry.end_grace();
+            entry.derive_checks();
+            entry.publish(&self.node);
+        }
     }
 
     /// Ends a holder. Otherwise like [`Self::update`].
@@ -210,6 +225,7 @@ impl Holders {
             tags,
             held,
             inherited: None,
+            blocked: None,
             is_active: false,
             client,
             reports: Vec::new(),
@@ -311,6 +327,32 @@ impl Drop for Holder {
 }
 
 impl Entry {
+    /// A check outlasts a few failed probes so that its tags do not flap. That is no reason to bring
+    /// back tags that are withdrawn.
+    fn end_grace(&mut self) {
+        for report in self.reports.iter_mut().filter(|it| it.probe_failed) {
+            self.is_active = false;
+            if report.is_passing() {
+                report.state = CheckState::Failing;
+            }
+        }
+    }
+
+    /// Gives the guard its state.
+    fn publish(&mut self, node: &Node) {
+        let blocked = self.blocked.take().filter(|_| self.held.is_err());
+        match &self.held {
+            Ok(held) if !self.is_active && self.checks.iter().any(CheckStatus::fails) => {
+                held.set_failing();
+            }
+            Ok(held) => held.set_active(self.is_active),
+            Err(_) => {
+                let guard = blocked.or_else(|| node.reserve_tags(Tags::new()).ok());
+                self.blocked = guard.inspect(HeldTags::set_failing);
+            }
+        }
+    }
+
     fn derive_checks(&mut self) {
         self.checks = (self.reports.iter().map(|it| self.status(it.clone()))).collect();
     }

@@ -9,6 +9,7 @@
 mod agent;
 mod api;
 mod args;
+mod borrowed_port;
 mod checks;
 mod client;
 mod commands;
@@ -69,7 +70,7 @@ pub fn run() -> ExitCode {
         Some(job::supervisor::ARGUMENT) => return exit::report(job::supervisor::main()),
         _ => {}
     }
-    match args::Cli::try_parse() {
+    match args::Cli::try_parse().map_err(args::with_grouped_help) {
         Ok(cli) => exit::report(commands::run(cli)),
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {

@@ -14,6 +14,7 @@ pub(crate) mod maintenance;
 pub(crate) mod measure;
 mod operations;
 pub(crate) mod problem;
+pub(crate) mod report;
 pub(crate) mod services;
 mod status;
 pub(crate) mod voting;

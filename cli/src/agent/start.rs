@@ -5,13 +5,22 @@ use std::time::{Duration, Instant};
 use convoke::{Node, Options, StartError, Subscription};
 use tracing::warn;
 
+use crate::borrowed_port;
 use crate::exit::{Code, Exit};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Retries for up to `timeout` while the node's name or interface gives no address.
+/// Retries for up to `timeout` while the node's name or interface gives no address, and for a while if
+/// one of its ports is [borrowed](borrowed_port).
 pub(super) async fn node(
     options: Options,
+    timeout: Duration,
+) -> anyhow::Result<(Node, Subscription)> {
+    borrowed_port::retry(|| with_address(&options, timeout)).await
+}
+
+async fn with_address(
+    options: &Options,
     timeout: Duration,
 ) -> anyhow::Result<(Node, Subscription)> {
     let began = Instant::now();
@@ -21,6 +30,11 @@ pub(super) async fn node(
             Ok(started) => return Ok(started),
             Err(error) => error,
         };
+        if let StartError::PortTaken { address, .. } = &error
+            && let Some(borrowed) = borrowed_port::error("udp", address.port())
+        {
+            return Err(borrowed);
+        }
         // An address that cannot be bound is often a typing error, so it is reported at once.
         let waits = error.is_temporary() && !matches!(error, StartError::Bind { .. });
         let message = error.to_string();

@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use axum::Router;
+use convoke::Warning;
 use tokio::sync::watch;
 
 use super::connections::Server;
 use super::control::ControlSocket;
-use super::report;
 use super::service::Service;
 use super::tcp::Endpoint;
+use super::{peer_reports, report};
 use crate::conditions::Warnings;
 use crate::config::http::Http;
 use crate::model::Details;
@@ -25,15 +26,17 @@ pub(crate) struct Api {
 }
 
 impl Api {
+    /// `warnings` are those of the start so far.
+    ///
     /// # Errors
     /// If the control socket, or a configured HTTP address or file, is unusable.
     pub(crate) fn start(
         mut service: Service,
         http: &Http,
         places: &Places,
+        mut warnings: Vec<Warning>,
     ) -> anyhow::Result<Self> {
         let details = Arc::make_mut(&mut service.details);
-        let mut warnings = Vec::new();
         let tcp = Endpoint::open(http, &details.name, &details.data_dir, &mut warnings)?;
         service.warnings = Warnings::follow(&service.node, warnings);
         details.http = tcp.as_ref().map(Endpoint::address);
@@ -52,6 +55,7 @@ impl Api {
         let socket = control.path().to_owned();
         let mut servers = Vec::from_iter(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
         servers.push(control.serve(service.clone()));
+        peer_reports::serve(&service);
         Ok(Self {
             service,
             socket,

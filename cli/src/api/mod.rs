@@ -14,6 +14,7 @@ mod limits;
 mod listeners;
 mod metrics;
 mod openapi;
+mod peer_reports;
 mod report;
 mod routes;
 mod service;

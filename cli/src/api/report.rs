@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use convoke::{MemberView, NotServing, View};
 use convoke_core::NodeName;
 use tokio::time::timeout;
 
@@ -9,7 +10,7 @@ use super::service::Service;
 use crate::conditions::{self, Expected, Facts};
 use crate::logging;
 use crate::model::health::Health;
-use crate::model::{Details, Status};
+use crate::model::{Details, Status, voting};
 
 /// How long the engine may take to list the absent members.
 const ABSENT_WAIT: Duration = Duration::from_secs(1);
@@ -21,9 +22,13 @@ pub(super) async fn status(service: &Service, with_members: bool) -> Status {
     // Health is read first, so that the view of a stalled engine has no quorum.
     let (health, view) = (Health::of(&service.node), service.node.view());
     let mut status = Status::without_members(&service.node, &view, health, seeds, checks);
-    let mut facts = facts(service);
-    // This needs quorum, so a stalled engine is not asked.
-    if conditions::needs_absent_members(&status.cluster, facts.expected) {
+    let mut facts = facts(service, &view);
+    // These need quorum, so a stalled engine is not asked.
+    if status.cluster.quorum && matches!(facts.expected, Expected::Seeds(_)) {
+        let missing = timeout(ABSENT_WAIT, service.discovery.missing_seeds()).await;
+        facts.missing_seeds = missing.unwrap_or_default();
+    }
+    if conditions::needs_absent_members(&status.cluster, &facts) {
         let absent = timeout(ABSENT_WAIT, service.node.absent_members()).await;
         facts.absent = absent.unwrap_or_default();
         // A member may have stopped since the view was taken, and must not count twice.
@@ -54,10 +59,13 @@ pub(super) fn details(service: &Service) -> Details {
     details
 }
 
-fn facts(service: &Service) -> Facts {
+fn facts(service: &Service, view: &View) -> Facts {
     let (node, tls) = (&service.node, service.tls.as_ref());
     let concerns = node.credential_concerns().into_iter();
     let stated = *service.expected.borrow();
+    let is_unready = |it: &&MemberView| {
+        it.not_serving() == Some(NotServing::Unready) && it.name != *view.local()
+    };
     Facts {
         expected: match stated {
             Some(nodes) => Expected::Stated(nodes as usize),
@@ -65,6 +73,17 @@ fn facts(service: &Service) -> Facts {
         },
         is_outgrown: service.outgrown.is(stated),
         absent: Vec::new(),
+        missing_seeds: Vec::new(),
+        seeds: service.discovery.other_seeds(view),
+        mismatched_seeds: match node.discovery_enabled() {
+            true => node.mismatched_seeds(),
+            false => Vec::new(),
+        },
+        wait: voting::wait(view).cloned(),
+        hazards: view.hazards().to_vec(),
+        unready: Vec::from_iter(view.members().filter(is_unready).map(|it| it.name.clone())),
+        is_autoheal_off: service.is_autoheal_off,
+        start_failure: service.next_start.failure(),
         is_overloaded: node.stats().slowdown > 1,
         concerns: concerns.map(|it| (it.kind, it.message)).collect(),
         credentials_error: node.credentials().reload_error,

@@ -10,7 +10,7 @@ use super::campaigns::Campaigns;
 use super::http_addresses::HttpAddresses;
 use super::limits::StreamLimits;
 use super::tls::Tls;
-use crate::conditions::{Outgrown, UnusedDirectories, Warnings};
+use crate::conditions::{NextStart, Outgrown, UnusedDirectories, Warnings};
 use crate::discovery::Discovery;
 use crate::dns;
 use crate::epmd::Epmd;
@@ -42,6 +42,8 @@ pub(crate) struct Service {
     /// Follows reloads.
     pub(crate) expected: watch::Sender<Option<u32>>,
     pub(crate) outgrown: Outgrown,
+    pub(crate) is_autoheal_off: bool,
+    pub(crate) next_start: NextStart,
     pub(crate) unused_directories: UnusedDirectories,
     pub(super) warnings: Warnings,
     stop: Arc<Notify>,
@@ -72,6 +74,8 @@ impl Service {
             held_queries: Arc::default(),
             expected: watch::Sender::default(),
             outgrown: Outgrown::default(),
+            is_autoheal_off: false,
+            next_start: NextStart::default(),
             unused_directories: UnusedDirectories::default(),
             warnings: Warnings::default(),
             stop: Arc::default(),

@@ -19,6 +19,7 @@ use super::connections::{Connections, Server};
 use super::service::Service;
 use super::tls::Tls;
 use super::{http_addresses, routes};
+use crate::borrowed_port;
 use crate::config::http::{Http, Listen};
 use crate::exit::{Code, Exit};
 
@@ -123,8 +124,29 @@ pub(super) fn conventional_port(name: &NodeName) -> anyhow::Result<u16> {
     Ok(HTTP_PORT_BASE + offset.with_context(|| format!("{name} has no conventional HTTP port"))?)
 }
 
+/// Waits while the listener's port is [borrowed](borrowed_port). Call it before the node starts, so that
+/// the other members see no node that comes and goes. Other errors are left to [`Endpoint::open`].
+pub(crate) async fn await_port(settings: &Http, name: &NodeName) -> anyhow::Result<()> {
+    let address = match (settings.listen, conventional_port(name)) {
+        (Some(Listen::Address(address)), _) => address,
+        (Some(Listen::Ip(ip)), Ok(port)) => (ip, port).into(),
+        (None, Ok(port)) => (Ipv4Addr::LOCALHOST, port).into(),
+        _ => return Ok(()),
+    };
+    match borrowed_port::retry(|| std::future::ready(bind_configured(address))).await {
+        // The default port has a fallback.
+        Err(error) if borrowed_port::is_cause(&error) && settings.listen.is_some() => Err(error),
+        _ => Ok(()),
+    }
+}
+
 fn bind_configured(address: SocketAddr) -> anyhow::Result<TcpListener> {
     bind(address).map_err(|error| {
+        if error.kind() == io::ErrorKind::AddrInUse
+            && let Some(borrowed) = borrowed_port::error("tcp", address.port())
+        {
+            return borrowed;
+        }
         let code = match error.kind() {
             io::ErrorKind::AddrNotAvailable => Code::Temporary,
             _ => Code::Configuration,

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Arg, Args};
 
 use super::{Command, SecretCommand};
-use crate::config::cli_duration;
+use crate::config::{Tag, cli_duration};
 use crate::exit::{Code, Exit};
 
 #[derive(Clone, Debug, Args)]
@@ -72,6 +72,12 @@ pub(crate) struct HealthArgs {
     /// Check that the other members would keep quorum and all data if the node stopped now
     #[arg(long, conflicts_with_all = ["ready", "live"])]
     pub(crate) safe_to_stop: bool,
+    /// Check that the node is ready, is not in maintenance, and that all its checks pass
+    #[arg(long, conflicts_with_all = ["ready", "live", "safe_to_stop"])]
+    pub(crate) serving: bool,
+    /// With --serving, also check that the node has this tag (repeatable)
+    #[arg(long = "tag", value_name = "K=V", requires = "serving", conflicts_with_all = ["ready", "live", "safe_to_stop"])]
+    pub(crate) tags: Vec<Tag>,
     /// Retry for up to T, such as 30s, even if the node has not started yet; for readiness, also wait until `run` has had time to restore its tags
     #[arg(long, value_name = "T", value_parser = cli_duration)]
     pub(crate) wait: Option<Duration>,

@@ -1,15 +1,11 @@
 //! `convoke config`: checks, shows or imports a configuration without starting a node.
 
-mod preflight;
-
-use std::io::{ErrorKind, Write};
+use std::io::Write;
 use std::path::Path;
 
 use anyhow::Context as _;
-use convoke::SecretError;
-use convoke::secret::{Keyring, KeyringError};
 
-use crate::agent::credentials::is_pipe;
+use crate::agent::preflight;
 use crate::args::{ConfigCommand, StartArgs};
 use crate::config::{self, ConfigError, Effective, Problem, Sources};
 use crate::environment::Environment;
@@ -52,44 +48,13 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
 
 /// Prints the warnings. Fails on an ambiguous value or on what a start would refuse.
 fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exit> {
-    const SECRET_FILE: &str = "security.secret_file";
     let mut problems = effective.ambiguities.clone();
     let warnings = effective.warnings.iter();
     warnings
         .filter(|warning| !problems.contains(warning))
         .for_each(warn);
 
-    let file = effective
-        .settings
-        .security
-        .secret_file
-        .as_deref()
-        .or(default_secret)
-        .filter(|_| effective.settings.security.uses_secret());
-    // A pipe is not read, because that would consume the secret before the node gets it.
-    if let Some(Err(error)) = file.filter(|file| !is_pipe(file)).map(Keyring::load) {
-        let problem = Problem::of_key(
-            effective.origin(SECRET_FILE),
-            SECRET_FILE,
-            error.to_string(),
-        );
-        match error {
-            // `start` generates a missing secret file, except during a change of security mode.
-            KeyringError::File(SecretError::Missing { .. }) => {
-                if effective.settings.security.uses_pki() {
-                    warn(&problem);
-                }
-            }
-            // The node may run as another user.
-            KeyringError::File(SecretError::Io { cause, .. })
-                if cause.kind() == ErrorKind::PermissionDenied =>
-            {
-                warn(&problem);
-            }
-            _ => problems.push(problem),
-        }
-    }
-    let findings = preflight::run(effective);
+    let findings = preflight::run(effective, default_secret);
     findings.warnings.iter().for_each(warn);
     problems.extend(findings.errors);
     match problems.is_empty() {

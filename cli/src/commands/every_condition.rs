@@ -1,11 +1,15 @@
 //! Takes every condition from its cause to `cluster status`, `top` and the metric. The cluster
 //! tests take the same examples on to the dashboard and the alerts.
 
+use std::collections::BTreeSet;
+
+use clap::Parser as _;
 use prometheus_client::registry::Registry;
 use serde_json::json;
 
 use super::{status, top};
 use crate::api::register_conditions;
+use crate::args::Cli;
 use crate::conditions::{Kind, examples, list};
 use crate::model::{Details, Status};
 
@@ -52,6 +56,28 @@ fn every_condition_is_in_the_status_in_top_and_in_the_metric() {
         let (id, severity) = (kind.id(), &conditions[0].severity);
         let series = format!(r#"convoke_condition{{id="{id}",severity="{severity}"}} 1"#);
         assert_eq!(raised, [series]);
+    }
+}
+
+#[test]
+fn every_command_in_a_remedy_parses() {
+    convoke::setting_names::use_agent_keys();
+    let mut commands = BTreeSet::new();
+    for (status, facts) in examples::all_causes() {
+        // The document's own texts have remedies too, which `health` and the log show.
+        let mut texts = vec![serde_json::to_string(&status).unwrap()];
+        texts.extend(list(&status, &facts).iter().flat_map(|it| it.lines()));
+        let quoted = texts.iter().flat_map(|it| it.split('`').skip(1).step_by(2));
+        commands.extend(
+            quoted
+                .filter(|it| it.starts_with("convoke "))
+                .map(String::from),
+        );
+    }
+    assert!(commands.len() > 15, "{commands:#?}");
+    for command in commands {
+        let parsed = Cli::try_parse_from(shlex::split(&command).unwrap());
+        assert!(parsed.is_ok(), "{command}: {parsed:?}");
     }
 }
 

@@ -8,9 +8,14 @@ use tokio::time::{sleep, timeout};
 
 use super::{Wanted, report};
 use crate::args::HealthArgs;
+use crate::conditions::Kind;
+use crate::config::Tag;
 use crate::exit::{Code, Exit};
+use crate::model::Status;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// How long `--safe-to-stop` waits for the conditions, which only add a warning.
+const WARNING_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) async fn run(
     args: &HealthArgs,
@@ -18,14 +23,29 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let result = match args.wait.filter(|limit| !limit.is_zero()) {
-        Some(limit) => wait(args, wanted, limit).await?,
-        None => check(args, wanted).await?,
+        Some(limit) => wait(args, wanted, limit).await,
+        None => check(args, wanted).await,
     };
-    Ok(writeln!(out, "{result}")?)
+    if args.safe_to_stop {
+        let _ = timeout(WARNING_WAIT, warn_of_next_start(wanted)).await;
+    }
+    Ok(writeln!(out, "{}", result?)?)
+}
+
+/// The node has just tested its files, because it was asked whether it may stop.
+async fn warn_of_next_start(wanted: &Wanted) -> anyhow::Result<()> {
+    let status: Status = wanted.channel().await?.get("/v1/status").await?;
+    let conditions = status.conditions.iter().flatten();
+    for refused in conditions.filter(|it| it.id == Kind::ReloadRefused.id()) {
+        let (name, reason) = (&status.local, &refused.message);
+        report(&format!("warning: {name} would not start again: {reason}"));
+    }
+    Ok(())
 }
 
 async fn check(args: &HealthArgs, wanted: &Wanted) -> anyhow::Result<String> {
     let (path, condition) = match args {
+        HealthArgs { serving: true, .. } => return check_serving(&args.tags, wanted).await,
         HealthArgs { live: true, .. } => ("/livez", "live"),
         HealthArgs {
             safe_to_stop: true, ..
@@ -33,6 +53,27 @@ async fn check(args: &HealthArgs, wanted: &Wanted) -> anyhow::Result<String> {
         _ => ("/readyz", "ready"),
     };
     ask(wanted, path, condition).await
+}
+
+/// The checks of `run` are known only once it has reconnected, so this also requires that.
+async fn check_serving(tags: &[Tag], wanted: &Wanted) -> anyhow::Result<String> {
+    let serving = ask(wanted, "/readyz?holds=true", "serving").await?;
+    let node = wanted.channel().await?;
+    let status: Status = node.get("/v1/status").await?;
+    let maintenance = status.maintenance.iter();
+    let mut reasons = Vec::from_iter(maintenance.map(|it| format!("it is in maintenance {it}")));
+    let failing = status.checks.iter().filter(|it| !it.is_passing());
+    reasons.extend(failing.map(|it| format!("the check {} is {}", it.name, it.state)));
+    let own = status.members.iter().find(|it| it.name == status.local);
+    let lacks = |tag: &&Tag| own.and_then(|it| it.tags.get(&tag.key)) != Some(&tag.value);
+    let lacking = tags.iter().filter(lacks);
+    reasons.extend(lacking.map(|it| format!("it lacks the tag {}={}", it.key, it.value)));
+    ensure!(
+        reasons.is_empty(),
+        "{node} is not serving: {}",
+        reasons.join("; ")
+    );
+    Ok(serving)
 }
 
 async fn ask(wanted: &Wanted, path: &str, condition: &str) -> anyhow::Result<String> {
@@ -56,7 +97,7 @@ async fn wait(args: &HealthArgs, wanted: &Wanted, limit: Duration) -> anyhow::Re
         loop {
             let mut outcome = check(args, wanted).await;
             ready = outcome.as_ref().ok().cloned();
-            if ready.is_some() && !args.live && !args.safe_to_stop {
+            if ready.is_some() && !args.live && !args.safe_to_stop && !args.serving {
                 outcome = ask(wanted, "/readyz?holds=true", "settled").await;
             }
             match outcome {

@@ -10,6 +10,7 @@ use hyper::Method;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::monitor::Events;
+use super::stale_token::StaleToken;
 use super::{Wanted, is_refusal, report};
 use crate::checks::Reports;
 use crate::client::{Channel, Client, NoResponse, Url};
@@ -42,6 +43,7 @@ pub(super) struct Hold {
     /// The paths of the holds that the node may still have, each with the time at which it expires.
     /// There are several if a connection was lost within the last TTL.
     unended: Vec<(Url, Instant)>,
+    accepts_probe_failed: bool,
 }
 
 impl Hold {
@@ -54,6 +56,7 @@ impl Hold {
             ttl,
             open: None,
             unended: Vec::new(),
+            accepts_probe_failed: false,
         }
     }
 
@@ -78,15 +81,16 @@ impl Hold {
         }
     }
 
-    /// Holds the tags whenever all checks pass. Never returns.
-    pub(super) async fn keep(&mut self, mut checks: Reports) {
+    /// Holds the tags whenever all checks pass. Ends only with the error of a [`StaleToken`].
+    pub(super) async fn keep(&mut self, mut checks: Reports) -> anyhow::Error {
         let subject = match self.tags.is_empty() {
             true => "report the checks",
             false => "hold the tags",
         };
-        let mut reported = None;
+        let (mut reported, mut token) = (None, StaleToken::default());
         loop {
             let on_update = || {
+                token.on_accepted();
                 if reported.take().is_some() {
                     report(&format!("able to {subject} again"));
                 }
@@ -97,6 +101,9 @@ impl Hold {
             let reason = format!("cannot {subject}, retrying: {error:#}");
             if reported.replace(reason.clone()).as_ref() != Some(&reason) {
                 report(&reason);
+            }
+            if let Err(stale) = token.on_error(&error) {
+                return stale;
             }
             let is_refused = is_refusal(&error) && !is_gone(&error);
             sleep(if is_refused {
@@ -158,7 +165,10 @@ impl Hold {
         let mut client = first.clone();
         let updates = async {
             loop {
-                let reports = checks.latest();
+                let mut reports = checks.latest();
+                for report in &mut reports {
+                    report.probe_failed &= self.accepts_probe_failed;
+                }
                 let update = HoldUpdate {
                     active: Some(reports.iter().all(CheckReport::is_passing)),
                     checks: Some(reports),
@@ -201,7 +211,13 @@ impl Hold {
         let mut events = Events::new(client.post_for_stream("/v1/holds", &request).await?);
         let first = timeout(ANSWER_TIMEOUT, events.next_parsed(client)).await;
         let url = match first.with_context(|| format!("{} does not respond", client.name()))?? {
-            HoldEvent::Opened { id } => Url::new("/v1/holds", &[&id]),
+            HoldEvent::Opened {
+                id,
+                accepts_probe_failed,
+            } => {
+                self.accepts_probe_failed = accepts_probe_failed;
+                Url::new("/v1/holds", &[&id])
+            }
             HoldEvent::Ended { reason } => bail!(reason),
         };
         self.unended.retain(|(_, expiry)| *expiry > Instant::now());

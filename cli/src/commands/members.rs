@@ -50,9 +50,18 @@ fn filter(args: &MembersArgs) -> Filter {
     }
 }
 
+/// The column of reasons appears only if needed, and is empty for a member that serves. So that member's
+/// line has the same fields for `awk`.
 fn print(out: &mut dyn Write, members: &[Member]) -> anyhow::Result<()> {
     let header = [
-        "NAME", "ADDRESS", "STATE", "SINCE", "RTT", "VERSION", "TAGS",
+        "NAME",
+        "ADDRESS",
+        "STATE",
+        "SINCE",
+        "RTT",
+        "VERSION",
+        "NOT-SERVING",
+        "TAGS",
     ];
     let rows = members.iter().map(|member| -> [Cow<'_, str>; _] {
         let rtt = member.rtt_ms.map(|ms| format!("{ms:.2} ms").into());
@@ -68,10 +77,23 @@ fn print(out: &mut dyn Write, members: &[Member]) -> anyhow::Result<()> {
             member.since.as_str().into(),
             rtt.unwrap_or("-".into()),
             member.version.as_str().into(),
+            member.not_serving.as_deref().unwrap_or_default().into(),
             tags.join(",").into(),
         ]
     });
-    Ok(table::print(out, header, rows)?)
+    match members.iter().any(|it| it.not_serving.is_some()) {
+        true => Ok(table::print(out, header, rows)?),
+        false => Ok(table::print(
+            out,
+            without_reason(header),
+            rows.map(without_reason),
+        )?),
+    }
+}
+
+fn without_reason<T>(row: [T; 8]) -> [T; 7] {
+    let [name, address, state, since, rtt, version, _, tags] = row;
+    [name, address, state, since, rtt, version, tags]
 }
 
 fn print_forgotten(out: &mut dyn Write, forgotten: &[Forgotten]) -> anyhow::Result<()> {
@@ -102,6 +124,7 @@ mod tests {
             since: "2026-11-22T17:02:11.120Z".into(),
             rtt_ms: None,
             version: "0.1.0".into(),
+            not_serving: None,
             tags: tags
                 .iter()
                 .map(|(key, value)| ((*key).into(), (*value).into()))

@@ -27,6 +27,7 @@ mod rotate;
 mod run;
 mod secret;
 mod simulate;
+mod stale_token;
 mod start;
 mod status;
 mod stop;

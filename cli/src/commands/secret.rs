@@ -2,12 +2,13 @@
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt, fchown};
 use std::path::Path;
 
 use anyhow::anyhow;
 use convoke::secret::Keyring;
 use convoke::{Secret, identity};
+use rustix::process::geteuid;
 
 use super::{Wanted, block_on, config, rotate};
 use crate::args::{SecretCommand, StartArgs};
@@ -67,6 +68,12 @@ fn write(file: &Path, text: &str) -> io::Result<()> {
         .create_new(true)
         .mode(0o600)
         .open(file)?;
+    if geteuid().is_root() {
+        // A service's own directory has files for that service, which may not run as root.
+        let directory = std::path::absolute(file)?.with_file_name("").metadata()?;
+        // This fails in a user namespace that does not map the owner.
+        let _ = fchown(&opened, Some(directory.uid()), Some(directory.gid()));
+    }
     opened.write_all(text.as_bytes())?;
     opened.sync_all()
 }

@@ -12,9 +12,10 @@ use crate::client::{Channel, NoResponse};
 use crate::exit::{Code, Exit};
 use crate::model::conditions::Condition;
 use crate::model::elections::Leader;
-use crate::model::holds::show_tags;
+use crate::model::health::Health;
+use crate::model::holds::{CheckStatus, show_tags};
 use crate::model::voting::Voting;
-use crate::model::{Details, DiscoveryState, Fingerprints, Status};
+use crate::model::{Details, DiscoveryState, Fingerprints, Member, Status};
 use crate::{conditions, escape};
 
 /// The polling interval while waiting.
@@ -75,7 +76,15 @@ pub(super) fn print(out: &mut dyn Write, status: &Status, details: &Details) -> 
         status.local, details.gossip, details.rpc
     )?;
     if let Some(lifecycle) = &status.lifecycle {
-        writeln!(out, "Phase:       {}", escape::line(&lifecycle.phase))?;
+        let is_faulty = |it: &Health| it.reason.is_some() || it.storage.is_some();
+        let is_held_back = !cluster.quorum
+            || cluster.down.is_some()
+            || lifecycle.reason.is_some()
+            || status.health.as_ref().is_some_and(is_faulty);
+        match lifecycle.phase.as_str() {
+            "ready" if is_held_back => writeln!(out, "Phase:       running, but NOT READY")?,
+            phase => writeln!(out, "Phase:       {}", escape::line(phase))?,
+        }
     }
     if let Some(epmd) = details.epmd.as_ref().filter(|epmd| epmd.registered) {
         writeln!(out, "epmd:        {}", escape::line(&epmd.to_string()))?;
@@ -96,16 +105,25 @@ pub(super) fn print(out: &mut dyn Write, status: &Status, details: &Details) -> 
         let tags = show_tags(&status.held_tags);
         writeln!(out, "Held tags:   {}", escape::line(&tags))?;
     }
-    for check in &status.checks {
-        writeln!(out, "Check:       {}", escape::line(&check.to_string()))?;
+    let word = |it: &Member| Some(format!("{} ({})", it.name, it.not_serving.as_ref()?));
+    let idle = Vec::from_iter(status.members.iter().filter_map(word));
+    if !idle.is_empty() {
+        let names = conditions::name_some(&idle);
+        writeln!(out, "Not serving: {}", escape::line(&names))?;
     }
-    Ok(write_conditions(
-        &conditions::reported(status, Some(details)),
-        out,
-    )?)
+    let conditions = conditions::reported(status, Some(details));
+    Ok(write_state(&status.checks, &conditions, out)?)
 }
 
-fn write_conditions(conditions: &[Condition], out: &mut dyn Write) -> io::Result<()> {
+/// Prints a node's checks and conditions.
+pub(super) fn write_state(
+    checks: &[CheckStatus],
+    conditions: &[Condition],
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    for check in checks {
+        writeln!(out, "Check:       {}", escape::line(&check.to_string()))?;
+    }
     if conditions.is_empty() {
         return writeln!(out, "Conditions:  none");
     }

@@ -1,12 +1,14 @@
-//! `convoke why`: a readable account of the failure detector's decisions about a member.
+//! `convoke why`: a member's own conditions, and a readable account of the failure detector's
+//! decisions about it.
 
-use std::io::Write;
+use std::io::{self, Write};
 
 use convoke_core::NodeName;
 
-use super::{Wanted, print_json};
+use super::{Wanted, print_json, status};
 use crate::args::WhyArgs;
 use crate::escape;
+use crate::model::Member;
 use crate::model::why::describe::{describe, list};
 use crate::model::why::{Account, Asked, Found};
 
@@ -28,12 +30,24 @@ pub(super) async fn run(
 pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()> {
     let name = &account.node;
     match &account.member {
-        Some(member) => writeln!(
-            out,
-            "{name} has been {} since {} (incarnation {}).",
-            member.state, member.since, member.incarnation
-        )?,
+        Some(member) => print_member(out, member)?,
         None => writeln!(out, "{name} is not in the cluster.")?,
+    }
+    let is_running = |it: &Member| matches!(it.state.as_str(), "alive" | "suspect");
+    match (&account.report, &account.report_error) {
+        (Some(report), _) => {
+            writeln!(out, "\nIt reports about itself:")?;
+            status::write_state(&report.checks, &report.conditions, out)?;
+            writeln!(out)?;
+        }
+        (None, Some(error)) if account.member.as_ref().is_some_and(is_running) => {
+            writeln!(
+                out,
+                "Its own conditions are unknown: {}.",
+                escape::line(error)
+            )?;
+        }
+        _ => {}
     }
     let (silent, heard): (Vec<&Asked>, Vec<_>) = account
         .asked
@@ -75,6 +89,21 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
     }
 }
 
+fn print_member(out: &mut dyn Write, member: &Member) -> io::Result<()> {
+    let (name, since, incarnation) = (&member.name, &member.since, member.incarnation);
+    match member.state.as_str() {
+        "left" => writeln!(out, "{name} left at {since} (incarnation {incarnation}).")?,
+        state => writeln!(
+            out,
+            "{name} has been {state} since {since} (incarnation {incarnation})."
+        )?,
+    }
+    match &member.not_serving {
+        Some(word) => writeln!(out, "It is not serving: {}.", escape::line(word)),
+        None => Ok(()),
+    }
+}
+
 /// Whether a finding is a second-hand report of a suspicion, and `all` also has the suspecting
 /// node's own report of it.
 fn is_duplicate(found: &Found, all: &[Found]) -> bool {
@@ -92,7 +121,6 @@ fn is_duplicate(found: &Found, all: &[Found]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Member;
 
     fn found(json: &str) -> Found {
         let json = format!(r#"{{"at":"T","node":"a@h","incarnation":7,{json}}}"#);
@@ -119,6 +147,8 @@ mod tests {
             member: None,
             asked: Vec::new(),
             findings,
+            report: None,
+            report_error: None,
         };
         let mut text = Vec::new();
         print(&mut text, &account).unwrap();
@@ -146,12 +176,15 @@ mod tests {
             rtt_ms: None,
             version: "0.1.0".into(),
             tags: Default::default(),
+            not_serving: None,
         };
         let mut account = Account {
             node: "x@h".parse().unwrap(),
             member: Some(member),
             asked: vec![asked("a@h", None), asked("b@h", Some("no answer"))],
             findings: vec![found(r#""finding":"refuted""#)],
+            report: None,
+            report_error: Some("it is not running".into()),
         };
         let text = |account: &Account| {
             let mut text = Vec::new();

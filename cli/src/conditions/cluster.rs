@@ -1,18 +1,19 @@
-//! Conditions of the node's place in its cluster: quorum, partitions, failed members and hazards.
+//! Conditions of the node's place in its cluster: quorum, partitions, other members and hazards.
 
-use super::{Kind, name_some};
+use super::{Facts, Kind, name_some, remedy};
+use crate::model::Status;
 use crate::model::conditions::Condition;
-use crate::model::voting::{Hazard, Voting};
-use crate::model::{Cluster, Status};
+use crate::model::voting::Voting;
 
-pub(super) fn conditions(status: &Status) -> Vec<Condition> {
+pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     let cluster = &status.cluster;
-    let mut all = Vec::from_iter(waiting(cluster));
+    let mut all = Vec::from_iter(waiting(status, facts));
     all.extend(cluster.down.as_ref().map(|down| {
-        Kind::Downed.with(format!(
+        let message = format!(
             "down since {}: cluster.split_brain = {:?} found {} of {} members on this side",
             down.since, down.policy, down.present, down.all
-        ))
+        );
+        Kind::Downed.advising(message, remedy::of_down(status, facts))
     }));
     all.extend(cluster.partition.as_ref().map(|partition| {
         let meaning = match partition.kind.as_str() {
@@ -20,46 +21,56 @@ pub(super) fn conditions(status: &Status) -> Vec<Condition> {
             "isolated" => "this node receives nothing",
             _ => "these members may still be running",
         };
-        Kind::Partition.with(format!(
+        let message = format!(
             "{:.0} % unreachable since {} ({}: {meaning}): {}",
             partition.share * 100.0,
             partition.since,
             partition.kind,
             name_some(&partition.unreachable)
-        ))
+        );
+        Kind::Partition.advising(message, remedy::of_partition(status, facts))
     }));
     if !status.stopped_nodes.is_empty() {
-        let names = name_some(&status.stopped_nodes);
-        let mut failed = Kind::MembersFailed.with(format!("declared failed: {names}"));
-        if cluster.partition.is_some() {
-            failed.remedy = "See the partition first: these members may be running".into();
-        }
-        all.push(failed);
+        let message = format!("declared failed: {}", name_some(&status.stopped_nodes));
+        all.push(Kind::MembersFailed.advising(message, remedy::of_failed(status)));
     }
-    all.extend(cluster.hazards.iter().map(hazard));
+    if !facts.unready.is_empty() {
+        let names = name_some(&facts.unready);
+        let message = format!("without the cluster's keys for 30 s or more: {names}");
+        all.push(Kind::MembersUnready.advising(message, remedy::of_unready(&facts.unready)));
+    }
+    all.extend(hazards(status, facts));
     all
 }
 
 /// What the node waits for. Under a rule other than `majority`, it may have quorum meanwhile.
-fn waiting(cluster: &Cluster) -> Option<Condition> {
-    let voting = cluster.voting.as_ref();
-    let (kind, reason) = match (cluster.quorum, voting.and_then(|it| it.reason.as_deref())) {
-        (true, reason) => (Kind::NotReached, reason?),
-        (false, reason) => (Kind::NoQuorum, reason.unwrap_or("this node has no quorum")),
+fn waiting(status: &Status, facts: &Facts) -> Option<Condition> {
+    let voting = status.cluster.voting.as_ref();
+    let reason = voting.and_then(|it| it.reason.as_deref());
+    let (kind, reason) = match status.cluster.quorum {
+        true => (Kind::NotReached, reason?),
+        false => (Kind::NoQuorum, reason.unwrap_or("this node has no quorum")),
     };
-    let mut condition = kind.with_advice(reason, ". ");
-    // Conditional advice, such as to remove voters that are permanently gone, is a last resort.
-    if condition.remedy.starts_with("If ") {
-        condition.remedy = format!("{}. {}", kind.remedy(), condition.remedy);
-    }
+    let mut condition = match &facts.wait {
+        Some(wait) => kind.advising(format!("{wait:#}"), remedy::of_wait(wait, status, facts)),
+        None => kind.with(reason),
+    };
     condition.details = voting.into_iter().flat_map(Voting::seed_lines).collect();
     Some(condition)
 }
 
 /// A hazard's kind is its identifier.
-fn hazard(Hazard { kind, detail }: &Hazard) -> Condition {
-    let separator = if detail.contains(". ") { ". " } else { ": " };
-    // The catalogue has every kind of this and earlier releases. Any other is still shown.
-    let kind = Kind::named(kind).unwrap_or(Kind::StartupWarning);
-    kind.with_advice(detail, separator)
+fn hazards(status: &Status, facts: &Facts) -> impl Iterator<Item = Condition> {
+    (status.cluster.hazards.iter().enumerate()).map(|(index, listed)| {
+        // The catalogue has every kind of this and earlier releases. Any other is still shown.
+        let kind = Kind::named(&listed.kind).unwrap_or(Kind::StartupWarning);
+        let Some(hazard) = facts.hazards.get(index) else {
+            return kind.with(&listed.detail);
+        };
+        let remedy = remedy::of_hazard(hazard, status, facts);
+        kind.advising(
+            format!("{hazard:#}"),
+            remedy.as_deref().unwrap_or(kind.remedy()),
+        )
+    })
 }

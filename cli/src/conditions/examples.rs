@@ -1,16 +1,16 @@
 //! A healthy node, and a cause for each kind of condition.
 
 use convoke::security::ConcernKind;
-use convoke::{Hazard, Warning};
+use convoke::{BootstrapSeed, Hazard, Warning};
 use convoke_core::NodeName;
 use convoke_core::voting::NoQuorum;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{Expected, Facts, Kind, UnusedDirectory};
-use crate::model::Status;
-use crate::model::health::PANICKED;
+use crate::model::health::{KEYS_ADVICE, PANICKED};
 use crate::model::voting::{self, SeedFailure};
+use crate::model::{EpmdState, Status};
 
 const SINCE: &str = "2026-01-01T00:00:00.000Z";
 
@@ -32,21 +32,27 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
     let (mut status, mut facts) = (healthy(), Facts::default());
     let health = status.health.as_mut().unwrap();
     let voting = status.cluster.voting.as_mut().unwrap();
-    let mut hazard = |it| status.cluster.hazards.push(voting::Hazard::of(&it));
+    let mut hazard = |it| {
+        status.cluster.hazards.push(voting::Hazard::of(&it));
+        facts.hazards.push(it);
+    };
     let mut concern = |kind, text: &str| facts.concerns.push((kind, text.into()));
     let phase = |phase, reason| {
         parse(json!({"phase": phase, "reason": reason, "keys_received": 0, "bytes_received": 0}))
     };
     let peer: NodeName = "c@h".parse().unwrap();
     match kind {
-        Kind::EngineStalled => health.reason = Some(PANICKED.into()),
+        Kind::EngineStalled => {
+            (health.engine, health.reason) = ("panicked".into(), Some(PANICKED.into()))
+        }
         Kind::Downed => {
             let down = json!({"policy": "keep-oldest", "present": 2, "all": 5, "since": SINCE});
             status.cluster.down = parse(down);
         }
         Kind::NoQuorum => {
             (status.cluster.quorum, voting.margin) = (false, None);
-            voting.reason = Some(NoQuorum::VotersUnreachable(vec![peer]).to_string());
+            let wait = facts.wait.insert(NoQuorum::VotersUnreachable(vec![peer]));
+            voting.reason = Some(wait.to_string());
         }
         Kind::Partition => {
             let cut =
@@ -68,7 +74,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             (facts.warnings).push(Warning::Address("eth0 no longer has 192.0.2.1".into()));
         }
         Kind::NotReached => {
-            voting.reason = Some(NoQuorum::JoinOnly.to_string());
+            voting.reason = Some(facts.wait.insert(NoQuorum::JoinOnly).to_string());
             let (seed, reason) = ("c@h".into(), "c@h uses a <s>different</s> secret".into());
             voting.seed_failures.push(SeedFailure { seed, reason });
         }
@@ -79,16 +85,20 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         }
         Kind::MembersMissing => facts.expected = Expected::Stated(6),
         Kind::MembersFailed => status.stopped_nodes.push(peer),
+        Kind::MembersUnready => facts.unready.push(peer),
+        Kind::ReloadRefused => {
+            facts.start_failure = Some("convoke.toml:3:1: intervall: unknown key".into());
+        }
         Kind::ForeignSeed => hazard(Hazard::ForeignSeed(peer)),
         Kind::NameInUse => hazard(Hazard::NameInUse("192.0.2.1:4370".parse().unwrap())),
         Kind::RulesDiffer => hazard(Hazard::RulesDiffer(peer)),
         // Only the engine can construct this hazard.
         Kind::StaticQuorum => {
-            let detail = "both sides of a partition may serve: raise cluster.quorum";
+            let detail = "both sides of a partition may serve";
             status.cluster.hazards = parse(json!([{"kind": "static_quorum", "detail": detail}]));
         }
         Kind::VotingSuspended => hazard(Hazard::VotingSuspended(peer)),
-        Kind::KeysOutOfSync => health.keys = Some("the keys differ: check the RPC port".into()),
+        Kind::KeysOutOfSync => health.keys = Some(format!("the keys differ: {KEYS_ADVICE}")),
         Kind::Overloaded => facts.is_overloaded = true,
         Kind::TimersLate => health.timer_lateness_ms = 10,
         Kind::DiscoveryFailing => {
@@ -97,7 +107,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
                 parse(json!({"strategy": "dns", "enabled": true, "failing": failing}));
         }
         Kind::EpmdUnregistered => {
-            let reason = "connection refused. Start epmd";
+            let reason = format!("connection refused. {}", EpmdState::ADVICE);
             facts.epmd = parse(json!({"registered": false, "embedded": false, "reason": reason}));
         }
         Kind::CheckFailing => {
@@ -150,6 +160,53 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::PemBlockUnused => concern(ConcernKind::UnusedBlock, "the second key has no effect"),
     }
     (status, facts)
+}
+
+/// Each kind's cause, and the further causes that change a remedy.
+pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
+    let names = Vec::from_iter(["c@h", "d@h"].map(|it| it.parse::<NodeName>().unwrap()));
+    let address = "[fd00::1]:4370".parse().unwrap();
+    let waits = [
+        NoQuorum::Seeds(Vec::new()),
+        NoQuorum::Seeds(vec![address]),
+        NoQuorum::JoinOnly,
+        NoQuorum::NoVoterSet,
+        NoQuorum::VotersUnreachable(names.clone()),
+        NoQuorum::Unconfirmed(Vec::new()),
+        NoQuorum::Unconfirmed(names.clone()),
+        NoQuorum::TooFewMembers,
+        NoQuorum::Overloaded,
+        NoQuorum::OnlySeed,
+        NoQuorum::Removed,
+    ];
+    let waiting = waits.iter().map(|wait| {
+        let (mut status, mut facts) = cause(Kind::NoQuorum);
+        status.cluster.voting.as_mut().unwrap().reason = Some(wait.to_string());
+        facts.wait = Some(wait.clone());
+        (status, facts)
+    });
+    let causes = || Kind::all().map(cause).chain(waiting.clone());
+    let changes: [&dyn Fn(&mut Status, &mut Facts); 5] = [
+        &|_, _| {},
+        &|_, facts| facts.mismatched_seeds.push(address),
+        &|_, facts| facts.is_autoheal_off = true,
+        &|status, facts| {
+            status.stopped_nodes.clone_from(&names);
+            facts.seeds = vec![names[0].to_string(), address.to_string()];
+            facts.discovery = parse(json!({"strategy": "static", "enabled": true}));
+        },
+        &|_, facts| {
+            (facts.expected, facts.absent) = (Expected::Seeds(3), names.clone());
+            facts.missing_seeds = vec![BootstrapSeed::Name(names[0].clone())];
+        },
+    ];
+    let changed = changes.iter().flat_map(|change| {
+        causes().map(move |(mut status, mut facts)| {
+            change(&mut status, &mut facts);
+            (status, facts)
+        })
+    });
+    changed.collect()
 }
 
 fn parse<T: DeserializeOwned>(value: Value) -> T {

@@ -30,6 +30,7 @@ pub(crate) enum Kind {
     NoMargin,
     MembersMissing,
     MembersFailed,
+    MembersUnready,
     ForeignSeed,
     NameInUse,
     RulesDiffer,
@@ -41,6 +42,7 @@ pub(crate) enum Kind {
     DiscoveryFailing,
     EpmdUnregistered,
     CheckFailing,
+    ReloadRefused,
     CredentialsNotReloading,
     CrlOutdated,
     HttpsCertificateInvalid,
@@ -74,6 +76,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::NoMargin, "no_margin", Severity::Warning, "One more failure ends quorum"),
     (Kind::MembersMissing, "members_missing", Severity::Warning, "Fewer members than expected"),
     (Kind::MembersFailed, "members_failed", Severity::Warning, "Members have failed"),
+    (Kind::MembersUnready, "members_unready", Severity::Warning, "Members do not become ready"),
     (Kind::ForeignSeed, "foreign_seed", Severity::Warning, "The seeds are in two clusters"),
     (Kind::NameInUse, "name_in_use", Severity::Warning, "This node's name is in use"),
     (Kind::RulesDiffer, "rules_differ", Severity::Warning, "Quorum rules differ"),
@@ -85,6 +88,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::DiscoveryFailing, "discovery_failing", Severity::Warning, "Discovery is failing"),
     (Kind::EpmdUnregistered, "epmd_unregistered", Severity::Warning, "This node is not registered with epmd"),
     (Kind::CheckFailing, "check_failing", Severity::Warning, "Checks are failing"),
+    (Kind::ReloadRefused, "reload_refused", Severity::Warning, "The next start would fail"),
     (Kind::CredentialsNotReloading, "credentials_not_reloading", Severity::Warning, "Changed credentials cannot be loaded"),
     (Kind::CrlOutdated, "crl_outdated", Severity::Warning, "A revocation list is outdated"),
     (Kind::HttpsCertificateInvalid, "https_certificate_invalid", Severity::Warning, "Clients refuse the HTTPS certificate"),
@@ -139,13 +143,13 @@ impl Kind {
         }
     }
 
-    /// A condition from one of the library's messages, which give their remedy after the last
-    /// `separator`. A text without one gets the general remedy.
-    pub(super) fn with_advice(self, text: &str, separator: &str) -> Condition {
-        let Some((message, advice)) = text.rsplit_once(separator) else {
-            return self.with(text);
-        };
-        let mut remedy = advice.to_owned();
+    /// A condition with a remedy for its particular cause.
+    pub(super) fn advising(
+        self,
+        message: impl Into<String>,
+        remedy: impl Into<String>,
+    ) -> Condition {
+        let mut remedy: String = remedy.into();
         if let Some(initial) = remedy.get_mut(..1) {
             initial.make_ascii_uppercase();
         }
@@ -155,22 +159,25 @@ impl Kind {
         }
     }
 
+    /// A condition from a text that ends with this `remedy`. Any other text, as from an agent of
+    /// another release, stays whole.
+    pub(super) fn ending_with(self, text: &str, remedy: &str) -> Condition {
+        match text.strip_suffix(remedy) {
+            Some(message) => self.advising(message.trim_end_matches([' ', ':', '.']), remedy),
+            None => self.with(text),
+        }
+    }
+
     pub(super) fn remedy(self) -> &'static str {
         match self {
             Self::EngineStalled => "Restart the node",
-            Self::Downed => {
-                "Route no traffic to this node: it recovers when the partition heals. If the \
-                 unreachable members are permanently gone, run `convoke cluster force-leave \
-                 NODE` for each, on this side only"
-            }
-            Self::NoQuorum | Self::NotReached => {
-                "Start the nodes that it waits for, or test the path to them with `convoke \
-                 diagnose NODE`"
-            }
-            Self::Partition => {
-                "Check that those hosts run, and test the path with `convoke diagnose NODE`. \
-                 The sides merge by themselves, so restart nothing that runs"
-            }
+            Self::Downed
+            | Self::NoQuorum
+            | Self::NotReached
+            | Self::Partition
+            | Self::MembersFailed
+            | Self::MembersUnready
+            | Self::KeysOutOfSync => "Test the paths to the members with `convoke diagnose --all`",
             Self::StorageFailing => {
                 "Repair the disk: the node recovers without a restart. Do not delete its data \
                  directory"
@@ -185,19 +192,13 @@ impl Kind {
                  or the host name's address instead, restart the node"
             }
             Self::NoMargin => {
-                "Start or repair the missing members, or add one. If a member is permanently \
-                 gone, run `convoke cluster force-leave NODE`; if the cluster is meant to be \
-                 this small, also set cluster.expect and reload"
+                "Start or repair the missing members, or add one. If the cluster is meant to be \
+                 this small, set cluster.expect to its size and reload"
             }
             Self::MembersMissing => {
                 "Start the missing members. If the cluster is meant to be smaller, set \
                  cluster.expect to its size and reload"
             }
-            Self::MembersFailed => {
-                "See `convoke why NODE`. Restart each, or remove it with `convoke cluster \
-                 force-leave NODE`"
-            }
-            Self::KeysOutOfSync => "Check the RPC port with `convoke diagnose NODE`",
             Self::Overloaded => {
                 "Free CPU or bandwidth. The node recovers by itself, and a restart only adds \
                  work"
@@ -213,6 +214,10 @@ impl Kind {
             Self::CheckFailing => {
                 "Repair the service: its tags are withdrawn until the check passes. For a \
                  blocked check, resolve the collision that its output names"
+            }
+            Self::ReloadRefused => {
+                "Correct this before the node stops, confirm with `convoke config check`, and \
+                 reload"
             }
             Self::CredentialsNotReloading => {
                 "Correct the file: the node keeps its previous credentials meanwhile, but may \
@@ -230,7 +235,9 @@ impl Kind {
                 "Check the disk and restore what is missing. Then delete or move the copy, which \
                  ends this warning"
             }
-            Self::TagsLeftOut => "Set or delete each of them with `convoke tags`",
+            Self::TagsLeftOut => {
+                "For each of them, run `convoke tags set KEY=VALUE` or `convoke tags delete KEY`"
+            }
             Self::StartupWarning => {
                 "Correct the cause if that is needed. The warning lasts until the node restarts"
             }
@@ -241,13 +248,18 @@ impl Kind {
             Self::Synchronizing => "Wait: the node is ready once it has the keys",
             Self::Stopping => "Wait: the process exits when its work is done",
             Self::PemBlockUnused => "Remove the block from the file",
-            Self::TwoHistories
-            | Self::Withdrawn
-            | Self::ForeignSeed
-            | Self::NameInUse
-            | Self::RulesDiffer
-            | Self::StaticQuorum
-            | Self::VotingSuspended => "See the hazards in the troubleshooting guide",
+            Self::TwoHistories => {
+                "Check `convoke kv conflicts` and the work of your leaders, and set \
+                 cluster.founder to prevent a repeat"
+            }
+            Self::Withdrawn => "Run `convoke cluster join NODE` on this node, or stop it",
+            Self::ForeignSeed => "Remove that seed, or give each cluster its own cluster.name",
+            Self::NameInUse => "Give each of the two its own node.name",
+            Self::RulesDiffer => {
+                "Use the same cluster.quorum and cluster.split_brain on all members"
+            }
+            Self::StaticQuorum => "Raise cluster.quorum, or set it to \"majority\"",
+            Self::VotingSuspended => "Upgrade that member, or remove it",
         }
     }
 }

@@ -4,10 +4,10 @@ use convoke::security::ConcernKind;
 
 use super::{Facts, Kind, UnusedDirectory, warnings};
 use crate::model::conditions::Condition;
-use crate::model::health::Health;
-use crate::model::holds::{CheckState, CheckStatus};
+use crate::model::health::{Health, KEYS_ADVICE, PANICKED_ADVICE, STALLED_ADVICE};
+use crate::model::holds::CheckStatus;
 use crate::model::lifecycle::Lifecycle;
-use crate::model::{DiscoveryState, Status};
+use crate::model::{DiscoveryState, EpmdState, Status};
 
 /// The lateness from which timers count as late.
 const LATENESS_HIGH_MS: u64 = 10;
@@ -17,10 +17,12 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     all.extend(status.health.iter().flat_map(|it| health(it, facts)));
     all.extend(status.lifecycle.as_ref().and_then(phase));
     all.extend((status.maintenance.iter()).map(|it| Kind::Maintenance.with(it.to_string())));
-    all.extend(checks(&status.checks));
+    // A service that is stopped for maintenance fails its check.
+    all.extend(checks(&status.checks).filter(|_| status.maintenance.is_none()));
+    all.extend(facts.start_failure.iter().map(|it| start_failure(it)));
     all.extend(facts.discovery.iter().flat_map(discovery));
     let epmd = facts.epmd.iter().filter_map(|it| it.reason.as_deref());
-    all.extend(epmd.map(|it| Kind::EpmdUnregistered.with_advice(it, ". ")));
+    all.extend(epmd.map(|it| Kind::EpmdUnregistered.ending_with(it, EpmdState::ADVICE)));
     all.extend((facts.unused_directories.iter()).map(UnusedDirectory::condition));
     all.extend(facts.warnings.iter().map(warnings::condition));
     all
@@ -28,10 +30,14 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
 
 fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
     let (late, dropped) = (health.timer_lateness_ms, health.log_lines_dropped);
+    let advice = match health.engine.as_str() {
+        "panicked" => PANICKED_ADVICE,
+        _ => STALLED_ADVICE,
+    };
     let all = [
-        (health.reason.as_ref()).map(|it| Kind::EngineStalled.with_advice(it, ": ")),
+        (health.reason.as_ref()).map(|it| Kind::EngineStalled.ending_with(it, advice)),
         (health.storage.as_ref()).map(|it| Kind::StorageFailing.with(it)),
-        (health.keys.as_ref()).map(|it| Kind::KeysOutOfSync.with_advice(it, ": ")),
+        (health.keys.as_ref()).map(|it| Kind::KeysOutOfSync.ending_with(it, KEYS_ADVICE)),
         facts.is_overloaded.then(|| {
             Kind::Overloaded
                 .with("replies or timers are late, so failure detection and gossip slow down")
@@ -61,10 +67,18 @@ fn phase(lifecycle: &Lifecycle) -> Option<Condition> {
 }
 
 fn checks(checks: &[CheckStatus]) -> Option<Condition> {
-    let fails = |it: &&CheckStatus| !it.is_passing() && it.state != CheckState::Starting.as_str();
     let describe = |it: &CheckStatus| format!("{} is {}", it.name, it.state);
-    let failing = Vec::from_iter(checks.iter().filter(fails).map(describe));
+    let failing = Vec::from_iter(checks.iter().filter(|it| it.fails()).map(describe));
     (!failing.is_empty()).then(|| Kind::CheckFailing.with(failing.join(", ")))
+}
+
+fn start_failure(errors: &str) -> Condition {
+    let mut lines = errors.lines().map(str::to_owned);
+    let first = Kind::ReloadRefused.with(lines.next().unwrap_or_default());
+    Condition {
+        details: lines.collect(),
+        ..first
+    }
 }
 
 fn discovery(state: &DiscoveryState) -> impl Iterator<Item = Condition> {
@@ -83,17 +97,24 @@ fn discovery(state: &DiscoveryState) -> impl Iterator<Item = Condition> {
 
 fn credentials(facts: &Facts) -> Vec<Condition> {
     let concerns = facts.concerns.iter().map(|(kind, text)| match kind {
-        ConcernKind::ExpiringCertificate => Kind::CertificateExpiring.with_advice(text, ": "),
+        ConcernKind::ExpiringCertificate => certificate(Kind::CertificateExpiring, text),
         ConcernKind::IneffectiveCrl => Kind::CrlIneffective.with(text),
         ConcernKind::OutdatedCrl => Kind::CrlOutdated.with(text),
         ConcernKind::UnusedBlock => Kind::PemBlockUnused.with(text),
-        _ => Kind::CertificateInvalid.with_advice(text, ": "),
+        _ => certificate(Kind::CertificateInvalid, text),
     });
     let others = [
         (facts.credentials_error.as_ref()).map(|it| Kind::CredentialsNotReloading.with(it)),
-        (facts.https_warning.as_ref())
-            .map(|it| Kind::HttpsCertificateInvalid.with_advice(it, ": ")),
+        (facts.https_warning.as_ref()).map(|it| certificate(Kind::HttpsCertificateInvalid, it)),
         (facts.https_error.as_ref()).map(|it| Kind::HttpsNotReloading.with(it)),
     ];
     concerns.chain(others.into_iter().flatten()).collect()
+}
+
+/// The text of a certificate's defect is `DEFECT: FIX`, where the defect's type has chosen the fix.
+fn certificate(kind: Kind, text: &str) -> Condition {
+    match text.rsplit_once(": ") {
+        Some((defect, fix)) => kind.advising(defect, fix),
+        None => kind.with(text),
+    }
 }

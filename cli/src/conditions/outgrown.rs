@@ -31,7 +31,12 @@ impl Outgrown {
         data_dir: &Path,
     ) -> Self {
         let path = data_dir.join(FILE);
-        let stored = fs::read_to_string(&path).ok();
+        let stored = fs::read_to_string(&path).inspect_err(|error| {
+            if error.kind() != ErrorKind::NotFound {
+                warn!("cannot read {FILE}, so no_margin may be wrong: {error}");
+            }
+        });
+        let stored = stored.ok();
         let this = Self(watch::Sender::new(
             stored.and_then(|it| it.trim().parse().ok()),
         ));

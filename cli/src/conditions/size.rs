@@ -3,12 +3,10 @@
 //! The member list cannot tell: a graceful stop and autoclean both shrink it. The evidence that
 //! lasts is the configuration, and the record of members that went away without being removed.
 //!
-//! Every member counts until it is removed. Only a value of `cluster.expect` that the cluster has
+//! Added hosts do not make up for a static seed. Every member counts until it is removed. Only a value of `cluster.expect` that the cluster has
 //! not outgrown since it was set overrides that.
 
-use convoke_core::NodeName;
-
-use super::{Facts, Kind, name_some};
+use super::{Facts, Kind, name_some, remedy};
 use crate::model::conditions::Condition;
 use crate::model::{Cluster, Status};
 
@@ -38,11 +36,10 @@ impl Expected {
 }
 
 /// Whether the conditions of this cluster depend on [`Facts::absent`].
-pub(crate) fn needs_absent_members(cluster: &Cluster, expected: Expected) -> bool {
+pub(crate) fn needs_absent_members(cluster: &Cluster, facts: &Facts) -> bool {
+    let is_short = cluster.size < facts.expected.count() || !facts.missing_seeds.is_empty();
     let margin = cluster.voting.as_ref().and_then(|voting| voting.margin);
-    cluster.quorum
-        && cluster.size <= SIZE_WITH_NAMES_MAX
-        && (margin == Some(0) || cluster.size < expected.count())
+    cluster.quorum && cluster.size <= SIZE_WITH_NAMES_MAX && (margin == Some(0) || is_short)
 }
 
 pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
@@ -74,18 +71,13 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     let no_margin = has_no_margin.then(|| {
         let message = format!("with {running} running, the cluster cannot lose another member");
         let mut condition = Kind::NoMargin.with(message);
-        if facts.expected.count() < SIZE_WITH_MARGIN_MIN && !facts.absent.is_empty() {
-            condition.remedy = removal(&facts.absent);
+        if !facts.absent.is_empty() {
+            let is_enough = facts.expected.count() < SIZE_WITH_MARGIN_MIN;
+            condition.remedy = remedy::of_absent(&facts.absent, is_enough);
         }
         condition
     });
-    let shortfall = match facts.expected {
-        Expected::Stated(nodes) if running < nodes => Some(format!("cluster.expect is {nodes}")),
-        Expected::Seeds(seeds) if running < seeds => Some(format!("there are {seeds} seeds")),
-        _ => None,
-    };
-    let missing =
-        shortfall.map(|it| Kind::MembersMissing.with(format!("{running} running, but {it}")));
+    let missing = shortfall(running, facts);
     let detailed = |condition| Condition {
         details: details.clone(),
         ..condition
@@ -93,14 +85,20 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     no_margin.into_iter().chain(missing).map(detailed).collect()
 }
 
-/// The remedy if the configuration asks for no margin, so that removing these members is enough.
-fn removal(absent: &[NodeName]) -> String {
-    let node = match absent {
-        [only] => only.as_str(),
-        _ => "NODE",
-    };
-    format!(
-        "Bring the missing members back, or add one. A member that is permanently gone counts, \
-         also after `cluster leave`, until you run `convoke cluster force-leave {node}`"
-    )
+fn shortfall(running: usize, facts: &Facts) -> Option<Condition> {
+    let of_seeds =
+        |message: String| Kind::MembersMissing.advising(message, remedy::of_missing_seeds(facts));
+    match facts.expected {
+        Expected::Stated(nodes) if running < nodes => Some(
+            Kind::MembersMissing.with(format!("{running} running, but cluster.expect is {nodes}")),
+        ),
+        Expected::Seeds(seeds) if running < seeds => Some(of_seeds(format!(
+            "{running} running, but there are {seeds} seeds"
+        ))),
+        Expected::Seeds(_) if !facts.missing_seeds.is_empty() => Some(of_seeds(format!(
+            "{running} running, but not these seeds: {}",
+            name_some(&facts.missing_seeds)
+        ))),
+        _ => None,
+    }
 }

@@ -1,7 +1,7 @@
 use std::fs;
 use std::path::Path;
 
-use convoke::Hazard;
+use convoke::{BootstrapSeed, Hazard, NoQuorum};
 
 use super::examples::{cause, healthy};
 use super::*;
@@ -105,15 +105,54 @@ fn the_size_is_judged_against_what_the_cluster_is_meant_to_be() {
         let voting = status.cluster.voting.as_mut().unwrap();
         (status.cluster.size, voting.voters) = (running, voters);
         voting.margin = Some(running - (voters / 2 + 1));
-        let is_read = needs_absent_members(&status.cluster, expected);
-        let names = (0..absent).map(|n| format!("n{n}@h").parse().unwrap());
-        let facts = Facts {
+        let mut facts = Facts {
             expected,
-            absent: names.filter(|_| is_read).collect(),
             ..Facts::default()
         };
+        if needs_absent_members(&status.cluster, &facts) {
+            facts.absent = Vec::from_iter((0..absent).map(|n| format!("n{n}@h").parse().unwrap()));
+        }
         let case = (expected, running, voters, absent);
         assert_eq!(ids(&status, &facts), wanted, "{case:?}");
+    }
+}
+
+#[test]
+fn added_hosts_do_not_make_up_for_a_seed_unless_the_stated_size_is_met() {
+    let (status, mut facts) = (healthy(), Facts::default());
+    facts.missing_seeds = vec![BootstrapSeed::Name("c@h".parse().unwrap())];
+    facts.expected = Expected::Seeds(3);
+    assert_eq!(ids(&status, &facts), ["members_missing"]);
+    facts.expected = Expected::Stated(5);
+    assert_eq!(list(&status, &facts), []);
+}
+
+#[test]
+fn a_check_that_fails_during_maintenance_is_no_condition() {
+    let (mut status, facts) = cause(Kind::CheckFailing);
+    status.maintenance = cause(Kind::Maintenance).0.maintenance;
+    assert_eq!(ids(&status, &facts), ["maintenance"]);
+}
+
+#[test]
+fn a_remedy_fits_its_cause() {
+    let remedy = |(status, facts): &(Status, Facts)| list(status, facts).remove(0).remedy;
+    let mut unreachable = cause(Kind::NoQuorum);
+    assert!(remedy(&unreachable).contains("`convoke cluster force-leave c@h`"));
+    (unreachable.1.mismatched_seeds).push("192.0.2.1:4370".parse().unwrap());
+    let refused = remedy(&unreachable);
+    assert!(refused.contains("another secret") && !refused.contains("force-leave"));
+
+    let mut only_seed = cause(Kind::NoQuorum);
+    only_seed.1.wait = Some(NoQuorum::OnlySeed);
+    assert!(remedy(&only_seed).starts_with("Wait"));
+
+    for kind in [Kind::Partition, Kind::Downed] {
+        let mut apart = cause(kind);
+        assert!(remedy(&apart).contains("by themselves"));
+        apart.1.is_autoheal_off = true;
+        let manual = remedy(&apart);
+        assert!(manual.contains("`convoke cluster join a@h`") && !manual.contains("by themselves"));
     }
 }
 

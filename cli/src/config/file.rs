@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
@@ -19,7 +20,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of times that a file in the flat form may set one key.
 const REPEATS_MAX: usize = 8;
 
-const SYSTEM_FILE: &str = "/etc/convoke/convoke.toml";
+pub(crate) const SYSTEM_FILE: &str = "/etc/convoke/convoke.toml";
 /// Relative to the working directory.
 const LOCAL_FILE: &str = "convoke.toml";
 
@@ -32,19 +33,37 @@ pub(super) struct Document {
 
 /// The file to read: the one named by the flag, or else the one named by the environment variable,
 /// or else the first default file that exists. Naming `/dev/null` selects none.
-pub(super) fn locate(flag: Option<&Path>, variable: Option<&str>) -> Option<PathBuf> {
+///
+/// A default file that may exist but cannot be seen adds a warning. It is no error, because a user may
+/// start a node in a directory that is closed to them.
+pub(super) fn locate(
+    flag: Option<&Path>,
+    variable: Option<&str>,
+    warnings: &mut Vec<Problem>,
+) -> Option<PathBuf> {
     let named = flag
         .map(Path::to_path_buf)
         .or_else(|| variable.map(PathBuf::from));
     if named.as_deref() == Some(Path::new("/dev/null")) {
         return None;
     }
-    named.as_deref().map(expand_home).or_else(|| {
-        [LOCAL_FILE, SYSTEM_FILE]
-            .into_iter()
-            .map(PathBuf::from)
-            .find(|path| path.exists())
-    })
+    let exists = |path: &PathBuf| {
+        let Err(error) = path.metadata() else {
+            return true;
+        };
+        let is_absent = matches!(error.kind(), NotFound | NotADirectory) && !path.is_symlink();
+        warnings.extend((!is_absent).then(|| Problem {
+            origin: Origin::file(path),
+            key: None,
+            message: format!(
+                "cannot be reached, so any settings in it are ignored: {error}. Let this user \
+                 enter its directory, or name a file with --config"
+            ),
+        }));
+        false
+    };
+    let mut defaults = [LOCAL_FILE, SYSTEM_FILE].into_iter().map(PathBuf::from);
+    (named.as_deref().map(expand_home)).or_else(|| defaults.find(exists))
 }
 
 impl Document {

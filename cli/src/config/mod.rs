@@ -49,6 +49,7 @@ pub(crate) use value::{Parse, Raw, show_duration};
 
 use crate::environment::Environment;
 use file::Document;
+pub(crate) use file::SYSTEM_FILE;
 use key::Key;
 use value::Caveat;
 
@@ -91,6 +92,8 @@ pub(crate) struct Effective {
     pub(crate) warnings: Vec<Problem>,
     /// The warnings that `config check` treats as errors.
     pub(crate) ambiguities: Vec<Problem>,
+    /// The warning that the system's file cannot be reached. A running node reports it as its own.
+    pub(crate) hidden_file: Option<Problem>,
     origins: BTreeMap<&'static str, Origin>,
 }
 
@@ -102,7 +105,7 @@ impl Effective {
 
     /// Logs the warnings, at the start of a node and after a reload.
     pub(crate) fn log_warnings(&self) {
-        for warning in &self.warnings {
+        for warning in (self.warnings.iter()).filter(|it| Some(*it) != self.hidden_file.as_ref()) {
             tracing::warn!("{warning}");
         }
     }
@@ -118,9 +121,11 @@ impl Effective {
 /// # Errors
 /// The problems in all sources.
 pub(crate) fn load(sources: &Sources) -> Result<Effective, ConfigError> {
+    let mut hidden = Vec::new();
     let file = file::locate(
         sources.file.as_deref(),
         sources.environment.text(env::CONFIG),
+        &mut hidden,
     );
     let document = file.as_deref().map(Document::open).transpose()?;
     let mut problems = Vec::new();
@@ -136,7 +141,9 @@ pub(crate) fn load(sources: &Sources) -> Result<Effective, ConfigError> {
     );
     let mut effective = finish(file, &assignments, problems)?;
     let ignored = sources.environment.warnings(&effective);
-    effective.warnings.extend(ignored);
+    let system = Origin::file(SYSTEM_FILE.as_ref());
+    effective.hidden_file = hidden.iter().find(|it| it.origin == system).cloned();
+    effective.warnings.extend(hidden.into_iter().chain(ignored));
     Ok(effective)
 }
 
@@ -182,6 +189,7 @@ fn finish(
         file,
         warnings: Vec::new(),
         ambiguities: Vec::new(),
+        hidden_file: None,
         origins: BTreeMap::new(),
     };
     // The profile is applied first, whichever source sets it, because other keys override it.

@@ -119,6 +119,10 @@ list that cannot take effect, or an unused PEM block. A file that is missing or 
 warning, because the node may run elsewhere. So is a certificate or data directory of another node, unless
 `node.name` is set.
 
+If the node has a data directory on this host, its owner is taken to be the agent's user. A file that this
+user cannot read is an error, also when root runs the check. When root creates a secret, token or
+certificate with `convoke`, the file gets the owner of its directory.
+
 ## Limits
 
 | Input | Limit |
@@ -137,7 +141,8 @@ warning, because the node may run elsewhere. So is a certificate or data directo
 
 On SIGHUP, a node re-reads its configuration and applies the keys marked as reloadable. Changes to
 other keys take effect at the next start. If the new configuration is invalid, the node logs the
-error and keeps its current settings. Keys that `convoke tags` has changed [override](tags.md#tags)
+error and keeps its current settings. If anything in the configuration or in the files that it names would stop the next start, the node reports
+`reload_refused` until that is corrected. `convoke health --safe-to-stop` repeats that test, and warns. Keys that `convoke tags` has changed [override](tags.md#tags)
 `node.tags`, and [checks](checks.md#checks) and [handlers](handlers.md) that remain are not interrupted. The secret, certificate and revocation files are also reloaded
 without a signal, within 3 s of a change.
 "#;

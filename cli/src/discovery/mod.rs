@@ -7,7 +7,7 @@ mod strategy;
 use std::sync::Arc;
 
 use convoke::discovery::SeedList;
-use convoke::{Bootstrap, Node};
+use convoke::{Bootstrap, BootstrapSeed, Node, View};
 use convoke_discovery::{Seed, Strategy, WatchOptions};
 use tokio_util::sync::CancellationToken;
 
@@ -97,6 +97,27 @@ impl Discovery {
     /// The number of distinct nodes among the static seeds. `None` with any other strategy.
     pub(crate) fn seed_count(&self) -> Option<usize> {
         self.list.as_ref().map(|list| list.node_count())
+    }
+
+    /// The static seeds that are neither running nor removed.
+    pub(crate) async fn missing_seeds(&self) -> Vec<BootstrapSeed> {
+        match &self.list {
+            Some(list) => list.missing().await,
+            None => Vec::new(),
+        }
+    }
+
+    /// The nodes other than this one that the last lookup has found.
+    pub(crate) fn other_seeds(&self, view: &View) -> Vec<String> {
+        let last = self.attached.watch().status().last;
+        let found = last.iter().filter_map(|pass| pass.outcome.as_ref().ok());
+        let own = view.member(view.local()).map(|it| it.address);
+        let is_other = |seed: &&Seed| match seed {
+            Seed::Name(name) => name != view.local(),
+            Seed::Address(address) => Some(*address) != own,
+        };
+        let seeds = found.flat_map(|it| it.seeds.iter()).filter(is_other);
+        seeds.map(Seed::to_string).collect()
     }
 
     /// Totals for monitoring.

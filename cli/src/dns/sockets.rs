@@ -16,6 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::datagrams::Socket;
 use super::message::{DATAGRAM_BYTES_MAX, Transport};
 use super::responder::Responder;
+use crate::borrowed_port;
 use crate::exit::{Code, Exit};
 
 /// Maximum number of UDP queries in progress. Further queries wait in the socket's buffer.
@@ -38,12 +39,17 @@ impl Sockets {
     /// If the address is unusable for either protocol.
     pub(crate) async fn bind(address: SocketAddr) -> anyhow::Result<Self> {
         let bound = async {
-            let tcp = TcpListener::bind(address).await?;
-            let address = tcp.local_addr()?;
-            let udp = Socket::bind(address).await?;
-            io::Result::Ok(Self { address, udp, tcp })
+            let tcp = TcpListener::bind(address).await.map_err(|it| ("tcp", it))?;
+            let address = tcp.local_addr().map_err(|it| ("tcp", it))?;
+            let udp = Socket::bind(address).await.map_err(|it| ("udp", it))?;
+            Ok(Self { address, udp, tcp })
         };
-        bound.await.map_err(|error| {
+        bound.await.map_err(|(protocol, error): (_, io::Error)| {
+            if error.kind() == io::ErrorKind::AddrInUse
+                && let Some(borrowed) = borrowed_port::error(protocol, address.port())
+            {
+                return borrowed;
+            }
             let code = match error.kind() {
                 io::ErrorKind::AddrNotAvailable => Code::Temporary,
                 _ => Code::Configuration,

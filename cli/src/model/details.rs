@@ -104,3 +104,9 @@ impl fmt::Display for EpmdState {
         }
     }
 }
+
+impl EpmdState {
+    /// How `reason` ends.
+    pub(crate) const ADVICE: &str = "Start epmd on this host (`epmd -daemon`, Debian package \
+        erlang-base) or set node.epmd_embedded = true; registration is retried automatically";
+}

@@ -31,8 +31,7 @@ impl Health {
             convoke::Health::Running => ("running", None),
             convoke::Health::Stalled(span) => {
                 let reason = format!(
-                    "the membership engine has been stalled for {:.1} s: check the host's CPU and \
-                     memory, and restart the node if this persists",
+                    "the membership engine has been stalled for {:.1} s: {STALLED_ADVICE}",
                     span.as_secs_f64()
                 );
                 ("stalled", Some(reason))
@@ -45,16 +44,23 @@ impl Health {
             reason,
             storage: node.storage_problem(),
             keys: node.lifecycle().out_of_sync.map(|span| {
-                format!(
-                    "this node's keys have not matched those of any member for {span:?}: check \
-                     the RPC port with `convoke diagnose`, and the log for a size limit"
-                )
+                format!("this node's keys have not matched those of any member for {span:?}: {KEYS_ADVICE}")
             }),
             log_lines_dropped: logging::dropped_lines(),
             timer_lateness_ms: node.stats().timer_lateness.as_millis() as u64,
         }
     }
 }
+
+/// How [`Health::reason`] ends for a stalled engine.
+pub(crate) const STALLED_ADVICE: &str =
+    "check the host's CPU and memory, and restart the node if this persists";
+/// How [`Health::keys`] ends.
+pub(crate) const KEYS_ADVICE: &str =
+    "check the RPC ports with `convoke diagnose --all`, and the log for a size limit";
+/// How [`PANICKED`] ends.
+pub(crate) const PANICKED_ADVICE: &str =
+    "restart the node, and report the panic message in its log";
 
 /// The reason after an engine panic. The process also prints it as its final error.
 pub(crate) const PANICKED: &str =

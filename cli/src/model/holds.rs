@@ -36,7 +36,7 @@ pub(crate) struct HoldUpdate {
     /// Whether the node has the tags.
     #[serde(default)]
     pub(crate) active: Option<bool>,
-    /// The client's own checks, at most 32, for the status and the metrics. They do not affect `active`.
+    /// The client's own checks, at most 32, for the status and the metrics. Only `probe_failed` affects the tags.
     #[serde(default)]
     pub(crate) checks: Option<Vec<CheckReport>>,
 }
@@ -49,6 +49,9 @@ pub(crate) enum HoldEvent {
     Opened {
         /// Known only to this client, which passes it with updates.
         id: String,
+        /// Whether the node accepts `probe_failed` in a check. Release 0.1.4 refuses that field.
+        #[serde(default)]
+        accepts_probe_failed: bool,
     },
     /// The last event: the node has withdrawn the tags.
     Ended { reason: String },
@@ -64,6 +67,10 @@ pub(crate) struct CheckReport {
     /// The output of the last probe; cut to 256 bytes.
     #[serde(default)]
     pub(crate) output: String,
+    /// The last probe has failed. A check that still passes then keeps its tags, but withdrawn tags, as
+    /// in maintenance, stay so until a later update activates them without this field.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) probe_failed: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -113,6 +120,11 @@ impl CheckReport {
 }
 
 impl CheckStatus {
+    /// Whether it has a result, and that is not a pass.
+    pub(crate) fn fails(&self) -> bool {
+        !self.is_passing() && self.state != CheckState::Starting.as_str()
+    }
+
     pub(crate) fn is_passing(&self) -> bool {
         self.state == CheckState::Passing.as_str()
     }

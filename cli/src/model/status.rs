@@ -102,6 +102,10 @@ pub(crate) struct Member {
     pub(crate) rtt_ms: Option<f64>,
     pub(crate) version: String,
     pub(crate) tags: BTreeMap<String, String>,
+    /// Why the running member is not serving: `maintenance`, `unready` or `check-failing`. Absent while it
+    /// serves, and if it or this node runs a release before 0.1.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) not_serving: Option<String>,
 }
 
 /// A member that was reaped since the local node started.
@@ -204,6 +208,7 @@ impl Member {
             rtt_ms: rtt.map(|rtt| hundredths(rtt.as_secs_f64() * 1000.0)),
             version: member.version.to_string(),
             tags: member.tags().clone(),
+            not_serving: member.not_serving().map(|it| it.to_string()),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use convoke::{Uncertainty, View};
+use convoke::{NoQuorum, Uncertainty, View};
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -58,17 +58,13 @@ impl Hazard {
 impl Voting {
     pub(crate) fn of(view: &View, seed_failures: Vec<SeedFailure>) -> Self {
         let status = view.quorum_status();
-        // Under a rule other than `majority`, a node can have quorum while it still waits for its
-        // cluster. Report the reason for that wait too.
-        let is_unreached = view.uncertainty() == Some(Uncertainty::NotReached);
-        let awaited = status.awaited().filter(|_| is_unreached);
         Self {
             epoch: status.epoch(),
             voters: status.voters().count(),
             unreachable: status.unreachable(),
             unwritable: status.unwritable(),
             margin: status.margin(),
-            reason: status.reason().or(awaited).map(ToString::to_string),
+            reason: wait(view).map(ToString::to_string),
             seed_failures,
         }
     }
@@ -81,6 +77,16 @@ impl Voting {
             .map(|failure| format!("cannot join seed: {}", Escaped(&failure.reason)))
             .chain((more > 0).then(|| format!("and {more} more")))
     }
+}
+
+/// What the node waits for. Under a rule other than `majority`, it can have quorum while it still waits
+/// for its cluster.
+pub(crate) fn wait(view: &View) -> Option<&NoQuorum> {
+    let status = view.quorum_status();
+    let is_unreached = view.uncertainty() == Some(Uncertainty::NotReached);
+    status
+        .reason()
+        .or(status.awaited().filter(|_| is_unreached))
 }
 
 /// Displays control and other unprintable characters as escape sequences.

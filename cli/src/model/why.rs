@@ -10,6 +10,7 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::report::Report;
 use super::{Member, rfc3339};
 
 /// The failure detector's recent decisions about a member.
@@ -22,6 +23,12 @@ pub(crate) struct Account {
     pub(crate) asked: Vec<Asked>,
     /// All findings, oldest first.
     pub(crate) findings: Vec<Found>,
+    /// What the member says about itself. Absent if it did not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) report: Option<Report>,
+    /// Why a listed member gave no report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) report_error: Option<String>,
 }
 
 /// A node that was queried.
@@ -107,6 +114,8 @@ impl Account {
             node,
             member,
             asked,
+            report: None,
+            report_error: None,
         })
     }
 }

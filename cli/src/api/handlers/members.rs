@@ -1,9 +1,9 @@
 //! The member list and single members.
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
 use convoke::{MemberView, Node};
 use convoke_core::NodeName;
 use serde::{Serialize, Serializer};
@@ -12,6 +12,8 @@ use utoipa::ToSchema;
 use super::extract::Name;
 use super::query::MembersQuery;
 use super::{Answer, RPC_TIMEOUT};
+use crate::api::access::{Caller, Role};
+use crate::api::peer_reports;
 use crate::api::service::Service;
 use crate::model::problem::Problem;
 use crate::model::why::Account;
@@ -86,19 +88,30 @@ pub(in crate::api) async fn member(
         .ok_or_else(|| not_a_member(&service.node, &name))
 }
 
-/// Collect the failure detector's decisions about a member from several nodes
+/// Get a member's own conditions and checks, and the failure detector's decisions about it from several nodes
 #[utoipa::path(get, path = "/v1/members/{name}/why", params(("name" = String, Path)), responses(
-    (status = 200, description = "The merged decision logs", body = Account),
+    (status = 200, description = "The member's report and the merged decision logs", body = Account),
     (status = 404, description = "No queried node knows this name"),
 ))]
 pub(in crate::api) async fn why(
     State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
     Name(name): Name,
 ) -> Answer<Account> {
     let node = &service.node;
-    let witnesses = node.why(&name, RPC_TIMEOUT).await;
+    let is_operator = matches!(caller.role, Role::Operator | Role::Owner);
+    let (witnesses, report) = tokio::join!(
+        node.why(&name, RPC_TIMEOUT),
+        peer_reports::fetch(&service, &name, is_operator)
+    );
     let account = Account::of(name.clone(), find(node, &name), witnesses);
-    account.map(Json).ok_or_else(|| not_a_member(node, &name))
+    let mut account = account.ok_or_else(|| not_a_member(node, &name))?;
+    match report {
+        _ if account.member.is_none() => {}
+        Ok(report) => account.report = Some(report),
+        Err(error) => account.report_error = Some(error),
+    }
+    Ok(Json(account))
 }
 
 pub(super) fn find(node: &Node, name: &NodeName) -> Option<Member> {

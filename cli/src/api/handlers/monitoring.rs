@@ -73,6 +73,8 @@ fn labels(view: &View, member: &MemberView, is_https: bool) -> BTreeMap<String, 
         label("state", member.state.as_str()),
         label("version", &member.version),
     ]);
+    let word = member.not_serving();
+    labels.extend(word.map(|it| label("not_serving", it.as_str())));
     let tags = member.tags().iter();
     labels.extend(tags.map(|(key, value)| label(&format!("tag_{key}"), value)));
     // Plain HTTP gets no label, so that the scrape job's own scheme applies. That may be HTTPS if

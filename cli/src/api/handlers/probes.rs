@@ -80,7 +80,8 @@ pub(in crate::api) async fn safe_to_stop(
         return Err(refuse(reason));
     }
     // Quorum is checked last, because it may change during the wait.
-    let data = service.node.confirm_replicated(REPLICATION_WAIT).await;
+    let replicated = service.node.confirm_replicated(REPLICATION_WAIT);
+    let (data, ()) = tokio::join!(replicated, service.next_start.test());
     let quorum = service.node.view().quorum_status().check_stop();
     quorum.map_err(|error| refuse(error.to_string()))?;
     data.map_err(|error| refuse(error.to_string()))?;

@@ -15,6 +15,7 @@ use crate::checks::{Group, Reports, verify_ca_files};
 use crate::client::Client;
 use crate::commands::hold::Hold;
 use crate::commands::job::Resignation;
+use crate::commands::stale_token::StaleToken;
 use crate::commands::{Wanted, is_refusal, report};
 
 /// Delay before campaigning again, after a failed campaign or after leading.
@@ -50,7 +51,8 @@ impl<'a> Candidate<'a> {
             let mut hold = Hold::new(&wanted, Default::default(), REPORT_TTL);
             hold.attach(client.clone());
             let reports = checks.reports();
-            AbortOnDropHandle::new(tokio::spawn(async move { hold.keep(reports).await }))
+            // A stale token also ends the campaigns, which report it.
+            AbortOnDropHandle::new(tokio::spawn(async move { drop(hold.keep(reports).await) }))
         });
         Ok(Self {
             args,
@@ -115,7 +117,7 @@ impl<'a> Candidate<'a> {
             // After a handover, the candidates that were waiting go first.
             sleep(RETRY_DELAY).await;
         }
-        let mut checks = self.checks();
+        let (mut checks, mut token) = (self.checks(), StaleToken::default());
         loop {
             while let Err(failing) = checks.settled().await {
                 waiting(&failing.to_string());
@@ -123,6 +125,7 @@ impl<'a> Candidate<'a> {
             }
             let accepted = |reason: &str| {
                 self.was_accepted = true;
+                token.on_accepted();
                 waiting(reason);
             };
             let won = tokio::select! {
@@ -138,7 +141,10 @@ impl<'a> Candidate<'a> {
                 Err(error) if !self.was_accepted && is_refusal(&error) => {
                     return Err(error);
                 }
-                Err(error) => waiting(&format!("{error:#}")),
+                Err(error) => {
+                    waiting(&format!("{error:#}"));
+                    token.on_error(&error)?;
+                }
             }
             sleep(RETRY_DELAY).await;
             // A restarted node may have another socket or token. If the node cannot be found, the

@@ -88,6 +88,11 @@ fn summary(status: &Status) -> Vec<Line<'static>> {
             label.fg(color)
         });
     }
+    let idle = status.members.iter().filter(|it| it.not_serving.is_some());
+    if let count @ 1.. = idle.count() {
+        let (symbol, color) = NOT_SERVING;
+        counts.push(format!("{symbol} {count} not serving  ").fg(color));
+    }
     counts.push(if cluster.quorum {
         "quorum".green()
     } else {
@@ -189,7 +194,10 @@ fn draw_members(frame: &mut Frame<'_>, area: Rect, state: &mut State, now: Times
             sortable("NAME", Sort::Name),
             fit(|member| member.name.as_str().len()),
         ),
-        (sortable("STATE", Sort::State), Length(9)),
+        (
+            sortable("STATE", Sort::State),
+            fit(|member| shown_state(member).len().max(7) + 2),
+        ),
         (format!("{:>4}", sortable("FOR", Sort::Age)), Length(4)),
         (format!("{:>7}", sortable("RTT ms", Sort::Rtt)), Length(7)),
     ];
@@ -215,13 +223,16 @@ fn draw_members(frame: &mut Frame<'_>, area: Rect, state: &mut State, now: Times
 }
 
 fn row(member: &Member, wide: bool, now: Timestamp) -> Row<'static> {
-    let (symbol, color) = appearance(&member.state);
+    let (symbol, color) = match shown_state(member) {
+        state if state == member.state => appearance(state),
+        _ => NOT_SERVING,
+    };
     let rtt = member
         .rtt_ms
         .map_or_else(|| "-".into(), |ms| format!("{ms:.2}"));
     let mut cells = vec![
         text(member.name.as_str()),
-        text(&format!("{symbol} {}", member.state)).fg(color),
+        text(&format!("{symbol} {}", shown_state(member))).fg(color),
         format!("{:>4}", age(&member.since, now)).into(),
         format!("{rtt:>7}").into(),
     ];
@@ -280,6 +291,16 @@ fn section(title: &str) -> Block<'static> {
         .border_style(Color::DarkGray)
         .title(title.fg(Color::Reset))
 }
+
+/// The reason that a member is not serving takes the place of `alive`.
+fn shown_state(member: &Member) -> &str {
+    let reason = member.not_serving.as_deref();
+    reason
+        .filter(|_| member.state == "alive")
+        .unwrap_or(&member.state)
+}
+
+const NOT_SERVING: (char, Color) = ('◌', Color::Magenta);
 
 fn appearance(state: &str) -> (char, Color) {
     match state {

@@ -183,7 +183,8 @@ impl Sort {
     fn compare(self, a: &Member, b: &Member) -> Ordering {
         let urgency = |member: &Member| {
             let states = ["failed", "suspect", "alive", "left"];
-            states.iter().position(|state| *state == member.state)
+            let rank = states.iter().position(|state| *state == member.state);
+            (rank, member.not_serving.is_none())
         };
         let order = match self {
             Self::State => urgency(a).cmp(&urgency(b)),
@@ -211,10 +212,11 @@ pub(super) fn tags(member: &Member) -> String {
 
 fn matches(member: &Member, search: &str) -> bool {
     let text = format!(
-        "{} {} {} {} {}",
+        "{} {} {} {} {} {}",
         member.name,
         member.address,
         member.state,
+        member.not_serving.as_deref().unwrap_or_default(),
         member.version,
         tags(member)
     );

@@ -145,3 +145,14 @@ fn peer_text_is_escaped_at_every_terminal_size() {
         assert_eq!(screen.contains("10.0.0.1:4370"), width == 200);
     }
 }
+
+#[test]
+fn a_member_that_is_not_serving_is_counted_and_listed_before_those_that_serve() {
+    let mut status = status(100, 0);
+    status.members[76].not_serving = Some("check-failing".into());
+    let mut state = State::new(status);
+    assert_shows(&mut state, "◌ 1 not serving quorum");
+    assert_shows(&mut state, "> n77@h ◌ check-failing");
+    press(&mut state, "/check-f");
+    assert_shows(&mut state, "Members 1-1 of 1");
+}

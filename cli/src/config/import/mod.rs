@@ -39,7 +39,10 @@ pub(crate) struct Imported {
 /// # Errors
 /// When the file cannot be read or parsed, or has no node or cluster settings.
 pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
-    let open: Open = |file| file.is_file().then(|| Document::open(file));
+    let open: Open = |file| {
+        let is_present = file.is_file() || file.try_exists().is_err();
+        is_present.then(|| Document::open(file))
+    };
     if file.is_dir() {
         return serf::convert_directory(file);
     }

@@ -7,6 +7,7 @@ mod escaping;
 mod files;
 mod hocon;
 mod import;
+mod next_start;
 mod preflight;
 mod refused_starts;
 mod secrets;

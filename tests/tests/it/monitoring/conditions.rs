@@ -180,6 +180,56 @@ fn the_command_in_the_remedy_ends_the_warning_about_a_member_that_left() {
     }
 }
 
+#[test]
+fn a_grown_cluster_misses_a_seed_after_autoclean_until_it_is_removed() {
+    const MISSING: &[&str] = &["members_missing"];
+    let fleet = Fleet::new();
+    let seeds = Vec::from_iter((1..=3).map(|n| fleet.name(n))).join(",");
+    let launch = |n| {
+        let launch = fleet.launch(n).env("CONVOKE_CLUSTER_AUTOCLEAN", "1s");
+        match n {
+            ..=3 => launch.args(&["--seed", &seeds]),
+            _ => launch.args(&["--seed", &seeds, "--set", "cluster.founder=none"]),
+        }
+    };
+    let mut nodes = Node::start_all((1..=5).map(launch));
+    Node::wait_until_voters(&nodes);
+    wait_for_warnings(&nodes[0], MISSING, &[]);
+    let mut seed = nodes.remove(2);
+    seed.kill();
+    Node::wait_until_voters(&nodes);
+    let removal = ["cluster", "force-leave", &seed.name];
+    for node in &nodes {
+        node.wait_for_status_line(&[MISSING[0], "4 running", &seed.name]);
+        node.wait_for_status_line(&[&format!("`convoke {}`", removal.join(" "))]);
+    }
+    nodes[0].convoke(&removal).expect_code(0);
+    // A host that is added later learns of the removal too.
+    nodes.push(launch(6).start());
+    Node::wait_until_voters(&nodes);
+    for node in &nodes {
+        wait_for_warnings(node, MISSING, &[]);
+    }
+}
+
+#[test]
+fn the_remedy_for_a_wrong_secret_comes_first_and_its_command_finds_the_cause() {
+    let fleet = Fleet::new();
+    let seed = fleet.start(1);
+    let stranger = fleet.launch(2).at_home("stranger");
+    let stranger = stranger.args(&["--seed", &seed.name]).start();
+    let status = stranger.wait_for_status_line(&["Remedy:", "another secret"]);
+    assert!(!status.contains("Start the"), "{status}");
+    let command = status
+        .split('`')
+        .find_map(|it| it.strip_prefix("convoke diagnose "));
+    let diagnosis = stranger.convoke(&["diagnose", command.unwrap()]);
+    assert!(
+        diagnosis.expect_code(1).stdout.contains("secret"),
+        "{diagnosis:?}"
+    );
+}
+
 /// Node `n`, on a host where `all.test` has the addresses of the first `hosts` hosts.
 fn seeded(network: &Network, n: u8, hosts: u8, seeds: &str) -> Launch {
     let lines = (1..=hosts).map(|n| format!("{0} web{n}\n{0} all.test\n", Network::address(n)));

@@ -5,6 +5,7 @@ pub(crate) mod conditions;
 mod dashboard;
 mod diagnose;
 mod measure;
+mod not_serving;
 mod prometheus;
 pub(crate) mod top;
 mod why;
@@ -29,7 +30,7 @@ fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition(
     let (network, directory) = (Network::new(3), tempfile::tempdir().unwrap());
     let token = directory.path().join("convoke-read.token");
     fs::write(&token, TOKEN).unwrap();
-    let _nodes = network.start_cluster_as(|launch| {
+    let nodes = network.start_cluster_as(|launch| {
         launch
             .env("CONVOKE_NODE_CHECKS", "{api = {tcp = '127.0.0.1:18083'}}")
             .env("CONVOKE_HTTP_LISTEN", "0.0.0.0:18083")
@@ -46,13 +47,15 @@ fn prometheus_discovers_a_cluster_fills_the_dashboard_and_alerts_on_a_partition(
         prometheus.wait_for(&query);
     }
     // Check that each selector matches a series: a misspelled metric or label would silence a rule.
+    // Only a member that is not serving has a series of its own.
+    nodes[2].convoke(&["maintenance", "enable"]).expect_code(0);
     for rule in rules() {
         let words = rule["expr"]
             .as_str()
             .unwrap()
             .split([' ', '\n', '(', ')', '[']);
         for selector in words.filter(|word| word.starts_with("convoke_")) {
-            prometheus.wait_for(selector);
+            prometheus.wait_for(&selector.replace("\"unready\"", "\"maintenance\""));
         }
     }
 

@@ -82,6 +82,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["handlers"],
             &["config"],
             &["conditions", "discovery", "exit", "member_filter"],
+            &["borrowed_port"],
             &["args", "dns", "epmd"],
             &["api", "client"],
             &["checks"],

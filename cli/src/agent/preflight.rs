@@ -2,16 +2,19 @@
 //! files. It runs the same checks as `start`.
 //!
 //! A configuration is often checked on another host or as another user. So a file that cannot be
-//! read here is only a warning. If the configuration does not set `node.name`, a certificate or
+//! read here is only a warning, unless this host's agent cannot read it either. If the configuration does not set `node.name`, a certificate or
 //! data directory that does not match the default name is also only a warning.
 
 use std::io::ErrorKind::PermissionDenied;
 use std::path::Path;
 
+use convoke::secret::{Keyring, KeyringError};
 use convoke::security::{ConcernKind, CredentialError};
-use convoke::{Options, StoreError};
+use convoke::{Options, SecretError, StoreError};
 use rustix::fs::{Access, access};
 
+use super::credentials::is_pipe;
+use super::file_access;
 use crate::api::tls::{FileError, Tls};
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, Origin, Problem};
@@ -19,19 +22,23 @@ use crate::paths::Places;
 use crate::{api, discovery};
 
 #[derive(Default)]
-pub(super) struct Findings {
-    pub(super) errors: Vec<Problem>,
-    pub(super) warnings: Vec<Problem>,
+pub(crate) struct Findings {
+    pub(crate) errors: Vec<Problem>,
+    pub(crate) warnings: Vec<Problem>,
+    /// The errors and warnings that would stop a start on this host, as this user.
+    pub(super) fatal: Vec<String>,
 }
 
-pub(super) fn run(effective: &Effective) -> Findings {
+/// `default_secret` is the secret file to check if the configuration names none.
+pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findings {
     let settings = &effective.settings;
     let default_dir = || Places::of_process().data_dir(&settings.node.name);
     let data_dir = settings.node.data_dir.clone().unwrap_or_else(default_dir);
     let security = settings.security.library();
-    let options = settings.options(security, Some(data_dir), None);
+    let options = settings.options(security, Some(data_dir.clone()), None);
     let is_named = effective.origin("node.name") != Origin::Default;
     let mut findings = Findings::default();
+    findings.secret(effective, default_secret);
     findings.outcome(options.check_addresses(), true);
     findings.certificates(&options, is_named);
     let stored = options.check_data_dir();
@@ -49,7 +56,10 @@ pub(super) fn run(effective: &Effective) -> Findings {
     findings.outcome(http, tokens.into_iter().flatten().all(|it| is_readable(it)));
 
     if settings.http.listen != Some(Listen::Off) {
-        match Tls::load(&settings.http) {
+        let tls = Tls::load(&settings.http);
+        let failure = tls.as_ref().err();
+        (findings.fatal).extend(failure.map(|it| format!("{}: {}", it.key, it.message)));
+        match tls {
             Ok(tls) => {
                 let warning = tls.and_then(|tls| tls.warning());
                 findings.warn_of_key(effective, "http.cert", warning);
@@ -77,10 +87,38 @@ pub(super) fn run(effective: &Effective) -> Findings {
             paths.into_iter().flatten().all(|it| is_readable(it)),
         );
     }
+    for denial in file_access::denials(effective, &data_dir) {
+        findings.outcome(Err::<Option<String>, _>(denial), true);
+    }
     findings
 }
 
 impl Findings {
+    fn secret(&mut self, effective: &Effective, default: Option<&Path>) {
+        const KEY: &str = "security.secret_file";
+        let security = &effective.settings.security;
+        let file = security.secret_file.as_deref().or(default);
+        // A pipe is not read, because that would consume the secret before the node gets it.
+        let file = file.filter(|file| security.uses_secret() && !is_pipe(file));
+        let Some(Err(error)) = file.map(Keyring::load) else {
+            return;
+        };
+        let problem = Problem::of_key(effective.origin(KEY), KEY, error.to_string());
+        let list = match error {
+            // `start` generates a missing secret file, except during a change of security mode.
+            KeyringError::File(SecretError::Missing { .. }) if !security.uses_pki() => return,
+            KeyringError::File(SecretError::Missing { .. }) => &mut self.warnings,
+            KeyringError::File(SecretError::Io { cause, .. })
+                if cause.kind() == PermissionDenied =>
+            {
+                &mut self.warnings
+            }
+            _ => &mut self.errors,
+        };
+        self.fatal.push(problem.to_string());
+        list.push(problem);
+    }
+
     fn certificates(&mut self, options: &Options, is_named: bool) {
         match options.credential_concerns() {
             Ok(concerns) => {
@@ -92,7 +130,7 @@ impl Findings {
             Err(error) => {
                 let is_unread =
                     matches!(&error, CredentialError::File { path, .. } if !is_readable(path));
-                self.add(error.to_string(), !is_unread);
+                self.outcome(Err::<Option<String>, _>(error), !is_unread);
                 if is_unread {
                     let skipped = "certificates and revocation lists were not checked: run this command where all their files can be read";
                     self.add(skipped.into(), false);
@@ -110,7 +148,10 @@ impl Findings {
     ) {
         match outcome {
             Ok(warnings) => warnings.into_iter().for_each(|it| self.add(it, false)),
-            Err(error) => self.add(error.to_string(), is_certain),
+            Err(error) => {
+                self.fatal.push(error.to_string());
+                self.add(error.to_string(), is_certain);
+            }
         }
     }
 
@@ -132,6 +173,6 @@ impl Findings {
     }
 }
 
-fn is_readable(path: &Path) -> bool {
+pub(super) fn is_readable(path: &Path) -> bool {
     access(path, Access::READ_OK).is_ok()
 }

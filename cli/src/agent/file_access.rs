@@ -1,0 +1,105 @@
+//! Finds the files that this host's agent needs but may not read, also when root asks.
+//!
+//! The agent's user is the owner of its data directory. Root can read everything, so it judges by modes,
+//! and reports only what is certain.
+
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::getxattr;
+use rustix::process::geteuid;
+
+use super::preflight::is_readable;
+use crate::config::http::Listen;
+use crate::config::{Discovery, Effective, SYSTEM_FILE};
+use crate::paths::Places;
+
+/// The bits of a mode for other users. Those for the group and the owner are shifted by 3 and 6.
+const READ: u32 = 4;
+const SEARCH: u32 = 1;
+const DATA_FILES: [&str; 4] = ["state.json", "kv.log", "tags.json", "maintenance.json"];
+
+/// One message for each such file. Empty if the node has never run here, or runs as root.
+pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
+    let is_default = effective.settings.node.data_dir.is_none();
+    // A service manager creates the parent of the default directory.
+    let parent = data_dir.parent().filter(|_| is_default);
+    let agent = [data_dir]
+        .into_iter()
+        .chain(parent)
+        .find_map(|it| it.metadata().ok());
+    let Some(agent) = agent.filter(|it| it.uid() != 0) else {
+        return Vec::new();
+    };
+    let is_agent = geteuid().as_raw() == agent.uid();
+    if !is_agent && !geteuid().is_root() {
+        return Vec::new();
+    }
+    let denial = |file: &PathBuf| {
+        let directory = file.parent().map(|it| (it, SEARCH));
+        let mut needs = directory.into_iter().chain([(file.as_path(), READ)]);
+        let (path, bit) = needs.find(|(path, bit)| is_denied(&agent, path, *bit))?;
+        let (shown, uid) = (path.display(), agent.uid());
+        let fix = match bit {
+            SEARCH => format!("chmod o+x {shown}"),
+            _ => format!("chown {uid}:{} {shown}", agent.gid()),
+        };
+        // The agent itself may have a capability or a group that the modes do not show.
+        (!is_agent || !is_readable(file)).then(|| {
+            format!(
+                "the agent runs as user {uid}, who cannot read {}: run `{fix}`",
+                file.display()
+            )
+        })
+    };
+    let files = files(effective, data_dir, is_agent);
+    files.iter().filter_map(denial).collect()
+}
+
+fn files(effective: &Effective, data_dir: &Path, is_agent: bool) -> Vec<PathBuf> {
+    let settings = &effective.settings;
+    let (security, http, etcd) = (&settings.security, &settings.http, &settings.cluster.etcd);
+    let mut files = Vec::from(DATA_FILES.map(|it| data_dir.join(it)));
+    // Any other file may be a draft.
+    files.extend((effective.file.clone()).filter(|it| it == Path::new(SYSTEM_FILE)));
+    if security.uses_secret() {
+        files.push(match is_agent || security.secret_file.is_some() {
+            true => security.secret_path(),
+            // Where the supplied unit keeps it.
+            false => Places::of_process().data_root().join("secret"),
+        });
+    }
+    let mut named = Vec::new();
+    if security.uses_pki() {
+        named.extend([&security.ca, &security.cert, &security.key, &security.crl]);
+    }
+    if settings.cluster.discovery == Discovery::Etcd {
+        named.extend([&etcd.cacertfile, &etcd.certfile, &etcd.keyfile]);
+    }
+    if http.listen != Some(Listen::Off) {
+        named.extend([&http.cert, &http.key]);
+        let tokens = [
+            (&http.token_file, "http.token"),
+            (&http.read_token_file, "http.read-token"),
+            (&http.service_token_file, "http.service-token"),
+        ];
+        files.extend(tokens.map(|(file, name)| file.clone().unwrap_or(data_dir.join(name))));
+    }
+    files.extend(named.into_iter().flatten().cloned());
+    files
+}
+
+/// The agent's further groups are unknown, so any group but root's may be one of them.
+fn is_denied(agent: &Metadata, path: &Path, bit: u32) -> bool {
+    let Ok(file) = path.metadata() else {
+        return false;
+    };
+    let allows = |shift: u32| file.mode() & (bit << shift) != 0;
+    let has_acl = || getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
+    let may_be_in_group = || file.gid() != 0 || agent.gid() == 0 || has_acl();
+    match file.uid() == agent.uid() {
+        true => !allows(6),
+        false => !(allows(0) || (allows(3) && may_be_in_group())),
+    }
+}

@@ -1,0 +1,177 @@
+//! Any node shows which members are not serving, and why.
+
+use std::fs;
+
+use convoke_tests::http::Request;
+use convoke_tests::{Fleet, Launch, Network, Node, eventually};
+use serde_json::{Value, json};
+
+use super::conditions::wait_for_warnings;
+use crate::upgrades::rolling::released_binary;
+
+const OUTPUT: &str = "the pool is empty";
+
+#[track_caller]
+fn wait_for_word(observer: &Node, member: &Node, word: Option<&str>) {
+    eventually(&format!("{} is {word:?}", member.name), || {
+        let seen = observer
+            .api()
+            .json(&format!("/v1/members/{}", member.name))?;
+        let is_right = seen["state"] == "alive" && seen["not_serving"].as_str() == word;
+        is_right.then_some(()).ok_or(seen.to_string())
+    });
+}
+
+/// A node whose check `db` fails while the fleet's folder has the file `broken`.
+fn checked(fleet: &Fleet, n: u8) -> Launch {
+    let (folder, file) = (fleet.folder().display(), fleet.folder().join("db.toml"));
+    let script = format!("echo {OUTPUT}; test ! -e {folder}/broken");
+    let check = format!(
+        "[node.checks.db]\ncommand = \"sh -c '{script}'\"\ninterval = '100ms'\ntimeout = '1m'\n\
+         tags = ['role=db']"
+    );
+    fs::write(&file, check).unwrap();
+    fleet.launch(n).args(&["--config", file.to_str().unwrap()])
+}
+
+#[test]
+fn a_peer_shows_a_failing_check_and_maintenance_and_only_an_operator_gets_the_output() {
+    let fleet = Fleet::new();
+    let nodes = Node::start_all([fleet.launch(1), checked(&fleet, 2)].into_iter());
+    Node::form_cluster(&nodes);
+    let (peer, member) = (&nodes[0], &nodes[1]);
+    let serving = |more: &[&str]| member.convoke(&[&["health", "--serving"], more].concat());
+    serving(&["--tag", "role=db", "--wait", "3m"]).expect_code(0);
+    (serving(&["--tag", "role=web"]).expect_code(1)).expect_complaint(&["lacks the tag role=web"]);
+    assert!(!peer.convoke(&["members"]).stdout.contains("NOT-SERVING"));
+
+    fs::write(fleet.folder().join("broken"), "").unwrap();
+    wait_for_word(peer, member, Some("check-failing"));
+    (serving(&[]).expect_code(1)).expect_complaint(&["the check db is failing"]);
+    member.convoke(&["health"]).expect_code(0);
+    assert!(
+        peer.convoke(&["members"])
+            .stdout
+            .contains("  check-failing")
+    );
+    peer.wait_for_status_line(&["Not serving:", &member.name, "(check-failing)"]);
+    let series = format!(r#"{{member="{}",reason="check-failing"}}"#, member.name);
+    assert_eq!(
+        peer.metric(&format!("convoke_member_not_serving{series}")),
+        Ok(1)
+    );
+    let count = r#"convoke_members_not_serving{reason="check-failing"}"#;
+    assert_eq!(peer.metric(count), Ok(1));
+    eventually("the scrape target has the word", || {
+        let targets = peer.api().get("/v1/targets")?;
+        let label = r#""__meta_convoke_not_serving":"check-failing""#;
+        (targets.matches(label).count() == 1)
+            .then_some(())
+            .ok_or(targets)
+    });
+
+    let why = |words: &[&str]| {
+        eventually(&format!("`why` shows {words:?}"), || {
+            let told = peer.convoke(&["why", &member.name]).stdout;
+            words
+                .iter()
+                .all(|it| told.contains(it))
+                .then(|| told.clone())
+                .ok_or(told)
+        })
+    };
+    why(&[
+        "not serving: check-failing",
+        "check_failing: db is failing",
+        OUTPUT,
+    ]);
+    let path = format!("/v1/members/{}/why", member.name);
+    for (request, has_output) in [
+        (Request::get(&path), false),
+        (Request::get(&path).token(&peer.http_read_token()), false),
+        (Request::get(&path).token(&peer.http_token()), true),
+    ] {
+        let account = eventually("the member answers", || {
+            let account = request.send(peer.http_address()).json();
+            let is_named = account["report"]["checks"][0]["name"] == "db";
+            is_named
+                .then(|| account.to_string())
+                .ok_or(account.to_string())
+        });
+        assert_eq!(account.contains(OUTPUT), has_output, "{account}");
+    }
+
+    let enable = ["maintenance", "enable", "--reason", "new disk"];
+    member.convoke(&enable).expect_code(0);
+    wait_for_word(peer, member, Some("maintenance"));
+    assert!(!why(&["maintenance: since", "new disk"]).contains("check_failing"));
+    fs::remove_file(fleet.folder().join("broken")).unwrap();
+    (serving(&["--wait", "1s"]).expect_code(4)).expect_complaint(&["maintenance", "new disk"]);
+    member.convoke(&["maintenance", "disable"]).expect_code(0);
+    serving(&["--tag", "role=db", "--wait", "3m"]).expect_code(0);
+    wait_for_word(peer, member, None);
+    assert_eq!(peer.metric(count), Ok(0));
+}
+
+#[test]
+fn a_released_member_relays_the_word_and_still_fetches_that_members_keys() {
+    let fleet = Fleet::new();
+    let resting = fleet.start(1);
+    resting
+        .convoke(&["kv", "put", "mode", "active"])
+        .expect_code(0);
+    resting.convoke(&["maintenance", "enable"]).expect_code(0);
+    let released = fleet.launch(2).binary(Some(&released_binary())).start();
+    released.join(&resting.name);
+    released.convoke(&["health", "--wait", "3m"]).expect_code(0);
+    assert!(
+        released
+            .convoke(&["kv", "get", "mode"])
+            .stdout
+            .contains("active")
+    );
+
+    let observer = fleet.start(3);
+    observer.join(&released.name);
+    wait_for_word(&observer, &resting, Some("maintenance"));
+    eventually("`why` names the release as the reason", || {
+        let told = observer.convoke(&["why", &released.name]).stdout;
+        told.contains("0.1.5 or later").then_some(()).ok_or(told)
+    });
+}
+
+#[test]
+fn a_member_whose_rpc_port_is_blocked_is_a_condition_of_the_others() {
+    const UNREADY: &[&str] = &["members_unready"];
+    let network = Network::new(2);
+    let first = network.launch(1).start();
+    first
+        .convoke(&["kv", "put", "mode", "active"])
+        .expect_code(0);
+    let new = network.launch(2).start();
+    let details: Value = new.api().json("/v1/node").unwrap();
+    let (_, port) = details["rpc"].as_str().unwrap().rsplit_once(':').unwrap();
+    network.host(2).firewall(&format!(
+        "table inet blocked {{ chain input {{ type filter hook input priority 0; udp dport {port} drop; }}; }}\n"
+    ));
+    new.join(&first.name);
+    wait_for_warnings(&first, UNREADY, UNREADY);
+    wait_for_word(&first, &new, Some("unready"));
+    first.wait_for_status_line(&[&format!("`convoke diagnose {}`", new.name)]);
+    let account = first
+        .api()
+        .json(&format!("/v1/members/{}/why", new.name))
+        .unwrap();
+    assert_eq!(account["report"], json!(null));
+    assert!(
+        account["report_error"]
+            .as_str()
+            .unwrap()
+            .contains("RPC port"),
+        "{account}"
+    );
+
+    network.host(2).firewall("delete table inet blocked\n");
+    wait_for_word(&first, &new, None);
+    wait_for_warnings(&first, UNREADY, &[]);
+}
