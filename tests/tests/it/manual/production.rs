@@ -12,7 +12,7 @@ mod workload;
 use convoke_tests::{Network, eventually, require};
 use serde_json::Value;
 
-use self::site::{MONITOR, MONITOR_PLACE, Site};
+use self::site::{MONITOR, MONITOR_PLACE, Program, Site};
 use super::read;
 
 #[test]
@@ -20,7 +20,7 @@ fn the_production_page_runs_as_printed() {
     for program in ["curl", "dig", "prometheus"] {
         require(program);
     }
-    let mut site = Site::new();
+    let mut site = Site::new(Program::Copied);
     for section in ["Install", "Secret", "Seeds", "Firewall", "Start"] {
         site.follow(section);
     }

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::machine::Machine;
 use super::page::{Block, Page};
-use super::site::{MONITOR, Site, address};
+use super::site::{MONITOR, Program, Site, address};
 use super::workload::Workload;
 use crate::manual::read;
 
@@ -95,7 +95,7 @@ struct Cluster {
 impl Cluster {
     fn of(size: u8, stop_delay: &'static str) -> Self {
         require("dig");
-        let mut site = Site::new();
+        let mut site = Site::new(Program::Linked);
         for section in ["Install", "Secret", "Seeds", "Firewall"] {
             site.follow(section);
         }

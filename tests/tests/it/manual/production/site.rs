@@ -18,12 +18,24 @@ pub(super) const MONITOR_PLACE: u8 = 6;
 
 /// Packs the files that the page uses, in the layout that `deploy::package` checks. It does not
 /// compress them, which would take longer than the rest of the test.
-const PACK: &str = r#"install -Ds "$0" top/bin/convoke
+const PACK: &str = r#"install -d -m 755 shared top top/bin
+install -s "$0" shared/convoke
+case $2 in
+    Copied) cp -p shared/convoke top/bin/ ;;
+    Linked) ln -s /var/lib/shared/convoke top/bin/ ;;
+esac
 install -Dm644 -t top/lib/systemd/system "$1/convoke.service"
 install -Dm644 -t top/share/convoke "$1"/monitoring/*
 tar -cf convoke-0.tar.gz --remove-files top
-sha256sum convoke-0.tar.gz >convoke-0.sha256
-install -d -m 755 shared"#;
+sha256sum convoke-0.tar.gz >convoke-0.sha256"#;
+
+/// How the archive holds the program.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Program {
+    Copied,
+    /// As a link to one copy, which saves a second of CPU time in each installation.
+    Linked,
+}
 
 pub(super) struct Site {
     pub(super) production: Page,
@@ -39,7 +51,7 @@ pub(super) struct Site {
 
 impl Site {
     /// Three hosts and the monitor, with nothing but the release files.
-    pub(super) fn new() -> Self {
+    pub(super) fn new(program: Program) -> Self {
         let mut site = Self {
             production: Page::open("production.md"),
             procedures: Page::open("procedures.md"),
@@ -49,7 +61,7 @@ impl Site {
             network: Network::new(MONITOR_PLACE),
             folder: tempfile::tempdir().expect("the temporary folder is writable"),
         };
-        pack_release(site.folder.path());
+        pack_release(site.folder.path(), program);
         for n in [1, 2, 3, MONITOR] {
             site.provide(n);
         }
@@ -167,11 +179,12 @@ pub(super) fn address(n: u8) -> String {
     format!("10.0.0.{n}")
 }
 
-fn pack_release(folder: &Path) {
+fn pack_release(folder: &Path, program: Program) {
     let mut pack = Command::new("sh");
     pack.args(["-ec", PACK]).arg(artifact("convoke"));
     run(pack
         .arg(repository().join("cli/deploy"))
+        .arg(format!("{program:?}"))
         .current_dir(folder))
     .expect_code(0);
 }
