@@ -5,6 +5,7 @@
 //! systemd gives up. A port on which another server listens is such an error, and is reported at once.
 
 use std::fs;
+use std::future::ready;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -17,27 +18,55 @@ const WAIT: Duration = Duration::from_secs(10);
 const INTERVAL: Duration = Duration::from_millis(200);
 const PROBLEM: &str = "borrowed-port";
 
-/// The error for a port that is in use, unless a server has it or the system cannot tell. `protocol` is
+/// The error for a port that is in use. `conflict` is the one for a port that a server has. `protocol` is
 /// `tcp` or `udp`.
-pub(crate) fn error(protocol: &str, port: u16) -> Option<anyhow::Error> {
-    let table = |family| fs::read_to_string(format!("/proc/self/net/{protocol}{family}"));
-    let tables = [table("").ok()?, table("6").unwrap_or_default()];
+pub(crate) fn classify(protocol: &str, port: u16, conflict: Exit) -> anyhow::Error {
+    let problem = Some(PROBLEM.into());
+    match holders(protocol, port) {
+        Some(holders) if holders.iter().all(|it| *it == Holder::Connected) => {
+            borrowed(protocol, port)
+        }
+        // A UDP client need not connect its socket, and then looks like a server.
+        Some(_) if protocol == "udp" && is_ephemeral(port) => Exit {
+            problem,
+            ..conflict
+        }
+        .into(),
+        _ => conflict.into(),
+    }
+}
+
+/// Waits for a while as long as a connected socket has this UDP port.
+pub(crate) async fn await_udp(port: u16) {
+    let is_borrowed = || holders("udp", port).is_some_and(|it| it == [Holder::Connected]);
+    let test = || {
+        ready(if is_borrowed() {
+            Err(borrowed("udp", port))
+        } else {
+            Ok(())
+        })
+    };
+    let _ = retry(test).await;
+}
+
+fn borrowed(protocol: &str, port: u16) -> anyhow::Error {
     let message = format!(
         "{protocol} port {port} is in use by an outgoing connection: add it to the sysctl \
          net.ipv4.ip_local_reserved_ports"
     );
-    let exit = Exit {
-        problem: Some(PROBLEM.into()),
+    let problem = Some(PROBLEM.into());
+    Exit {
+        problem,
         ..Exit::new(Code::Temporary, message)
-    };
-    (!tables.iter().any(|it| has_server(it, port))).then(|| exit.into())
+    }
+    .into()
 }
 
 pub(crate) fn is_cause(error: &anyhow::Error) -> bool {
     problem(error) == Some(PROBLEM)
 }
 
-/// Repeats `open` for a while, as long as it fails with an [`error`].
+/// Repeats `open` for a while, as long as it fails because its port may be borrowed.
 pub(crate) async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
     mut open: impl FnMut() -> F,
 ) -> anyhow::Result<T> {
@@ -58,12 +87,37 @@ pub(crate) async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
     }
 }
 
-/// Whether one of the kernel's socket tables has a socket on this port that is not connected.
-fn has_server(table: &str, port: u16) -> bool {
-    let local = format!(":{port:04X}");
-    table.lines().any(|line| {
+#[derive(Debug, PartialEq, Eq)]
+enum Holder {
+    Connected,
+    Unconnected,
+}
+
+/// The sockets on this port. `None` if the system cannot tell.
+fn holders(protocol: &str, port: u16) -> Option<Vec<Holder>> {
+    let table = |family| fs::read_to_string(format!("/proc/self/net/{protocol}{family}"));
+    let (tables, local) = (
+        table("").ok()? + &table("6").unwrap_or_default(),
+        format!(":{port:04X}"),
+    );
+    let holder = |line: &str| {
         let mut addresses = line.split_whitespace().skip(1);
-        addresses.next().is_some_and(|it| it.ends_with(&local))
-            && addresses.next().is_some_and(|it| it.ends_with(":0000"))
-    })
+        addresses.next().filter(|it| it.ends_with(&local))?;
+        Some(match addresses.next()?.ends_with(":0000") {
+            true => Holder::Unconnected,
+            false => Holder::Connected,
+        })
+    };
+    Some(tables.lines().filter_map(holder).collect())
+}
+
+/// Whether the kernel may give this port to a client.
+fn is_ephemeral(port: u16) -> bool {
+    let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
+    let range = Vec::from_iter(
+        range
+            .split_whitespace()
+            .filter_map(|it| it.parse::<u16>().ok()),
+    );
+    matches!(range[..], [first, last] if (first..=last).contains(&port))
 }

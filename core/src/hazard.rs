@@ -117,7 +117,7 @@ impl Hazard {
             ),
             Self::ForeignSeed(_) => write!(
                 f,
-                ". Remove that seed or give each cluster its own {}; to merge the two, {join} on each node of the cluster whose keys you can give up",
+                ". Remove that seed or give each cluster its own {}; to make them one, stop all nodes of the cluster whose keys you can give up, delete their data directories, and start them again",
                 Setting("cluster.name")
             ),
             Self::NameInUse(_) => write!(f, ": give each its own {}", Setting("node.name")),

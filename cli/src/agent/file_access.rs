@@ -17,19 +17,40 @@ use crate::paths::Places;
 
 /// The bits of a mode for other users. Those for the group and the owner are shifted by 3 and 6.
 const READ: u32 = 4;
+const WRITE: u32 = 2;
 const SEARCH: u32 = 1;
-const DATA_FILES: [&str; 4] = ["state.json", "kv.log", "tags.json", "maintenance.json"];
+const DATA_FILES: [&str; 6] = [
+    "lock",
+    "state.json",
+    "absent.json",
+    "kv.log",
+    "tags.json",
+    "maintenance.json",
+];
 
-/// One message for each such file. Empty if the node has never run here, or runs as root.
+/// The directory whose owner is the agent's user. `None` if the node has never run here, or runs as root.
+fn agent(effective: &Effective, data_dir: &Path) -> Option<Metadata> {
+    let root = Places::of_process().data_root();
+    let is_installed = effective.hidden_file.is_some()
+        || effective.file.as_deref() == Some(Path::new(SYSTEM_FILE));
+    let owned = |path: &Path| path.metadata().ok().filter(|it| it.uid() != 0);
+    // The supplied unit creates that directory for its user.
+    if let Some(unit) = owned(&root).filter(|_| is_installed) {
+        return Some(unit);
+    }
+    // Each start writes that file again.
+    let ran_as_root = (data_dir.join("state.json").metadata()).is_ok_and(|it| it.uid() == 0);
+    owned(data_dir).filter(|_| !ran_as_root)
+}
+
+/// Whether this process runs as the unprivileged user of this host's agent.
+pub(super) fn is_agent(effective: &Effective, data_dir: &Path) -> bool {
+    agent(effective, data_dir).is_some_and(|it| it.uid() == geteuid().as_raw())
+}
+
+/// One message for each such file.
 pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
-    let is_default = effective.settings.node.data_dir.is_none();
-    // A service manager creates the parent of the default directory.
-    let parent = data_dir.parent().filter(|_| is_default);
-    let agent = [data_dir]
-        .into_iter()
-        .chain(parent)
-        .find_map(|it| it.metadata().ok());
-    let Some(agent) = agent.filter(|it| it.uid() != 0) else {
+    let Some(agent) = agent(effective, data_dir) else {
         return Vec::new();
     };
     let is_agent = geteuid().as_raw() == agent.uid();
@@ -37,8 +58,14 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
         return Vec::new();
     }
     let denial = |file: &PathBuf| {
-        let directory = file.parent().map(|it| (it, SEARCH));
-        let mut needs = directory.into_iter().chain([(file.as_path(), READ)]);
+        // The agent reaches its data directory, perhaps by a mount of its own.
+        let directories = file
+            .ancestors()
+            .skip(1)
+            .filter(|it| !data_dir.starts_with(it));
+        let mut needs = directories
+            .map(|it| (it, SEARCH))
+            .chain([(file.as_path(), READ)]);
         let (path, bit) = needs.find(|(path, bit)| is_denied(&agent, path, *bit))?;
         let (shown, uid) = (path.display(), agent.uid());
         let fix = match bit {
@@ -54,7 +81,15 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
         })
     };
     let files = files(effective, data_dir, is_agent);
-    files.iter().filter_map(denial).collect()
+    let is_closed = !is_agent && is_denied(&agent, data_dir, WRITE);
+    let closed = is_closed.then(|| {
+        let (uid, gid, dir) = (agent.uid(), agent.gid(), data_dir.display());
+        format!("the agent runs as user {uid}, who cannot write to {dir}: run `chown -R {uid}:{gid} {dir}`")
+    });
+    closed
+        .into_iter()
+        .chain(files.iter().filter_map(denial))
+        .collect()
 }
 
 fn files(effective: &Effective, data_dir: &Path, is_agent: bool) -> Vec<PathBuf> {

@@ -19,14 +19,16 @@ use crate::api::tls::{FileError, Tls};
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, Origin, Problem};
 use crate::paths::Places;
-use crate::{api, discovery};
+use crate::{api, discovery, escape};
 
 #[derive(Default)]
 pub(crate) struct Findings {
     pub(crate) errors: Vec<Problem>,
     pub(crate) warnings: Vec<Problem>,
     /// The errors and warnings that would stop a start on this host, as this user.
-    pub(super) fatal: Vec<String>,
+    pub(crate) fatal: Vec<String>,
+    /// Whether this is the unprivileged user of this host's agent.
+    pub(crate) is_agent: bool,
 }
 
 /// `default_secret` is the secret file to check if the configuration names none.
@@ -56,10 +58,7 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
     findings.outcome(http, tokens.into_iter().flatten().all(|it| is_readable(it)));
 
     if settings.http.listen != Some(Listen::Off) {
-        let tls = Tls::load(&settings.http);
-        let failure = tls.as_ref().err();
-        (findings.fatal).extend(failure.map(|it| format!("{}: {}", it.key, it.message)));
-        match tls {
+        match Tls::load(&settings.http) {
             Ok(tls) => {
                 let warning = tls.and_then(|tls| tls.warning());
                 findings.warn_of_key(effective, "http.cert", warning);
@@ -67,9 +66,11 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
             Err(error) if error.is_unreadable => {
                 let message = format!("{}; a node does not start without it", error.message);
                 findings.warn_of_key(effective, error.key, Some(message));
+                (findings.fatal).extend(findings.warnings.last().map(Problem::to_string));
             }
             Err(FileError { key, message, .. }) => {
                 let problem = Problem::of_key(effective.origin(key), key, message);
+                findings.fatal.push(problem.to_string());
                 findings.errors.push(problem);
             }
         }
@@ -87,8 +88,11 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
             paths.into_iter().flatten().all(|it| is_readable(it)),
         );
     }
+    findings.is_agent = file_access::is_agent(effective, &data_dir);
     for denial in file_access::denials(effective, &data_dir) {
-        findings.outcome(Err::<Option<String>, _>(denial), true);
+        // The others are about another user than the one that this process runs as.
+        (findings.fatal).extend(findings.is_agent.then(|| denial.clone()));
+        findings.add(denial, true);
     }
     findings
 }
@@ -149,7 +153,7 @@ impl Findings {
         match outcome {
             Ok(warnings) => warnings.into_iter().for_each(|it| self.add(it, false)),
             Err(error) => {
-                self.fatal.push(error.to_string());
+                self.fatal.push(escape::message(&error.to_string()));
                 self.add(error.to_string(), is_certain);
             }
         }

@@ -16,6 +16,10 @@ pub(super) async fn node(
     options: Options,
     timeout: Duration,
 ) -> anyhow::Result<(Node, Subscription)> {
+    // The default RPC port has a fallback, which a firewall would probably block.
+    if let (None, Ok(port)) = (options.rpc_listen, options.port_map.rpc_port(&options.name)) {
+        borrowed_port::await_udp(port).await;
+    }
     borrowed_port::retry(|| with_address(&options, timeout)).await
 }
 
@@ -30,10 +34,9 @@ async fn with_address(
             Ok(started) => return Ok(started),
             Err(error) => error,
         };
-        if let StartError::PortTaken { address, .. } = &error
-            && let Some(borrowed) = borrowed_port::error("udp", address.port())
-        {
-            return Err(borrowed);
+        if let StartError::PortTaken { address, .. } = &error {
+            let exit = Exit::new(code(&error), error.to_string());
+            return Err(borrowed_port::classify("udp", address.port(), exit));
         }
         // An address that cannot be bound is often a typing error, so it is reported at once.
         let waits = error.is_temporary() && !matches!(error, StartError::Bind { .. });

@@ -75,10 +75,7 @@ fn facts(service: &Service, view: &View) -> Facts {
         absent: Vec::new(),
         missing_seeds: Vec::new(),
         seeds: service.discovery.other_seeds(view),
-        mismatched_seeds: match node.discovery_enabled() {
-            true => node.mismatched_seeds(),
-            false => Vec::new(),
-        },
+        mismatched_seeds: service.discovery.mismatched_seeds(),
         wait: voting::wait(view).cloned(),
         hazards: view.hazards().to_vec(),
         unready: Vec::from_iter(view.members().filter(is_unready).map(|it| it.name.clone())),

@@ -124,14 +124,21 @@ pub(super) fn conventional_port(name: &NodeName) -> anyhow::Result<u16> {
     Ok(HTTP_PORT_BASE + offset.with_context(|| format!("{name} has no conventional HTTP port"))?)
 }
 
+/// The address that the listener tries first. `None` if it is off, or has no port.
+pub(crate) fn address(settings: &Http, name: &NodeName) -> Option<SocketAddr> {
+    match (settings.listen, conventional_port(name)) {
+        (Some(Listen::Address(address)), _) => Some(address),
+        (Some(Listen::Ip(ip)), Ok(port)) => Some((ip, port).into()),
+        (None, Ok(port)) => Some((Ipv4Addr::LOCALHOST, port).into()),
+        _ => None,
+    }
+}
+
 /// Waits while the listener's port is [borrowed](borrowed_port). Call it before the node starts, so that
 /// the other members see no node that comes and goes. Other errors are left to [`Endpoint::open`].
 pub(crate) async fn await_port(settings: &Http, name: &NodeName) -> anyhow::Result<()> {
-    let address = match (settings.listen, conventional_port(name)) {
-        (Some(Listen::Address(address)), _) => address,
-        (Some(Listen::Ip(ip)), Ok(port)) => (ip, port).into(),
-        (None, Ok(port)) => (Ipv4Addr::LOCALHOST, port).into(),
-        _ => return Ok(()),
+    let Some(address) = address(settings, name) else {
+        return Ok(());
     };
     match borrowed_port::retry(|| std::future::ready(bind_configured(address))).await {
         // The default port has a fallback.
@@ -142,11 +149,6 @@ pub(crate) async fn await_port(settings: &Http, name: &NodeName) -> anyhow::Resu
 
 fn bind_configured(address: SocketAddr) -> anyhow::Result<TcpListener> {
     bind(address).map_err(|error| {
-        if error.kind() == io::ErrorKind::AddrInUse
-            && let Some(borrowed) = borrowed_port::error("tcp", address.port())
-        {
-            return borrowed;
-        }
         let code = match error.kind() {
             io::ErrorKind::AddrNotAvailable => Code::Temporary,
             _ => Code::Configuration,
@@ -155,7 +157,11 @@ fn bind_configured(address: SocketAddr) -> anyhow::Result<TcpListener> {
             "cannot listen on {address} (tcp): {error}: set http.listen to a free port on an \
              address of this host, or to \"off\""
         );
-        Exit::error(code, message)
+        let exit = Exit::new(code, message);
+        match error.kind() {
+            io::ErrorKind::AddrInUse => borrowed_port::classify("tcp", address.port(), exit),
+            _ => exit.into(),
+        }
     })
 }
 

@@ -55,8 +55,13 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
         .for_each(warn);
 
     let findings = preflight::run(effective, default_secret);
-    findings.warnings.iter().for_each(warn);
-    problems.extend(findings.errors);
+    // Without a file argument, the agent's own user checks exactly what the next start would use.
+    let is_exact = findings.is_agent && default_secret.is_some();
+    let is_fatal = |it: &Problem| is_exact && findings.fatal.contains(&it.to_string());
+    let (fatal, warnings): (Vec<_>, Vec<_>) = findings.warnings.into_iter().partition(is_fatal);
+    warnings.iter().for_each(warn);
+    problems.extend(effective.hidden_file.clone().filter(|_| is_exact));
+    problems.extend(findings.errors.into_iter().chain(fatal));
     match problems.is_empty() {
         true => Ok(()),
         false => Err(ConfigError { problems }.into()),

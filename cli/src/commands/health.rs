@@ -62,6 +62,9 @@ async fn check_serving(tags: &[Tag], wanted: &Wanted) -> anyhow::Result<String> 
     let status: Status = node.get("/v1/status").await?;
     let maintenance = status.maintenance.iter();
     let mut reasons = Vec::from_iter(maintenance.map(|it| format!("it is in maintenance {it}")));
+    let mut hazards = status.cluster.hazards.iter();
+    let withdrawn = hazards.find(|it| it.kind == Kind::Withdrawn.id());
+    reasons.extend(withdrawn.map(|it| it.detail.clone()));
     let failing = status.checks.iter().filter(|it| !it.is_passing());
     reasons.extend(failing.map(|it| format!("the check {} is {}", it.name, it.state)));
     let own = status.members.iter().find(|it| it.name == status.local);

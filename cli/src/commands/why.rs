@@ -36,7 +36,10 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
     let is_running = |it: &Member| matches!(it.state.as_str(), "alive" | "suspect");
     match (&account.report, &account.report_error) {
         (Some(report), _) => {
-            writeln!(out, "\nIt reports about itself:")?;
+            writeln!(
+                out,
+                "\nIt reports the following. Its remedies are for its own host."
+            )?;
             status::write_state(&report.checks, &report.conditions, out)?;
             writeln!(out)?;
         }

@@ -67,7 +67,7 @@ fn hazards(status: &Status, facts: &Facts) -> impl Iterator<Item = Condition> {
         let Some(hazard) = facts.hazards.get(index) else {
             return kind.with(&listed.detail);
         };
-        let remedy = remedy::of_hazard(hazard, status, facts);
+        let remedy = remedy::of_hazard(hazard, facts);
         kind.advising(
             format!("{hazard:#}"),
             remedy.as_deref().unwrap_or(kind.remedy()),

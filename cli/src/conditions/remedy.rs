@@ -4,6 +4,7 @@
 //! that explains the others comes first.
 
 use std::fmt::Display;
+use std::net::SocketAddr;
 
 use convoke::{BootstrapSeed, Hazard, NoQuorum};
 use convoke_core::NodeName;
@@ -23,10 +24,7 @@ pub(super) fn of_wait(wait: &NoQuorum, status: &Status, facts: &Facts) -> String
         (NoQuorum::Overloaded, _) => {
             "Check CPU and network saturation: quorum returns by itself".into()
         }
-        (_, Some(seed)) => format!(
-            "The seed {seed} runs, but has another secret, certificate or name than expected. \
-             Correct that first: `convoke diagnose {seed}` shows how"
-        ),
+        (_, Some(seed)) => mismatch(seed),
         (NoQuorum::OnlySeed, _) => "Wait: the node then goes on by itself".into(),
         (NoQuorum::Bootstrap { met, needed, .. }, _) if met >= needed => format!(
             "Wait for the vote. If this lasts, test the paths with {}",
@@ -55,15 +53,14 @@ pub(super) fn of_wait(wait: &NoQuorum, status: &Status, facts: &Facts) -> String
     }
 }
 
-pub(super) fn of_hazard(hazard: &Hazard, status: &Status, facts: &Facts) -> Option<String> {
-    let local = &status.local;
+pub(super) fn of_hazard(hazard: &Hazard, facts: &Facts) -> Option<String> {
     Some(match hazard {
-        // Both clusters report this, and only the operator knows which has the data.
+        // Both clusters report this, and only the operator knows which has the data. A `cluster join`
+        // would mix their keys if they have the same ID.
         Hazard::ForeignSeed(seed) => format!(
-            "Remove {seed} from the seeds, or give each cluster its own cluster.name. To merge \
-             them, move the one whose keys you can give up: run `convoke cluster join {local}` on \
-             each node of the other cluster, or `convoke cluster join {seed}` on each node of \
-             this one"
+            "Remove {seed} from the seeds, or give each cluster its own cluster.name. To make them \
+             one, stop all nodes of the cluster whose keys you can give up, delete their data \
+             directories, and start them again"
         ),
         Hazard::Withdrawn => format!("Run `{}` on this node, or stop it", join(facts)),
         Hazard::VotingSuspended(member) => {
@@ -125,6 +122,12 @@ pub(super) fn of_absent(absent: &[NodeName], is_enough: bool) -> String {
 }
 
 pub(super) fn of_missing_seeds(facts: &Facts) -> String {
+    if let Some(seed) = facts.mismatched_seeds.first() {
+        return mismatch(seed);
+    }
+    if (facts.hazards.iter()).any(|it| matches!(it, Hazard::ForeignSeed(_))) {
+        return "See foreign_seed first: a seed runs, but in another cluster".into();
+    }
     let Some(seed) = facts.missing_seeds.first() else {
         return "Start the missing seeds. If they are permanently gone, delete them from \
                 cluster.static.seeds on every node, and reload"
@@ -140,6 +143,14 @@ pub(super) fn of_missing_seeds(facts: &Facts) -> String {
         "Start {seed}, or test the path with `convoke diagnose {seed}`. If it is permanently gone, \
          {removal}delete it from cluster.static.seeds on every node, and reload{}",
         likewise(&facts.missing_seeds)
+    )
+}
+
+fn mismatch(seed: &SocketAddr) -> String {
+    format!(
+        "The seed {seed} runs, but has another secret, certificate or cluster name than this node, \
+         or another node name than the list of seeds. Correct that first: `convoke diagnose {seed}` \
+         tests all but the node name"
     )
 }
 

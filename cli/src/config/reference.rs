@@ -120,7 +120,8 @@ warning, because the node may run elsewhere. So is a certificate or data directo
 `node.name` is set.
 
 If the node has a data directory on this host, its owner is taken to be the agent's user. A file that this
-user cannot read is an error, also when root runs the check. When root creates a secret, token or
+user cannot read is an error, also when root runs the check. If that user runs it without a file argument,
+as the supplied unit does at a reload, a missing file is an error too. When root creates a secret, token or
 certificate with `convoke`, the file gets the owner of its directory.
 
 ## Limits

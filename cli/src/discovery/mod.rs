@@ -4,6 +4,7 @@ mod exec;
 mod seed_states;
 mod strategy;
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use convoke::discovery::SeedList;
@@ -22,6 +23,8 @@ pub(crate) struct Discovery {
     implementation: Arc<dyn Strategy>,
     /// The seeds of the static strategy. `None` with any other strategy.
     list: Option<Arc<SeedList>>,
+    /// Those seeds as of the start.
+    first_seeds: Vec<String>,
     attached: convoke::discovery::Discovery,
     stopping: CancellationToken,
 }
@@ -43,11 +46,13 @@ impl Discovery {
             // message is more useful.
             options.timeout += settings.cluster.exec.timeout;
         }
+        let listed = settings.cluster.seeds.iter().filter(|_| list.is_some());
         let attached = node.discover_with(implementation.clone(), options);
         Self {
             node: node.clone(),
             strategy: settings.cluster.discovery,
             implementation,
+            first_seeds: Vec::from_iter(listed.map(ToString::to_string)),
             list,
             attached,
             stopping,
@@ -99,25 +104,33 @@ impl Discovery {
         self.list.as_ref().map(|list| list.node_count())
     }
 
-    /// The static seeds that are neither running nor removed.
+    /// The static seeds that are neither running nor removed. Empty while discovery is disabled, because
+    /// the node then does not learn which member answers at a seed's address.
     pub(crate) async fn missing_seeds(&self) -> Vec<BootstrapSeed> {
-        match &self.list {
+        match self.list.as_ref().filter(|_| self.node.discovery_enabled()) {
             Some(list) => list.missing().await,
             None => Vec::new(),
         }
     }
 
-    /// The nodes other than this one that the last lookup has found.
+    /// The seeds that run, but with other credentials or another name. Empty while discovery is disabled.
+    pub(crate) fn mismatched_seeds(&self) -> Vec<SocketAddr> {
+        match self.node.discovery_enabled() {
+            true => self.node.mismatched_seeds(),
+            false => Vec::new(),
+        }
+    }
+
+    /// The nodes other than this one that the last lookup has found, or else the static seeds.
     pub(crate) fn other_seeds(&self, view: &View) -> Vec<String> {
         let last = self.attached.watch().status().last;
-        let found = last.iter().filter_map(|pass| pass.outcome.as_ref().ok());
-        let own = view.member(view.local()).map(|it| it.address);
-        let is_other = |seed: &&Seed| match seed {
-            Seed::Name(name) => name != view.local(),
-            Seed::Address(address) => Some(*address) != own,
+        let mut seeds = match last.and_then(|pass| pass.outcome.ok()) {
+            Some(found) => Vec::from_iter(found.seeds.iter().map(Seed::to_string)),
+            None => self.first_seeds.clone(),
         };
-        let seeds = found.flat_map(|it| it.seeds.iter()).filter(is_other);
-        seeds.map(Seed::to_string).collect()
+        let own = view.member(view.local()).map(|it| it.address.to_string());
+        seeds.retain(|seed| seed != view.local().as_str() && Some(seed) != own.as_ref());
+        seeds
     }
 
     /// Totals for monitoring.

@@ -45,11 +45,6 @@ impl Sockets {
             Ok(Self { address, udp, tcp })
         };
         bound.await.map_err(|(protocol, error): (_, io::Error)| {
-            if error.kind() == io::ErrorKind::AddrInUse
-                && let Some(borrowed) = borrowed_port::error(protocol, address.port())
-            {
-                return borrowed;
-            }
             let code = match error.kind() {
                 io::ErrorKind::AddrNotAvailable => Code::Temporary,
                 _ => Code::Configuration,
@@ -58,7 +53,11 @@ impl Sockets {
                 "cannot listen on {address} (udp and tcp): {error}: set dns.listen to a free port \
                  on an address of this host, or to \"off\""
             );
-            Exit::error(code, message)
+            let exit = Exit::new(code, message);
+            match error.kind() {
+                io::ErrorKind::AddrInUse => borrowed_port::classify(protocol, address.port(), exit),
+                _ => exit.into(),
+            }
         })
     }
 

@@ -277,10 +277,20 @@ impl Policy {
         addresses: impl Iterator<Item = IpAddr>,
         by_route: bool,
     ) -> Option<IpAddr> {
-        addresses.filter(|ip| self.allows(*ip)).min_by_key(|ip| {
-            let preference = machine.preferred.iter().position(|it| it == ip);
+        let addresses = Vec::from_iter(addresses.filter(|ip| self.allows(*ip)));
+        let is_primary = |ip: &IpAddr| {
+            (machine.interfaces.find(*ip)).is_some_and(|at| at.is_source && !at.is_single)
+        };
+        let has_primary = addresses.iter().any(is_primary);
+        addresses.into_iter().min_by_key(|ip| {
             let rank = Rank::of(*ip, machine.interfaces, by_route);
             let assigned = machine.interfaces.find(*ip);
+            // An earlier run may have taken a shared address, when the host had no other yet.
+            let was_stopgap = has_primary && assigned.is_some_and(|at| at.is_single);
+            let preference = machine
+                .preferred
+                .iter()
+                .position(|it| it == ip && !was_stopgap);
             (
                 rank,
                 self.name.host() != Host::Ip(*ip),
@@ -377,10 +387,12 @@ mod tests {
             ("a@box", None, "eth0 10.0.0.100, eth0 10.0.0.1 source"),
             ("a@box", None, routed),
             ("a@box", Some("10.0.0.7"), routed),
+            ("a@box", Some(own), "eth0 10.0.0.100, lo 10.0.0.1 single"),
+            ("a@box", Some(own), "eth0 10.0.0.100 source, eth1 10.0.0.1"),
             (
                 "a@box",
-                Some(own),
-                "eth0 10.0.0.100 source, lo 10.0.0.1 single",
+                Some(shared),
+                "lo 10.0.0.100 single, eth0 10.0.0.1 source",
             ),
             (
                 "a@10.0.0.1",

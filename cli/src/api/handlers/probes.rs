@@ -10,7 +10,7 @@ use crate::api::service::Service;
 use crate::model::health::Health;
 use crate::model::lifecycle::Lifecycle;
 use crate::model::problem::Problem;
-use crate::model::voting::Voting;
+use crate::model::voting::{self, Voting};
 
 /// How long the engine may take to answer a liveness probe.
 const LIVENESS_WAIT: Duration = Duration::from_secs(1);
@@ -105,7 +105,14 @@ fn not_ready(service: &Service) -> Option<String> {
     reasons.extend(Lifecycle::of(&service.node).reason);
     if !view.quorum() || view.uncertainty() == Some(Uncertainty::NotReached) {
         let voting = Voting::of(&view, service.discovery.seed_failures());
-        reasons.extend(voting.reason.clone());
+        // A seed that refuses this node is the root cause, and makes the usual remedy wrong.
+        let is_refused = !service.discovery.mismatched_seeds().is_empty();
+        let observed = voting::wait(&view).filter(|_| is_refused);
+        reasons.extend(
+            observed
+                .map(|it| format!("{it:#}"))
+                .or(voting.reason.clone()),
+        );
         reasons.extend(voting.seed_lines());
     }
     (!reasons.is_empty()).then(|| reasons.join("; "))

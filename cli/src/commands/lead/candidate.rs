@@ -17,11 +17,14 @@ use crate::commands::hold::Hold;
 use crate::commands::job::Resignation;
 use crate::commands::stale_token::StaleToken;
 use crate::commands::{Wanted, is_refusal, report};
+use crate::exit::problem;
 
 /// Delay before campaigning again, after a failed campaign or after leading.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long to wait for the outcome of the first claim, even if `--wait` is shorter.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time between two tests of the token while a campaign waits.
+const TOKEN_TEST_INTERVAL: Duration = Duration::from_secs(2);
 /// If this process freezes, the node keeps showing its check results for this long.
 const REPORT_TTL: Duration = Duration::from_secs(10);
 
@@ -132,6 +135,7 @@ impl<'a> Candidate<'a> {
                 biased;
                 _ = checks.failure() => continue,
                 won = campaign::win(self.client.clone(), self.args, accepted) => won,
+                refusal = token_refusal(&self.client) => Err(refusal),
             };
             match won {
                 Ok(grant) => {
@@ -154,4 +158,18 @@ impl<'a> Candidate<'a> {
             }
         }
     }
+}
+
+/// Completes when the node refuses the client's token. A standby sends no other request, so it would
+/// find out only when it is needed.
+async fn token_refusal(client: &Client) -> anyhow::Error {
+    let channel = client.channel();
+    while channel.authorization().is_some() {
+        sleep(TOKEN_TEST_INTERVAL).await;
+        match channel.text("/v1/node").await {
+            Err(error) if problem(&error) == Some("wrong-token") => return error,
+            _ => {}
+        }
+    }
+    pending().await
 }

@@ -27,13 +27,18 @@ fn a_refused_reload_is_a_condition_and_a_warning_until_the_file_is_corrected() {
         run.stderr
     };
     assert_eq!(warning(), "");
-    // The second file is valid, and fails only when a start opens the token.
+    // All but the first file are valid, and fail only at a start.
     for (text, cause) in [
         (
             "[node.checks.db]\ncommand = 'true'\nintervall = '5s'",
             "intervall",
         ),
         ("http.token_file = 'lost.token'", "lost.token"),
+        ("dns.listen = '192.0.2.1'", "cannot listen on 192.0.2.1"),
+        (
+            "security.secret_file = 'lost.secret'",
+            "lost.secret is gone",
+        ),
     ] {
         configure(text);
         configured.reload();
@@ -64,6 +69,8 @@ fn the_start_waits_for_each_port_that_an_outgoing_connection_has_borrowed() {
         ("dns.listen", 8600, Type::STREAM),
         ("dns.listen", 8601, Type::DGRAM),
         ("node.listen", 4390, Type::DGRAM),
+        // The default RPC port.
+        ("node.advertise", 5371, Type::DGRAM),
     ] {
         let address = SocketAddr::from((fleet.address(1), port));
         let client = Socket::new(Domain::IPV4, kind, None).unwrap();
@@ -85,8 +92,16 @@ fn the_start_waits_for_each_port_that_an_outgoing_connection_has_borrowed() {
         agent.wait_for("is started");
         fleet.convoke(&["stop"]).expect_code(0);
     }
+    // In the range that the kernel gives to clients, a socket that is not connected may be a client's.
+    let client = UdpSocket::bind((fleet.address(1), 0)).unwrap();
+    let listen = format!("node.listen={}", client.local_addr().unwrap());
+    let agent = Process::start(&mut fleet.launch(1).args(&["--set", &listen]).start_command());
+    agent.wait_for("waiting up to");
+    drop(client);
+    agent.wait_for("is started");
+    fleet.convoke(&["stop"]).expect_code(0);
     // Another server is a mistake in the configuration.
-    let other = UdpSocket::bind((fleet.address(1), 0)).unwrap();
+    let other = UdpSocket::bind((fleet.address(1), 4391)).unwrap();
     let taken = format!("node.listen={}", other.local_addr().unwrap());
     let refused = fleet.launch(1).args(&["--set", &taken]).run_to_end();
     assert!(!refused.expect_code(78).stderr.contains("waiting"));
@@ -106,10 +121,17 @@ fn run_and_lead_stop_their_command_and_fail_when_their_copy_of_the_token_is_stal
         let mut command = fleet.command(&Vec::from_iter(line.split(' ')));
         let script = "trap 'echo stopped gracefully; exit' TERM; echo running; sleep 600 & wait";
         let process = Process::start(command.args(["sh", "-c", script]));
-        process.wait_for("running");
+        process.wait_for(if words == "lead held" {
+            "waiting to lead"
+        } else {
+            "running"
+        });
         process
     };
     let stale = ["run --tag a=1 --stop-delay 0s", "lead job"].map(|it| start("copy", it));
+    let leader = Process::start(&mut node.command(&["lead", "held", "--", "sleep", "600"]));
+    leader.wait_for("leading held");
+    let mut standby = start("copy", "lead held");
     let current = start(token.to_str().unwrap(), "run --tag b=1");
     write(&fleet, "new", "0123456789abcdef0123456789abcdef");
     fs::rename(fleet.folder().join("new"), &token).unwrap();
@@ -118,6 +140,7 @@ fn run_and_lead_stop_their_command_and_fail_when_their_copy_of_the_token_is_stal
         process.wait_for("stopped gracefully");
         process.wait_for("has refused the token");
     }
+    assert_eq!(standby.exit_code(), Some(75));
     // A process that reads the agent's own file follows the rotation.
     (node.convoke(&["health", "--serving", "--tag", "b=1", "--wait", "3m"])).expect_code(0);
     assert!(!current.output().contains("stopped"));
@@ -183,6 +206,8 @@ mod unprivileged {
         chmod(&fleet, "750", "etc/convoke");
         agent.signal(rustix::process::Signal::HUP);
         wait_for_condition(&fleet, &["reload_refused: /etc/convoke/convoke.toml"]);
+        // This is how `systemctl reload` fails.
+        run(&mut unit(&fleet, &["config", "check"])).expect_code(78);
         assert!(
             run(&mut unit(&fleet, &["members"]))
                 .stdout
