@@ -77,9 +77,14 @@ pub enum Class {
 }
 
 /// A change in the cluster, as this node sees it.
+///
+/// A member that has already failed or left when this node first hears of it is listed without an event.
+/// Its first event may then be [`Event::MemberForgotten`]. When this node leaves its cluster or is
+/// removed, the event names only this node, although all its peers drop out of its member list.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// A member joined, or returned after it had failed or left.
+    /// A member joined, or returned after it had failed or left. A member that restarts before anyone
+    /// notices its stop joins again, without a failure or a leave in between.
     MemberJoined(Arc<Profile>),
     /// This node started to suspect a member.
     MemberSuspected(MemberEvent),

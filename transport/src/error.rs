@@ -115,13 +115,19 @@ pub enum StartError {
     /// [`Options::cluster_name`](crate::Options::cluster_name) is longer than 255 bytes.
     #[error("the cluster name is too long: the limit is {CLUSTER_NAME_BYTES_MAX} bytes")]
     ClusterName,
+    /// A node that this process has dropped has not released the ports or the data directory within 3 s.
+    #[error(
+        "an earlier node of this process is still stopping: retry, and keep the runtime that started it running"
+    )]
+    Predecessor,
 }
 
 impl StartError {
-    /// Whether a later start may succeed unchanged, once DNS or the network is up.
+    /// Whether a later start may succeed unchanged, once DNS or the network is up, or an earlier node has
+    /// stopped.
     pub fn is_temporary(&self) -> bool {
         match self {
-            Self::Host(_) => true,
+            Self::Host(_) | Self::Predecessor => true,
             Self::Address(error) => error.is_temporary(),
             Self::Bind { cause, .. } => cause.kind() == io::ErrorKind::AddrNotAvailable,
             _ => false,

@@ -38,18 +38,22 @@ pub struct Notice {
 pub enum Received {
     /// The next event.
     Notice(Arc<Notice>),
-    /// The subscriber fell behind, and this many events were dropped. The subscription continues.
-    /// Read [`Node::view`](crate::Node::view) for the current state.
+    /// The events so far no longer add up to the member list, so read
+    /// [`Node::view`](crate::Node::view) for the current state. The subscription continues.
+    ///
+    /// The number is that of the events that were dropped because the subscriber fell behind. It is 0 if
+    /// the node has left its cluster, was removed or has moved to another. Its former peers then drop out
+    /// of its view without an event, because they have neither failed nor left.
     Missed(u64),
 }
 
 /// The driver's end of the queue. Dropping it ends all subscriptions.
 #[derive(Debug)]
-pub(crate) struct Notices(Sender<Arc<Notice>>);
+pub(crate) struct Notices(Sender<Received>);
 
 /// The source of new subscriptions.
 #[derive(Debug)]
-pub(crate) struct Subscriptions(InactiveReceiver<Arc<Notice>>);
+pub(crate) struct Subscriptions(InactiveReceiver<Received>);
 
 impl Notices {
     /// Creates a queue without subscribers.
@@ -61,11 +65,20 @@ impl Notices {
 
     /// Sends a notice to all current subscribers.
     pub(crate) fn send(&mut self, notice: Notice) {
+        self.broadcast(Received::Notice(Arc::new(notice)));
+    }
+
+    /// Tells all current subscribers to read the view again.
+    pub(crate) fn reset(&mut self) {
+        self.broadcast(Received::Missed(0));
+    }
+
+    fn broadcast(&mut self, item: Received) {
         if self.0.is_full() && self.0.capacity() < NOTICES_MAX {
             self.0.set_capacity(NOTICES_MAX.min(2 * self.0.capacity()));
         }
         // An error means that there are no subscribers.
-        let _ = self.0.try_broadcast(Arc::new(notice));
+        let _ = self.0.try_broadcast(item);
     }
 }
 
@@ -81,7 +94,7 @@ impl Subscriptions {
 /// Created by [`Node::subscribe`](crate::Node::subscribe) or
 /// [`Node::start_subscribed`](crate::Node::start_subscribed).
 #[derive(Debug)]
-pub struct Subscription(Receiver<Arc<Notice>>);
+pub struct Subscription(Receiver<Received>);
 
 impl Subscription {
     /// Waits for the next item. Returns `None` once the node has stopped and the queue is empty.
@@ -97,7 +110,7 @@ impl Stream for Subscription {
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Received>> {
         Pin::new(&mut self.0).poll_recv(cx).map(|next| match next? {
-            Ok(notice) => Some(Received::Notice(notice)),
+            Ok(item) => Some(item),
             Err(RecvError::Overflowed(missed)) => Some(Received::Missed(missed)),
             Err(RecvError::Closed) => None,
         })

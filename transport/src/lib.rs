@@ -143,7 +143,7 @@ pub use health::Health;
 pub use network::{Network, Udp};
 #[cfg(feature = "tower")]
 pub use node::Endpoints;
-pub use node::{HeldTags, Maintenance, Node};
+pub use node::{HeldTags, Maintenance, Node, OwnerWatch, Unconfirmed};
 pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};

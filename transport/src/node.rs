@@ -18,6 +18,8 @@ mod membership;
 mod messaging;
 mod missing_seeds;
 mod monitor;
+mod owners;
+mod predecessors;
 mod rotation;
 pub(crate) mod seed_list;
 mod services;
@@ -33,7 +35,8 @@ use convoke_core::{NodeName, Target};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
-pub use self::tags::HeldTags;
+pub use self::owners::OwnerWatch;
+pub use self::tags::{HeldTags, Unconfirmed};
 use crate::command::{Command, Reply};
 use crate::error::{StartError, StoreError};
 use crate::events::Subscription;
@@ -79,6 +82,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// |---|---|
 /// | Change the membership explicitly | [`start`](Node::start), [`join`](Node::join), [`leave`](Node::leave), [`remove_member`](Node::remove_member) |
 /// | Label the node permanently | [`update_tags`](Node::update_tags) |
+/// | Divide work among the members | [`watch_owners`](Node::watch_owners), [`confirm_tags`](Node::confirm_tags) |
 /// | Address many members | [`send_event`](Node::send_event), [`query`](Node::query) |
 /// | Follow the leaders | [`observe_elections`](Node::observe_elections) |
 /// | Take the node out of service | [`enable_maintenance`](Node::enable_maintenance), [`disable_maintenance`](Node::disable_maintenance) |
@@ -114,6 +118,9 @@ impl Node {
     /// Binds the node's ports and locks its data directory. If that directory records a cluster,
     /// the node begins to rejoin it in the background. Otherwise the node is alone until it
     /// [joins](Node::join) others, and by default has quorum as a cluster of one.
+    ///
+    /// If this process has just dropped or aborted a node with the same name, data directory or
+    /// gossip address, the start first waits until that node has released them.
     ///
     /// Dropping the future leaves no node running, but the data directory may have been created.
     ///
@@ -272,6 +279,7 @@ impl Inner {
     fn end(&self) {
         self.started.shared.abort();
         self.rpc.clear();
+        self.started.claim.release();
     }
 }
 

@@ -51,9 +51,11 @@ pub(super) async fn fetch(
         Err(CallError::NoHandler(_) | CallError::Unsupported(_)) => {
             Err("only an agent of release 0.1.5 or later reports its conditions".into())
         }
-        Err(CallError::Timeout(_) | CallError::Unreachable(_)) => Err(format!(
-            "it did not answer on its RPC port: test that with `convoke diagnose {member}`"
-        )),
+        Err(CallError::Timeout(_) | CallError::NotSent(_) | CallError::Unreachable(_)) => {
+            Err(format!(
+                "it did not answer on its RPC port: test that with `convoke diagnose {member}`"
+            ))
+        }
         Err(error) => Err(error.to_string()),
     }
 }

@@ -61,8 +61,8 @@ impl Node {
     /// tags](crate::HeldTags) first, and keeps its other tags.
     ///
     /// It also ends its campaigns, and waits for each [`Leadership`](crate::elections::Leadership) guard
-    /// to be dropped. Until then, the node still accepts its own writes, events, queries and calls, so
-    /// that a leader can finish its work. This lasts for at most four fifths of the drain timeout.
+    /// to be dropped and for its call handlers to end. Until then, the node still accepts its own writes,
+    /// events, queries and calls, so that a leader or a handler can finish its work. This lasts for at most four fifths of the drain timeout.
     ///
     /// Returns what was unfinished after
     /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged.

@@ -22,6 +22,7 @@ use crate::network::metered::{Metered, Traffic};
 use crate::node::bind::{Ports, Sockets};
 use crate::node::maintenance::LocalMaintenance;
 use crate::node::monitor::{Monitor, is_taken};
+use crate::node::predecessors::Claim;
 use crate::node::tags::LocalTags;
 use crate::node::{absent, credentials, missing_seeds};
 use crate::options::Options;
@@ -54,6 +55,7 @@ const LOOK_UPS_AT_ONCE: usize = 32;
 
 /// The parts of a running node.
 pub(crate) struct Started {
+    pub(crate) claim: Claim,
     pub(crate) shared: Arc<Shared>,
     pub(crate) published: Arc<Published>,
     pub(crate) seeds: Arc<SeedTable>,
@@ -85,7 +87,8 @@ pub(crate) struct Started {
 pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.validate()?;
     let tasks = Tasks::new(!options.network.is_virtual());
-    let mut unwind = Unwind(Some(tasks.clone()));
+    let claim = Claim::make(&options, &tasks).await?;
+    let mut unwind = Unwind(Some((tasks.clone(), claim.clone())));
     let credential_store = credentials::open(&options, &tasks).await?;
     let Stored {
         store,
@@ -209,6 +212,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
     warnings.extend(tags.left_out_warning());
     warnings.extend(address_warning.borrow().clone());
     let started = Started {
+        claim,
         campaigns,
         shared,
         published,
@@ -247,12 +251,13 @@ async fn recall(mut remembered: StoredState, ports: &dyn PortMap) -> StoredState
 }
 
 /// Aborts the tasks of a start that failed or was cancelled.
-struct Unwind(Option<Tasks>);
+struct Unwind(Option<(Tasks, Claim)>);
 
 impl Drop for Unwind {
     fn drop(&mut self) {
-        if let Some(tasks) = &self.0 {
+        if let Some((tasks, claim)) = &self.0 {
             tasks.abort();
+            claim.release();
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The local node's tags: plain ones, whose changes may survive a restart, and [held](HeldTags) ones.
 
+mod confirm;
 mod held;
 mod table;
 mod withdrawal;
@@ -11,6 +12,7 @@ use convoke_core::output;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
+pub use self::confirm::Unconfirmed;
 pub use self::held::HeldTags;
 use self::table::{Table, Tags, check_keys, check_size};
 use self::withdrawal::Withdrawal;

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::{Fingerprint, NodeId, NodeName};
+use convoke_core::{Fingerprint, Life, NodeId, NodeName};
 use dashmap::DashMap;
 use futures_util::{StreamExt, stream};
 use quinn::{ClientConfig, VarInt};
@@ -74,6 +74,23 @@ impl RpcClient {
         }
         match self.ask(view, member, &Request::Fingerprint, limit).await? {
             Response::Fingerprint { fingerprint, .. } => Ok(fingerprint),
+            _ => Err(malformed(member)),
+        }
+    }
+
+    /// Whether a member has heard of this version of the local node, which `view` must have reached.
+    pub(crate) async fn knows(
+        &self,
+        view: &View,
+        member: &MemberView,
+        life: Life,
+        limit: Duration,
+    ) -> Result<bool, RpcError> {
+        match self.ask(view, member, &Request::Knows(life), limit).await? {
+            Response::Knows { is_known, .. } => Ok(is_known),
+            Response::Unknown => {
+                Ok(self.fingerprint(view, member, limit).await? == view.fingerprint())
+            }
             _ => Err(malformed(member)),
         }
     }

@@ -17,11 +17,14 @@ use crate::quic::accept::authenticate;
 use crate::quic::hello;
 use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
+use crate::view::View;
 use crate::view::publish::Published;
 use crate::why;
 
 /// How long a caller may take for one request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long an answer waits for gossip that the caller expects.
+const GOSSIP_WAIT: Duration = Duration::from_millis(500);
 /// Requests handled concurrently. Further ones wait in their QUIC streams.
 const CALLS_MAX: usize = 64;
 /// Clients that may be connected at a time.
@@ -135,6 +138,19 @@ async fn respond(
                 return;
             };
             response
+        }
+        Ok(Request::Knows(life)) => {
+            // A node that does not list the caller as running does not choose it either.
+            let is_known = |view: &View| {
+                let caller = view.running_member(peer);
+                caller
+                    .is_none_or(|it| it.profile().life >= life)
+                    .then_some(())
+            };
+            Response::Knows {
+                cluster: view.cluster_id(),
+                is_known: timeout(GOSSIP_WAIT, published.wait(is_known)).await.is_ok(),
+            }
         }
         Err(_) => Response::Unknown,
     };

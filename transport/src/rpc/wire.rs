@@ -4,7 +4,7 @@
 
 use std::net::SocketAddr;
 
-use convoke_core::{ClusterId, Fingerprint, NodeId, NodeName};
+use convoke_core::{ClusterId, Fingerprint, Life, NodeId, NodeName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,9 @@ pub(super) enum Request {
     Absent { known: u64, after: Option<NodeId> },
     /// Which markers of this run the node has seen. Since 0.1.3.
     Markers { run: u64 },
+    /// Whether the node has heard of this version of the caller. If not, it waits briefly for the gossip.
+    /// Since 0.1.5.
+    Knows(Life),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +87,8 @@ pub(super) enum Response {
         cluster: ClusterId,
         ages: Vec<(u16, u64)>,
     },
+    /// The answer to [`Request::Knows`].
+    Knows { cluster: ClusterId, is_known: bool },
 }
 
 impl Response {
@@ -97,6 +102,7 @@ impl Response {
             | Self::Draining { cluster, .. }
             | Self::Absent { cluster, .. }
             | Self::Markers { cluster, .. }
+            | Self::Knows { cluster, .. }
             | Self::Why { cluster, .. }
             | Self::Service { cluster, .. } => Some(*cluster),
         }

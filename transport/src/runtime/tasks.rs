@@ -106,6 +106,11 @@ impl Tasks {
         self.0.tracker.close();
     }
 
+    /// What [`Tasks::ended`] waits on. Unlike a clone of the set, it does not keep the runtime's handle.
+    pub(crate) fn tracker(&self) -> TaskTracker {
+        self.0.tracker.clone()
+    }
+
     /// Waits until all tasks have ended. Cancel safe.
     pub(crate) async fn ended(&self) {
         self.0.tracker.wait().await;

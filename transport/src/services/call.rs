@@ -7,6 +7,7 @@ mod client;
 #[cfg(test)]
 mod compatibility;
 mod fuzzing;
+mod lanes;
 mod server;
 
 use std::time::Duration;
@@ -15,6 +16,7 @@ pub(super) use client::call;
 use convoke_core::services::{Payload, Rejected};
 use convoke_core::{ClusterId, NodeName};
 pub(crate) use fuzzing::fuzz;
+pub(super) use lanes::Lanes;
 use serde::{Deserialize, Serialize};
 pub(crate) use server::Handlers;
 pub(super) use server::serve;
@@ -39,8 +41,7 @@ pub struct Call {
     pub deadline: tokio::time::Instant,
 }
 
-/// Why a call failed. If the error is `Failed`, `Timeout`, `Disconnected` or `Stopped`, the handler
-/// may have run. With any other error, it did not run.
+/// Why a call failed. [`CallError::may_have_run`] tells whether a retry could repeat its work.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum CallError {
@@ -80,6 +81,29 @@ pub enum CallError {
     /// This node has stopped.
     #[error("the node has stopped")]
     Stopped,
+    /// The time passed while the call waited for a connection, or behind other calls to that handler.
+    #[error(
+        "the call was not sent within {0:?}: the handler is busy with earlier calls, or the member's RPC port does not answer"
+    )]
+    NotSent(Duration),
+}
+
+impl CallError {
+    /// Whether the handler may have run, in full or in part. If not, a retry is safe for any handler.
+    pub fn may_have_run(&self) -> bool {
+        match self {
+            Self::Failed(_) | Self::Timeout(_) | Self::Disconnected(_) | Self::Stopped => true,
+            Self::Rejected(_)
+            | Self::NotRunning(_)
+            | Self::Unsupported(_)
+            | Self::Unreachable(_)
+            | Self::Refused
+            | Self::NoHandler(_)
+            | Self::Busy
+            | Self::Draining(_)
+            | Self::NotSent(_) => false,
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]

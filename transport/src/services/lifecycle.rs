@@ -173,8 +173,8 @@ impl Handle {
         count.ok().flatten().unwrap_or(0)
     }
 
-    /// Drains the services. `handover` completes when the node's leaders have stepped down. Until then the
-    /// node still accepts its own work, except in the last fifth of the drain timeout, which is reserved for
+    /// Drains the services. `handover` completes when the node's leaders have stepped down. Until then, and
+    /// while call handlers run, the node still accepts its own work, except in the last fifth of the drain timeout, which is reserved for
     /// handing off keys and events. Later and concurrent calls return the result of the first.
     pub(crate) async fn drain(&self, handover: impl Future + Send + 'static) -> Abandoned {
         *self.drained.get_or_init(|| self.drain_once(handover)).await
@@ -183,6 +183,9 @@ impl Handle {
     async fn drain_once(&self, handover: impl Future + Send + 'static) -> Abandoned {
         let deadline = Instant::now() + self.drain_timeout;
         let close_at = deadline - self.drain_timeout / HANDOFF_SHARE;
+        let handling = self.links.handling.clone();
+        handling.close();
+        let handover = async move { tokio::join!(handover.map(drop), handling.wait()) };
         let (this, mut handover) = (self.clone(), Box::pin(handover));
         let is_handing_over = handover.as_mut().now_or_never().is_none();
         let begin = async move {

@@ -28,8 +28,12 @@ const MESSAGE_STREAM: u8 = 0;
 pub(super) const CALL_STREAM: u8 = 1;
 /// The close code for a peer that is not a running member.
 pub(super) const NOT_A_MEMBER: VarInt = VarInt::from_u32(1);
-/// Calls that one peer may have in progress. QUIC makes further callers wait.
-const CALLS_MAX: u32 = 64;
+/// Calls that one peer may have in progress at first, and at most. QUIC makes further callers wait. It
+/// also keeps state for every stream that it allows, so the limit grows only when it is needed.
+const CALLS_INITIAL: u32 = 64;
+const CALLS_MAX: u32 = 4096;
+/// These releases rely on that limit for back-pressure, so it does not grow for them.
+const RELEASES_WITHOUT_LANES: [&str; 4] = ["0.1.1", "0.1.2", "0.1.3", "0.1.4"];
 /// How long both sides have to finish their messages on a draining connection. The state machine
 /// repairs the loss of any later messages.
 const HAND_OVER_MAX: Duration = Duration::from_secs(10);
@@ -79,10 +83,23 @@ pub(super) async fn serve(
     outgoing: Outgoing,
     process: Process,
 ) {
-    connection.set_max_concurrent_bi_streams(VarInt::from_u32(CALLS_MAX + 1));
+    let allow = |calls| connection.set_max_concurrent_bi_streams(VarInt::from_u32(calls + 1));
+    let has_lanes = || {
+        let view = links.view();
+        let peer = view.member(connection.peer());
+        peer.is_some_and(|it| !RELEASES_WITHOUT_LANES.contains(&&*it.version))
+    };
+    let mut allowed = CALLS_INITIAL;
+    allow(allowed);
     let peer_finished = Arc::new(Notify::new());
     let accept = async {
         while let Ok((send, receive)) = connection.accept_bi().await {
+            // Each open stream holds a reference.
+            let is_busy = Arc::strong_count(&peer_finished) > allowed as usize / 2;
+            if is_busy && allowed < CALLS_MAX && has_lanes() {
+                allowed *= 2;
+                allow(allowed);
+            }
             connection.pace(|| links.shared.now()).await;
             let stream = serve_stream(
                 links.clone(),
@@ -179,8 +196,10 @@ async fn serve_stream(
             // Keep the connection open until the response is acknowledged, because closing would
             // discard it.
             let delivered = send.stopped();
-            let call = links.begin_incoming_call();
-            Box::pin(call::serve(&links, peer, call.is_none(), send, receive)).await;
+            let handling = links.begin_handling();
+            let _call = handling.as_ref().map(|_| links.calls.token());
+            Box::pin(call::serve(&links, peer, handling.is_none(), send, receive)).await;
+            drop(handling);
             let _ = timeout(CALL_TIMEOUT_MAX, delivered).await;
         }
         _ => {}

@@ -9,7 +9,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use convoke_core::services::{Message, Phase};
+use convoke_core::services::Message;
 use convoke_core::{ClusterId, Instance, Instant, NodeId, NodeName};
 use quinn::ClientConfig;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-use super::call::Handlers;
+use super::call::{Handlers, Lanes};
 use super::lifecycle::Status;
 use super::link::{self, Connected, Frame, NOT_A_MEMBER, Outgoing, Process};
 use super::lock;
@@ -68,6 +68,9 @@ pub(super) struct Links {
     pub(super) status: watch::Sender<Status>,
     /// The calls that this node is making or serving. Closed when it drains.
     pub(super) calls: TaskTracker,
+    /// The handlers that are running or waiting for calls from before the drain. Closed when that begins.
+    pub(super) handling: TaskTracker,
+    pub(super) lanes: Lanes,
     /// The links that may have unacknowledged messages.
     sending: TaskTracker,
     /// Shared by the services task, callers and connections; never held across an await.
@@ -94,6 +97,8 @@ impl Links {
             stats: Mutex::default(),
             status: watch::Sender::default(),
             calls: TaskTracker::new(),
+            handling: TaskTracker::new(),
+            lanes: Lanes::default(),
             sending: TaskTracker::new(),
             table: Mutex::default(),
             processes: Mutex::default(),
@@ -118,11 +123,11 @@ impl Links {
         (!self.calls.is_closed()).then_some(token)
     }
 
-    /// Like `begin_call`, for a call from a peer. Such a call is refused from the very start of a
-    /// drain, whereas the node's own calls are accepted until its leaders have stepped down.
-    pub(super) fn begin_incoming_call(&self) -> Option<TaskTrackerToken> {
-        let is_draining = self.status.borrow().lifecycle.phase == Phase::Draining;
-        self.begin_call().filter(|_| !is_draining)
+    /// Counts a handler as in progress, or returns `None` from the very start of a drain. The node's own
+    /// calls are accepted for longer: until these handlers have ended and its leaders have stepped down.
+    pub(super) fn begin_handling(&self) -> Option<TaskTrackerToken> {
+        let token = self.handling.token();
+        (!self.handling.is_closed()).then_some(token)
     }
 
     /// Ends the present message streams, and waits until peers have acknowledged them.

@@ -2,6 +2,7 @@
 //!
 //! A view is published before the notices that it reflects, and only the driver publishes.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -72,6 +73,8 @@ pub(crate) struct Publisher {
     is_admitted: bool,
     manual_joins: u32,
     events: Vec<Event>,
+    /// The members that have begun or ceased to run since the last publication.
+    flipped: Vec<NodeId>,
     counts: EventCounts,
     seq: u64,
     stats_at: Instant,
@@ -126,6 +129,7 @@ impl Publisher {
             is_admitted: engine.membership().admitted,
             manual_joins: 0,
             events: Vec::new(),
+            flipped: Vec::new(),
             counts: EventCounts::default(),
             seq: 0,
             stats_at: Instant::ORIGIN,
@@ -147,6 +151,10 @@ impl Publisher {
         self.changed = true;
         let member = engine.member(id);
         let view = member.and_then(|member| MemberView::new(member, self.clock.wall(member.since)));
+        let runs = |it: Option<&MemberView>| it.is_some_and(|it| it.state.is_running());
+        if runs(self.members.by_id(id)) != runs(view.as_ref()) {
+            self.flipped.push(id);
+        }
         match view {
             Some(member) => self.members.insert(member),
             None => self.members.remove(id),
@@ -210,6 +218,7 @@ impl Publisher {
             let findings = engine.findings().cloned().collect();
             self.published.findings.store(Arc::new(findings));
         }
+        let is_reset = !self.events_explain_view();
         for event in self.events.drain(..) {
             self.seq += 1;
             let notice = Notice {
@@ -219,6 +228,9 @@ impl Publisher {
                 event,
             };
             self.notices.send(notice);
+        }
+        if is_reset {
+            self.notices.reset();
         }
         self.events.shrink_to(EVENTS_ROOM);
         if is_due {
@@ -238,6 +250,28 @@ impl Publisher {
                 ..NodeStats::default()
             }));
         }
+    }
+
+    /// Whether a subscriber that applies the queued events has the same running members as the view.
+    fn events_explain_view(&mut self) -> bool {
+        let runs = |id| (self.members.by_id(id)).is_some_and(|it| it.state.is_running());
+        // Each flip, undone, leads back to what the subscriber has now.
+        let mut told = BTreeMap::new();
+        for id in std::mem::take(&mut self.flipped) {
+            *told.entry(id).or_insert_with(|| runs(id)) ^= true;
+        }
+        for event in &self.events {
+            match event {
+                Event::MemberJoined(member) => told.insert(member.id(), true),
+                Event::MemberFailed { member, .. }
+                | Event::MemberLeft(member)
+                | Event::MemberRemoved(member)
+                | Event::MemberForgotten(member) => told.insert(member.name.id(), false),
+                _ => None,
+            };
+        }
+        told.into_iter()
+            .all(|(id, is_running)| runs(id) == is_running)
     }
 
     fn down(&self, engine: &Engine) -> Option<Down> {

@@ -50,3 +50,38 @@ async fn a_taken_port_is_an_error_but_a_default_rpc_port_gives_way() {
         "{error}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_right_after_its_predecessor_was_dropped() {
+    let (dir, name) = (
+        tempfile::tempdir().unwrap(),
+        name(&format!("a7@{}", own_ip())),
+    );
+    let options = Options {
+        data_dir: Some(dir.path().join("data")),
+        ..Options::new(name, Secret::generate())
+    };
+    for _ in 0..20 {
+        let node = Node::start(options.clone()).await.unwrap();
+        assert_eq!(node.rpc_address().port(), 5377);
+        assert_eq!(node.warnings(), [""; 0]);
+    }
+}
+
+#[test]
+fn a_predecessor_whose_runtime_does_not_run_is_a_temporary_error() {
+    let runtime = || {
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        builder.enable_all().build().unwrap()
+    };
+    let options = Options::new(name(&format!("a8@{}", own_ip())), Secret::generate());
+    let (idle, next) = (runtime(), runtime());
+    drop(idle.block_on(Node::start(options.clone())).unwrap());
+    let error = next.block_on(Node::start(options.clone())).unwrap_err();
+    assert!(
+        error.is_temporary() && error.to_string().contains("this process"),
+        "{error}"
+    );
+    drop(idle);
+    next.block_on(Node::start(options)).unwrap();
+}

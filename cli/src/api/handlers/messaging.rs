@@ -211,7 +211,9 @@ impl From<CallError> for Problem {
             CallError::Unsupported(_) => (StatusCode::NOT_IMPLEMENTED, "unsupported"),
             CallError::Busy => (StatusCode::TOO_MANY_REQUESTS, "busy"),
             CallError::Draining(_) => (StatusCode::SERVICE_UNAVAILABLE, "draining"),
-            CallError::Timeout(_) => (StatusCode::GATEWAY_TIMEOUT, "call-timeout"),
+            CallError::Timeout(_) | CallError::NotSent(_) => {
+                (StatusCode::GATEWAY_TIMEOUT, "call-timeout")
+            }
             CallError::Failed(_) => (StatusCode::BAD_GATEWAY, "handler-failed"),
             CallError::Refused => (StatusCode::BAD_GATEWAY, "call-refused"),
             CallError::Unreachable(_) => (StatusCode::BAD_GATEWAY, "unreachable"),

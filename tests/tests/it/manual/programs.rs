@@ -74,15 +74,11 @@ fn the_embedding_example_runs_to_its_end() {
 }
 
 #[test]
-fn the_sharded_cache_example_loses_no_key_in_two_crashes() {
+fn the_sharded_cache_example_loses_no_key_in_a_stop_and_a_crash() {
     let example = run(&mut Command::new(artifact("examples/sharded_cache")));
     example.expect_code(0).expect_complaint(&[]);
-    for line in [
-        "3 nodes serve 100 of 100 keys",
-        "2 nodes serve 100 of 100 keys",
-    ] {
-        assert!(example.stdout.contains(line), "{example:#?}");
-    }
+    let complete = example.stdout.matches("serve 100 of 100 keys");
+    assert_eq!(complete.count(), 2, "{example:#?}");
 }
 
 #[test]

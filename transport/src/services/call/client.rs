@@ -2,6 +2,8 @@
 
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use convoke_core::NodeName;
@@ -44,21 +46,27 @@ pub(in crate::services) async fn call(
         payload,
     };
     let deadline = Instant::now() + timeout;
+    let is_sent = AtomicBool::new(name == view.local());
     let respond = async {
-        match name == view.local() {
-            true => Ok(links.handlers.dispatch(name.clone(), request).await),
-            false => call_remote(links, member, request, deadline).await,
+        if name != view.local() {
+            return call_remote(links, member, request, deadline, &is_sent).await;
         }
+        let _handling = links.begin_handling();
+        Ok(links.handlers.dispatch(name.clone(), request).await)
     };
     let is_gone = |view: &View| view.running_member(name).is_none().then_some(());
     let response = tokio::select! {
         biased;
         () = links.inputs.closed() => return Err(CallError::Stopped),
         response = respond => response?,
-        () = sleep_until(deadline) => Response::Timeout,
-        () = links.published.wait(is_gone) => {
-            return Err(CallError::Disconnected(format!("{name} is no longer running")));
-        }
+        () = sleep_until(deadline) => match is_sent.load(Relaxed) {
+            true => Response::Timeout,
+            false => return Err(CallError::NotSent(timeout)),
+        },
+        () = links.published.wait(is_gone) => return Err(match is_sent.load(Relaxed) {
+            true => CallError::Disconnected(format!("{name} is no longer running")),
+            false => CallError::NotRunning(name.clone()),
+        }),
     };
     match response {
         Response::Done(payload) => Ok(payload),
@@ -76,7 +84,10 @@ async fn call_remote(
     member: &MemberView,
     request: Request,
     deadline: Instant,
+    is_sent: &AtomicBool,
 ) -> Result<Response, CallError> {
+    let lane = links.lanes.enter(member.name.id(), &request.handler);
+    let _turn = lane.turn().await;
     let connection = links.connection(member).await;
     let connection = connection.map_err(CallError::Unreachable)?;
     let _work = connection.work();
@@ -88,7 +99,7 @@ async fn call_remote(
         }
     };
     tokio::select! {
-        response = exchange(&connection, request, deadline) => response,
+        response = exchange(&connection, request, deadline, is_sent) => response,
         never = keep_alive => never,
     }
 }
@@ -97,9 +108,14 @@ async fn exchange(
     connection: &Connection,
     mut request: Request,
     deadline: Instant,
+    is_sent: &AtomicBool,
 ) -> Result<Response, CallError> {
     let lost = |error: &dyn Display| {
-        CallError::Disconnected(match connection.close_reason() {
+        let kind = match is_sent.load(Relaxed) {
+            true => CallError::Disconnected,
+            false => CallError::Unreachable,
+        };
+        kind(match connection.close_reason() {
             Some(ConnectionError::ApplicationClosed(close)) if close.error_code == NOT_A_MEMBER => {
                 "the member does not have this node in its cluster".into()
             }
@@ -112,6 +128,11 @@ async fn exchange(
     };
     let (mut send, mut receive) = connection.open_bi().await.map_err(|error| lost(&error))?;
     request.timeout = deadline.saturating_duration_since(Instant::now());
+    // A turn may come at the deadline, when the calls ahead time out. The caller's timer ends this wait.
+    if request.timeout.is_zero() {
+        std::future::pending::<()>().await;
+    }
+    is_sent.store(true, Relaxed);
     let header = vec![CALL_STREAM, 0, 0, 0, 0];
     let mut bytes = postcard::to_extend(&request, header).expect("a request is plain data");
     let length = u32::try_from(bytes.len() - 5).expect("the payload was checked");

@@ -1,7 +1,8 @@
 //! Runs the handlers of calls.
 //!
-//! Three limits give back-pressure: QUIC's stream credit for each peer, a concurrency limit for each handler,
-//! and a memory budget for all calls. When the budget is used up, the node responds that it is busy.
+//! Besides the callers' lanes, each handler has a concurrency limit and a memory budget. The budget for all
+//! calls is larger, so that one slow handler leaves room for the others. When a budget is used up, the node
+//! responds that it is busy.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -22,9 +23,10 @@ use crate::services::lock;
 
 /// Calls that one handler runs at a time. Further ones wait until their deadline.
 const RUNNING_MAX: usize = 64;
-/// Bytes of the calls that are running or waiting.
-const ADMITTED_BYTES_MAX: usize = 64 << 20;
-/// Bytes that each call adds to the budget besides its request. This limits the node to 4,096 calls.
+/// Bytes of the calls that are running or waiting, for one handler and for all.
+const HANDLER_BYTES_MAX: usize = 64 << 20;
+const ADMITTED_BYTES_MAX: usize = 80 << 20;
+/// Bytes that each call adds to a budget besides its request. This limits a handler to 4,096 calls.
 const CALL_OVERHEAD_BYTES: usize = 16 << 10;
 /// A handler's failure reason is truncated to this many bytes.
 const REASON_BYTES_MAX: usize = 1024;
@@ -35,6 +37,7 @@ struct Handler {
     run: Box<Run>,
     runtime: Handle,
     running: Semaphore,
+    room: Arc<Semaphore>,
 }
 
 /// The handlers of a node, by name.
@@ -58,6 +61,7 @@ impl Handlers {
             run,
             runtime: Handle::current(),
             running: Semaphore::new(RUNNING_MAX),
+            room: Arc::new(Semaphore::new(HANDLER_BYTES_MAX)),
         });
         // The replaced handler is dropped only after the lock is released, because it may own a handle
         // to the node.
@@ -84,6 +88,10 @@ impl Handlers {
             Some(handler) => handler,
             None if request.handler == "ping" => return Response::Done("pong".into()),
             None => return Response::NoHandler,
+        };
+        let bytes = u32::try_from(request.payload.len() + CALL_OVERHEAD_BYTES).unwrap_or(u32::MAX);
+        let Ok(_room) = handler.room.clone().try_acquire_many_owned(bytes) else {
+            return Response::Busy;
         };
         let deadline = Instant::now() + request.timeout.min(CALL_TIMEOUT_MAX);
         let call = Call {
@@ -169,5 +177,7 @@ async fn respond(
     }
     drop(view);
     lock(&links.stats).calls += 1;
-    Some(links.handlers.dispatch(peer, request).await)
+    let response = links.handlers.dispatch(peer, request).await;
+    lock(&links.stats).calls_refused += u64::from(matches!(response, Response::Busy));
+    Some(response)
 }

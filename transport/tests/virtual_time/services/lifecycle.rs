@@ -67,14 +67,16 @@ async fn a_shutdown_refuses_new_work_and_finishes_the_accepted() {
             (phase() != Phase::Draining).then(String::new)
         })
         .await;
+        let inbound = stays.call(stops.name(), "ping", "", TIMEOUT).await;
+        assert_eq!(inbound, Err(CallError::Draining(stops.name().clone())));
+        // The node's own work is refused once the handler has ended. The query keeps it draining.
+        release.notify_one();
+        tokio::time::sleep(ms(10)).await;
         let refused = Err(ServiceError::Rejected(Rejected::Draining));
         assert_eq!(stops.kv().put("late", "").await, refused);
         assert_eq!(stops.send_event("late", "").await.map(drop), refused);
         let outbound = stops.call(stays.name(), "ping", "", TIMEOUT).await;
         assert_eq!(outbound, Err(Rejected::Draining.into()));
-        let inbound = stays.call(stops.name(), "ping", "", TIMEOUT).await;
-        assert_eq!(inbound, Err(CallError::Draining(stops.name().clone())));
-        release.notify_one();
         query.answer("done");
     };
     let call = stays.call(stops.name(), "slow", "", TIMEOUT);

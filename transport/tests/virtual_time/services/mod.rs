@@ -8,3 +8,5 @@ mod endpoints;
 mod kv;
 mod lifecycle;
 mod messages;
+mod sharded_cache;
+mod sharding;
