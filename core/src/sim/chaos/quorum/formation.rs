@@ -29,6 +29,9 @@ const EPISODES: u32 = 2;
 const REGIONS: usize = 4;
 /// The sampling interval while a node is uncertain. It is shorter than a round trip between regions.
 const FINE_INTERVAL: Duration = Duration::from_millis(10);
+/// A node awaits a silent seed for 3 s. One that starts at the very end of that time cannot answer within
+/// it, and is rightly taken for missing.
+const START_DELAY_MAX: Duration = Duration::from_millis(2_500);
 const SETTLING_TIME: Duration = Duration::from_secs(120);
 
 type Checked = Result<(), String>;
@@ -282,7 +285,7 @@ impl Run {
         let targets = listed.iter().map(target).collect();
         self.discovery.insert(node, (targets, world.now));
         let longest = [1, 1, 50, 3_000][rng.usize(..4)];
-        let start = world.now + Duration::from_millis(rng.u64(..longest));
+        let start = world.now + Duration::from_millis(rng.u64(..longest)).min(START_DELAY_MAX);
         self.starts.push((start, node));
         let bootstrap = match bootstrap {
             Bootstrap::Seeds(_) => "Seeds".to_owned(),
