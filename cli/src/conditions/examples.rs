@@ -43,7 +43,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
     let peer: NodeName = "c@h".parse().unwrap();
     match kind {
         Kind::EngineStalled => {
-            (health.engine, health.reason) = ("panicked".into(), Some(PANICKED.into()))
+            (health.engine, health.reason) = ("panicked".into(), Some(PANICKED.into()));
         }
         Kind::Downed => {
             let down = json!({"policy": "keep-oldest", "present": 2, "all": 5, "since": SINCE});
@@ -162,6 +162,8 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
     (status, facts)
 }
 
+type Change<'a> = &'a dyn Fn(&mut Status, &mut Facts);
+
 /// Each kind's cause, and the further causes that change a remedy.
 pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
     let names = Vec::from_iter(["c@h", "d@h"].map(|it| it.parse::<NodeName>().unwrap()));
@@ -186,7 +188,7 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
         (status, facts)
     });
     let causes = || Kind::all().map(cause).chain(waiting.clone());
-    let changes: [&dyn Fn(&mut Status, &mut Facts); 5] = [
+    let changes: [Change<'_>; 5] = [
         &|_, _| {},
         &|_, facts| facts.mismatched_seeds.push(address),
         &|_, facts| facts.is_autoheal_off = true,

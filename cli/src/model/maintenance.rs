@@ -54,10 +54,10 @@ impl Maintenance {
 impl MaintenanceState {
     /// `working` are the elections whose clients have neither resigned nor run out of time. The
     /// voters also know of the leases from before a restart of the node.
-    pub(crate) fn of(node: &Node, working: Vec<ElectionName>) -> Self {
+    pub(crate) fn of(node: &Node, working: &[ElectionName]) -> Self {
         let elections = node.elections();
         let own = (elections.leaders.iter()).filter(|it| it.holder == *node.name());
-        let leading = BTreeSet::from_iter(own.map(|it| &it.name).chain(&working));
+        let leading = BTreeSet::from_iter(own.map(|it| &it.name).chain(working));
         Self {
             maintenance: Maintenance::of(node),
             leading: leading.iter().map(ToString::to_string).collect(),

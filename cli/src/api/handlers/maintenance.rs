@@ -79,5 +79,5 @@ async fn enable(service: &Service, reason: String) -> Result<(), ServiceError> {
 }
 
 fn state(service: &Service) -> MaintenanceState {
-    MaintenanceState::of(&service.node, service.campaigns.working())
+    MaintenanceState::of(&service.node, &service.campaigns.working())
 }

@@ -160,9 +160,9 @@ mod unprivileged {
     fn unit(fleet: &Fleet, args: &[&str]) -> std::process::Command {
         let [state, etc] = ["state", "etc"].map(|it| fleet.folder().join(it));
         for directory in [&state, &state.join("convoke"), &etc] {
-            fs::create_dir_all(directory).unwrap();
+            fs::create_dir_all(directory).expect("the folder is writable");
         }
-        chown(state.join("convoke"), Some(NOBODY), Some(NOBODY)).unwrap();
+        chown(state.join("convoke"), Some(NOBODY), Some(NOBODY)).expect("the test runs as root");
         let mut command = fleet.command(args);
         command
             .env("XDG_STATE_HOME", "/run/state")

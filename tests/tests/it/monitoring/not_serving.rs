@@ -30,8 +30,8 @@ fn checked(fleet: &Fleet, n: u8) -> Launch {
         "[node.checks.db]\ncommand = \"sh -c '{script}'\"\ninterval = '100ms'\ntimeout = '1m'\n\
          tags = ['role=db']"
     );
-    fs::write(&file, check).unwrap();
-    fleet.launch(n).args(&["--config", file.to_str().unwrap()])
+    fs::write(&file, check).expect("the folder is writable");
+    fleet.launch(n).args(&["--config", &file.to_string_lossy()])
 }
 
 #[test]

@@ -192,7 +192,7 @@ impl Pool {
     }
 
     fn finish(self) {
-        println!("{} requests, and none lost", self.answers().len());
+        eprintln!("{} requests, and none lost", self.answers().len());
     }
 }
 
