@@ -114,7 +114,7 @@ impl Prober {
                 Some(tls) => tls,
                 None => tokio::task::spawn_blocking(load).await??,
             };
-            let handshake = tls.handshake(self.dialer.connect(address, 443).await?);
+            let handshake = tls.probe(self.dialer.connect(address, 443).await?);
             let stream = handshake.await.context("the TLS handshake failed")?;
             self.system_tls = check.request.ca_file.is_none().then_some(tls);
             Either::Left(stream)

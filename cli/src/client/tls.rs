@@ -90,8 +90,22 @@ impl Connector {
             .map_err(|error| explain(&error))
     }
 
-    /// Like [`Self::connect`], without advice that assumes a Convoke node.
-    pub(crate) async fn handshake(&self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    /// Like [`Self::connect`], with advice for a check instead of a Convoke node.
+    pub(crate) async fn probe(&self, socket: TcpStream) -> anyhow::Result<TlsStream<TcpStream>> {
+        self.handshake(socket).await.map_err(|error| {
+            match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+                Some(cause) if is_untrusted(cause) => anyhow!(
+                    "the server's certificate is not trusted: put it or its CA's into the check's CA file"
+                ),
+                Some(cause) if is_version1(cause) => anyhow!(
+                    "the server's certificate is not trusted, and has version 1: put it into the check's CA file"
+                ),
+                _ => error.into(),
+            }
+        })
+    }
+
+    async fn handshake(&self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let connector = TlsConnector::from(self.config.clone());
         connector.connect(self.name.clone(), socket).await
     }
@@ -132,8 +146,22 @@ fn has_other_name(error: &Error) -> bool {
 /// Whether the server's certificate was rejected for being marked as a CA. The validity period is
 /// checked first, so such a certificate is within that period.
 fn is_ca(error: &Error) -> bool {
-    matches!(error, Error::InvalidCertificate(CertificateError::Other(other))
-        if matches!(other.0.downcast_ref(), Some(webpki::Error::CaUsedAsEndEntity)))
+    matches!(webpki_error(error), Some(webpki::Error::CaUsedAsEndEntity))
+}
+
+/// No CA can vouch for such a certificate. It passes only as the server's own.
+fn is_version1(error: &Error) -> bool {
+    matches!(
+        webpki_error(error),
+        Some(webpki::Error::UnsupportedCertVersion)
+    )
+}
+
+fn webpki_error(error: &Error) -> Option<&webpki::Error> {
+    match error {
+        Error::InvalidCertificate(CertificateError::Other(other)) => other.0.downcast_ref(),
+        _ => None,
+    }
 }
 
 /// The usual verification, except for a server whose own certificate is one of the trusted ones. As

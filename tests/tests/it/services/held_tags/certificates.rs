@@ -37,6 +37,7 @@ fn it_passes_whatever_the_names_and_fails_for_another_or_an_expired_certificate(
         ("issued", "issued", "issued", "-tls1_2"),
         ("expired", "expired", "expired", "-tls1_3"),
         ("other", "leaf", "issued", "-tls1_3"),
+        ("other-ca", "ca", "issued", "-tls1_3"),
         ("other-plain", "plain", "issued", "-tls1_3"),
     ];
     for ((name, served, trusted, version), port) in cases.into_iter().zip(8443..) {
@@ -55,7 +56,7 @@ fn it_passes_whatever_the_names_and_fails_for_another_or_an_expired_certificate(
     let node = fleet.launch(1).args(&["--config", "c.toml"]).start();
     wait_for_tags(&node, &node, "ca=1 issued=1 leaf=1 plain=1");
     wait_for_check(&node, "expired", "failing", "xpired");
-    for name in ["other", "other-plain"] {
-        wait_for_check(&node, name, "failing", "invalid peer certificate");
+    for name in ["other", "other-ca", "other-plain"] {
+        wait_for_check(&node, name, "failing", "certificate is not trusted");
     }
 }
