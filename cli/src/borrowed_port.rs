@@ -23,11 +23,12 @@ const PROBLEM: &str = "borrowed-port";
 pub(crate) fn classify(protocol: &str, port: u16, conflict: Exit) -> anyhow::Error {
     let problem = Some(PROBLEM.into());
     match holders(protocol, port) {
-        Some(holders) if holders.iter().all(|it| *it == Holder::Connected) => {
+        Some(holders) if !holders.is_empty() && !holders.contains(&Holder::Unconnected) => {
             borrowed(protocol, port)
         }
-        // A UDP client need not connect its socket, and then looks like a server.
-        Some(_) if protocol == "udp" && is_ephemeral(port) => Exit {
+        // A UDP client need not connect its socket, and then looks like a server. Without any holder, either a
+        // client has just ended, or two of the agent's own listeners have the same port.
+        Some(holders) if (protocol == "udp" || holders.is_empty()) && is_ephemeral(port) => Exit {
             problem,
             ..conflict
         }
