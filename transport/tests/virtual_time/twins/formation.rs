@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke::{Bootstrap, Hazard, NoQuorum, Phase, Secret, Uncertainty, View};
+use tokio::time::sleep;
 
 use super::settings::{DEFAULT_INTERVAL, SHORT_INTERVAL, short_timers};
 use super::testbed::{Hosts, MERGE, Testbed};
@@ -172,7 +173,7 @@ async fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
         let (seeds, with_new) = (testbed.names([0, 2]), |hosts: &[usize]| {
             [hosts, &[4]].concat()
         });
-        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "Node::join");
+        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "Options::cluster_name");
         testbed[4].configure(short_timers);
         testbed.start_seeded(4..5, &seeds, SHORT_INTERVAL).await;
         testbed.wait(secs(8), [4], warns).await;
@@ -211,6 +212,31 @@ async fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
             wait_for_entries(&testbed, hosts, &[("k", value), (value, value)]).await;
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_remedy_for_seeds_in_two_clusters_makes_them_one() {
+    let testbed = Testbed::new(4, short_timers);
+    for (first, key) in [(0, "kept"), (2, "dropped")] {
+        form_pair(&testbed, first, false).await;
+        testbed.node(first).kv().put(key, "v").await.unwrap();
+    }
+    let seeds = testbed.names(0..4);
+    for n in 0..4 {
+        testbed[n].stop().await;
+        testbed.start_seeded(n..n + 1, &seeds, SHORT_INTERVAL).await;
+        sleep(secs(2)).await;
+    }
+    let remedy = "delete their data directories, and start them again";
+    let advises = |_, view: &View| has_hazard(view, "foreign_seed", remedy);
+    testbed.wait(secs(8), 0..4, advises).await;
+    for n in 2..4 {
+        testbed[n].stop().await;
+        testbed[n].erase();
+    }
+    testbed.start_seeded(2..4, &seeds, SHORT_INTERVAL).await;
+    testbed.wait_until_settled(secs(8), 0..4).await;
+    wait_for_entries(&testbed, 0..4, &[("kept", "v")]).await;
 }
 
 /// Forms a cluster of host `first` and the next.
