@@ -168,16 +168,27 @@ fn own_host(error: &ResolveError) -> String {
     }
 }
 
+/// Who holds a data directory, and how to release it. Processes in two containers may have the same ID.
+fn describe_holder(holder: Option<u32>) -> String {
+    match holder {
+        Some(pid) if pid == std::process::id() => format!(
+            "a node that still runs, in this process or in another container (pid {pid}): stop that node"
+        ),
+        Some(pid) => format!("another process (pid {pid}): stop that process"),
+        None => "another process: stop that process".into(),
+    }
+}
+
 /// Why a data directory cannot be opened or written.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum StoreError {
-    /// Another process has locked the directory.
-    #[error("the data directory {} is in use by another process{}: stop that process, or change {DATA_DIR}", dir.display(), .holder.map_or_else(String::new, |pid| format!(" (pid {pid})")))]
+    /// Another node has locked the directory.
+    #[error("the data directory {} is in use by {}, or change {DATA_DIR}", dir.display(), describe_holder(*.holder))]
     InUse {
         /// The data directory.
         dir: PathBuf,
-        /// The ID of the other process, if known.
+        /// The ID of that node's process, if known.
         holder: Option<u32>,
     },
     /// The directory belongs to a node with a different name.

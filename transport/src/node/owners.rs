@@ -51,11 +51,13 @@ impl Node {
 
 impl OwnerWatch {
     /// The first call returns the current view. Each later one waits for a view whose owners may differ
-    /// from those of the last. `None` once the node has stopped. Cancel safe.
+    /// from those of the last.
     ///
-    /// That is so when a member with the tags joins, stops or changes its zone, when one gains or loses
-    /// the tags, and when [uncertainty](View::uncertainty) begins or ends. It is also so when such a
-    /// member restarts, because its data may be gone. Changes between two calls are reported as one.
+    /// The owners may differ when a member with the tags joins, stops or changes its zone, when one gains
+    /// or loses the tags, and when [uncertainty](View::uncertainty) begins or ends. The restart of such a
+    /// member is reported too, because its data may be gone. Changes between two calls are reported as one.
+    ///
+    /// Returns `None` once the node has stopped. Cancel safe.
     pub async fn next(&mut self) -> Option<Arc<View>> {
         loop {
             let mut state = None;

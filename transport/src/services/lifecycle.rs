@@ -185,6 +185,7 @@ impl Handle {
         let close_at = deadline - self.drain_timeout / HANDOFF_SHARE;
         let handling = self.links.handling.clone();
         handling.close();
+        self.links.handlers.begin_drain();
         let handover = async move { tokio::join!(handover.map(drop), handling.wait()) };
         let (this, mut handover) = (self.clone(), Box::pin(handover));
         let is_handing_over = handover.as_mut().now_or_never().is_none();

@@ -101,6 +101,7 @@ async fn a_data_directory_serves_one_process_and_one_name() {
     let second = cluster[0].start().await.unwrap_err();
     assert!(
         matches!(second, StartError::Store(StoreError::InUse { .. }))
+            && second.to_string().contains("in this process")
             && second.to_string().ends_with("change Options::data_dir"),
         "{second}"
     );

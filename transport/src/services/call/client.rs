@@ -1,6 +1,7 @@
 //! Makes a call.
 
 use std::fmt::Display;
+use std::future::pending;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -52,7 +53,10 @@ pub(in crate::services) async fn call(
             return call_remote(links, member, request, deadline, &is_sent).await;
         }
         let _handling = links.begin_handling();
-        Ok(links.handlers.dispatch(name.clone(), request).await)
+        Ok(links
+            .handlers
+            .dispatch(name.clone(), request, pending())
+            .await)
     };
     let is_gone = |view: &View| view.running_member(name).is_none().then_some(());
     let response = tokio::select! {
@@ -130,7 +134,7 @@ async fn exchange(
     request.timeout = deadline.saturating_duration_since(Instant::now());
     // A turn may come at the deadline, when the calls ahead time out. The caller's timer ends this wait.
     if request.timeout.is_zero() {
-        std::future::pending::<()>().await;
+        pending::<()>().await;
     }
     is_sent.store(true, Relaxed);
     let header = vec![CALL_STREAM, 0, 0, 0, 0];

@@ -51,7 +51,7 @@ fn serve(request: Request) -> Response {
         let inserted = handlers.insert("upper", Box::new(upper));
         inserted.expect("a valid handler name");
         handlers
-            .dispatch(from.expect("a valid name"), request)
+            .dispatch(from.expect("a valid name"), request, std::future::pending())
             .await
     })
 }

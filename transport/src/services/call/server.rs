@@ -14,6 +14,7 @@ use quinn::{RecvStream, SendStream};
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, Call, ENCODED_BYTES_MAX, Request, Response};
@@ -45,6 +46,7 @@ pub(crate) struct Handlers {
     /// `None` once the node has stopped.
     by_name: Mutex<Option<BTreeMap<String, Arc<Handler>>>>,
     room: Semaphore,
+    draining: CancellationToken,
 }
 
 impl Handlers {
@@ -52,6 +54,7 @@ impl Handlers {
         Self {
             by_name: Mutex::new(Some(BTreeMap::new())),
             room: Semaphore::new(ADMITTED_BYTES_MAX),
+            draining: CancellationToken::new(),
         }
     }
 
@@ -76,12 +79,23 @@ impl Handlers {
         removed.is_some()
     }
 
+    /// Refuses the members' calls that wait for their turn. The stop could cut off one that starts now,
+    /// whereas a refused one can be retried.
+    pub(in crate::services) fn begin_drain(&self) {
+        self.draining.cancel();
+    }
+
     pub(in crate::services) fn close(&self) {
         let _all = lock(&self.by_name).take();
     }
 
-    /// Dropping the future cancels the handler.
-    pub(super) async fn dispatch(&self, from: NodeName, request: Request) -> Response {
+    /// Dropping the future cancels the handler. `refusal` ends the call's wait for its turn.
+    pub(super) async fn dispatch(
+        &self,
+        from: NodeName,
+        request: Request,
+        refusal: impl Future<Output = ()> + Send + 'static,
+    ) -> Response {
         let handler =
             (lock(&self.by_name).as_ref()).and_then(|all| all.get(&request.handler).cloned());
         let handler = match handler {
@@ -100,17 +114,22 @@ impl Handlers {
             deadline,
         };
         let task = handler.runtime.clone().spawn(async move {
-            let _turn = handler.running.acquire().await;
-            (handler.run)(call).await
+            let _turn = tokio::select! {
+                biased;
+                turn = handler.running.acquire() => turn,
+                () = refusal => return None,
+            };
+            Some((handler.run)(call).await)
         });
         match timeout_at(deadline, AbortOnDropHandle::new(task)).await {
-            Ok(Ok(Ok(response))) => match response.check("response", CALL_BYTES_MAX) {
+            Ok(Ok(None)) => Response::Draining,
+            Ok(Ok(Some(Ok(response)))) => match response.check("response", CALL_BYTES_MAX) {
                 Ok(()) => Response::Done(response),
                 Err(error) => Response::Failed(error.to_string()),
             },
             // A handler that gives up at the deadline can finish before the timer is polled.
-            Ok(Ok(Err(_))) if Instant::now() >= deadline => Response::Timeout,
-            Ok(Ok(Err(mut reason))) => {
+            Ok(Ok(Some(Err(_)))) if Instant::now() >= deadline => Response::Timeout,
+            Ok(Ok(Some(Err(mut reason)))) => {
                 reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
                 Response::Failed(reason)
             }
@@ -154,12 +173,7 @@ async fn respond(
 ) -> Option<Response> {
     if is_draining {
         lock(&links.stats).calls_refused += 1;
-        let is_old = (links.view().member(&peer)).is_none_or(|it| &*it.version == "0.1.1");
-        return Some(if is_old {
-            Response::Busy
-        } else {
-            Response::Draining
-        });
+        return Some(draining(links, &peer));
     }
     let length = read_length(&mut receive, ENCODED_BYTES_MAX).await?;
     let Some(_room) = links.handlers.admit(length) else {
@@ -177,7 +191,20 @@ async fn respond(
     }
     drop(view);
     lock(&links.stats).calls += 1;
-    let response = links.handlers.dispatch(peer, request).await;
-    lock(&links.stats).calls_refused += u64::from(matches!(response, Response::Busy));
+    let refusal = links.handlers.draining.clone().cancelled_owned();
+    let response = match (links.handlers.dispatch(peer.clone(), request, refusal)).await {
+        Response::Draining => draining(links, &peer),
+        response => response,
+    };
+    let is_refused = matches!(response, Response::Busy | Response::Draining);
+    lock(&links.stats).calls_refused += u64::from(is_refused);
     Some(response)
+}
+
+/// Release 0.1.1 does not know [`Response::Draining`].
+fn draining(links: &Links, caller: &NodeName) -> Response {
+    match (links.view().member(caller)).is_none_or(|it| &*it.version == "0.1.1") {
+        true => Response::Busy,
+        false => Response::Draining,
+    }
 }

@@ -7,6 +7,7 @@ use convoke::testing::Cluster;
 use convoke::{Call, CallError, Event, Node, NodeName, Received, Subscription, View};
 use fastrand::Rng;
 use futures_util::FutureExt as _;
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::common::*;
@@ -235,6 +236,26 @@ async fn a_call_in_progress_writes_and_calls_during_a_graceful_stop() {
         let (result, ()) = tokio::join!(caller.call(stops.name(), "job", "", secs(20)), stop);
         result.unwrap();
         assert!(peer.kv().get("job/1").await.unwrap().is_some());
+    }
+}
+
+/// A second round of these jobs would outlast the drain.
+#[tokio::test(start_paused = true)]
+async fn a_stop_finishes_the_running_calls_and_refuses_those_that_wait() {
+    let cluster = three().await;
+    let stops = cluster[2].node();
+    let job = async |_| Ok::<_, &str>(format!("{:?}", sleep(secs(10)).await));
+    stops.handle_calls("job", job).unwrap();
+    let callers = [cluster[0].node(), cluster[1].node()];
+    let calls = (0..200).map(|n| callers[n % 2].call(stops.name(), "job", "", secs(120)));
+    let stop = async {
+        sleep(secs(1)).await;
+        within(secs(10), cluster[2].stop()).await;
+    };
+    let (results, ()) = tokio::join!(join_all(calls), stop);
+    assert_eq!(results.iter().flatten().count(), 64);
+    for error in results.into_iter().filter_map(Result::err) {
+        assert!(!error.may_have_run(), "{error}");
     }
 }
 
