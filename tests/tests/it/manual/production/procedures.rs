@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::machine::Machine;
 use super::page::{Block, Page};
 use super::site::{MONITOR, Program, Site, address};
-use super::workload::Workload;
+use super::workload::{Workload, tell_agents};
 use crate::manual::read;
 
 const ADD: &str = "Add a host";
@@ -181,16 +181,24 @@ impl Cluster {
 
     fn rotate_tokens(&mut self) {
         require("curl");
-        let service_token = |n| format!("convoke@{}/http.service-token", address(n));
+        let own = |n, file| self.file(n, &format!("convoke@{}/{file}", address(n)));
         let old = |&n: &u8| {
             [
                 self.file(n, "convoke-read.token"),
-                self.file(n, &service_token(n)),
+                own(n, "http.service-token"),
+                own(n, "http.token"),
             ]
         };
         let old = Vec::from_iter(self.site.members.iter().map(old));
         self.site.host(MONITOR).expect("mkdir /etc/prometheus");
-        self.perform(ROTATE_TOKEN);
+        let mut blocks = self.blocks(ROTATE_TOKEN);
+        let operator = blocks.pop().expect("the block for the operator token");
+        self.site.perform(&blocks, &[], &[]);
+        for machine in self.site.member_hosts() {
+            machine.expect(&operator.script);
+            tell_agents(&self.site);
+        }
+        self.check(ROTATE_TOKEN);
         let monitor = self.site.host(MONITOR);
         let new = read(&monitor.path("etc/prometheus/convoke-read.token"));
         for (&n, old) in self.site.members.iter().zip(old) {
@@ -202,7 +210,7 @@ impl Cluster {
                 ))
             };
             assert_eq!(status(&new), "200", "host{n}");
-            assert_eq!(old.map(|it| status(&it)), ["401"; 2], "host{n}");
+            assert_eq!(old.map(|it| status(&it)), ["401"; 3], "host{n}");
         }
     }
 

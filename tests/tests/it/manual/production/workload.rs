@@ -155,7 +155,7 @@ fn wait_until_listed(site: &Site) {
 }
 
 /// Gives the client the members' addresses and tokens.
-fn tell_agents(site: &Site) {
+pub(super) fn tell_agents(site: &Site) {
     let line = |&n: &u8| {
         let file = format!("var/lib/convoke/convoke@{}/http.token", address(n));
         [address(n), read(&site.host(n).path(&file)).trim().into()].join(" ")

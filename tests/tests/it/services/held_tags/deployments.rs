@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,9 +19,10 @@ use crate::services::dns_interface::{PORT, recipe, server};
 use crate::services::elections::{Process, pid, wrapped};
 
 const CHECKS: &str = include_str!("../../../../../cli/docs/checks.md");
+const PRODUCTION: &str = include_str!("../../../../../cli/docs/production.md");
 const PROCEDURES: &str = include_str!("../../../../../cli/docs/procedures.md");
-/// `./web --port PORT` answers with its host's number, plus 10 for each port above 8080. It keeps
-/// connections open, and exits at once on SIGTERM.
+/// `./web --port PORT` answers with its host's number, plus 10 for each port above 8080. It binds its
+/// port before it loads, keeps connections open, and exits at once on SIGTERM.
 const WEB: &str = r#"#!/usr/bin/env python3
 import http.server, os, socketserver, sys, time
 ip, port = os.environ["IP"], int(sys.argv[2])
@@ -29,9 +30,11 @@ body = b"%d\n" % (int(ip.split(".")[3]) + 10 * (port - 8080))
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     def do_GET(self): self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body))
-time.sleep(float(os.environ.get("DELAY", 0)))
 socketserver.ThreadingTCPServer.allow_reuse_address = True
-socketserver.ThreadingTCPServer((ip, port), Handler).serve_forever()
+server = socketserver.ThreadingTCPServer((ip, port), Handler)
+time.sleep(float(os.environ.get("DELAY", 0)))
+open(f"loaded-{ip}-{port}", "w").close()
+server.serve_forever()
 "#;
 
 #[test]
@@ -42,9 +45,10 @@ fn a_blue_green_deployment_of_the_only_instance_loses_no_request() {
     let pool = Pool::start(&fleet, &[1]);
     let [block] = blocks(CHECKS, "Several instances on one node");
     let script = format!("OLD={}\n{block}echo status $?; echo green $!", blue.id());
-    let deployment = Process::start(&mut shell(&fleet, &node, 1, &script));
+    let deployment = Process::start(shell(&fleet, &node, 1, &script).env("DELAY", "5"));
     let green = Killed(deployment.number("green", 0));
     assert_eq!(deployment.number("status", 0), 0, "{}", deployment.output());
+    assert!(loaded(&fleet, 1, 8081).exists(), "the block waits for it");
     assert_eq!(blue.exit_code(), Some(143));
     pool.wait_until_served_by(&[11]);
     pool.finish();
@@ -72,10 +76,11 @@ fn rebooting_three_hosts_whose_service_starts_slowly_loses_no_request() {
         assert_eq!(node.terminate().0, Some(0));
         pool.wait_until_served_by(&Vec::from_iter((1..=3).filter(|it| *it != n)));
         node.restart();
+        let loaded = loaded(&fleet, n, 8080);
+        fs::remove_file(&loaded).unwrap();
         *server = serve(&fleet, node, n, "3");
         run(node, after);
-        let address = format!("{}:8080", fleet.address(n));
-        TcpStream::connect(&address).expect("the block waits for the service");
+        assert!(loaded.exists(), "the block waits for the service");
     }
     pool.wait_until_served_by(&[1, 2, 3]);
     pool.finish();
@@ -118,11 +123,19 @@ fn shell(fleet: &Fleet, node: &Node, n: u8, script: &str) -> Command {
     shell
 }
 
-/// Starts a server on port 8080, which listens after `delay` seconds.
+/// The file that a server creates when it has loaded.
+fn loaded(fleet: &Fleet, n: u8, port: u16) -> PathBuf {
+    (fleet.folder()).join(format!("loaded-{}-{port}", fleet.address(n)))
+}
+
+/// Starts a server on port 8080 with the tags and the check of the manual's unit. It loads for `delay` seconds.
 fn serve(fleet: &Fleet, node: &Node, n: u8, delay: &str) -> Process {
-    let line = "exec convoke run --tag role=web --tag http_port=8080 --check-tcp 127.0.0.1:8080 \
-                --check-interval 500ms -- ./web --port 8080";
-    Process::start(shell(fleet, node, n, line).env("DELAY", delay))
+    let (_, unit) = PRODUCTION
+        .split_once("--start-without-agent ")
+        .expect("a unit");
+    let (flags, _) = unit.split_once(" -- ").expect("its command");
+    let line = format!("exec convoke run {flags} --check-interval 500ms -- ./web --port 8080");
+    Process::start(shell(fleet, node, n, &line).env("DELAY", delay))
 }
 
 /// A process that a block has put in the background.
