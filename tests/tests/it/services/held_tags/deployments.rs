@@ -204,6 +204,7 @@ impl Pool {
         });
     }
 
+    #[expect(clippy::print_stderr, reason = "reports the size of the sample")]
     fn finish(self) {
         eprintln!("{} requests, and none lost", self.answers().len());
     }
