@@ -62,7 +62,7 @@ fn the_manuals_unit_starts_without_the_agent_and_has_no_operator_rights() {
     let line = setting("ExecStart=").replace("${CREDENTIALS_DIRECTORY}", "/run");
     let line = line.replace("127.0.0.1:18083", &address);
     // The agent's own port stands in for the service's.
-    let line = line.replace("127.0.0.1:8080", &address);
+    let line = line.replace("127.0.0.1:8080/health", &format!("{address}/livez"));
     let words = line.split_whitespace().skip(2).take_while(|it| *it != "--");
     let mut command = fleet.command(&Vec::from_iter(words));
     command.args(["--", "sh", "-c", "echo user $(id -u); exec sleep 600"]);
