@@ -202,13 +202,9 @@ impl Launch {
         self
     }
 
-    /// Sets the probe timeout to one second, so that a busy machine causes no suspicion. Long mode keeps
-    /// the defaults, because it takes measurements.
+    /// Sets the probe timeout to one second, so that a busy machine causes no suspicion.
     #[must_use]
     pub fn unhurried(self) -> Self {
-        if crate::long() {
-            return self;
-        }
         self.env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MIN", "1s")
             .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "1s")
     }
