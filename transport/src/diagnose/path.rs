@@ -50,8 +50,10 @@ enum ProbeReply {
 enum Host {
     /// The address is local.
     Own,
-    /// It accepted or refused a TCP connection.
+    /// It accepted a TCP connection.
     Up,
+    /// It refused a TCP connection, which a running node accepts for crash hints.
+    Refusing,
     /// No host has the address, or there is no route to it.
     Unreached,
     /// It did not respond.
@@ -103,7 +105,8 @@ async fn host(to: SocketAddr) -> Host {
         Err(_) => Host::Silent,
         Ok(Ok(_)) => Host::Up,
         Ok(Err(error)) => match error.kind() {
-            ErrorKind::ConnectionRefused | ErrorKind::ConnectionReset => Host::Up,
+            ErrorKind::ConnectionRefused => Host::Refusing,
+            ErrorKind::ConnectionReset => Host::Up,
             ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => Host::Unreached,
             _ => Host::Silent,
         },
@@ -150,6 +153,12 @@ impl Path {
             (PortState::Silent, Host::Up) => bad(
                 format!("no UDP response from {to}, but the host is up (it responds over TCP)"),
                 format!("open UDP port {port} in both directions in the firewalls on and between both hosts, or check whether another program is using the port (`ss -ulpn 'sport = :{port}'` on that host)"),
+            ),
+            // A closed port can be silent too. Hosts limit their ICMP errors, and the members'
+            // attempts to reach a stopped node use up that allowance.
+            (PortState::Silent, Host::Refusing) => bad(
+                format!("no UDP response from {to}, and the host is up but refuses TCP on that port: the node is probably stopped"),
+                format!("start the node; if it is running, check its gossip address (`convoke cluster status` on its host), and open UDP port {port} in both directions in the firewalls on and between both hosts"),
             ),
             (PortState::Silent, Host::Unreached) => bad(
                 format!("host {} is unreachable: the address is unused, or there is no route to it", to.ip()),

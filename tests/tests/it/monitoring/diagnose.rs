@@ -408,6 +408,21 @@ fn the_causes_of_an_unanswered_handshake_are_told_apart() {
     Diagnosis::by(looking, &target.name).expect_failed("udp", &["cannot send"], &own);
 }
 
+/// The host sends no ICMP error, as when it has reached its rate limit for them.
+#[test]
+fn a_stopped_node_is_not_taken_for_a_firewall() {
+    let network = Network::new(2);
+    let [looking, mut target] = [1, 2].map(|n| network.launch(n).start());
+    network.host(2).firewall(
+        "table inet test { chain out { type filter hook output priority 0; ip protocol icmp drop; }; }\n",
+    );
+    target.kill();
+    let stopped = ["no UDP response", "probably stopped"];
+    Diagnosis::by(&looking, &target.name).expect_failed("udp", &stopped, &["start the node"]);
+    target.restart();
+    verdict(&looking, &target.name, "ok").expect_well("ok");
+}
+
 #[test]
 fn a_blocked_rpc_port_fails_the_diagnosis_on_both_sides() {
     let network = Network::new(2);
