@@ -42,6 +42,10 @@ impl Members {
         self.counts[state as usize]
     }
 
+    pub(crate) fn running(&self) -> usize {
+        self.count(MemberState::Alive) + self.count(MemberState::Suspect)
+    }
+
     pub(crate) fn has_holder(&self) -> bool {
         self.holders > 0
     }
@@ -83,12 +87,18 @@ impl Members {
         match self.by_id.get(&id) {
             Some(previous) => {
                 self.counts[previous.state as usize] -= 1;
-                self.holders -= usize::from(is_holder(previous));
+                // Parsing a version is costly, and few changes affect it.
+                if running_version(previous) != running_version(&member) {
+                    self.holders -= usize::from(is_holder(previous));
+                    self.holders += usize::from(is_holder(&member));
+                }
             }
-            None => self.order = Arc::default(),
+            None => {
+                self.order = Arc::default();
+                self.holders += usize::from(is_holder(&member));
+            }
         }
         self.counts[member.state as usize] += 1;
-        self.holders += usize::from(is_holder(&member));
         self.by_id.insert_mut(id, member);
     }
 
@@ -103,7 +113,11 @@ impl Members {
 }
 
 fn is_holder(member: &MemberView) -> bool {
-    member.state.is_running() && may_hold_keys(&member.profile.version)
+    running_version(member).is_some_and(may_hold_keys)
+}
+
+fn running_version(member: &MemberView) -> Option<&str> {
+    (member.state.is_running()).then_some(&member.profile.version)
 }
 
 #[cfg(test)]
@@ -168,6 +182,25 @@ mod tests {
                 .iter()
                 .all(|member| member.state == MemberState::Failed)
         );
+    }
+
+    #[test]
+    fn the_counts_follow_every_change_of_state_and_version() {
+        let standings = [Standing::alive, Standing::failed];
+        let versions = ["0.1.5", "0.1.5+keys", "0.1.5+maintenance+keys"];
+        let (mut members, mut rng) = (Members::new(), fastrand::Rng::with_seed(1));
+        for _ in 0..2000 {
+            let mut member = member(rng.u32(..3), standings[rng.usize(..2)]);
+            Arc::make_mut(&mut member.profile).version = versions[rng.usize(..3)].into();
+            match rng.u8(..5) {
+                0 => members.remove(member.name.id()),
+                _ => members.insert(member),
+            }
+            let running = || members.unordered().filter(|it| it.state.is_running());
+            let holders = running().filter(|it| it.profile.version.ends_with("+keys"));
+            assert_eq!(members.running(), running().count());
+            assert_eq!(members.holders, holders.count());
+        }
     }
 
     #[test]

@@ -151,13 +151,13 @@ impl Publisher {
         self.changed = true;
         let member = engine.member(id);
         let view = member.and_then(|member| MemberView::new(member, self.clock.wall(member.since)));
-        let runs = |it: Option<&MemberView>| it.is_some_and(|it| it.state.is_running());
-        if runs(self.members.by_id(id)) != runs(view.as_ref()) {
-            self.flipped.push(id);
-        }
+        let running = self.members.running();
         match view {
             Some(member) => self.members.insert(member),
             None => self.members.remove(id),
+        }
+        if self.members.running() != running {
+            self.flipped.push(id);
         }
         if id == self.local.id() {
             self.partition = self.partition(engine);
@@ -254,6 +254,9 @@ impl Publisher {
 
     /// Whether a subscriber that applies the queued events has the same running members as the view.
     fn events_explain_view(&mut self) -> bool {
+        if self.flipped.is_empty() && self.events.is_empty() {
+            return true;
+        }
         let runs = |id| (self.members.by_id(id)).is_some_and(|it| it.state.is_running());
         // Each flip, undone, leads back to what the subscriber has now.
         let mut told = BTreeMap::new();
