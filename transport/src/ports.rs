@@ -7,7 +7,8 @@
 //!
 //! An instance has all tags of its member, unless the holders of several instances of one service
 //! differ. Then a *scope* says which of them have a tag: `http_port[canary]=8081+8082` limits the tag
-//! `canary` to those two ports of the service `http`. A node adds its scopes automatically.
+//! `canary` to those two ports of the service `http`. A node adds its scopes automatically, as far as
+//! they fit beside its other tags.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,8 +58,8 @@ pub fn has_tag(tags: &Tags, (service, port): (&str, u16), key: &str) -> bool {
 }
 
 /// The scopes of a node whose holders have these tags, and are active or not. The scopes are largest
-/// when all holders are active, and never grow when a holder is removed. They count toward the limit
-/// on tags.
+/// when all holders are active, and never grow when a holder is removed. A node publishes those that fit
+/// into the limit on tags, and [warns](crate::Warning::InstanceTagsLeftOut) about the others.
 pub fn scopes<'a>(holders: impl IntoIterator<Item = (&'a Tags, bool)>) -> Tags {
     let (mut services, mut published) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
     for (tags, is_active) in holders {

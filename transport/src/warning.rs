@@ -22,6 +22,9 @@ pub enum Warning {
     TagsLeftOut(String),
     /// The node does not try to correct it, as when a port was in use.
     UntilRestart(String),
+    /// Some [scopes](crate::ports) do not fit beside the node's other tags, so a reader takes all
+    /// instances of a service to have a tag that only some have. Ends when they fit.
+    InstanceTagsLeftOut(String),
 }
 
 impl fmt::Display for Warning {
@@ -30,6 +33,7 @@ impl fmt::Display for Warning {
             Self::Address(message)
             | Self::DamagedFile { message, .. }
             | Self::TagsLeftOut(message)
+            | Self::InstanceTagsLeftOut(message)
             | Self::UntilRestart(message) => f.write_str(message),
         }
     }

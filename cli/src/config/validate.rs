@@ -1,7 +1,7 @@
 //! Checks beyond parsing: ranges, and values that contradict or require each other.
 
 use convoke::StartError;
-use convoke::ports::{instance_key, scopes};
+use convoke::ports::instance_key;
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_discovery::etcd::Server;
@@ -283,7 +283,6 @@ fn held_tags(settings: &Settings) -> Option<Finding> {
             return Some(("node.checks", message));
         }
     }
-    all.extend(scopes(settings.checks.0.iter().map(|it| (&it.tags, true))));
     let most = convoke_core::member::TAGS_BYTES_MAX;
     let message = format!("node.tags and the tags of all checks together exceed {most} bytes");
     (!convoke_core::member::tags_fit(&all)).then_some(("node.checks", message))

@@ -33,6 +33,8 @@ impl Node {
         let hints = started.hints.as_ref().and_then(Listener::problem);
         all.extend(hints.map(Warning::UntilRestart));
         all.extend(started.tags.left_out_warning().map(Warning::TagsLeftOut));
+        let scopes = started.tags.scopes_warning();
+        all.extend(scopes.map(Warning::InstanceTagsLeftOut));
         all.extend(address.map(Warning::Address));
         all
     }

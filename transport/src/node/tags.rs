@@ -35,8 +35,8 @@ pub(crate) struct LocalTags {
     /// A copy of the stored tags' warning, which can be read during a disk write.
     left_out: Mutex<Option<String>>,
     /// Locked from reading the table until the engine has received the tags, so that the engine
-    /// ends up with the latest tags.
-    publishing: tokio::sync::Mutex<()>,
+    /// ends up with the latest tags. It holds whether scopes were left out of them.
+    publishing: tokio::sync::Mutex<bool>,
     draining: CancellationToken,
 }
 
@@ -47,13 +47,27 @@ impl LocalTags {
             withdrawal: Mutex::default(),
             left_out: stored.left_out_warning().into(),
             stored: stored.into(),
-            publishing: ().into(),
+            publishing: false.into(),
             draining: CancellationToken::new(),
         }
     }
 
     pub(super) fn left_out_warning(&self) -> Option<String> {
         lock(&self.left_out).clone()
+    }
+
+    pub(super) fn scopes_warning(&self) -> Option<String> {
+        let keys = lock(&self.table).scopes_left_out();
+        let more = match keys.len() {
+            0 => return None,
+            1 => String::new(),
+            count => format!(" and {} more", count - 1),
+        };
+        Some(format!(
+            "the node's other tags leave no room for {:?}{more} of the tags that tell its instances \
+             apart, so a query by tag may also list the ports of its other services",
+            keys[0]
+        ))
     }
 }
 
@@ -177,7 +191,12 @@ impl Node {
     /// Hands the current tags to the engine, which gossips them if they have changed. Returns them,
     /// or `None` if the node has stopped.
     pub(super) async fn publish_tags(&self) -> Option<Tags> {
-        let _order = self.0.started.tags.publishing.lock().await;
+        let mut has_warned = self.0.started.tags.publishing.lock().await;
+        let warning = self.0.started.tags.scopes_warning();
+        if let Some(warning) = warning.as_ref().filter(|_| !*has_warned) {
+            tracing::warn!(node = %self.name(), "{warning}");
+        }
+        *has_warned = warning.is_some();
         let (tags, reason) = self.edit_holders(|table, it| (table.published(), it.reason()));
         let set = self.command(|reply| Command::SetTags(tags.clone(), reason, reply));
         set.await?.expect("the table's tags fit");
