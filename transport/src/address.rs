@@ -7,6 +7,7 @@ mod candidates;
 mod changes;
 mod choice;
 mod error;
+mod evidence;
 mod interfaces;
 mod rank;
 mod resolve;

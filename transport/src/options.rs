@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use convoke_core::output::Change;
 use convoke_core::services::ServicesConfig;
-use convoke_core::voting::Bootstrap;
-use convoke_core::{Config, NodeName};
+use convoke_core::voting::{Bootstrap, Seed};
+use convoke_core::{Config, Host, NodeName};
 
 use crate::address::{Interface, Policy};
 use crate::network::{Network, Udp};
@@ -140,12 +140,23 @@ impl Options {
     }
 
     pub(crate) fn address_policy(&self) -> Policy {
-        Policy {
+        let seeds = match &self.bootstrap {
+            Bootstrap::Seeds(seeds) => &seeds[..],
+            _ => &[],
+        };
+        let hosts = seeds.iter().filter_map(|seed| match seed {
+            Seed::Name(name) => Some(name.host()),
+            Seed::Address(address) => Some(Host::Ip(address.ip())),
+            _ => None,
+        });
+        let policy = Policy {
             name: self.name.clone(),
             listen: self.listen.map(|listen| listen.ip()).or(self.listen_ip),
             advertise: self.advertise.map(|advertise| advertise.ip()),
             interface: self.interface.clone(),
-        }
+            peers: Vec::new(),
+        };
+        policy.with_peers(hosts)
     }
 }
 

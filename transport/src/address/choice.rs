@@ -4,7 +4,8 @@ use std::net::IpAddr;
 
 use convoke_core::{Host, NodeName};
 
-use super::interfaces::wildcard;
+use super::evidence::{Evidence, PEERS_MAX};
+use super::interfaces::{Assigned, wildcard};
 use super::rank::Rank;
 use super::{AddressError, Interface, Interfaces, lookup, serves_family};
 
@@ -15,6 +16,8 @@ pub(crate) struct Policy {
     pub(crate) listen: Option<IpAddr>,
     pub(crate) advertise: Option<IpAddr>,
     pub(crate) interface: Option<Interface>,
+    /// A few of the hosts that the node will talk to: see [`Policy::with_peers`].
+    pub(crate) peers: Vec<Host>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,8 +54,7 @@ impl Choice {
 #[derive(Clone, Copy)]
 struct Machine<'a> {
     interfaces: &'a Interfaces,
-    /// Addresses that win over others of the same rank, best first.
-    preferred: &'a [IpAddr],
+    evidence: &'a Evidence,
 }
 
 impl Machine<'_> {
@@ -62,27 +64,75 @@ impl Machine<'_> {
 }
 
 impl Policy {
+    /// Prefers, of equal addresses, those on the links that lead to these hosts. Keeps the earlier
+    /// peers if there are none.
+    pub(crate) fn with_peers(mut self, peers: impl Iterator<Item = Host>) -> Self {
+        let peers: Vec<_> = peers.take(PEERS_MAX).collect();
+        if !peers.is_empty() {
+            self.peers = peers;
+        }
+        self
+    }
+
     /// Chooses from the current interfaces.
     pub(crate) async fn choose(&self) -> Result<Choice, AddressError> {
         self.choose_from(&Interfaces::read(), &[]).await
     }
 
-    /// Chooses from a snapshot, in which `preferred` addresses win ties. Resolves the host name only
-    /// if the settings need it.
+    /// Chooses from a snapshot, for a node that had the `former` addresses. Resolves names only if the
+    /// settings need that, or if several addresses rank the same.
     pub(crate) async fn choose_from(
         &self,
         interfaces: &Interfaces,
-        preferred: &[IpAddr],
+        former: &[IpAddr],
     ) -> Result<Choice, AddressError> {
+        let mut evidence = Evidence {
+            former: former.to_vec(),
+            ..Evidence::default()
+        };
         let machine = Machine {
             interfaces,
-            preferred,
+            evidence: &evidence,
         };
-        let choice = match self.by_settings(machine)? {
-            Some(choice) => choice,
-            None => self.by_name(machine, lookup(&self.name).await)?,
+        let resolved = match self.by_settings(machine)? {
+            Some(_) => Ok(Vec::new()),
+            None => lookup(&self.name).await,
         };
-        choice.checked()
+        let choice = self.decide(machine, resolved.clone())?;
+        if !self.is_contested(choice, interfaces, resolved.as_deref().unwrap_or_default()) {
+            return Ok(choice);
+        }
+        evidence.gather(&self.name, &self.peers, interfaces).await;
+        let machine = Machine {
+            interfaces,
+            evidence: &evidence,
+        };
+        self.decide(machine, resolved)
+    }
+
+    fn decide(
+        &self,
+        machine: Machine<'_>,
+        resolved: Result<Vec<IpAddr>, String>,
+    ) -> Result<Choice, AddressError> {
+        let by_name = || self.by_name(machine, resolved);
+        self.by_settings(machine)?
+            .map_or_else(by_name, Ok)?
+            .checked()
+    }
+
+    /// Whether the settings allow another address of the same rank.
+    fn is_contested(&self, choice: Choice, interfaces: &Interfaces, resolved: &[IpAddr]) -> bool {
+        let is_allowed = |at: &Assigned| match choice.source {
+            Source::Configured => false,
+            Source::Interface => self.interface.as_ref().is_some_and(|it| it.matches(at)),
+            Source::HostName => resolved.contains(&at.ip),
+            Source::Primary => true,
+        };
+        let rank = |ip| Rank::of(ip, interfaces, self.follows_route(choice));
+        let chosen = self.derived(choice);
+        let mut others = interfaces.all.iter().filter(|at| at.ip != chosen);
+        others.any(|at| is_allowed(at) && rank(at.ip) == rank(chosen))
     }
 
     /// The address in `choice` that depends on the machine.
@@ -268,37 +318,25 @@ impl Policy {
         }
     }
 
-    /// The address with the best [`Rank`]. Of equal ones, the host's own should win over one that hosts
-    /// share or pass around. The evidence is, in this order: it is in the node's name, it is preferred,
-    /// the kernel sends from it, and it belongs to a subnet.
+    /// The address with the best [`Rank`]. Of equal ones, it is the one that the node's name states, or
+    /// else the one with the best [`Evidence`].
     fn best(
         &self,
         machine: Machine<'_>,
         addresses: impl Iterator<Item = IpAddr>,
         by_route: bool,
     ) -> Option<IpAddr> {
-        let addresses = Vec::from_iter(addresses.filter(|ip| self.allows(*ip)));
-        let is_primary = |ip: &IpAddr| {
-            (machine.interfaces.find(*ip)).is_some_and(|at| at.is_source && !at.is_single)
-        };
-        let has_primary = addresses.iter().any(is_primary);
-        addresses.into_iter().min_by_key(|ip| {
-            let rank = Rank::of(*ip, machine.interfaces, by_route);
-            let assigned = machine.interfaces.find(*ip);
-            // An earlier run may have taken a shared address, when the host had no other yet.
-            let was_stopgap = has_primary && assigned.is_some_and(|at| at.is_single);
-            let preference = machine
-                .preferred
-                .iter()
-                .position(|it| it == ip && !was_stopgap);
+        let host = self.name.host();
+        let rank = |ip: &IpAddr| {
             (
-                rank,
-                self.name.host() != Host::Ip(*ip),
-                preference.unwrap_or(usize::MAX),
-                !assigned.is_some_and(|at| at.is_source),
-                assigned.is_some_and(|at| at.is_single),
+                Rank::of(*ip, machine.interfaces, by_route),
+                host != Host::Ip(*ip),
             )
-        })
+        };
+        let mut addresses: Vec<_> = addresses.filter(|ip| self.allows(*ip)).collect();
+        let best = addresses.iter().map(rank).min()?;
+        addresses.retain(|ip| rank(ip) == best);
+        machine.evidence.pick(&addresses, machine.interfaces)
     }
 
     fn allows(&self, ip: IpAddr) -> bool {
@@ -331,192 +369,4 @@ impl Policy {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    impl Policy {
-        /// Parses `listen advertise interface`, with `-` for none.
-        pub(in crate::address) fn parse(settings: &str) -> Self {
-            let words: Vec<_> = settings.split(' ').collect();
-            Self {
-                name: "a@box".parse().unwrap(),
-                listen: words[0].parse().ok(),
-                advertise: words[1].parse().ok(),
-                interface: words[2].parse().ok().filter(|_| words[2] != "-"),
-            }
-        }
-
-        /// Like [`Policy::choose_from`], with the result of the lookup given.
-        pub(in crate::address) fn choose_resolved(
-            &self,
-            interfaces: &Interfaces,
-            preferred: &[IpAddr],
-            resolved: Result<Vec<IpAddr>, String>,
-        ) -> Result<Choice, AddressError> {
-            let machine = Machine {
-                interfaces,
-                preferred,
-            };
-            let by_name = || self.by_name(machine, resolved);
-            self.by_settings(machine)?.map_or_else(by_name, Ok)
-        }
-    }
-
-    const ROUTED: &str = "lo 127.0.0.1, docker0 172.17.0.1, eth0 fd00::1 0, eth0 10.0.0.1 0";
-
-    /// A row is `listen advertise interface resolved,...`, with `-` for none.
-    fn choose(row: &str, machine: &str) -> Result<Choice, AddressError> {
-        let (settings, resolved) = row.rsplit_once(' ').unwrap();
-        let resolved = resolved
-            .split(',')
-            .map(|ip| ip.parse().map_err(|_| "unknown".to_owned()));
-        Policy::parse(settings).choose_resolved(
-            &Interfaces::parse(machine),
-            &[],
-            resolved.collect(),
-        )
-    }
-
-    #[test]
-    fn the_hosts_own_address_wins_over_a_shared_one() {
-        let (shared, own) = ("10.0.0.100", "10.0.0.1");
-        let routed = "eth0 10.0.0.100 0, lo 10.0.0.1 single source";
-        for (name, last, machine) in [
-            ("a@box", None, "lo 10.0.0.100 single, eth0 10.0.0.1"),
-            ("a@box", None, "eth0 10.0.0.100 0 single, eth1 10.0.0.1"),
-            ("a@box", None, "eth0 10.0.0.100, eth0 10.0.0.1 source"),
-            ("a@box", None, routed),
-            ("a@box", Some("10.0.0.7"), routed),
-            ("a@box", Some(own), "eth0 10.0.0.100, lo 10.0.0.1 single"),
-            ("a@box", Some(own), "eth0 10.0.0.100 source, eth1 10.0.0.1"),
-            (
-                "a@box",
-                Some(shared),
-                "lo 10.0.0.100 single, eth0 10.0.0.1 source",
-            ),
-            (
-                "a@10.0.0.1",
-                Some(shared),
-                "eth0 10.0.0.100 source, eth0 10.0.0.1",
-            ),
-        ] {
-            let mut policy = Policy::parse("- - 10.0.0.0/8");
-            policy.name = name.parse().unwrap();
-            let last = last.map(|ip| ip.parse().unwrap());
-            let interfaces = Interfaces::parse(machine);
-            let choice = policy.choose_resolved(&interfaces, last.as_slice(), Ok(Vec::new()));
-            assert_eq!(choice.unwrap().advertise.to_string(), own, "{machine}");
-        }
-    }
-
-    #[test]
-    fn bridges_and_short_lived_addresses_are_chosen_last() {
-        let ipv6 = "eth0 fd00::4 0 tentative, eth0 fd00::3 0 deprecated, eth0 fd00::2 0 temporary";
-        let unrouted = "docker0 172.17.0.1, eth0 172.20.0.1";
-        for (row, machine, expected) in [
-            ("- - 0.0.0.0/0 -", unrouted, "172.20.0.1"),
-            ("- - 172.16.0.0/12 -", unrouted, "172.20.0.1"),
-            ("0.0.0.0 - - 127.0.1.1", unrouted, "172.20.0.1"),
-            ("- - - 172.17.0.1,172.20.0.1", unrouted, "172.20.0.1"),
-            ("- - docker0 -", unrouted, "172.17.0.1"),
-            ("- - eth0 -", ipv6, "fd00::2"),
-            ("- - - fd00::4,fd00::3", ipv6, "fd00::3"),
-            ("- - ::/0 -", &format!("{ipv6}, eth0 fd00::1 0"), "fd00::1"),
-            (
-                ":: - - 127.0.1.1",
-                &format!("{ipv6}, eth0 fd00::1 0"),
-                "fd00::1",
-            ),
-        ] {
-            assert_eq!(
-                choose(row, machine).unwrap().advertise.to_string(),
-                expected,
-                "{row}"
-            );
-        }
-    }
-
-    #[test]
-    fn a_link_that_is_down_is_chosen_only_for_want_of_an_equal_one() {
-        let only = "lo 127.0.0.1, docker0 172.17.0.1, eth0 10.0.0.1 down";
-        let tunneled = "wg0 10.8.0.1, eth0 10.0.0.1 0 down";
-        let unrouted = "eth1 10.1.0.1 down, eth0 10.0.0.1";
-        let routed = "eth1 10.1.0.1 100 down, eth0 10.0.0.1 600";
-        for machine in [only, tunneled, unrouted, routed] {
-            for row in [
-                "- - 0.0.0.0/0 -",
-                "0.0.0.0 - - 127.0.1.1",
-                "- - eth0 -",
-                "- - - 10.1.0.1,10.0.0.1",
-            ] {
-                let chosen = choose(row, machine).unwrap().advertise;
-                assert_eq!(chosen.to_string(), "10.0.0.1", "{row}: {machine}");
-            }
-        }
-    }
-
-    #[test]
-    fn configured_and_deliberately_local_addresses_never_change() {
-        for (row, expected) in [
-            ("10.0.0.1 - - -", false),
-            ("10.0.0.1 - eth0 -", false),
-            ("0.0.0.0 192.0.2.1 eth0 -", false),
-            ("- 192.0.2.1 - -", false),
-            ("- - lo -", false),
-            ("- 192.0.2.1 eth0 -", true),
-            ("- - - 127.0.1.1", true),
-            ("0.0.0.0 - - 192.0.2.1", true),
-        ] {
-            let choice = choose(row, ROUTED).unwrap();
-            assert_eq!(Policy::parse(row).may_change(choice), expected, "{row}");
-        }
-    }
-
-    #[test]
-    fn the_usable_address_is_chosen() {
-        for (row, expected) in [
-            (
-                "- - - 10.9.9.9,127.0.1.1,fd00::1,10.0.0.1",
-                "10.0.0.1 10.0.0.1",
-            ),
-            ("- - - 127.0.1.1,fd00::1", "fd00::1 fd00::1"),
-            ("- - - 127.0.1.1", "127.0.1.1 127.0.1.1"),
-            ("0.0.0.0 - - 127.0.1.1,fd00::1", "0.0.0.0 10.0.0.1"),
-            ("0.0.0.0 - - 192.0.2.2,192.0.2.1", "0.0.0.0 192.0.2.1"),
-            (":: - - fd00::1", ":: fd00::1"),
-            ("10.0.0.1 - - -", "10.0.0.1 10.0.0.1"),
-            ("- fd00::1 - -", "fd00::1 fd00::1"),
-            ("- 192.0.2.1 - 10.0.0.1", "10.0.0.1 192.0.2.1"),
-            ("- 192.0.2.1 - 127.0.1.1", "0.0.0.0 192.0.2.1"),
-            ("- 2001:db8::1 - -", ":: 2001:db8::1"),
-            ("- 2001:db8::1 eth0 -", "fd00::1 2001:db8::1"),
-            ("- - eth0 -", "10.0.0.1 10.0.0.1"),
-            ("0.0.0.0 - 0.0.0.0/0 -", "0.0.0.0 10.0.0.1"),
-            (":: - ::/0 -", ":: fd00::1"),
-            ("0.0.0.0 - 172.16.0.0/12 -", "0.0.0.0 172.17.0.1"),
-        ] {
-            let Choice {
-                listen, advertise, ..
-            } = choose(row, ROUTED).unwrap();
-            assert_eq!(format!("{listen} {advertise}"), expected, "{row}");
-        }
-    }
-
-    #[test]
-    fn a_missing_address_is_a_temporary_error_that_names_the_fix() {
-        for (row, expected) in [
-            ("- - - -", "add it to DNS"),
-            ("- - - 10.9.9.9", "not an address of this machine"),
-            ("0.0.0.0 - - 127.0.1.1", "correct /etc/hosts"),
-            ("0.0.0.0 - fd00::/8 -", "10.0.0.1 (eth0)"),
-            ("- - fd00::/8 -", "fd00::1 (eth0, tentative)"),
-        ] {
-            let error =
-                choose(row, "eth0 10.0.0.1, eth0 fd00::1 tentative, eth1 10.1.0.1").unwrap_err();
-            assert!(
-                error.is_temporary() && error.to_string().contains(expected),
-                "{error}"
-            );
-        }
-    }
-}
+mod tests;

@@ -1,6 +1,6 @@
 //! This machine's network interfaces, and selection among them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::str::FromStr;
@@ -12,6 +12,8 @@ use thiserror::Error;
 const NAME_BYTES_MAX: usize = 15;
 /// Maximum number of addresses listed in an error message.
 const SHOWN_MAX: usize = 8;
+/// `IFA_F_PERMANENT`: the address has no lease.
+const PERMANENT: u128 = 0x80;
 /// Addresses that are reserved for documentation, so only a default route leads to them.
 const DISTANT: [IpAddr; 2] = [
     IpAddr::V4(Ipv4Addr::new(203, 0, 113, 1)),
@@ -95,8 +97,11 @@ pub(super) struct Assigned {
     pub(super) is_down: bool,
     /// Whether the kernel sends from this address on the default route.
     pub(super) is_source: bool,
-    /// Whether it is on the loopback device or has no subnet, as a load balancer's address usually does.
-    pub(super) is_single: bool,
+    /// Whether any route of this family leads through the interface.
+    pub(super) has_routes: bool,
+    /// Whether it looks added to the host, as a load balancer's address does: it is on the loopback
+    /// device, or it has no subnet and is not what connects its link.
+    pub(super) is_added: bool,
 }
 
 impl Assigned {
@@ -119,6 +124,17 @@ pub(super) enum Status {
     Tentative,
 }
 
+impl Status {
+    fn of(flags: u128) -> Self {
+        match flags {
+            flags if flags & 0x40 != 0 => Self::Tentative,
+            flags if flags & 0x20 != 0 => Self::Deprecated,
+            flags if flags & 0x01 != 0 => Self::Temporary,
+            _ => Self::Stable,
+        }
+    }
+}
+
 impl Interfaces {
     fn new(all: Vec<Assigned>) -> Self {
         let order = |at: &Assigned| (at.is_down, at.default_route.is_none(), at.default_route);
@@ -136,33 +152,43 @@ impl Interfaces {
     pub(crate) fn read() -> Self {
         let table = |file| std::fs::read_to_string(file).unwrap_or_default();
         let (v4, v6) = (table("/proc/net/route"), table("/proc/net/ipv6_route"));
-        let (v4, v6) = (default_routes(&v4), default_routes(&v6));
+        let (v4, v6) = (routes(&v4), routes(&v6));
         let mut found = if_addrs::get_if_addrs().unwrap_or_default();
         found.retain(|found| !found.is_link_local());
-        let statuses = match found
+        let flags = match found
             .iter()
             .any(|it| it.ip().is_ipv6() && !it.is_loopback())
         {
-            true => statuses(&table("/proc/net/if_inet6")),
+            true => ipv6_flags(&table("/proc/net/if_inet6")),
             false => HashMap::new(),
         };
         let sources = DISTANT.map(source_towards);
+        let mut with_ipv4 = HashSet::new();
         let assigned = found.into_iter().map(|found| {
             let ip = found.ip();
-            let is_single = match &found.addr {
-                if_addrs::IfAddr::V4(address) => address.prefixlen == 32,
-                if_addrs::IfAddr::V6(address) => address.prefixlen == 128,
-            };
             let routes = if ip.is_ipv4() { &v4 } else { &v6 };
+            // The name of an address with a label, such as eth0:1, begins with that of its device.
+            let device = found.name.split(':').next().unwrap_or_default();
+            let has_routes = routes.contains_key(device);
+            let flags = flags.get(&ip).copied().unwrap_or(PERMANENT);
+            // Linux lists the IPv4 addresses of a device in the order of their assignment.
+            let is_added = match &found.addr {
+                if_addrs::IfAddr::V4(address) => {
+                    let is_first = with_ipv4.insert(device.to_owned());
+                    address.prefixlen == 32 && !(is_first && has_routes)
+                }
+                if_addrs::IfAddr::V6(address) => address.prefixlen == 128 && flags & PERMANENT != 0,
+            };
             Assigned {
-                default_route: routes.get(found.name.as_str()).copied(),
+                default_route: routes.get(found.name.as_str()).copied().flatten(),
                 ip,
-                status: statuses.get(&ip).copied().unwrap_or(Status::Stable),
+                status: Status::of(flags),
                 // This is `IFF_RUNNING`, which is also set for devices that report no link state,
                 // such as tunnels.
                 is_down: !found.is_oper_up() && !ip.is_loopback(),
                 is_source: sources.contains(&Some(ip)),
-                is_single: is_single || found.name == "lo",
+                has_routes,
+                is_added: is_added || device == "lo",
                 interface: found.name,
             }
         });
@@ -205,7 +231,7 @@ impl Interfaces {
 }
 
 /// The address from which the kernel would send to `destination`. Sends nothing.
-fn source_towards(destination: IpAddr) -> Option<IpAddr> {
+pub(super) fn source_towards(destination: IpAddr) -> Option<IpAddr> {
     let socket = UdpSocket::bind((wildcard(destination), 0)).ok()?;
     socket.connect((destination, 1)).ok()?;
     Some(socket.local_addr().ok()?.ip())
@@ -242,40 +268,39 @@ impl fmt::Display for Interfaces {
     }
 }
 
-/// The lowest metric of each interface's default routes, in either of Linux's routing table formats.
-fn default_routes(table: &str) -> HashMap<&str, u32> {
+/// Each interface that has routes, with the lowest metric of its default routes. Reads either of Linux's
+/// routing table formats.
+fn routes(table: &str) -> HashMap<&str, Option<u32>> {
     let mut routes = HashMap::new();
     for line in table.lines() {
         let (name, metric) = match line.split_whitespace().collect::<Vec<_>>()[..] {
-            [name, "00000000", _, _, _, _, metric, "00000000", ..] => (name, metric.parse::<u32>()),
-            // The kernel lists its "unreachable" entry as a default route on lo.
-            [_, "00", _, _, _, metric, _, _, _, name] if name != "lo" => {
-                (name, u32::from_str_radix(metric, 16))
+            [name, destination, _, _, _, _, metric, mask, _, _, _] => {
+                let is_default = [destination, mask] == ["00000000"; 2];
+                (name, metric.parse().ok().filter(|_| is_default))
+            }
+            [_, length, _, _, _, metric, _, _, _, name] => {
+                let metric = u32::from_str_radix(metric, 16).ok();
+                (name, metric.filter(|_| length == "00"))
             }
             _ => continue,
         };
-        if let Ok(metric) = metric {
-            let lowest = routes.entry(name).or_insert(metric);
-            *lowest = metric.min(*lowest);
+        // The kernel lists its "unreachable" entry as a default route on lo.
+        if name != "lo" {
+            let lowest: &mut Option<u32> = routes.entry(name).or_default();
+            *lowest = lowest.iter().copied().chain(metric).min();
         }
     }
     routes
 }
 
 /// Reads Linux's table of IPv6 addresses, whose fifth column has `IFA_F_*` flags.
-fn statuses(table: &str) -> HashMap<IpAddr, Status> {
+fn ipv6_flags(table: &str) -> HashMap<IpAddr, u128> {
     let entry = |line: &str| {
         let mut numbers = line
             .split_whitespace()
             .map(|word| u128::from_str_radix(word, 16).ok());
         let ip = Ipv6Addr::from_bits(numbers.next()??);
-        let status = match numbers.nth(3)?? {
-            flags if flags & 0x40 != 0 => Status::Tentative,
-            flags if flags & 0x20 != 0 => Status::Deprecated,
-            flags if flags & 0x01 != 0 => Status::Temporary,
-            _ => Status::Stable,
-        };
-        Some((IpAddr::V6(ip), status))
+        Some((IpAddr::V6(ip), numbers.nth(3)??))
     };
     table.lines().filter_map(entry).collect()
 }
@@ -286,7 +311,7 @@ mod tests {
 
     impl Interfaces {
         /// Parses a list of `INTERFACE ADDRESS [METRIC OF ITS DEFAULT ROUTE] [down] [source]
-        /// [single] [STATUS]`.
+        /// [added] [STATUS]`.
         pub(in crate::address) fn parse(list: &str) -> Self {
             let assigned = list.split(',').filter_map(|entry| {
                 let words: Vec<_> = entry.split_whitespace().collect();
@@ -296,7 +321,8 @@ mod tests {
                     default_route: words.get(2).and_then(|metric| metric.parse().ok()),
                     is_down: words.contains(&"down"),
                     is_source: words.contains(&"source"),
-                    is_single: words.contains(&"single"),
+                    has_routes: words[0] != "lo",
+                    is_added: words.contains(&"added"),
                     status: match *words.last()? {
                         "temporary" => Status::Temporary,
                         "deprecated" => Status::Deprecated,
@@ -320,8 +346,8 @@ mod tests {
             ("c8", Status::Tentative),
         ] {
             let table = format!("fd000000000000000000000000000001 03 40 00 {flags}     eth0\n");
-            let expected = HashMap::from([("fd00::1".parse().unwrap(), expected)]);
-            assert_eq!(statuses(&table), expected);
+            let flags = ipv6_flags(&table)[&"fd00::1".parse().unwrap()];
+            assert_eq!(Status::of(flags), expected);
         }
     }
 
@@ -342,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn default_routes_are_read_in_both_formats() {
+    fn routes_are_read_in_both_formats() {
         let any = "0".repeat(32);
         let table = format!(
             "eth0\t00000000\t0100000A\t0003\t0\t0\t100\t00000000\t0\t0\t0\n\
@@ -350,8 +376,11 @@ mod tests {
              {any} 00 {any} 00 {any} 00000400 00000001 00000000 00000001     eth2\n\
              {any} 00 {any} 00 {any} ffffffff 00000001 00000000 00200200       lo\n"
         );
-        let routes = default_routes(&table);
+        let routes = routes(&table);
         let metrics = ["eth0", "eth1", "eth2", "lo"].map(|name| routes.get(name).copied());
-        assert_eq!(metrics, [Some(100), None, Some(1024), None]);
+        assert_eq!(
+            metrics,
+            [Some(Some(100)), Some(None), Some(Some(1024)), None]
+        );
     }
 }

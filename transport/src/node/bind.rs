@@ -7,6 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use convoke_core::Host;
 use quinn::AsyncUdpSocket;
 
 use crate::address::{Choice, Interfaces, Policy};
@@ -14,6 +15,7 @@ use crate::error::StartError;
 use crate::network::Network;
 use crate::options::Options;
 use crate::quic::node_state::Bound;
+use crate::storage::file::StoredState;
 
 type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);
 
@@ -38,9 +40,16 @@ pub(crate) struct Sockets {
 }
 
 impl Ports {
-    /// The address of the `last` run wins over others that are equally good.
-    pub(crate) async fn bind(options: &Options, last: Option<IpAddr>) -> Result<Self, StartError> {
+    /// The address and the peers of the last run help to choose among equal addresses.
+    pub(crate) async fn bind(
+        options: &Options,
+        stored: Option<&StoredState>,
+    ) -> Result<Self, StartError> {
+        let last = stored.and_then(|it| it.address);
+        let peers = stored.into_iter().flat_map(|it| &it.contacts);
+        let peers = peers.filter(|it| !it.forgotten);
         let policy = options.address_policy();
+        let policy = policy.with_peers(peers.map(|it| Host::Ip(it.address.ip())));
         let interfaces = Interfaces::read();
         let choice = policy.choose_from(&interfaces, last.as_slice()).await?;
         let mut warnings = Vec::from_iter(policy.unused_setting(choice));

@@ -106,8 +106,7 @@ pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription
         inner: options.network,
         traffic: traffic.clone(),
     });
-    let last_address = remembered.as_ref().and_then(|it| it.address);
-    let ports = Ports::bind(&options, last_address).await?;
+    let ports = Ports::bind(&options, remembered.as_ref()).await?;
     let port_map = options.port_map.clone();
     let announced = port_map.announce(&options.name, ports.advertised.port());
     announced.await.map_err(StartError::PortMap)?;

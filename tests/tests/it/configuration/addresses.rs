@@ -1,6 +1,7 @@
 //! Address choice and address changes, on hosts with their own interfaces and hosts files.
 
 mod changes;
+mod layouts;
 
 use std::fmt::Debug;
 
