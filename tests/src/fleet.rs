@@ -202,9 +202,18 @@ impl Launch {
         self
     }
 
-    /// Sets the probe timeout to one second, so that a busy machine causes no suspicion.
+    /// Like [`Self::with_long_probe_timeout`], except in long mode, which tests the default timers.
     #[must_use]
     pub fn unhurried(self) -> Self {
+        if crate::long() {
+            return self;
+        }
+        self.with_long_probe_timeout()
+    }
+
+    /// Sets the probe timeout to one second, so that a busy machine causes no suspicion.
+    #[must_use]
+    pub fn with_long_probe_timeout(self) -> Self {
         self.env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MIN", "1s")
             .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "1s")
     }

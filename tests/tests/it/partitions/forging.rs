@@ -46,7 +46,7 @@ fn expect_forged(testbed: &Testbed) {
 fn forged_refusals_fail_nobody() {
     // Use relaxed timers: with these refusals, a process that stalls for 0.4 s looks like a crashed
     // one.
-    let testbed = Testbed::start_as(Launch::unhurried);
+    let testbed = Testbed::start_as(Launch::with_long_probe_timeout);
     forge(&testbed, "");
     fails_nobody(&testbed, 20);
     expect_forged(&testbed);
