@@ -179,6 +179,7 @@ impl Agent {
         let next_start = reread::next_start(sources, effective);
         service.next_start = next_start.clone();
         service.is_autoheal_off = !settings.engine.autoheal;
+        service.quorum_rule = Some(settings.engine().quorum);
         let holders = service.holders.clone();
         // Both come first, so that the API never reports readiness without them.
         holders.expect_clients(&data_dir);

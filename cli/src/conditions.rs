@@ -27,6 +27,7 @@ use std::net::SocketAddr;
 use convoke::security::ConcernKind;
 use convoke::{BootstrapSeed, Hazard, NoQuorum, Warning};
 use convoke_core::NodeName;
+use convoke_core::config::QuorumRule;
 
 pub(crate) use self::kind::Kind;
 use self::kind::Severity;
@@ -63,8 +64,11 @@ pub(crate) struct Facts {
     /// The other members that say that they have long lacked the keys.
     pub(crate) unready: Vec<NodeName>,
     pub(crate) is_autoheal_off: bool,
+    pub(crate) quorum_rule: Option<QuorumRule>,
     /// Why the configuration would keep the node from starting again.
     pub(crate) start_failure: Option<String>,
+    /// The tags of each hold that was refused lately, with the reason.
+    pub(crate) refused_holds: Vec<String>,
     pub(crate) is_overloaded: bool,
     /// The problems of the node's certificate files, with their messages.
     pub(crate) concerns: Vec<(ConcernKind, String)>,

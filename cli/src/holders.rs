@@ -3,6 +3,7 @@
 //! Each has a [`HeldTags`] guard, and reports the checks that its tags depend on. The agent never
 //! runs a client's check, so the API cannot make it start a program or open a connection.
 
+mod refusals;
 mod returning;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
+use self::refusals::Refusals;
 use self::returning::{Recorded, Returning};
 use crate::model::holds::{
     CheckReport, CheckState, CheckStatus, EXPIRY_GRACE, HoldUpdate, bounded, show_tags,
@@ -39,6 +41,7 @@ pub(crate) struct Holders {
     /// Has a receiver for each check whose first result the readiness waits for.
     first_results: watch::Sender<()>,
     returning: Arc<Mutex<Returning>>,
+    refusals: Arc<Mutex<Refusals>>,
 }
 
 /// A handle to one holder. Dropping it withdraws the holder's tags, and removes its checks from the status.
@@ -74,6 +77,7 @@ impl Holders {
             started: Instant::now(),
             first_results: watch::Sender::new(()),
             returning: Arc::default(),
+            refusals: Arc::default(),
         }
     }
 
@@ -118,8 +122,14 @@ impl Holders {
         tags: Tags,
         ttl: Option<Duration>,
     ) -> Result<Holder, ServiceError> {
-        let held = self.node.reserve_tags(tags.clone())?;
-        Ok(self.insert(tags.clone(), Ok(held), Some(Recorded { tags, ttl })))
+        let held = self.node.reserve_tags(tags.clone());
+        lock(&self.refusals).on_attempt(Instant::now(), &tags, held.as_ref().err());
+        Ok(self.insert(tags.clone(), Ok(held?), Some(Recorded { tags, ttl })))
+    }
+
+    /// The holds that [`Self::try_open`] has refused lately, each with its reason.
+    pub(crate) fn refused(&self) -> Vec<String> {
+        lock(&self.refusals).current(Instant::now())
     }
 
     /// Adds an inactive holder. Its checks are blocked for as long as the tags cannot be held.
@@ -241,14 +251,16 @@ impl Holders {
     }
 
     fn returning(&self) -> MutexGuard<'_, Returning> {
-        self.returning
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        lock(&self.returning)
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Entry>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.entries)
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Holder {

@@ -7,7 +7,7 @@ use std::fmt;
 use std::net::SocketAddr;
 
 use crate::name::NodeName;
-use crate::setting_names::{Setting, either};
+use crate::setting_names::Setting;
 
 /// A condition that needs an operator. `Display` also gives the remedy, except with `{:#}`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,20 +57,8 @@ impl Hazard {
             Self::Withdrawn => "withdrawn",
         }
     }
-}
 
-impl fmt::Display for Hazard {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.observation(f)?;
-        match f.alternate() {
-            true => Ok(()),
-            false => self.remedy(f),
-        }
-    }
-}
-
-impl Hazard {
-    fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    pub(crate) fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TwoHistories(peer) => write!(
                 f,
@@ -99,37 +87,6 @@ impl Hazard {
                 "{member} runs version 0.1.0, which cannot vote, so both sides of a partition may have quorum"
             ),
             Self::Withdrawn => f.write_str("this node is no longer in its former cluster"),
-        }
-    }
-
-    /// Continues the observation.
-    fn remedy(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let join = either("run `convoke cluster join NODE`", "call Node::join");
-        match self {
-            Self::TwoHistories(_) => write!(
-                f,
-                ". Check {} and the work of your leaders, and {} to prevent a repeat",
-                either("`convoke kv conflicts`", "Kv::conflicts"),
-                either(
-                    "set cluster.founder",
-                    "use Bootstrap::Founder on one node and Bootstrap::JoinOnly on the others"
-                )
-            ),
-            Self::ForeignSeed(_) => write!(
-                f,
-                ". Remove that seed or give each cluster its own {}; to make them one, stop all nodes of the cluster whose keys you can give up, delete their data directories, and start them again",
-                Setting("cluster.name")
-            ),
-            Self::NameInUse(_) => write!(f, ": give each its own {}", Setting("node.name")),
-            Self::RulesDiffer(_) => f.write_str(": use the same values on all members"),
-            Self::StaticQuorum { .. } => write!(
-                f,
-                ": raise {}, or set it to {}",
-                Setting("cluster.quorum"),
-                either("\"majority\"", "QuorumRule::Majority")
-            ),
-            Self::VotingSuspended(_) => f.write_str(": upgrade or remove it"),
-            Self::Withdrawn => write!(f, ": {join} on it, or stop it"),
         }
     }
 }

@@ -129,6 +129,8 @@ mod overload;
 mod partition;
 mod quorum;
 mod reconnect;
+#[doc(hidden)]
+pub mod remedy;
 pub mod services;
 #[doc(hidden)]
 pub mod setting_names;

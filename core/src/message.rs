@@ -20,7 +20,7 @@ use smallvec::SmallVec;
 
 use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing};
 use crate::name::{NodeId, NodeName};
-use crate::setting_names::{Setting, either};
+use crate::setting_names::Setting;
 pub use compact::{IdPrefix, Refutation, Refutations, Short};
 
 /// Identifies a cluster. It is random, or [derived from the cluster name](ClusterId::from_name) if
@@ -312,8 +312,7 @@ pub enum Refusal {
     },
     /// The returning node was removed while it was away.
     #[error(
-        "the joining node was removed from the cluster by force-leave: {} on it to rejoin",
-        either("run `convoke cluster join NODE`", "call Node::join")
+        "the joining node was removed from the cluster by force-leave, so only a manual join admits it again"
     )]
     Removed {
         /// The admission that ended.

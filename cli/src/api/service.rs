@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use convoke::Node;
+use convoke_core::config::QuorumRule;
 use tokio::sync::{Notify, watch};
 
 use super::campaigns::Campaigns;
@@ -43,6 +44,7 @@ pub(crate) struct Service {
     pub(crate) expected: watch::Sender<Option<u32>>,
     pub(crate) outgrown: Outgrown,
     pub(crate) is_autoheal_off: bool,
+    pub(crate) quorum_rule: Option<QuorumRule>,
     pub(crate) next_start: NextStart,
     pub(crate) unused_directories: UnusedDirectories,
     pub(super) warnings: Warnings,
@@ -75,6 +77,7 @@ impl Service {
             expected: watch::Sender::default(),
             outgrown: Outgrown::default(),
             is_autoheal_off: false,
+            quorum_rule: None,
             next_start: NextStart::default(),
             unused_directories: UnusedDirectories::default(),
             warnings: Warnings::default(),

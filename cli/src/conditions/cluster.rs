@@ -1,5 +1,7 @@
 //! Conditions of the node's place in its cluster: quorum, partitions, other members and hazards.
 
+use convoke_core::remedy::{of_hazard, of_wait};
+
 use super::{Facts, Kind, name_some, remedy};
 use crate::model::Status;
 use crate::model::conditions::Condition;
@@ -51,8 +53,9 @@ fn waiting(status: &Status, facts: &Facts) -> Option<Condition> {
         true => (Kind::NotReached, reason?),
         false => (Kind::NoQuorum, reason.unwrap_or("this node has no quorum")),
     };
+    let known = remedy::circumstances(status, facts);
     let mut condition = match &facts.wait {
-        Some(wait) => kind.advising(format!("{wait:#}"), remedy::of_wait(wait, status, facts)),
+        Some(wait) => kind.advising(format!("{wait:#}"), of_wait(wait, &known)),
         None => kind.with(reason),
     };
     condition.details = voting.into_iter().flat_map(Voting::seed_lines).collect();
@@ -67,10 +70,7 @@ fn hazards(status: &Status, facts: &Facts) -> impl Iterator<Item = Condition> {
         let Some(hazard) = facts.hazards.get(index) else {
             return kind.with(&listed.detail);
         };
-        let remedy = remedy::of_hazard(hazard, facts);
-        kind.advising(
-            format!("{hazard:#}"),
-            remedy.as_deref().unwrap_or(kind.remedy()),
-        )
+        let known = remedy::circumstances(status, facts);
+        kind.advising(format!("{hazard:#}"), of_hazard(hazard, &known))
     })
 }

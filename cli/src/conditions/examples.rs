@@ -3,6 +3,7 @@
 use convoke::security::ConcernKind;
 use convoke::{BootstrapSeed, Hazard, Warning};
 use convoke_core::NodeName;
+use convoke_core::config::QuorumRule;
 use convoke_core::voting::NoQuorum;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -94,7 +95,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::RulesDiffer => hazard(Hazard::RulesDiffer(peer)),
         // Only the engine can construct this hazard.
         Kind::StaticQuorum => {
-            let detail = "both sides of a partition may serve";
+            let detail = "both sides of a partition may serve. Raise cluster.quorum";
             status.cluster.hazards = parse(json!([{"kind": "static_quorum", "detail": detail}]));
         }
         Kind::VotingSuspended => hazard(Hazard::VotingSuspended(peer)),
@@ -125,6 +126,9 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
                     .collect(),
             );
         }
+        Kind::HoldRefused => {
+            (facts.refused_holds).push("[role=web]: the tag role has another holder".into());
+        }
         Kind::CredentialsNotReloading => {
             facts.credentials_error = Some("the secret file is empty".into());
         }
@@ -146,6 +150,10 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         }),
         Kind::TagsLeftOut => {
             (facts.warnings).push(Warning::TagsLeftOut("the tag build is left out".into()));
+        }
+        Kind::InstanceTagsLeftOut => {
+            let message = "the node's other tags leave no room for http_port[web]";
+            (facts.warnings).push(Warning::InstanceTagsLeftOut(message.into()));
         }
         Kind::StartupWarning => {
             (facts.warnings).push(Warning::UntilRestart("port 5370 is in use".into()));
@@ -188,10 +196,11 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
         (status, facts)
     });
     let causes = || Kind::all().map(cause).chain(waiting.clone());
-    let changes: [Change<'_>; 5] = [
+    let changes: [Change<'_>; 6] = [
         &|_, _| {},
         &|_, facts| facts.mismatched_seeds.push(address),
         &|_, facts| facts.is_autoheal_off = true,
+        &|_, facts| facts.quorum_rule = Some(QuorumRule::Static(3)),
         &|status, facts| {
             status.stopped_nodes.clone_from(&names);
             facts.seeds = vec![names[0].to_string(), address.to_string()];

@@ -42,6 +42,7 @@ pub(crate) enum Kind {
     DiscoveryFailing,
     EpmdUnregistered,
     CheckFailing,
+    HoldRefused,
     ReloadRefused,
     CredentialsNotReloading,
     CrlOutdated,
@@ -51,6 +52,7 @@ pub(crate) enum Kind {
     UnusedDataDirectory,
     DamagedFile,
     TagsLeftOut,
+    InstanceTagsLeftOut,
     StartupWarning,
     Maintenance,
     Synchronizing,
@@ -88,6 +90,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::DiscoveryFailing, "discovery_failing", Severity::Warning, "Discovery is failing"),
     (Kind::EpmdUnregistered, "epmd_unregistered", Severity::Warning, "This node is not registered with epmd"),
     (Kind::CheckFailing, "check_failing", Severity::Warning, "Checks are failing"),
+    (Kind::HoldRefused, "hold_refused", Severity::Warning, "Tags of a service were refused"),
     (Kind::ReloadRefused, "reload_refused", Severity::Warning, "The next start would fail"),
     (Kind::CredentialsNotReloading, "credentials_not_reloading", Severity::Warning, "Changed credentials cannot be loaded"),
     (Kind::CrlOutdated, "crl_outdated", Severity::Warning, "A revocation list is outdated"),
@@ -97,6 +100,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::UnusedDataDirectory, "unused_data_directory", Severity::Warning, "Another data directory is unused"),
     (Kind::DamagedFile, "damaged_file", Severity::Warning, "A data file was damaged"),
     (Kind::TagsLeftOut, "tags_left_out", Severity::Warning, "Stored tags are left out"),
+    (Kind::InstanceTagsLeftOut, "instance_tags_left_out", Severity::Warning, "Instances cannot be told apart"),
     (Kind::StartupWarning, "startup_warning", Severity::Warning, "A warning from this node's start"),
     (Kind::Maintenance, "maintenance", Severity::Info, "This node is in maintenance"),
     (Kind::Synchronizing, "synchronizing", Severity::Info, "This node is synchronizing"),
@@ -215,9 +219,13 @@ impl Kind {
                 "Repair the service: its tags are withdrawn until the check passes. For a \
                  blocked check, resolve the collision that its output names"
             }
+            Self::HoldRefused => {
+                "Change the service's tags, or remove those in `convoke tags list` that collide with \
+                 them or take their room. A `run` whose command is running tries again by itself"
+            }
             Self::ReloadRefused => {
-                "Correct this before the node stops, confirm with `convoke config check`, and \
-                 reload"
+                "Correct this before the node stops. The node tests its files again every 2 s: \
+                 once this warning has ended, reload"
             }
             Self::CredentialsNotReloading => {
                 "Correct the file: the node keeps its previous credentials meanwhile, but may \
@@ -238,6 +246,10 @@ impl Kind {
             Self::TagsLeftOut => {
                 "For each of them, run `convoke tags set KEY=VALUE` or `convoke tags delete KEY`"
             }
+            Self::InstanceTagsLeftOut => {
+                "Give each service a port key of its own, such as web_port instead of http_port, \
+                 and query that name. Or shorten the tags in `convoke tags list`, which share 512 bytes"
+            }
             Self::StartupWarning => {
                 "Correct the cause if that is needed. The warning lasts until the node restarts"
             }
@@ -248,18 +260,14 @@ impl Kind {
             Self::Synchronizing => "Wait: the node is ready once it has the keys",
             Self::Stopping => "Wait: the process exits when its work is done",
             Self::PemBlockUnused => "Remove the block from the file",
-            Self::TwoHistories => {
-                "Check `convoke kv conflicts` and the work of your leaders, and set \
-                 cluster.founder to prevent a repeat"
-            }
-            Self::Withdrawn => "Run `convoke cluster join NODE` on this node, or stop it",
-            Self::ForeignSeed => "Remove that seed, or give each cluster its own cluster.name",
-            Self::NameInUse => "Give each of the two its own node.name",
-            Self::RulesDiffer => {
-                "Use the same cluster.quorum and cluster.split_brain on all members"
-            }
-            Self::StaticQuorum => "Raise cluster.quorum, or set it to \"majority\"",
-            Self::VotingSuspended => "Upgrade that member, or remove it",
+            // Only an agent of an earlier release gives a hazard as a text, which ends with its remedy.
+            Self::TwoHistories
+            | Self::Withdrawn
+            | Self::ForeignSeed
+            | Self::NameInUse
+            | Self::RulesDiffer
+            | Self::StaticQuorum
+            | Self::VotingSuspended => "Follow the advice in the message",
         }
     }
 }

@@ -19,6 +19,7 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     all.extend((status.maintenance.iter()).map(|it| Kind::Maintenance.with(it.to_string())));
     // A service that is stopped for maintenance fails its check.
     all.extend(checks(&status.checks).filter(|_| status.maintenance.is_none()));
+    all.extend(refused_holds(&facts.refused_holds));
     all.extend(facts.start_failure.iter().map(|it| start_failure(it)));
     all.extend(facts.discovery.iter().flat_map(discovery));
     let epmd = facts.epmd.iter().filter_map(|it| it.reason.as_deref());
@@ -70,6 +71,14 @@ fn checks(checks: &[CheckStatus]) -> Option<Condition> {
     let describe = |it: &CheckStatus| format!("{} is {}", it.name, it.state);
     let failing = Vec::from_iter(checks.iter().filter(|it| it.fails()).map(describe));
     (!failing.is_empty()).then(|| Kind::CheckFailing.with(failing.join(", ")))
+}
+
+fn refused_holds(refusals: &[String]) -> Option<Condition> {
+    let (first, others) = refusals.split_first()?;
+    Some(Condition {
+        details: others.to_vec(),
+        ..Kind::HoldRefused.with(format!("cannot hold {first}"))
+    })
 }
 
 fn start_failure(errors: &str) -> Condition {

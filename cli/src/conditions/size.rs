@@ -27,7 +27,7 @@ pub(crate) enum Expected {
 }
 
 impl Expected {
-    fn count(self) -> usize {
+    pub(super) fn count(self) -> usize {
         match self {
             Self::Unknown => 0,
             Self::Seeds(count) | Self::Stated(count) => count,
@@ -70,12 +70,10 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         voting.margin == Some(0) && meant.max(voting.voters) >= SIZE_WITH_MARGIN_MIN;
     let no_margin = has_no_margin.then(|| {
         let message = format!("with {running} running, the cluster cannot lose another member");
-        let mut condition = Kind::NoMargin.with(message);
-        if !facts.absent.is_empty() {
-            let is_enough = facts.expected.count() < SIZE_WITH_MARGIN_MIN;
-            condition.remedy = remedy::of_absent(&facts.absent, is_enough);
+        match remedy::of_no_margin(running, facts) {
+            Some(remedy) => Kind::NoMargin.advising(message, remedy),
+            None => Kind::NoMargin.with(message),
         }
-        condition
     });
     let missing = shortfall(running, facts);
     let detailed = |condition| Condition {

@@ -136,6 +136,7 @@ fn a_check_that_fails_during_maintenance_is_no_condition() {
 
 #[test]
 fn a_remedy_fits_its_cause() {
+    convoke::setting_names::use_agent_keys();
     let remedy = |(status, facts): &(Status, Facts)| list(status, facts).remove(0).remedy;
     let mut unreachable = cause(Kind::NoQuorum);
     assert!(remedy(&unreachable).contains("`convoke cluster force-leave c@h`"));
@@ -154,6 +155,15 @@ fn a_remedy_fits_its_cause() {
         let manual = remedy(&apart);
         assert!(manual.contains("`convoke cluster join a@h`") && !manual.contains("by themselves"));
     }
+}
+
+#[test]
+fn under_a_static_quorum_of_all_members_the_margin_needs_a_lower_one() {
+    convoke::setting_names::use_agent_keys();
+    let (mut status, mut facts) = cause(Kind::NoMargin);
+    (status.cluster.size, facts.quorum_rule) = (3, Some(QuorumRule::Static(3)));
+    let remedy = list(&status, &facts).remove(0).remedy;
+    assert!(remedy.contains("\"static:2\"") && !remedy.contains("force-leave"));
 }
 
 #[test]

@@ -60,6 +60,7 @@ pub(super) fn condition(warning: &Warning) -> Condition {
             ..Kind::DamagedFile.with(message)
         },
         Warning::TagsLeftOut(message) => Kind::TagsLeftOut.with(message),
+        Warning::InstanceTagsLeftOut(message) => Kind::InstanceTagsLeftOut.with(message),
         _ => Kind::StartupWarning.with(warning.to_string()),
     }
 }

@@ -187,7 +187,9 @@ impl Quorum {
             }
             _ => rule == QuorumRule::Majority,
         };
-        let by_vote = by_vote.filter(|_| awaits_voters);
+        // A node that is outside its cluster must get into it, whatever the rule counts.
+        let is_outside = |wait: &NoQuorum| wait.is_first_start() || *wait == NoQuorum::Removed;
+        let by_vote = by_vote.filter(|wait| awaits_voters || is_outside(wait));
         status.reason = match by_vote {
             _ if self.held => None,
             None | Some(NoQuorum::Unconfirmed(_)) if self.guard.withholds() => {

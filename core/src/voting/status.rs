@@ -9,7 +9,7 @@ use super::voters::{Seats, VoterSet};
 use crate::config::Config;
 use crate::members::Roster;
 use crate::name::{NodeId, NodeName};
-use crate::setting_names::{Setting, either};
+use crate::setting_names::Setting;
 
 /// The most names that one message lists.
 const NAMES_SHOWN_MAX: usize = 8;
@@ -181,20 +181,8 @@ impl NoQuorum {
             _ => Self::Bootstrap { met, needed, seeds },
         }
     }
-}
 
-impl fmt::Display for NoQuorum {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.observation(f)?;
-        match self.remedy().filter(|_| !f.alternate()) {
-            Some(remedy) => write!(f, ". {remedy}"),
-            None => Ok(()),
-        }
-    }
-}
-
-impl NoQuorum {
-    fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    pub(crate) fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Bootstrap { met, needed, .. } if met >= needed => f.write_str("waiting for the vote on the first voter set"),
             Self::Bootstrap { met, needed, seeds } => {
@@ -218,31 +206,17 @@ impl NoQuorum {
         }
     }
 
-    /// `None` for a wait that ends by itself, or whose observation names what it needs.
-    fn remedy(&self) -> Option<String> {
-        let remove = either(
-            "run `convoke cluster force-leave NODE`",
-            "call Node::remove_member",
-        );
-        Some(match self {
-            Self::Bootstrap { .. } | Self::Seeds(_) | Self::JoinOnly | Self::OnlySeed => {
-                return None;
-            }
-            Self::Removed => format!(
-                "To rejoin, {} on it, naming a member; to run it alone, restart it without discovery",
-                either("run `convoke cluster join NODE`", "call Node::join")
-            ),
-            Self::Unconfirmed(names) if names.is_empty() => format!(
-                "If this lasts, repair the voters' disks, or {remove} for each voter that cannot write or has the data directory of another cluster"
-            ),
-            Self::NoVoterSet | Self::VotersUnreachable(_) | Self::Unconfirmed(_) => {
-                format!("If they are permanently gone, {remove} for each, on this side only")
-            }
-            Self::Overloaded => "Check CPU and network saturation; quorum returns by itself".into(),
-            Self::TooFewMembers => format!(
-                "Start more members; under the majority rule, {remove} for each that is permanently gone"
-            ),
-        })
+    /// Whether the node has never been in a cluster.
+    pub(crate) fn is_first_start(&self) -> bool {
+        match self {
+            Self::Bootstrap { .. } | Self::Seeds(_) | Self::JoinOnly | Self::OnlySeed => true,
+            Self::NoVoterSet
+            | Self::VotersUnreachable(_)
+            | Self::Unconfirmed(_)
+            | Self::TooFewMembers
+            | Self::Overloaded
+            | Self::Removed => false,
+        }
     }
 }
 
@@ -257,7 +231,7 @@ impl fmt::Display for UnsafeStop {
             }
             Self::NoMargin(names) => write!(
                 f,
-                "too few working voters would remain for quorum. First start or repair these voters, or stop and force-leave them: {}",
+                "too few working voters would remain for quorum. First start or repair these voters, or under the majority rule stop and force-leave them: {}",
                 list(names)
             ),
         }

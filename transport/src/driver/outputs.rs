@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::output::JoinError;
+use convoke_core::remedy::{self, Circumstances};
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
@@ -10,7 +11,6 @@ use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
 use crate::quic::input::Input;
 use crate::quic::link::Close;
-use crate::setting_names::either;
 
 /// How long connections to a departed member stay open for packets in transit.
 const LINGER_MIN: Duration = Duration::from_millis(500);
@@ -175,7 +175,7 @@ impl Driver {
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
-                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {} on it", either("run `convoke cluster join NODE`", "call Node::join"));
+                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {}", remedy::rejoin(&Circumstances::default()));
             }
             Signal::NameConflict { winner } => {
                 tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node has left its cluster. Stop or rename it");

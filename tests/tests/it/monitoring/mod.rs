@@ -7,6 +7,7 @@ mod diagnose;
 mod measure;
 mod not_serving;
 mod prometheus;
+mod remedies;
 pub(crate) mod top;
 mod why;
 

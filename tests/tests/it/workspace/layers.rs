@@ -54,7 +54,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["marker", "output", "anti_entropy::reconcile"],
             &["local", "members"],
             &["context", "voting"],
-            &["codec", "formation"],
+            &["codec", "formation", "remedy"],
             &["anti_entropy::exchange", "anti_entropy::trigger"],
             &[
                 "anti_entropy",

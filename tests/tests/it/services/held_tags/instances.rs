@@ -4,8 +4,11 @@ use convoke_tests::{Fleet, Node};
 use rustix::process::Signal;
 
 use super::{SERVICE, run, wait_for_tags};
+use crate::monitoring::conditions::wait_for_warnings;
 use crate::services::dns_interface::{server, wait_for_records};
 use crate::upgrades::rolling::{is_at_least, released_binary};
+
+const CONDITIONS: &[&str] = &["instance_tags_left_out", "hold_refused"];
 
 #[test]
 fn srv_lists_each_port_and_a_member_of_0_1_3_lists_one_that_works() {
@@ -78,20 +81,90 @@ fn an_srv_name_with_tags_lists_only_the_instances_that_have_them() {
     expect("on.admin", &[82, 90]);
 }
 
+/// The tags of three services, which take half of the limit. Telling them apart would take nearly all
+/// of it.
+fn three_services() -> [(&'static str, [String; 5]); 3] {
+    [("web", 80), ("api", 81), ("admin", 82)].map(|(name, port)| {
+        let tags = [
+            format!("{name}=on"),
+            format!("{name}_version=2.14.1"),
+            format!("{name}_team=shop"),
+            format!("http_port={port}"),
+            format!("metrics_port=90{port}"),
+        ];
+        (name, tags)
+    })
+}
+
+/// Waits until each of the three services is in the answer for its tag.
+fn wait_for_three_services(fleet: &Fleet, node: &Node) {
+    let record = |port| format!("1 1 {port} convoke1.{}.node.convoke.", fleet.address(1));
+    wait_for_records(fleet, "_http._tcp.convoke SRV", &[80, 81, 82], record);
+    for (name, port) in [("web", 80), ("api", 81), ("admin", 82)] {
+        let question = format!("_http._tcp.on.{name}.tag.convoke SRV");
+        wait_for_records(fleet, &question, &[port], record);
+    }
+    // The tag that would narrow this answer is the longest.
+    let question = "_metrics._tcp.shop.admin_team.tag.convoke SRV";
+    let record = |port| format!("1 1 90{port} convoke1.{}.node.convoke.", fleet.address(1));
+    wait_for_records(fleet, question, &[80, 81, 82], record);
+    wait_for_warnings(node, CONDITIONS, &CONDITIONS[..1]);
+}
+
 #[test]
-fn config_check_counts_the_tags_that_tell_instances_apart() {
+fn services_under_run_keep_their_tags_where_the_added_ones_do_not_fit() {
     let fleet = Fleet::new();
-    let check = |keys: [&str; 2]| {
-        let table = |(key, port): (&&str, u8)| {
-            let tags = format!("['{}=on', 'http_port={port}']", key.repeat(150));
-            format!("node.checks.c{port} = {{ command = 'true', tags = {tags} }}\n")
-        };
-        let config = String::from_iter(keys.iter().zip(80..).map(table));
-        std::fs::write(fleet.folder().join("c.toml"), config).unwrap();
-        fleet.convoke(&["config", "check", "c.toml"])
-    };
-    check(["a", "a"]).expect_code(0);
-    let refused = check(["a", "b"]);
-    assert_ne!(refused.code, Some(0));
-    refused.expect_complaint(&["exceed 512 bytes"]);
+    let mut node = server(&fleet).start();
+    let flags = |tags: &[String]| format!("--tag {}", tags.join(" --tag "));
+    let mut services = three_services().map(|(_, tags)| run(&node, &flags(&tags), SERVICE));
+    wait_for_three_services(&fleet, &node);
+    node.terminate();
+    node.restart();
+    wait_for_three_services(&fleet, &node);
+
+    node.wait_for_status_line(&["Remedy:", "such as web_port"]);
+    for (service, (name, tags)) in services.iter_mut().zip(three_services()) {
+        let flags = flags(&tags).replace("http_port", &format!("{name}_port"));
+        let flags = flags.replace("metrics_port", &format!("{name}-metrics_port"));
+        service.signal(Signal::KILL);
+        *service = run(&node, &flags, SERVICE);
+    }
+    let record = |port| format!("1 1 {port} convoke1.{}.node.convoke.", fleet.address(1));
+    for (name, port) in [("web", 80), ("api", 81), ("admin", 82)] {
+        wait_for_records(
+            &fleet,
+            &format!("_{name}._tcp.convoke SRV"),
+            &[port],
+            record,
+        );
+    }
+    wait_for_warnings(&node, CONDITIONS, &[]);
+}
+
+#[test]
+fn configured_checks_keep_their_tags_where_the_added_ones_do_not_fit() {
+    let fleet = Fleet::new();
+    let table =
+        |(name, tags)| format!("node.checks.{name} = {{ command = 'true', tags = {tags:?} }}\n");
+    let file = fleet.folder().join("c.toml");
+    std::fs::write(&file, three_services().map(table).concat()).unwrap();
+    let file = file.to_str().unwrap();
+    fleet.convoke(&["config", "check", file]).expect_code(0);
+    let node = server(&fleet).args(&["--config", file]).start();
+    wait_for_three_services(&fleet, &node);
+}
+
+#[test]
+fn a_hold_that_is_refused_after_a_restart_is_a_condition_until_it_returns() {
+    let fleet = Fleet::new();
+    let mut node = fleet.start(1);
+    let _service = run(&node, "--tag role=web", SERVICE);
+    wait_for_tags(&node, &node, "role=web");
+    node.terminate();
+    node.restart_as(|launch| launch.args(&["--tag", "role=db"]));
+    wait_for_warnings(&node, CONDITIONS, &CONDITIONS[1..]);
+    node.wait_for_status_line(&[CONDITIONS[1], "[role=web]"]);
+    node.convoke(&["tags", "delete", "role"]).expect_code(0);
+    wait_for_tags(&node, &node, "role=web");
+    wait_for_warnings(&node, CONDITIONS, &[]);
 }

@@ -1,0 +1,148 @@
+//! Each remedy for a lack of quorum, followed as it is printed until quorum returns.
+
+use convoke_tests::{Fleet, Launch, Node, eventually};
+
+use super::conditions::text;
+
+const RULES: [&str; 3] = ["majority", "static:2", "none"];
+const RULE: &str = "CONVOKE_CLUSTER_QUORUM";
+
+/// Node `n`, with the first three as its seeds.
+fn launch(fleet: &Fleet, n: u8, rule: &str) -> Launch {
+    let seeds = [1, 2, 3].map(|n| fleet.name(n)).join(",");
+    fleet.launch(n).args(&["--seed", &seeds]).env(RULE, rule)
+}
+
+fn three(fleet: &Fleet, rule: &str) -> Vec<Node> {
+    let nodes = Node::start_all((1..=3).map(|n| launch(fleet, n, rule)));
+    Node::wait_until_voters(&nodes);
+    nodes
+}
+
+/// Kills all nodes but the first, and waits until that one knows it.
+fn lose_two(nodes: &mut [Node]) {
+    nodes[1..].iter_mut().for_each(Node::kill);
+    for lost in &nodes[1..] {
+        nodes[0].wait_for_state(&lost.name, "failed");
+    }
+}
+
+/// The remedy of what the node waits for, if it waits.
+fn remedy(node: &Node) -> Result<Option<String>, String> {
+    let status = node.api().json("/v1/status")?;
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let wait = conditions.find(|it| it["id"] == "no_quorum" || it["id"] == "not_reached");
+    Ok(wait.map(|it| text(&it["remedy"]).to_owned()))
+}
+
+#[track_caller]
+fn wait_for_remedy(node: &Node, words: &str) -> String {
+    eventually(&format!("the remedy says {words:?}"), || {
+        let remedy = remedy(node)?.unwrap_or_default();
+        remedy.contains(words).then(|| remedy.clone()).ok_or(remedy)
+    })
+}
+
+#[track_caller]
+fn wait_for_quorum(node: &Node) {
+    eventually("the node has quorum, and waits for nothing", || {
+        remedy(node)?.map_or_else(|| node.ready(), Err)
+    });
+}
+
+/// Runs the remedy's `convoke cluster` commands in order, and returns how many it has.
+#[track_caller]
+fn follow(node: &Node, remedy: &str) -> usize {
+    let commands = remedy
+        .split('`')
+        .filter(|it| it.starts_with("convoke cluster "));
+    let run = |command: &str| {
+        let words: Vec<_> = command.split(' ').skip(1).collect();
+        node.convoke(&words).expect_code(0);
+    };
+    commands.map(run).count()
+}
+
+#[test]
+fn under_the_majority_rule_quorum_returns_with_a_voter_or_by_removals() {
+    let fleet = Fleet::new();
+    let mut nodes = three(&fleet, "majority");
+    lose_two(&mut nodes);
+    wait_for_remedy(&nodes[0], "Start the missing voters");
+    nodes[1].restart();
+    wait_for_quorum(&nodes[0]);
+
+    nodes[2].restart();
+    Node::wait_until_one(&Vec::from_iter(&nodes));
+    lose_two(&mut nodes);
+    for lost in &nodes[1..] {
+        let remedy = wait_for_remedy(&nodes[0], &format!("force-leave {}`", lost.name));
+        assert_eq!(follow(&nodes[0], &remedy), 1, "{remedy}");
+    }
+    wait_for_quorum(&nodes[0]);
+}
+
+#[test]
+fn under_a_static_rule_quorum_returns_with_a_member_or_a_lower_rule() {
+    let fleet = Fleet::new();
+    let mut nodes = three(&fleet, "static:2");
+    lose_two(&mut nodes);
+    let remedy = wait_for_remedy(&nodes[0], "Start the missing members");
+    assert!(!remedy.contains("force-leave"), "{remedy}");
+    nodes[1].restart();
+    wait_for_quorum(&nodes[0]);
+
+    nodes[1].kill();
+    wait_for_remedy(&nodes[0], "add new members");
+    let mut added = launch(&fleet, 4, "static:2").start();
+    wait_for_quorum(&nodes[0]);
+
+    added.kill();
+    let remedy = wait_for_remedy(&nodes[0], "set cluster.quorum to");
+    let rule = remedy.split('"').nth(1).expect("the rule is quoted");
+    nodes[0].terminate();
+    nodes[0].restart_as(|launch| launch.env(RULE, rule));
+    wait_for_quorum(&nodes[0]);
+}
+
+#[test]
+fn without_a_rule_a_survivor_needs_no_remedy() {
+    let fleet = Fleet::new();
+    let mut nodes = three(&fleet, "none");
+    lose_two(&mut nodes);
+    assert_eq!(remedy(&nodes[0]), Ok(None));
+    assert!(nodes[0].view().cluster.quorum);
+}
+
+#[test]
+fn a_removed_node_rejoins_with_its_discovery_under_each_rule() {
+    for rule in RULES {
+        let fleet = Fleet::new();
+        let nodes = three(&fleet, rule);
+        let removal = ["cluster", "force-leave", &nodes[2].name];
+        nodes[0].convoke(&removal).expect_code(0);
+        let remedy = wait_for_remedy(&nodes[2], "To rejoin");
+        follow(&nodes[2], &remedy);
+        wait_for_quorum(&nodes[2]);
+        Node::wait_until_voters(&nodes);
+        let details = nodes[2].api().json("/v1/node").unwrap();
+        assert_eq!(details["discovery"]["enabled"], true, "{rule}: {remedy}");
+    }
+}
+
+#[test]
+fn a_new_node_gains_quorum_from_its_seeds_or_a_join_under_each_rule() {
+    for rule in RULES {
+        let fleet = Fleet::new();
+        let first = launch(&fleet, 1, rule).start();
+        wait_for_remedy(&first, "Start the missing");
+        let _others = Node::start_all((2..=3).map(|n| launch(&fleet, n, rule)));
+        wait_for_quorum(&first);
+
+        let manual = fleet.launch(4).env(RULE, rule);
+        let manual = manual.env("CONVOKE_CLUSTER_FOUNDER", "none").start();
+        let remedy = wait_for_remedy(&manual, "`convoke cluster join NODE`");
+        follow(&manual, &remedy.replace("NODE", &first.name));
+        wait_for_quorum(&manual);
+    }
+}
