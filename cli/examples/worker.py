@@ -9,6 +9,7 @@ shards of a worker that crashes or freezes move too, because its tag is held by 
 
 import http.client
 import json
+import os
 import signal
 import sys
 import threading
@@ -132,28 +133,56 @@ def coordinate(token: int) -> None:
     say(f"coordinating with token {token}")
 
 
-def lead(agent: Agent) -> None:
-    """Campaigns once, and does one step of work after each renewal."""
-    token, grant = 0, None
-    try:
-        with agent.open("POST", f"{ELECTION}/campaign?lease=5s") as stream:
-            for event in events(stream):
-                if event["event"] == "waiting":
-                    continue
-                if event["event"] not in ("elected", "renewed"):
-                    return
-                if event["event"] == "elected":
-                    token, grant = event["token"], f"token={event['token']}&id={event['id']}"
-                sent = time.clock_gettime(CLOCK)
-                renewal = agent.call("POST", f"{ELECTION}/renew?{grant}")
-                deadline = sent + renewal["remaining_ms"] / 1000
-                if deadline - time.clock_gettime(CLOCK) > 1:
-                    coordinate(token)
-    finally:
-        # No work is in progress here. If this fails, the lease expires.
-        if grant is not None:
-            with suppress(*FAILURES):
-                agent.call("POST", f"{ELECTION}/resign?{grant}")
+class Coordinator:
+    """This worker's part in the election."""
+
+    def __init__(self, agent: Agent) -> None:
+        self.agent = agent
+        self.grant: str | None = None
+        self.is_stopping = False
+        # Held during a step of work, so that a resignation never interrupts one.
+        self.lock = threading.Lock()
+
+    def lead(self) -> None:
+        """Campaigns once, and does one step of work after each renewal."""
+        if self.is_stopping:
+            return
+        token = 0
+        try:
+            with self.agent.open("POST", f"{ELECTION}/campaign?lease=5s") as stream:
+                for event in events(stream):
+                    if event["event"] == "waiting":
+                        continue
+                    if event["event"] not in ("elected", "renewed"):
+                        return
+                    with self.lock:
+                        if event["event"] == "elected":
+                            token = event["token"]
+                            self.grant = f"token={token}&id={event['id']}"
+                        if self.is_stopping:
+                            return
+                        self.step(token)
+        finally:
+            self.resign()
+
+    def step(self, token: int) -> None:
+        sent = time.clock_gettime(CLOCK)
+        renewal = self.agent.call("POST", f"{ELECTION}/renew?{self.grant}")
+        deadline = sent + renewal["remaining_ms"] / 1000
+        if deadline - time.clock_gettime(CLOCK) > 1:
+            coordinate(token)
+
+    def resign(self) -> None:
+        """If this fails, the lease expires."""
+        with self.lock:
+            grant, self.grant = self.grant, None
+            if grant is not None:
+                with suppress(*FAILURES):
+                    self.agent.call("POST", f"{ELECTION}/resign?{grant}")
+
+    def stop(self) -> None:
+        self.is_stopping = True
+        self.resign()
 
 
 def repeat(work: Callable[[], None]) -> None:
@@ -172,14 +201,17 @@ def main() -> None:
     if len(sys.argv) != 3:
         sys.exit("usage: worker.py URL TOKEN_FILE")
     agent = Agent(sys.argv[1], Path(sys.argv[2]))
-    shards = Shards(agent)
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    try:
-        for work in (shards.offer, shards.follow):
-            threading.Thread(target=repeat, args=[work], daemon=True).start()
-        repeat(lambda: lead(agent))
-    finally:
-        shards.drain()
+    shards, coordinator = Shards(agent), Coordinator(agent)
+    # A handler that raises an exception would not do: Python discards one that interrupts a finalizer.
+    stop_signals = {signal.SIGTERM, signal.SIGINT}
+    signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
+    for work in (shards.offer, shards.follow, coordinator.lead):
+        threading.Thread(target=repeat, args=[work], daemon=True).start()
+    signal.sigwait(stop_signals)
+    coordinator.stop()
+    shards.drain()
+    # Unlike a normal exit, this does not fail while another thread is printing.
+    os._exit(0)
 
 
 if __name__ == "__main__":
