@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
+use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 use tokio::sync::{mpsc, watch};
 
@@ -84,7 +85,17 @@ pub(crate) struct Started {
 
 /// Starts a node. The returned subscription includes its first event. After a failure, no task is
 /// left running.
-pub(crate) async fn start(mut options: Options) -> Result<(Started, Subscription), StartError> {
+///
+/// The body of an `async fn` is compiled in each crate that awaits it, with that crate's optimization.
+/// This one reaches all of a node's tasks, so the box keeps them in this crate.
+#[inline(never)]
+pub(crate) fn start(
+    options: Options,
+) -> BoxFuture<'static, Result<(Started, Subscription), StartError>> {
+    Box::pin(assemble(options))
+}
+
+async fn assemble(mut options: Options) -> Result<(Started, Subscription), StartError> {
     options.validate()?;
     let tasks = Tasks::new(!options.network.is_virtual());
     let claim = Claim::make(&options, &tasks).await?;
