@@ -89,7 +89,7 @@ can_run() {
 
 # step NAME COMMAND...: runs and times the command. A failure ends the run, unless `keeps_going` is set.
 step() {
-    local name=$1 began=$SECONDS log=$scratch/${lane:-}log
+    local name=$1 began=$SECONDS log=$scratch/log
     shift
     echo "== $name"
     if ! "$@" 2>&1 | tee "$log"; then

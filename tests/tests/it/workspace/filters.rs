@@ -15,10 +15,11 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 5] = [
+const OTHER_MODULES: [(&str, &str); 6] = [
     ("benches/tests/it", "convergence"),
     ("benches/tests/it", "peers"),
     ("cli/tests/it", "simulate"),
+    ("core/src", "voting::model"),
     ("core/tests/it", "scenarios::voting"),
     ("discovery/tests/it", "watch"),
 ];

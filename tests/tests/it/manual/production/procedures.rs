@@ -51,6 +51,7 @@ fn three_hosts_rotate_their_tokens_and_upgrade() {
 }
 
 #[test]
+#[ignore = "long: the same procedures run on three hosts"]
 fn five_hosts_rotate_their_tokens_and_upgrade() {
     rotate_tokens_and_upgrade(5);
 }
@@ -61,6 +62,7 @@ fn three_hosts_change_their_configuration_and_reboot() {
 }
 
 #[test]
+#[ignore = "long: the same procedures run on three hosts"]
 fn five_hosts_change_their_configuration_and_reboot() {
     configure_and_reboot(5);
 }
@@ -71,6 +73,7 @@ fn three_hosts_shrink_rotate_the_secret_and_recover() {
 }
 
 #[test]
+#[ignore = "long: the same procedures run on three hosts"]
 fn five_hosts_shrink_rotate_the_secret_and_recover() {
     Cluster::of(5, NO_DELAY).change_members();
 }
