@@ -4,6 +4,8 @@
 //! Holding a view never blocks the node.
 
 #[cfg(test)]
+mod compatibility;
+#[cfg(test)]
 pub(crate) mod fixture;
 pub(crate) mod lone_publisher;
 mod members;

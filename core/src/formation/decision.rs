@@ -247,6 +247,13 @@ mod tests {
         ]);
     }
 
+    /// An invitation is a join request that states this weight. Release 0.1.5 sends it, and new nodes of
+    /// every release since 0.1.3 yield to it.
+    #[test]
+    fn an_invitation_has_the_released_weight() {
+        assert_eq!((UNFORMED_WEIGHT_MAX, INVITATION_WEIGHT), (1, 2));
+    }
+
     /// Each row changes the facts of a lone survivor whose seed has a running cluster.
     #[test]
     #[rustfmt::skip]

@@ -1,4 +1,5 @@
-//! `state.json` as the released binary wrote it, for a member and for a node that was removed.
+//! `state.json` as release 0.1.0 wrote it for a member and for a node that was removed, and as 0.1.5
+//! wrote it with the node's address.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,6 +17,7 @@ use crate::storage::file::{Store, StoredState};
 
 const MEMBER: &str = include_str!("state.json");
 const REMOVED: &str = include_str!("state-removed.json");
+const WITH_ADDRESS: &str = include_str!("state-address.json");
 
 #[test]
 fn the_released_state_of_a_member_is_read() {
@@ -50,8 +52,15 @@ fn a_node_that_the_release_removed_stays_removed() {
 }
 
 #[test]
+fn the_released_address_is_read() {
+    assert_eq!(open(MEMBER, 11).2.address, None);
+    let (_folder, _, state) = open(WITH_ADDRESS, 17);
+    assert_eq!(state.address, Some([127, 0, 0, 18].into()));
+}
+
+#[test]
 fn rewritten_state_keeps_the_format_checksum_and_released_fields() {
-    for (released, n) in [(MEMBER, 11), (REMOVED, 15)] {
+    for (released, n) in [(MEMBER, 11), (REMOVED, 15), (WITH_ADDRESS, 17)] {
         let (folder, store, state) = open(released, n);
         let file = folder.path().join("state.json");
         fs::remove_file(&file).unwrap();

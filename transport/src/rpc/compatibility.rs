@@ -1,6 +1,6 @@
-//! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 to 0.1.3.
+//! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 to 0.1.5.
 
-use convoke_core::{Admission, ClusterId, Fingerprint, NodeName};
+use convoke_core::{Admission, ClusterId, Fingerprint, Incarnation, Life, NodeName};
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::absent::{Absentee, Absentees};
@@ -26,6 +26,10 @@ fn requests_match_the_release() {
         known: 70_001,
         after: Some("convoke@127.0.0.1".parse::<NodeName>().unwrap().id()),
     };
+    let life = Life {
+        admission: Admission(2),
+        incarnation: Incarnation(70_001),
+    };
     for (name, request) in [
         ("request.fingerprint", Request::Fingerprint),
         ("request.why", Request::Why(about)),
@@ -37,6 +41,7 @@ fn requests_match_the_release() {
         ("request.draining", Request::Draining),
         ("request.absent", absent),
         ("request.markers", Request::Markers { run: 70_001 }),
+        ("request.knows", Request::Knows(life)),
     ] {
         assert_golden(name, &postcard::to_stdvec(&request).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(request));
@@ -59,6 +64,7 @@ fn responses_match_the_release() {
         connections: 300,
     };
     let ages = vec![(0, 70_001), (300, 5)];
+    let knows = |is_known| Response::Knows { cluster, is_known };
     for (name, response) in [
         ("response.unknown", Response::Unknown),
         ("response.fingerprint", fingerprint),
@@ -82,6 +88,8 @@ fn responses_match_the_release() {
         ("response.draining", draining),
         ("response.absent", absent()),
         ("response.markers", Response::Markers { cluster, ages }),
+        ("response.knows", knows(true)),
+        ("response.knows.not", knows(false)),
     ] {
         assert_golden(name, &postcard::to_stdvec(&response).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(response));

@@ -1,5 +1,6 @@
-//! Pins key derivation and certificates to release 0.1.0.
+//! Pins key derivation and certificates to release 0.1.0, and the probe of a missing seed to 0.1.5.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quinn_proto::{ConnectionIdGenerator, HashedConnectionIdGenerator};
@@ -54,6 +55,22 @@ fn a_released_connection_id_is_valid() {
     let id = quinn_proto::ConnectionId::new(&golden("connection_id"));
     let generator = HashedConnectionIdGenerator::from_key(key);
     assert!(generator.validate(&id).is_ok());
+}
+
+/// A member does not know the name of a seed's replacement, so both use a key that has none.
+#[test]
+fn the_probe_of_a_missing_seed_matches_the_release() {
+    let identity = Identity::new(&name(), &secret()).unwrap();
+    let key = u64::from_be_bytes(golden("key.connection_id.anyone").try_into().unwrap());
+    let sent = identity.credentials().probe_anyone();
+    let released_seed = HashedConnectionIdGenerator::from_key(key);
+    assert!(released_seed.validate(&sent).is_ok());
+
+    let received = quinn_proto::ConnectionId::new(&golden("connection_id.anyone"));
+    let gossip_port = reset_keys::ResetKeys::new(&identity, false);
+    assert!(gossip_port.validate(&received).is_err());
+    identity.is_seeking.store(true, Relaxed);
+    assert!(gossip_port.validate(&received).is_ok());
 }
 
 #[test]

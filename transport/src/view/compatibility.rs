@@ -1,0 +1,27 @@
+//! Pins the words in a profile's version to release 0.1.5.
+
+use super::serving::{Announcement, KeyState, NotServing};
+use crate::compatibility::golden::golden;
+
+#[test]
+fn announced_versions_match_the_release() {
+    for (name, reason, holds_keys) in [
+        ("version.maintenance", NotServing::Maintenance, false),
+        ("version.maintenance.keys", NotServing::Maintenance, true),
+        ("version.check_failing", NotServing::CheckFailing, false),
+        ("version.unready", NotServing::Unready, false),
+    ] {
+        let released = String::from_utf8(golden(name)).unwrap();
+        assert_eq!(NotServing::in_version(&released), Some(reason), "{name}");
+        let is_unready = reason == NotServing::Unready;
+        let announcement = Announcement {
+            keys: KeyState {
+                holds_keys,
+                is_unready,
+            },
+            withdrawal: (!is_unready).then_some(reason),
+        };
+        let expected = released.replace("0.1.5", env!("CARGO_PKG_VERSION"));
+        assert_eq!(announcement.version(), expected);
+    }
+}
