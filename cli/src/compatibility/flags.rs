@@ -109,6 +109,9 @@ const COMMANDS: &[&str] = &[
     "maintenance enable|disable",
     "maintenance enable --reason disk --config a.toml --data-dir data",
     "maintenance disable --config a.toml --data-dir data",
+    // Since 0.1.5.
+    "health --serving",
+    "health --serving --wait 5s --tag a=1 --tag b=2",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {
@@ -151,6 +154,10 @@ fn the_released_forms_of_lead_and_run_parse() {
     for command in ["lead job", "run --tag a=1"] {
         for signal in STOP_SIGNALS.split(' ') {
             let line = format!("{command} --stop-signal {signal} {REQUEST_FLAGS} -- true");
+            assert_eq!(error(&line), None, "convoke {line}");
+        }
+        for mode in ["group", "mixed"] {
+            let line = format!("{command} --kill-mode {mode} --stop-signal QUIT -- true");
             assert_eq!(error(&line), None, "convoke {line}");
         }
     }

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use crate::model::holds::{CheckReport, HoldEvent};
 use crate::model::measure::MeasureEvent;
+use crate::model::report::Report;
 use crate::model::services::{KvEvent, QueryEvent, USER_EVENTS_MISSED};
 use crate::model::why::Account;
 use crate::model::{
@@ -92,6 +93,27 @@ fn holds_checks_and_measurements_keep_the_names_and_fields_of_their_rare_objects
         let report: CheckReport = serde_json::from_value(report).unwrap();
         assert_eq!(report.state.as_str(), state);
     }
+}
+
+/// A report is also the response to the call `convoke:report`, which members make to each other.
+#[test]
+fn reports_and_failed_probes_keep_their_fields() {
+    let condition =
+        json!({"id": "a", "severity": "info", "title": "b", "message": "c", "remedy": "d"});
+    let check = json!({"name": "web", "state": "failing", "since": AT, "output": "", "tags": {}, "falls": 1});
+    let maintenance = json!({"reason": "a", "since": AT});
+    let report = json!({"conditions": [condition], "checks": [check], "maintenance": maintenance});
+    let read = json!(serde_json::from_value::<Report>(report).unwrap());
+    assert_contains(&read["conditions"][0], &condition);
+    assert_contains(&read["checks"][0], &check);
+    assert_contains(&read["maintenance"], &maintenance);
+    assert_round_trip::<Report>(&json!({"conditions": [], "checks": []}));
+    assert_round_trip::<Account>(&json!({
+        "node": "a@h", "member": null, "asked": [], "findings": [], "report_error": "a",
+    }));
+    assert_round_trip::<CheckReport>(
+        &json!({"name": "web", "state": "passing", "output": "a", "probe_failed": true}),
+    );
 }
 
 #[test]

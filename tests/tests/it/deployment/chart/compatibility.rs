@@ -1,7 +1,8 @@
 //! Pins what `helm upgrade` and `helm template` need from the chart to replace a released one.
 //!
 //! `released/` has the default values of each release, and the parts of its objects that an upgrade
-//! must keep: their names, the keys of the Secret, and the immutable fields of the StatefulSet.
+//! must keep: their names, the keys of the Secret, the variables in ConfigMaps, and the immutable fields
+//! of the StatefulSet.
 
 use serde_json::{Value, json};
 
@@ -9,7 +10,7 @@ use super::{find, render};
 
 /// The default values of each release, and what its chart rendered from them. The chart of 0.1.4
 /// differs from that of 0.1.3 only in its version and its alert rules.
-const RELEASES: [(&str, &str); 2] = [
+const RELEASES: [(&str, &str); 3] = [
     (
         include_str!("released/0.1.2-values.yaml"),
         include_str!("released/0.1.2.json"),
@@ -17,6 +18,10 @@ const RELEASES: [(&str, &str); 2] = [
     (
         include_str!("released/0.1.3-values.yaml"),
         include_str!("released/0.1.3.json"),
+    ),
+    (
+        include_str!("released/0.1.5-values.yaml"),
+        include_str!("released/0.1.5.json"),
     ),
 ];
 
@@ -29,8 +34,10 @@ fn released_values_give_objects_that_can_replace_the_released_ones() {
 
 /// Without access to the cluster, the chart cannot look up the size of the existing volumes.
 #[test]
-fn the_default_values_give_objects_that_can_replace_those_of_0_1_3_and_0_1_4() {
-    assert_can_replace(&json!({}), RELEASES[1].1);
+fn the_default_values_give_objects_that_can_replace_those_of_0_1_3_and_later() {
+    for (_, released) in &RELEASES[1..] {
+        assert_can_replace(&json!({}), released);
+    }
 }
 
 fn assert_can_replace(values: &Value, released: &str) {
@@ -38,6 +45,12 @@ fn assert_can_replace(values: &Value, released: &str) {
     let objects = render("shop", values);
     for (kind, name) in released["names"].as_object().expect("names by kind") {
         assert_eq!(find(&objects, kind)["metadata"]["name"], *name, "{kind}");
+    }
+    // The pods of the release read these variables whenever a container restarts.
+    for (name, variables) in released["variables"].as_object().into_iter().flatten() {
+        let is_it = |it: &&Value| it["kind"] == "ConfigMap" && it["metadata"]["name"] == **name;
+        let map = objects.iter().find(is_it).expect(name);
+        assert_eq!(map["data"], *variables, "{name}");
     }
     for key in super::list(&released["secret_keys"]).filter_map(Value::as_str) {
         assert!(find(&objects, "Secret")["data"][key].is_string(), "{key}");

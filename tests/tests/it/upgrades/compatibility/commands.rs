@@ -19,6 +19,8 @@ fn exit_codes_keep_their_meanings() {
     convoke(&fleet, "members").expect_code(0);
     convoke(&fleet, "cluster leave").expect_code(1);
     convoke(&fleet, "cluster status --wait-size 2 --timeout 1s").expect_code(4);
+    convoke(&fleet, "health --serving --wait 55s").expect_code(0);
+    convoke(&fleet, "health --serving --tag a=1").expect_code(1);
     convoke(&fleet, "run --tag a=1 -- false").expect_code(1);
     convoke(&fleet, "run --tag a=1 -- /no/such/program").expect_code(127);
     let unhealthy = "lead job --check-command false --wait 1s";

@@ -158,7 +158,7 @@ fn show(command: &mut Command) -> BTreeMap<String, Value> {
 }
 
 /// The values of a TOML document by dotted key.
-fn parse(text: &str) -> BTreeMap<String, Value> {
+pub(in crate::upgrades) fn parse(text: &str) -> BTreeMap<String, Value> {
     let mut pending = Vec::from_iter(text.parse::<Table>().expect("valid TOML"));
     let mut values = BTreeMap::new();
     while let Some((path, value)) = pending.pop() {

@@ -62,6 +62,19 @@ fn the_routes_of_0_1_4_keep_their_status_codes_and_fields() {
     replay_session(include_str!("0.1.4/http.json"));
 }
 
+#[test]
+fn the_routes_of_0_1_5_keep_their_status_codes_and_fields() {
+    replay_session(include_str!("0.1.5/http.json"));
+    let fleet = Fleet::new();
+    let seed = fleet.start(2);
+    let node = fleet.launch(1).args(&["--seed", &seed.name]).start();
+    let nodes = [node, seed];
+    Node::wait_until_voters(&nodes);
+    let removal = nodes[1].convoke(&["cluster", "force-leave", &nodes[0].name]);
+    removal.expect_code(0);
+    replay_on(&fleet, &nodes[0], include_str!("0.1.5/http-removed.json"));
+}
+
 /// This session uses TCP, because the control socket needs no token. It reads no event stream.
 #[test]
 fn the_service_token_keeps_its_routes() {

@@ -1,11 +1,11 @@
-//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.4, and the conditions and
-//! alerts of 0.1.4.
+//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.5, and the conditions and
+//! alerts of 0.1.4 and 0.1.5.
 //!
 //! Each line of `metrics.txt` has a metric's name, type and labels. A label with a fixed set of
 //! values also lists them. Each line of `conditions.txt` and `alerts.txt` has a name and a severity.
 
-use convoke_tests::Fleet;
 use convoke_tests::http::Request;
+use convoke_tests::{Fleet, eventually};
 use serde_json::{Value, json};
 
 use super::shape;
@@ -17,12 +17,19 @@ fn released_metrics_keep_their_names_types_and_labels() {
     let launch = fleet.launch(1).env("CONVOKE_DNS_LISTEN", dns);
     let checks = r#"{web = {command = "true"}}"#;
     let node = launch.env("CONVOKE_NODE_CHECKS", checks).start();
-    let page = Request::get("/metrics").send(node.http_address()).body;
+    // Only a member that is not serving has a series in `convoke_member_not_serving`.
+    node.convoke(&["maintenance", "enable"]).expect_code(0);
+    let page = eventually("the node says that it is not serving", || {
+        let page = Request::get("/metrics").send(node.http_address()).body;
+        let is_named = page.contains("\nconvoke_member_not_serving{");
+        is_named.then(|| page.clone()).ok_or(page)
+    });
     let released = [
         include_str!("0.1.1/metrics.txt"),
         include_str!("0.1.2/metrics.txt"),
         include_str!("0.1.3/metrics.txt"),
         include_str!("0.1.4/metrics.txt"),
+        include_str!("0.1.5/metrics.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let words: Vec<_> = line.split(' ').collect();
@@ -44,7 +51,11 @@ fn released_metrics_keep_their_names_types_and_labels() {
 fn released_conditions_keep_their_identifiers_and_severities() {
     let node = Fleet::new().start(1);
     let page = node.api().get("/metrics").unwrap();
-    for line in include_str!("0.1.4/conditions.txt").lines() {
+    let released = [
+        include_str!("0.1.4/conditions.txt"),
+        include_str!("0.1.5/conditions.txt"),
+    ];
+    for line in released.into_iter().flat_map(str::lines) {
         let (id, severity) = line.split_once(' ').unwrap();
         let labels = [format!("id=\"{id}\""), format!("severity=\"{severity}\"")];
         let is_it = |series: &str| {
@@ -60,7 +71,11 @@ fn released_alerts_keep_their_names_and_severities() {
     let package = env!("CARGO_MANIFEST_DIR");
     let text = std::fs::read_to_string(format!("{package}/../cli/deploy/monitoring/alerts.yml"));
     let rules: Value = serde_saphyr::from_str(&text.unwrap()).unwrap();
-    for line in include_str!("0.1.4/alerts.txt").lines() {
+    let released = [
+        include_str!("0.1.4/alerts.txt"),
+        include_str!("0.1.5/alerts.txt"),
+    ];
+    for line in released.into_iter().flat_map(str::lines) {
         let rule = match line.split_once(' ') {
             Some((name, severity)) => json!({"alert": name, "labels": {"severity": severity}}),
             // This alert has the severity of its condition.

@@ -6,7 +6,7 @@
 
 use serde_json::{Value, json};
 
-pub(super) fn check(actual: &Value, shape: &Value) -> Result<(), String> {
+pub(in crate::upgrades) fn check(actual: &Value, shape: &Value) -> Result<(), String> {
     let matches = match (actual, shape) {
         (Value::Object(actual), Value::Object(fields)) => {
             return fields.iter().try_for_each(|(key, shape)| {

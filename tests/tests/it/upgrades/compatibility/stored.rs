@@ -8,6 +8,8 @@
 //! and led an election above a raised floor.
 //! `0.1.4/stored` has that of a node with `cluster.expect = 1` that two members had joined and left. It
 //! had led an election, and was stopped in maintenance while a client had a hold.
+//! `0.1.5/stored` has that of a node with `cluster.expect = 1` that had led an election, and was stopped
+//! while two clients held different tags for one service.
 
 use std::fs;
 use std::process::Command;
@@ -238,4 +240,28 @@ fn the_records_of_maintenance_holds_and_growth_are_written_as_released() {
         shape::check(&written("maintenance.json"), &maintenance),
         Ok(())
     );
+}
+
+#[test]
+fn the_released_holds_of_two_instances_are_awaited_and_tokens_rise() {
+    const TOKEN: u64 = 1_807_336_455_000_001;
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.5").env("CONVOKE_CLUSTER_EXPECT", "1");
+    let node = launch.args(&["--secret-file", "secret"]).start();
+    // The node waits 60 s for the recorded holds, and names the first that has not returned.
+    let wait_until_awaited = |tag: &str| {
+        eventually(&format!("the node awaits {tag}"), || {
+            let body = node.api().send("GET /readyz?holds=true", "")?.body;
+            body.contains(tag).then_some(()).ok_or(body)
+        });
+    };
+    wait_until_awaited("web=on");
+    let line = "run --tag web=on --tag http_port=80 -- sleep 600";
+    let _holder = Process::start(&mut node.command(&Vec::from_iter(line.split(' '))));
+    wait_until_awaited("admin=on");
+    wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
+    let led = node.convoke(&["lead", "job", "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
+    let token: u64 = led.expect_code(0).stdout.trim().parse().unwrap();
+    assert!(token > TOKEN, "{token}");
+    assert_nothing_is_set_aside(&node);
 }
