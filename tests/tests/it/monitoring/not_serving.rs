@@ -7,7 +7,7 @@ use convoke_tests::{Fleet, Launch, Network, Node, eventually};
 use serde_json::{Value, json};
 
 use super::conditions::wait_for_warnings;
-use crate::upgrades::rolling::released_binary;
+use crate::upgrades::rolling::{is_at_least, released_binary};
 
 const OUTPUT: &str = "the pool is empty";
 
@@ -121,7 +121,8 @@ fn a_released_member_relays_the_word_and_still_fetches_that_members_keys() {
         .convoke(&["kv", "put", "mode", "active"])
         .expect_code(0);
     resting.convoke(&["maintenance", "enable"]).expect_code(0);
-    let released = fleet.launch(2).binary(Some(&released_binary())).start();
+    let binary = released_binary();
+    let released = fleet.launch(2).binary(Some(&binary)).start();
     released.join(&resting.name);
     released.convoke(&["health", "--wait", "3m"]).expect_code(0);
     assert!(
@@ -134,10 +135,14 @@ fn a_released_member_relays_the_word_and_still_fetches_that_members_keys() {
     let observer = fleet.start(3);
     observer.join(&released.name);
     wait_for_word(&observer, &resting, Some("maintenance"));
-    eventually("`why` names the release as the reason", || {
-        let told = observer.convoke(&["why", &released.name]).stdout;
-        told.contains("0.1.5 or later").then_some(()).ok_or(told)
-    });
+    if is_at_least(&binary, [0, 1, 5]) {
+        wait_for_word(&released, &resting, Some("maintenance"));
+    } else {
+        eventually("`why` names the release as the reason", || {
+            let told = observer.convoke(&["why", &released.name]).stdout;
+            told.contains("0.1.5 or later").then_some(()).ok_or(told)
+        });
+    }
 }
 
 #[test]

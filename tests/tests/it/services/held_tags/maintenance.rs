@@ -171,7 +171,7 @@ fn after_disable_a_tag_returns_only_if_its_latest_probe_passed() {
     }
 }
 
-/// That agent refuses a report with a field that it does not know.
+/// An agent refuses a report with a field that it does not know, as 0.1.4 does `probe_failed`.
 #[test]
 fn beside_a_released_agent_run_keeps_its_tags_through_a_failed_probe() {
     let fleet = Fleet::new();
