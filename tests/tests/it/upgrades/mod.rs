@@ -1,4 +1,6 @@
-//! What the releases have promised, and rolling upgrades from them.
+//! What the releases have promised, comparisons with them, and rolling upgrades from them.
 
 mod compatibility;
+mod generated;
 pub(crate) mod rolling;
+mod serving;

@@ -9,11 +9,15 @@ use serde_json::{Value, json};
 
 use super::{config_file, file};
 
+/// The releases whose pods share their configuration in a ConfigMap.
 const RELEASES: [(&str, &str); 3] = [
     ("0.1.2", "4130340"),
     ("0.1.3", "801713c"),
     ("0.1.4", "9f0187f9"),
 ];
+/// The releases that have `configInPod`.
+const RELEASES_WITH_CHOICE: [(&str, &str); 1] = [("0.1.5", "f9eff2a1")];
+const MAPS: &str = "/api/v1/namespaces/fleet/configmaps";
 const SETS: &str = "/apis/apps/v1/namespaces/fleet/statefulsets";
 
 #[test]
@@ -32,7 +36,7 @@ fn a_wrong_key_in_an_upgrade_does_not_reach_the_pods_of_a_released_chart() {
             let object = api.request("GET", &format!("{path}/{release}"), &Value::Null);
             object.expect(path)
         };
-        let shared = || get("/api/v1/namespaces/fleet/configmaps")["data"]["convoke.toml"].take();
+        let shared = || get(MAPS)["data"]["convoke.toml"].take();
         let set_revisions = |current: &str, update: &str| {
             let status = json!({"status": {"currentRevision": current, "updateRevision": update}});
             let patched = api.request("PATCH", &format!("{SETS}/{release}/status"), &status);
@@ -64,6 +68,49 @@ fn a_wrong_key_in_an_upgrade_does_not_reach_the_pods_of_a_released_chart() {
         let volume = get(SETS)["spec"]["template"]["spec"]["volumes"][0].take();
         assert_eq!(volume["configMap"]["name"], release, "{version}");
     }
+    for (version, commit) in RELEASES_WITH_CHOICE {
+        require(&format!("release-{version}"));
+        let chart = unpack(commit, fleet.folder());
+        for is_in_pod in [true, false] {
+            let release = format!("convoke-{commit}-{is_in_pod}");
+            assert_choice_is_kept(&api, &chart, &release, is_in_pod);
+        }
+    }
+}
+
+/// Installs `chart` with this `configInPod`, upgrades it with another key, and rolls it back.
+fn assert_choice_is_kept(api: &Kubernetes, chart: &Path, release: &str, is_in_pod: bool) {
+    let helm = |chart: &str, flags: &str| {
+        api.helm(&format!(
+            "upgrade --install {release} {chart} --disable-openapi-validation {flags}"
+        ));
+    };
+    let get = |path: &str| {
+        let object = api.request("GET", &format!("{path}/{release}"), &Value::Null);
+        object.expect(path)
+    };
+    let pod = || get(SETS)["spec"]["template"].take();
+    let file = || {
+        let pod = pod();
+        if is_in_pod {
+            return config_file(&pod).to_owned();
+        }
+        assert_eq!(pod["spec"]["volumes"][0]["configMap"]["name"], release);
+        let shared = get(MAPS)["data"]["convoke.toml"].take();
+        shared.as_str().expect("it has the file").to_owned()
+    };
+    let sources = || pod()["spec"]["containers"][0]["envFrom"].take();
+    let flags = format!("--set=config.cluster.name=shop --set=configInPod={is_in_pod}");
+    helm(chart.to_str().expect("the path is text"), &flags);
+    let released = (file(), sources());
+
+    helm("./chart", "--reuse-values --set=config.log.level=debug");
+    let updated = file();
+    assert!(updated.contains("debug") && updated.contains("shop"));
+    assert_eq!(sources(), released.1, "{release}");
+
+    api.helm(&format!("rollback {release} 1"));
+    assert_eq!((file(), sources()), released, "{release}");
 }
 
 /// Returns the directory of the chart of this commit.
