@@ -99,7 +99,7 @@ impl Policy {
             None => lookup(&self.name).await,
         };
         let choice = self.decide(machine, resolved.clone())?;
-        if !self.is_contested(choice, interfaces, resolved.as_deref().unwrap_or_default()) {
+        if !self.is_contested(choice, machine, resolved.as_deref().unwrap_or_default()) {
             return Ok(choice);
         }
         evidence.gather(&self.name, &self.peers, interfaces).await;
@@ -121,8 +121,9 @@ impl Policy {
             .checked()
     }
 
-    /// Whether the settings allow another address of the same rank.
-    fn is_contested(&self, choice: Choice, interfaces: &Interfaces, resolved: &[IpAddr]) -> bool {
+    /// Whether further evidence could change the choice.
+    fn is_contested(&self, choice: Choice, machine: Machine<'_>, resolved: &[IpAddr]) -> bool {
+        let interfaces = machine.interfaces;
         let is_allowed = |at: &Assigned| match choice.source {
             Source::Configured => false,
             Source::Interface => self.interface.as_ref().is_some_and(|it| it.matches(at)),
@@ -130,9 +131,14 @@ impl Policy {
             Source::Primary => true,
         };
         let rank = |ip| Rank::of(ip, interfaces, self.follows_route(choice));
-        let chosen = self.derived(choice);
-        let mut others = interfaces.all.iter().filter(|at| at.ip != chosen);
-        others.any(|at| is_allowed(at) && rank(at.ip) == rank(chosen))
+        let best = rank(self.derived(choice));
+        let allowed = interfaces
+            .all
+            .iter()
+            .filter(|at| is_allowed(at))
+            .map(|at| at.ip);
+        let equals: Vec<_> = allowed.filter(|ip| rank(*ip) == best).collect();
+        machine.evidence.contenders(&equals, interfaces).len() > 1
     }
 
     /// The address in `choice` that depends on the machine.

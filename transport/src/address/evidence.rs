@@ -2,8 +2,11 @@
 //!
 //! The others may lead into a VPN that the peers cannot reach, or be shared with other hosts, as a load
 //! balancer's is. No single sign tells them apart: the kernel may send from a shared address, a cloud
-//! may lease the host a /32, and the last run may have chosen wrongly. So three signs are counted, and
+//! may lease the host a /32, and the last run may have chosen wrongly. So several signs are counted, and
 //! the shape of the addresses decides only a draw.
+//!
+//! The signs mislead on an ordinary host with two networks, whose name is on the management network or
+//! whose route to the peers begins in a tunnel. So they never lead to a link that has no other claim.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -51,13 +54,28 @@ impl Evidence {
         self.sources = remote.filter_map(source_towards).collect();
     }
 
+    /// Those of `equals` that are on the link of the first, of a former one or of the default route. If
+    /// none has that route, the first with a subnet stands in for it.
+    pub(super) fn contenders<'a>(
+        &self,
+        equals: &[IpAddr],
+        machine: &'a Interfaces,
+    ) -> Vec<&'a Assigned> {
+        let all = || equals.iter().filter_map(|ip| machine.find(*ip));
+        let main = (all().find(|at| at.is_source)).or_else(|| all().find(|at| at.has_subnet));
+        let former = all().filter(|at| self.former.contains(&at.ip));
+        let links: Vec<_> = (all().take(1).chain(main).chain(former))
+            .map(Assigned::link)
+            .collect();
+        all().filter(|at| links.contains(&at.link())).collect()
+    }
+
     /// The first of `equals` with the best evidence.
     pub(super) fn pick(&self, equals: &[IpAddr], machine: &Interfaces) -> Option<IpAddr> {
-        let all = || equals.iter().filter_map(|ip| machine.find(*ip));
-        let links: Vec<_> = (all().filter(|at| self.sources.contains(&at.ip)))
-            .map(|at| &at.interface)
-            .collect();
+        let contenders = self.contenders(equals, machine);
+        let all = || contenders.iter().copied();
         let sender = sender(all());
+        let sources: Vec<_> = all().filter(|at| self.sources.contains(&at.ip)).collect();
         let former = |at: &Assigned| {
             // An earlier run may have taken a shared address, when the host had no other yet.
             let was_stopgap = at.is_added && sender.is_some_and(|it| !it.is_added);
@@ -65,12 +83,12 @@ impl Evidence {
         };
         let best = all().min_by_key(|at| {
             // An address on a device without routes is reached through the other links.
-            let faces_peers =
-                links.contains(&&at.interface) || !(at.has_routes || links.is_empty());
+            let is_beside = |other: &&Assigned| other.link() == at.link() || !at.has_routes;
             let signs = [
-                faces_peers,
+                sources.iter().any(is_beside),
                 self.named.contains(&at.ip),
                 former(at).is_some(),
+                sender.iter().any(is_beside),
             ];
             let lacking = signs.map(|sign| !sign);
             (
@@ -90,6 +108,6 @@ impl Evidence {
 fn sender<'a>(mut all: impl Iterator<Item = &'a Assigned> + Clone) -> Option<&'a Assigned> {
     let source = all.clone().find(|at| at.is_source)?;
     let is_newest = source.ip.is_ipv6() && source.is_added;
-    let own = all.find(|at| is_newest && at.interface == source.interface && !at.is_added);
+    let own = all.find(|at| is_newest && at.link() == source.link() && !at.is_added);
     own.or(Some(source))
 }

@@ -99,12 +99,18 @@ pub(super) struct Assigned {
     pub(super) is_source: bool,
     /// Whether any route of this family leads through the interface.
     pub(super) has_routes: bool,
+    /// False on the loopback device too.
+    pub(super) has_subnet: bool,
     /// Whether it looks added to the host, as a load balancer's address does: it is on the loopback
     /// device, or it has no subnet and is not what connects its link.
     pub(super) is_added: bool,
 }
 
 impl Assigned {
+    pub(super) fn link(&self) -> &str {
+        device(&self.interface)
+    }
+
     /// The warning for a node at this address, if the interface is down.
     pub(super) fn outage(&self) -> Option<String> {
         let Self { interface, ip, .. } = self;
@@ -167,18 +173,18 @@ impl Interfaces {
         let assigned = found.into_iter().map(|found| {
             let ip = found.ip();
             let routes = if ip.is_ipv4() { &v4 } else { &v6 };
-            // The name of an address with a label, such as eth0:1, begins with that of its device.
-            let device = found.name.split(':').next().unwrap_or_default();
+            let device = device(&found.name);
             let has_routes = routes.contains_key(device);
             let flags = flags.get(&ip).copied().unwrap_or(PERMANENT);
             // Linux lists the IPv4 addresses of a device in the order of their assignment.
-            let is_added = match &found.addr {
+            let (is_single, connects_link) = match &found.addr {
                 if_addrs::IfAddr::V4(address) => {
                     let is_first = with_ipv4.insert(device.to_owned());
-                    address.prefixlen == 32 && !(is_first && has_routes)
+                    (address.prefixlen == 32, is_first && has_routes)
                 }
-                if_addrs::IfAddr::V6(address) => address.prefixlen == 128 && flags & PERMANENT != 0,
+                if_addrs::IfAddr::V6(address) => (address.prefixlen == 128, flags & PERMANENT == 0),
             };
+            let has_subnet = !is_single && device != "lo";
             Assigned {
                 default_route: routes.get(found.name.as_str()).copied().flatten(),
                 ip,
@@ -188,7 +194,8 @@ impl Interfaces {
                 is_down: !found.is_oper_up() && !ip.is_loopback(),
                 is_source: sources.contains(&Some(ip)),
                 has_routes,
-                is_added: is_added || device == "lo",
+                has_subnet,
+                is_added: !has_subnet && (!connects_link || device == "lo"),
                 interface: found.name,
             }
         });
@@ -228,6 +235,11 @@ impl Interfaces {
             false => ip.is_loopback() || self.positions.contains_key(&ip),
         }
     }
+}
+
+/// The device of an interface, whose name may be a label such as eth0:1.
+fn device(interface: &str) -> &str {
+    interface.split(':').next().unwrap_or(interface)
 }
 
 /// The address from which the kernel would send to `destination`. Sends nothing.
@@ -322,6 +334,7 @@ mod tests {
                     is_down: words.contains(&"down"),
                     is_source: words.contains(&"source"),
                     has_routes: words[0] != "lo",
+                    has_subnet: !words.contains(&"added"),
                     is_added: words.contains(&"added"),
                     status: match *words.last()? {
                         "temporary" => Status::Temporary,

@@ -35,8 +35,6 @@ const SHARED_V6: &str = "fd09::100";
 
 const LEASED_SINGLE_AND_VPN: &str = "a add 10.9.0.3/32 dev eth1 valid_lft 999 preferred_lft 999, \
     r add 10.9.0.0/16 via 10.9.0.254 dev eth1 onlink, a add 10.8.0.1/24 dev wg0";
-const TWO_NETWORKS: &str = "a add 10.8.0.1/24 dev eth0, r add default via 10.8.0.254, \
-    a add 10.9.0.3/24 dev eth1";
 
 const LAYOUTS: &[Layout] = &[
     Layout {
@@ -111,18 +109,34 @@ const LAYOUTS: &[Layout] = &[
         ..PLAIN
     },
     Layout {
-        name: "the cluster on a second network",
-        network: TWO_NETWORKS,
-        seed: Some("10.9.0.1"),
-        choices: ["10.8.0.1", "10.8.0.1", OWN],
+        name: "a name on the management network",
+        network: "a add 10.9.0.3/24 dev eth0, r add default via 10.9.0.254, \
+            a add 10.8.0.1/24 dev eth1",
+        named: "10.8.0.1",
         ..PLAIN
     },
     Layout {
-        name: "the cluster on the first network, and the name on the second",
-        network: TWO_NETWORKS,
+        name: "a gateway whose peers are behind its tunnel",
+        network: "a add 10.9.0.3/24 dev eth1, a add 10.8.0.1/30 dev wg0, \
+            r add 10.20.0.0/24 via 10.8.0.2",
+        seed: Some("10.20.0.1"),
+        ..PLAIN
+    },
+    Layout {
+        name: "a default route into a VPN",
+        network: "a add 10.9.0.3/24 dev eth0, a add 10.8.0.1/24 dev wg0, r add default dev wg0",
         named: OWN,
-        seed: Some("10.8.0.2"),
-        choices: ["10.8.0.1"; 3],
+        seed: Some("10.9.0.1"),
+        choices: [OWN, VPN, OWN],
+        ..PLAIN
+    },
+    Layout {
+        name: "a management network on the first link",
+        network: "a add 10.8.0.1/24 dev eth0, a add 10.9.0.3/24 dev eth1, \
+            r add default via 10.9.0.254",
+        named: "10.8.0.1",
+        seed: Some("10.9.0.1"),
+        choices: ["10.8.0.1", OWN, OWN],
         ..PLAIN
     },
     Layout {
