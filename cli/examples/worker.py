@@ -14,6 +14,7 @@ import signal
 import sys
 import threading
 import time
+import traceback
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -205,13 +206,23 @@ def main() -> None:
     # A handler that raises an exception would not do: Python discards one that interrupts a finalizer.
     stop_signals = {signal.SIGTERM, signal.SIGINT}
     signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
+    has_crashed = threading.Event()
+
+    def run(work: Callable[[], None]) -> None:
+        try:
+            repeat(work)
+        except Exception:
+            traceback.print_exc()
+            has_crashed.set()
+            os.kill(os.getpid(), signal.SIGTERM)
+
     for work in (shards.offer, shards.follow, coordinator.lead):
-        threading.Thread(target=repeat, args=[work], daemon=True).start()
+        threading.Thread(target=run, args=[work], daemon=True).start()
     signal.sigwait(stop_signals)
     coordinator.stop()
     shards.drain()
     # Unlike a normal exit, this does not fail while another thread is printing.
-    os._exit(0)
+    os._exit(int(has_crashed.is_set()))
 
 
 if __name__ == "__main__":
