@@ -52,12 +52,10 @@ pub enum Discovery {
 
 impl Display for NoQuorum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.observation(f)?;
-        // The wait of a first start ends by itself, or its observation names what it needs.
-        if f.alternate() || self.is_first_start() {
-            return Ok(());
+        if f.alternate() {
+            return self.observation(f);
         }
-        write!(f, ". {}", of_wait(self, &Circumstances::default()))
+        f.write_str(&explain(self, &Circumstances::default()))
     }
 }
 
@@ -69,6 +67,15 @@ impl Display for Hazard {
         }
         write!(f, ". {}", of_hazard(self, &Circumstances::default()))
     }
+}
+
+/// The observation, followed by its remedy. The wait of a first start needs none: it ends by itself,
+/// or its observation names what it needs.
+pub fn explain(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
+    if wait.is_first_start() {
+        return format!("{wait:#}");
+    }
+    format!("{wait:#}. {}", of_wait(wait, known))
 }
 
 /// How to gain quorum.

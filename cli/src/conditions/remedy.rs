@@ -41,8 +41,14 @@ pub(super) fn of_partition(status: &Status, facts: &Facts) -> String {
 }
 
 pub(super) fn of_down(status: &Status, facts: &Facts) -> String {
+    let quorum = match facts.quorum_rule {
+        Some(QuorumRule::Static(_)) if !status.cluster.quorum => {
+            ". That does not restore a static quorum, so then see no_quorum"
+        }
+        _ => "",
+    };
     format!(
-        "Route no traffic to this node until the partition heals. {}. {}",
+        "Route no traffic to this node until the partition heals. {}. {}{quorum}",
         merge(status, facts),
         last_resort(unreachable(status))
     )

@@ -187,8 +187,11 @@ impl Quorum {
             }
             _ => rule == QuorumRule::Majority,
         };
-        // A node that is outside its cluster must get into it, whatever the rule counts.
-        let is_outside = |wait: &NoQuorum| wait.is_first_start() || *wait == NoQuorum::Removed;
+        // A node that is outside its cluster must get into it, whatever the rule counts. One that has
+        // lost members was inside, even if it has not voted yet.
+        let is_outside = |wait: &NoQuorum| {
+            *wait == NoQuorum::Removed || (wait.is_first_start() && roster.failed() == 0)
+        };
         let by_vote = by_vote.filter(|wait| awaits_voters || is_outside(wait));
         status.reason = match by_vote {
             _ if self.held => None,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use convoke::{ForceLeaveError, Uncertainty};
+use convoke_core::remedy::{self, Circumstances};
 
 use crate::api::service::Service;
 use crate::model::health::Health;
@@ -107,12 +108,18 @@ fn not_ready(service: &Service) -> Option<String> {
         let voting = Voting::of(&view, service.discovery.seed_failures());
         // A seed that refuses this node is the root cause, and makes the usual remedy wrong.
         let is_refused = !service.discovery.mismatched_seeds().is_empty();
-        let observed = voting::wait(&view).filter(|_| is_refused);
-        reasons.extend(
-            observed
-                .map(|it| format!("{it:#}"))
-                .or(voting.reason.clone()),
-        );
+        let known = Circumstances {
+            rule: service.quorum_rule,
+            running: view.size(),
+            ..Circumstances::default()
+        };
+        reasons.extend(voting::wait(&view).map(|wait| {
+            if is_refused {
+                format!("{wait:#}")
+            } else {
+                remedy::explain(wait, &known)
+            }
+        }));
         reasons.extend(voting.seed_lines());
     }
     (!reasons.is_empty()).then(|| reasons.join("; "))

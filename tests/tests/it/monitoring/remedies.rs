@@ -88,7 +88,11 @@ fn under_a_static_rule_quorum_returns_with_a_member_or_a_lower_rule() {
     let mut nodes = three(&fleet, "static:2");
     lose_two(&mut nodes);
     let remedy = wait_for_remedy(&nodes[0], "Start the missing members");
-    assert!(!remedy.contains("force-leave"), "{remedy}");
+    let unready = nodes[0].convoke(&["health"]);
+    for advice in [&remedy, &unready.expect_code(1).stderr] {
+        let is_right = advice.contains("add new members") && !advice.contains("force-leave");
+        assert!(is_right, "{advice}");
+    }
     nodes[1].restart();
     wait_for_quorum(&nodes[0]);
 
@@ -98,11 +102,33 @@ fn under_a_static_rule_quorum_returns_with_a_member_or_a_lower_rule() {
     wait_for_quorum(&nodes[0]);
 
     added.kill();
-    let remedy = wait_for_remedy(&nodes[0], "set cluster.quorum to");
+    lower_the_rule(&mut nodes[0]);
+}
+
+fn lower_the_rule(node: &mut Node) {
+    let remedy = wait_for_remedy(node, "set cluster.quorum to");
     let rule = remedy.split('"').nth(1).expect("the rule is quoted");
-    nodes[0].terminate();
-    nodes[0].restart_as(|launch| launch.env(RULE, rule));
-    wait_for_quorum(&nodes[0]);
+    node.terminate();
+    node.restart_as(|launch| launch.env(RULE, rule));
+    wait_for_quorum(node);
+}
+
+#[test]
+fn a_side_that_its_static_quorum_has_downed_follows_both_remedies() {
+    let fleet = Fleet::new();
+    let launch = |n| {
+        let launch = launch(&fleet, n, "static:2").env("CONVOKE_CLUSTER_STABLE_AFTER", "12s");
+        launch.env("CONVOKE_CLUSTER_SPLIT_BRAIN", "static-quorum")
+    };
+    let mut nodes = Node::start_all((1..=3).map(launch));
+    Node::wait_until_voters(&nodes);
+    lose_two(&mut nodes);
+    nodes[0].wait_for_status_line(&["force-leave", "then see no_quorum"]);
+    for lost in &nodes[1..] {
+        let removal = ["cluster", "force-leave", &lost.name];
+        nodes[0].convoke(&removal).expect_code(0);
+    }
+    lower_the_rule(&mut nodes[0]);
 }
 
 #[test]
