@@ -11,6 +11,7 @@ mod events;
 mod formation;
 mod links;
 mod loss;
+mod meetings;
 mod one_way;
 mod replacement;
 mod settings;
