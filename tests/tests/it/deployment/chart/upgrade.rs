@@ -27,15 +27,8 @@ fn a_wrong_key_in_an_upgrade_does_not_reach_the_pods_of_a_released_chart() {
     for (version, commit) in RELEASES {
         require(&format!("release-{version}"));
         let release = format!("convoke-{commit}");
-        let helm = |chart: &str, flags: &str| {
-            api.helm(&format!(
-                "upgrade --install {release} {chart} --disable-openapi-validation {flags}"
-            ));
-        };
-        let get = |path: &str| {
-            let object = api.request("GET", &format!("{path}/{release}"), &Value::Null);
-            object.expect(path)
-        };
+        let helm = |chart: &str, flags: &str| install(&api, &release, chart, flags);
+        let get = |path: &str| object(&api, &release, path);
         let shared = || get(MAPS)["data"]["convoke.toml"].take();
         let set_revisions = |current: &str, update: &str| {
             let status = json!({"status": {"currentRevision": current, "updateRevision": update}});
@@ -78,17 +71,23 @@ fn a_wrong_key_in_an_upgrade_does_not_reach_the_pods_of_a_released_chart() {
     }
 }
 
+/// Installs a Helm release, or upgrades it.
+fn install(api: &Kubernetes, release: &str, chart: &str, flags: &str) {
+    api.helm(&format!(
+        "upgrade --install {release} {chart} --disable-openapi-validation {flags}"
+    ));
+}
+
+/// The release's object in the collection at `path`.
+fn object(api: &Kubernetes, release: &str, path: &str) -> Value {
+    let object = api.request("GET", &format!("{path}/{release}"), &Value::Null);
+    object.expect(path)
+}
+
 /// Installs `chart` with this `configInPod`, upgrades it with another key, and rolls it back.
 fn assert_choice_is_kept(api: &Kubernetes, chart: &Path, release: &str, is_in_pod: bool) {
-    let helm = |chart: &str, flags: &str| {
-        api.helm(&format!(
-            "upgrade --install {release} {chart} --disable-openapi-validation {flags}"
-        ));
-    };
-    let get = |path: &str| {
-        let object = api.request("GET", &format!("{path}/{release}"), &Value::Null);
-        object.expect(path)
-    };
+    let helm = |chart: &str, flags: &str| install(api, release, chart, flags);
+    let get = |path: &str| object(api, release, path);
     let pod = || get(SETS)["spec"]["template"].take();
     let file = || {
         let pod = pod();
