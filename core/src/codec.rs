@@ -141,9 +141,10 @@ pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
             Some(earlier) => put(kind::VOTE, &(vote, disks, handover, earlier), &mut out),
             None => put(kind::VOTE, &(vote, disks, handover), &mut out),
         },
-        (_, Some(rules), _) => match packet.clock {
-            Some(clock) => put(kind::VOTE, &(vote, disks, rules, clock), &mut out),
-            None => put(kind::VOTE, &(vote, disks, rules), &mut out),
+        (_, Some(rules), _) => match (packet.clock, packet.introduction) {
+            (Some(clock), Some(it)) => put(kind::VOTE, &(vote, disks, rules, clock, it), &mut out),
+            (Some(clock), None) => put(kind::VOTE, &(vote, disks, rules, clock), &mut out),
+            (None, _) => put(kind::VOTE, &(vote, disks, rules), &mut out),
         },
         (.., Some(known)) => put(kind::VOTE, &(vote, disks, known), &mut out),
         _ if disks.is_empty() => put(kind::VOTE, vote, &mut out),
@@ -176,13 +177,15 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
         if let Some(handover) = &mut handover {
             handover.earlier = reader.take().ok();
         }
+        let clock = rules.and_then(|_| reader.take().ok());
         Ok(VotePacket {
             cluster,
             vote,
             disks: disks.unwrap_or_default(),
             handover: handover.filter(Handover::is_plausible),
             rules,
-            clock: rules.and_then(|_| reader.take().ok()),
+            clock,
+            introduction: clock.and_then(|_| reader.take().ok()),
             known,
         })
     });

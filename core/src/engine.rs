@@ -14,6 +14,7 @@ mod formation;
 #[cfg(feature = "sim")]
 mod inspect;
 mod markers;
+mod meetings;
 mod merge;
 mod partitions;
 mod reaping;

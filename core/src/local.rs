@@ -196,8 +196,13 @@ impl LocalNode {
 
     /// Moves to a new cluster of its own, with discovery off.
     pub(crate) fn withdraw(&mut self, cluster: ClusterId) {
-        (self.admitted, self.withdrawn) = (false, true);
-        (self.discovery, self.leaving) = (false, false);
+        (self.withdrawn, self.discovery, self.leaving) = (true, false, false);
+        self.start_over(cluster);
+    }
+
+    /// Moves to a new cluster of its own.
+    pub(crate) fn start_over(&mut self, cluster: ClusterId) {
+        self.admitted = false;
         // Raise the admission, because the next seed may not have heard that this admission ended.
         let admission = Admission(self.life().admission.0.saturating_add(1));
         self.move_to(cluster, admission, Incarnation(0));

@@ -81,6 +81,8 @@ pub(crate) struct Driver {
     replies: Replies,
     beat: Beat,
     queried: removals::RecentQueries,
+    /// [`Membership::admitted`](convoke_core::Membership::admitted), as last signalled.
+    is_admitted: bool,
     /// What the version in the local profile says.
     pub(crate) announcement: Announcement,
 }
@@ -107,6 +109,7 @@ impl Driver {
             caller: CallbackRunner::start(options.callbacks.clone(), shared.clone(), campaigns),
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,
+            is_admitted: engine.membership().admitted,
             observer: Observer::new(shared.clone()),
             shared,
             engine,

@@ -308,6 +308,11 @@ impl Settings {
         }
     }
 
+    /// Whether `cluster.founder` has its default, with which every node may form a cluster.
+    pub(crate) fn may_any_found(&self) -> bool {
+        self.cluster.founder == Founder::Any
+    }
+
     /// What a new node waits for before it has quorum.
     pub(crate) fn bootstrap(&self) -> Bootstrap {
         match (self.cluster.expect, self.cluster.discovery) {

@@ -6,6 +6,7 @@ mod strategy;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use convoke::discovery::SeedList;
 use convoke::{Bootstrap, BootstrapSeed, Node, View};
@@ -25,6 +26,8 @@ pub(crate) struct Discovery {
     list: Option<Arc<SeedList>>,
     /// Those seeds as of the start.
     first_seeds: Vec<String>,
+    /// Whether `cluster.founder` lets every node form a cluster.
+    may_any_found: AtomicBool,
     attached: convoke::discovery::Discovery,
     stopping: CancellationToken,
 }
@@ -54,6 +57,7 @@ impl Discovery {
             implementation,
             first_seeds: Vec::from_iter(listed.map(ToString::to_string)),
             list,
+            may_any_found: settings.may_any_found().into(),
             attached,
             stopping,
         }
@@ -80,7 +84,7 @@ impl Discovery {
             found: found.map(|found| found.seeds.len()),
             failing,
             unregistered,
-            remark: self.implementation.remark(),
+            remark: (self.implementation.remark()).or_else(|| self.founder_advice()),
         }
     }
 
@@ -97,6 +101,18 @@ impl Discovery {
             .chain(self.list.iter().flat_map(|list| list.unresolved()))
             .map(|(seed, reason)| SeedFailure { seed, reason })
             .collect()
+    }
+
+    /// Seeds that start on empty disks look like a first start to themselves, while the members that are
+    /// not seeds may keep quorum.
+    fn founder_advice(&self) -> Option<String> {
+        let view = self.node.view();
+        let has_other_members = view.quorum() && view.size() > self.seed_count()?.max(1);
+        (has_other_members && self.may_any_found.load(Relaxed)).then(|| {
+            "set cluster.founder = \"none\" on the seeds, so that they cannot form a second cluster \
+             if they are replaced together"
+                .to_owned()
+        })
     }
 
     /// The number of distinct nodes among the static seeds. `None` with any other strategy.
@@ -212,8 +228,9 @@ impl Discovery {
         })
     }
 
-    /// Applies the static seeds of a reloaded configuration.
+    /// Applies the static seeds and the founder of a reloaded configuration.
     pub(crate) fn reload(&self, settings: &Settings) {
+        self.may_any_found.store(settings.may_any_found(), Relaxed);
         if let Some(list) = &self.list {
             list.replace(settings.cluster.seeds.clone(), counts_seeds(settings));
         }

@@ -16,7 +16,7 @@ use crate::message::{
 use crate::name::NodeId;
 use crate::output::{Change, Class, Event, JoinError, LeaveError, MemberEvent, Signal, Target};
 use crate::time::Instant;
-use crate::voting::VotingState;
+use crate::voting::{Bootstrap, VotingState};
 
 impl Engine {
     // ---- joining ----
@@ -78,13 +78,12 @@ impl Engine {
         {
             self.on_removed(now, from);
         }
-        self.formation.on_refused(now, from, &refused);
+        (self.formation).on_refused(&self.shared.at(now), from, &refused);
         self.lifecycle
             .on_refused(&mut self.shared.at(now), from, refused);
         self.update_formation(now);
     }
 
-    /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
     pub(super) fn on_join_granted(
         &mut self,
         now: Instant,
@@ -92,17 +91,14 @@ impl Engine {
         fingerprint: Fingerprint,
         granted: JoinGranted,
     ) {
-        let has_quorum = self.has_quorum();
-        let Some(grant) = self.lifecycle.on_granted(
-            &mut self.shared.at(now),
-            &mut self.formation,
-            from,
-            fingerprint,
-            granted,
-            has_quorum,
-        ) else {
-            return;
-        };
+        let cx = &mut self.shared.at(now);
+        if let Some(grant) = self.lifecycle.on_granted(cx, from, fingerprint, granted) {
+            self.on_grant(now, grant);
+        }
+    }
+
+    /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
+    pub(super) fn apply_grant(&mut self, now: Instant, grant: &Grant) {
         let (admission, incarnation, own) = (
             grant.message.admission,
             grant.message.floor,
@@ -123,8 +119,7 @@ impl Engine {
         if self.shared.local.mark_admitted() {
             self.signal_membership();
         }
-        self.catch_up(now, &grant, false);
-        self.update_formation(now);
+        self.catch_up(now, grant, false);
     }
 
     fn switch_cluster(&mut self, now: Instant, grant: &Grant) {
@@ -143,6 +138,7 @@ impl Engine {
         let left_behind = members.filter(|_| shares_id).collect();
         self.reset(now, !grant.is_explicit());
         self.left_behind = left_behind;
+        self.formation.on_moved(grant.seed.clone());
         // Count the grant as the cluster's first packet. The silence before it would otherwise look
         // like isolation.
         self.detector.on_packet(now);
@@ -211,7 +207,8 @@ impl Engine {
         let cx = &mut self.shared.at(now);
         applicant.grant(cx, quorum);
         // Without autoheal, the joiner must not carry this side's rumors to another side.
-        if cx.config.autoheal || self.partitions.kind().is_none() {
+        let may_gossip = cx.config.autoheal || self.partitions.kind().is_none();
+        if may_gossip && !applicant.may_stay_apart(cx) {
             self.dissemination.add_temporary_peer(cx, id, Cause::Join);
         }
         self.vote(now, VotingState::on_granted);
@@ -406,10 +403,8 @@ impl Engine {
     fn go_alone(&mut self, now: Instant, change: Change) {
         let waits = change == Change::Removed && self.formation.needs_cluster(&self.shared.local);
         self.reset(now, false);
-        let (high, low) = (self.shared.rng.u64(..), self.shared.rng.u64(..));
-        self.shared
-            .local
-            .withdraw(ClusterId(u128::from(high) << 64 | u128::from(low)));
+        let cluster = self.random_cluster();
+        self.shared.local.withdraw(cluster);
         self.start_in_cluster(now);
         match waits {
             true => self.vote(now, VotingState::on_evicted),
@@ -419,6 +414,23 @@ impl Engine {
         self.update_formation(now);
         self.signal_membership();
         self.shared.at(now).signal(Signal::Resume(change, true));
+    }
+
+    /// Makes a member that has never got a voter set, and has nobody left to ask, a new node again.
+    pub(super) fn start_over(&mut self, now: Instant, bootstrap: Bootstrap) {
+        self.reset(now, false);
+        let cluster = self.random_cluster();
+        self.shared.local.start_over(cluster);
+        self.start_in_cluster(now);
+        self.formation.on_start(&self.shared.local, None, bootstrap);
+        self.vote(now, VotingState::on_evicted);
+        self.update_quorum(now);
+        self.signal_membership();
+    }
+
+    fn random_cluster(&mut self) -> ClusterId {
+        let (high, low) = (self.shared.rng.u64(..), self.shared.rng.u64(..));
+        ClusterId(u128::from(high) << 64 | u128::from(low))
     }
 
     /// Forgets the current cluster. `is_discovered` is true if discovery found the next cluster.

@@ -38,6 +38,9 @@ impl Engine {
         if packet.cluster != self.shared.local.cluster().tag() {
             return self.on_foreign_packet(now, from, packet);
         }
+        if self.is_lone() && !self.screen_at_lone_node(now, from, &packet) {
+            return;
+        }
         self.on_any_packet(now);
         let trusted = self.screen_sender(now, from, &packet);
         for message in packet.messages {
@@ -223,7 +226,6 @@ impl Engine {
             Message::JoinRequest(request) => self.on_join_request(now, from, *request),
             Message::JoinGranted(granted) => {
                 self.on_join_granted(now, from, fingerprint, *granted);
-                self.update_formation(now);
             }
             Message::JoinRefused(refused) => self.on_join_refused(now, from, refused),
             Message::Compare(compare) => {

@@ -161,11 +161,28 @@ impl Engine {
     pub(super) fn sweep_formation(&mut self, now: Instant) {
         let may_ask = self.lifecycle.is_idle();
         self.formation.sweep(&mut self.shared.at(now), may_ask);
+        self.sweep_held_grants(now);
+        self.repair_if_stranded(now);
         self.update_formation(now);
         let (hazards, status) = (self.find_hazards(now), self.quorum_status());
         if hazards != self.hazards || status != self.swept_status {
             (self.hazards, self.swept_status) = (hazards, status);
             self.shared.outbox.mark_changed(self.shared.local.id());
+        }
+    }
+
+    /// A member gets its voter set from the node that admitted it, which may have moved on first.
+    fn repair_if_stranded(&mut self, now: Instant) {
+        let local = &self.shared.local;
+        // Discovery finds the cluster of a new node.
+        let needs_help = local.is_admitted() && !(local.is_forming() && local.has_discovery());
+        if let Some(voting) = self.quorum.voting().filter(|it| !it.record().has_set())
+            && needs_help
+            && self.lifecycle.is_idle()
+            && !local.is_leaving()
+            && !self.formation.follow_sponsor(&mut self.shared.at(now))
+        {
+            self.start_over(now, voting.bootstrap().clone());
         }
     }
 

@@ -81,6 +81,9 @@ impl Engine {
 
     /// Handles a voting packet. `from` is authenticated as for [`Engine::handle_packet`].
     pub fn handle_vote(&mut self, now: Instant, from: &Contact, packet: VotePacket) {
+        if from.id() != self.shared.local.id() && !self.screen_vote(now, from, &packet) {
+            return;
+        }
         let is_absurd = packet
             .vote
             .lives()

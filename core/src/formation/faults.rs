@@ -13,13 +13,18 @@ use crate::time::Instant;
 /// A foreign seed is reported only if it is still foreign after this time, because seeds also look
 /// foreign while two clusters merge.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
+/// The most that the time between two discovery passes counts towards [`LISTED_FOR`].
+const PASS_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of foreign seeds that are remembered.
 const FOREIGN_MAX: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct SeedFaults {
-    /// When discovery last named another member of the local cluster.
-    own_listed: Option<Instant>,
+    /// For how long discovery has named only other nodes since it named a member of the local cluster.
+    /// This does not grow while discovery rests or fails.
+    own_unlisted_for: Option<Duration>,
+    /// When discovery last named any seed.
+    listed: Instant,
     /// When each foreign seed was first and last found in another cluster.
     foreign: BTreeMap<NodeName, (Instant, Instant)>,
     /// The address of a process with the local name, and when it was last found.
@@ -28,7 +33,13 @@ pub(super) struct SeedFaults {
 
 impl SeedFaults {
     pub(super) fn on_own_seed(&mut self, now: Instant) {
-        self.own_listed = Some(now);
+        (self.own_unlisted_for, self.listed) = (Some(Duration::ZERO), now);
+    }
+
+    pub(super) fn on_other_seed(&mut self, now: Instant) {
+        let pass = now.since(std::mem::replace(&mut self.listed, now));
+        let unlisted_for = self.own_unlisted_for.map(|it| it + pass.min(PASS_MAX));
+        self.own_unlisted_for = unlisted_for.filter(|it| *it < LISTED_FOR);
     }
 
     pub(super) fn on_same_name(&mut self, now: Instant, address: SocketAddr) {
@@ -36,22 +47,15 @@ impl SeedFaults {
         self.same_name = Some((known.unwrap_or(address), now));
     }
 
-    /// Records a seed of another cluster, if the local cluster has seeds too.
+    /// Records a listed seed that stays in another cluster.
     pub(super) fn on_foreign_seed(&mut self, now: Instant, seed: &NodeName) {
-        if self.has_own_seed() {
-            self.on_declined_seed(now, seed);
-        }
-    }
-
-    /// Records a seed of another cluster that the local node does not join.
-    pub(super) fn on_declined_seed(&mut self, now: Instant, seed: &NodeName) {
         if self.foreign.len() < FOREIGN_MAX || self.is_foreign(seed) {
             self.foreign.entry(seed.clone()).or_insert((now, now)).1 = now;
         }
     }
 
     pub(super) fn has_own_seed(&self) -> bool {
-        self.own_listed.is_some()
+        self.own_unlisted_for.is_some()
     }
 
     pub(super) fn is_foreign(&self, seed: &NodeName) -> bool {
@@ -60,7 +64,6 @@ impl SeedFaults {
 
     pub(super) fn sweep(&mut self, cx: &Context<'_>) {
         let is_recent = |at: Instant| cx.now.since(at) < LISTED_FOR;
-        self.own_listed.take_if(|at| !is_recent(*at));
         self.same_name.take_if(|(_, at)| !is_recent(*at));
         self.foreign
             .retain(|seed, (_, last)| is_recent(*last) && !cx.roster.is_present(seed.id()));
@@ -72,5 +75,24 @@ impl SeedFaults {
         let foreign = lasting.map(|(seed, _)| Hazard::ForeignSeed(seed.clone()));
         let same_name = self.same_name.map(|(at, _)| Hazard::NameInUse(at));
         foreign.into_iter().chain(same_name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_own_seed_is_forgotten_only_while_discovery_names_others() {
+        let (mut faults, at) = (SeedFaults::default(), |s| {
+            Instant::ORIGIN + Duration::from_secs(s)
+        });
+        faults.on_own_seed(at(0));
+        for pass in 0..10 {
+            faults.on_other_seed(at(3600 + pass * 5));
+            assert!(faults.has_own_seed(), "pass {pass}");
+        }
+        faults.on_other_seed(at(3650));
+        assert!(!faults.has_own_seed());
     }
 }

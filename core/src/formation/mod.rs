@@ -34,11 +34,13 @@
 //! 1. A node takes part in the [vote on a first voter set](crate::voting) only in `Founding` and `Following`.
 //! 2. A node that has a voter set starts in `Reaching`, unless it was alone and now has a cluster to find.
 //! 3. A node in `Reached` that has quorum is certain: a ready node answers.
-//! 4. Discovery never moves a node that has quorum to nodes that have none: see [`decision`].
+//! 4. Discovery never moves a node that has quorum to nodes that have none: see [`meeting`].
 
 mod certainty;
 mod decision;
 mod faults;
+mod grants;
+mod meeting;
 mod requests;
 mod restarts;
 mod seeds;
@@ -48,7 +50,9 @@ use std::time::Duration;
 use crate::context::{Context, Timer};
 use crate::hazard::Hazard;
 use crate::local::LocalNode;
+use crate::member::Admission;
 use crate::members::Roster;
+use crate::message::Contact;
 use crate::name::NodeId;
 use crate::output::Membership;
 use crate::time::Instant;
@@ -56,9 +60,10 @@ use crate::uncertainty::{Support, Uncertainty};
 use crate::voting::{Bootstrap, Founding, NoQuorum, VotingState};
 use certainty::Certainty;
 use decision::NewNode;
+pub(crate) use grants::{Situation, Verdict};
 use requests::Requests;
 pub use requests::SeedFault;
-pub(crate) use requests::{Situation, is_member};
+pub(crate) use requests::is_member;
 use restarts::Restarts;
 
 /// A seed that discovery has not named for this long is taken to be no longer listed.
@@ -124,6 +129,8 @@ pub(crate) struct Formation {
     is_configured: bool,
     /// Until when discovery may still name its first seeds.
     discovery_due: Instant,
+    /// Whether a strategy runs, and has not answered yet.
+    is_asking: bool,
     /// By when a running member that lists this node as a seed has dialed it.
     dial_due: Instant,
     /// When the node began to accept connections.
@@ -132,6 +139,10 @@ pub(crate) struct Formation {
     was_alone: bool,
     /// Whether the node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
+    /// Whether it was a cluster of one before it started as a new node, and so may have keys of its own.
+    has_run_alone: bool,
+    /// The member that admitted the node to its current cluster.
+    sponsor: Option<Contact>,
     requests: Requests,
     restarts: Restarts,
     certainty: Certainty,
@@ -147,10 +158,13 @@ impl Formation {
             },
             is_configured: membership.discovery,
             discovery_due: now + SEEDS_WAIT,
+            is_asking: false,
             dial_due: now,
             started: now,
             was_alone: false,
             may_start_alone: false,
+            has_run_alone: false,
+            sponsor: None,
             requests: Requests::default(),
             restarts: Restarts::default(),
             certainty: Certainty::default(),
@@ -173,6 +187,8 @@ impl Formation {
             bootstrap.normalized()
         };
         self.was_alone = has_left || has_set == Some(true);
+        self.has_run_alone =
+            has_set == Some(true) && !local.is_admitted() && local.life().admission == Admission(1);
         self.may_start_alone = !local.is_admitted() && bootstrap.is_met_by(local.profile());
         bootstrap
     }
@@ -180,7 +196,7 @@ impl Formation {
     /// Forgets the current cluster. `is_discovered` is true if discovery found the next one.
     pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
         (self.stage, self.may_start_alone) = (Stage::Asking, false);
-        (self.restarts, self.certainty) = Default::default();
+        (self.restarts, self.certainty, self.sponsor) = Default::default();
         self.requests.reset(now, is_discovered);
     }
 
@@ -194,10 +210,12 @@ impl Formation {
             DiscoveryStep::Unconfigured | DiscoveryStep::Configured => ATTACH_WAIT,
             DiscoveryStep::Asking(interval) => {
                 self.dial_due = now + interval.min(ANSWER_WAIT).mul_f64(1.25) + DIAL_TIME;
+                self.is_asking = true;
                 ANSWER_WAIT
             }
             DiscoveryStep::Answered(unresolved) => {
                 self.requests.seeds.set_unresolved(now, unresolved);
+                self.is_asking = false;
                 Duration::ZERO
             }
             DiscoveryStep::Proposed => PROPOSAL_WAIT,
@@ -215,6 +233,11 @@ impl Formation {
             let is_new = self.restarts.on_seen(cx, &member.profile);
             (self.requests).on_met(cx.now, member.profile.address, is_new);
         }
+    }
+
+    /// The node has moved to the cluster of `sponsor`.
+    pub(crate) fn on_moved(&mut self, sponsor: Contact) {
+        self.sponsor = Some(sponsor);
     }
 
     /// A member has admitted the node. One that has quorum has the full member list.
@@ -304,7 +327,7 @@ impl Formation {
     ) -> bool {
         let before = self.uncertainty();
         if self.certainty.assess(roster, backing, is_isolated) && !is_catching_up {
-            self.stage = Stage::Reached;
+            (self.stage, self.has_run_alone) = (Stage::Reached, false);
         }
         self.uncertainty() != before
     }

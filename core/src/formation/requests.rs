@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::Formation;
-use super::decision::{
-    self, Answer, Follow, INVITATION_WEIGHT, Offer, Request, UNFORMED_WEIGHT_MAX,
-};
 use super::faults::SeedFaults;
+use super::meeting::{self, Answer, Request};
 use super::seeds::Seeds;
+use super::{Formation, Situation};
 use crate::context::Context;
 use crate::local::History;
-use crate::member::{Profile, State};
-use crate::message::{Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Refusal, SeqNo};
+use crate::member::State;
+use crate::message::{Contact, Intent, JoinRefused, JoinRequest, Refusal, SeqNo};
 use crate::name::NodeId;
 use crate::output::Target;
 use crate::time::Instant;
@@ -48,34 +46,28 @@ pub(super) struct Requests {
     pub(super) faults: SeedFaults,
     /// When a new member last restarted the wait for the seeds.
     restarted: Option<Instant>,
+    /// Whether the member that a stranded node has asked is in no cluster any more.
+    is_abandoned: bool,
 }
 
 /// Why the node asks a seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Cause {
+pub(super) enum Cause {
     /// Its own discovery named the seed.
     Listed,
-    /// The seed asked first, with this weight.
-    Yielded(u32),
+    /// The seed made contact first.
+    Yielded,
+    /// The seed left the cluster before the node got a voter set.
+    Stranded,
 }
 
 /// A pending request.
 #[derive(Clone, Copy, Debug)]
-struct Proposal {
+pub(super) struct Proposal {
     sent: Instant,
     address: SocketAddr,
-    cause: Cause,
-    /// Whether it stated more than the node's weight.
-    is_invitation: bool,
-    was_alone: bool,
-}
-
-/// What the engine knows when a grant arrives.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Situation {
-    pub(crate) has_quorum: bool,
-    /// No join or leave is in progress. Otherwise the node has to ask again.
-    pub(crate) is_idle: bool,
+    pub(super) cause: Cause,
+    pub(super) is_invitation: bool,
 }
 
 impl Formation {
@@ -83,12 +75,21 @@ impl Formation {
     pub(crate) fn on_listed(&mut self, cx: &mut Context<'_>, target: Target, may_ask: bool) {
         let requests = &mut self.requests;
         requests.lists_local |= cx.local.is(&target);
-        if cx.local.is(&target) || !cx.local.has_discovery() {
+        if !cx.local.has_discovery() {
+            return;
+        }
+        if cx.local.is(&target) {
+            // The node may be the only seed of its cluster.
+            if cx.roster.present() > 1 {
+                requests.faults.on_own_seed(cx.now);
+            }
             return;
         }
         let is_member = is_member(cx, &target);
         if is_member || missing(cx, &target).is_some() {
             requests.faults.on_own_seed(cx.now);
+        } else {
+            requests.faults.on_other_seed(cx.now);
         }
         if cx.local.is_forming() && (is_member || is_joinable(cx, &target)) {
             requests.seeds.on_listed(cx.now, &target);
@@ -101,96 +102,77 @@ impl Formation {
         }
     }
 
-    /// Whether to refuse a request that discovery sent from another cluster, and to join that instead.
-    pub(crate) fn yields_to(&self, cx: &Context<'_>, request: &JoinRequest) -> bool {
-        let request = Request {
+    /// Whether to refuse a request that discovery sent from another side, and to ask that side instead.
+    ///
+    /// Sides with one id need not move to merge. An unattached node yields all the same, so that it
+    /// decides for itself and is not drawn into two clusters at once.
+    pub(crate) fn yields_to(
+        &self,
+        cx: &Context<'_>,
+        from: &Contact,
+        request: &JoinRequest,
+    ) -> bool {
+        let is_unattached = cx.local.is_forming()
+            || (cx.local.history() == History::Unvoted && !cx.local.is_admitted());
+        let may_ask =
+            || Cause::Yielded.may_move(cx) && is_joinable(cx, &Target::Node(from.clone()));
+        let answer = meeting::answer(&Request {
             weight: request.size,
             local_weight: weight(cx),
             has_lower_id: request.cluster < cx.local.cluster(),
-            is_invited: self.requests.is_invited(cx, request.profile.id()),
+            is_invited: self.requests.is_invited(cx, from.id()),
             has_discovery: cx.local.has_discovery(),
-            is_unattached: cx.local.is_forming()
-                || (cx.local.history() == History::Unvoted && !cx.local.is_admitted()),
+            is_unattached,
+        });
+        answer == Answer::Yield
+            && (request.cluster != cx.local.cluster() || (is_unattached && may_ask()))
+    }
+
+    /// Asks for admission at a node that has made contact first.
+    pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
+        (self.requests).ask(cx, Target::Node(to), Cause::Yielded, weight(cx));
+    }
+
+    /// For a member without a voter set: asks the node that admitted it again, if that has gone. It has
+    /// probably moved to another cluster. Returns false if the node is alone and has nobody to ask.
+    pub(crate) fn follow_sponsor(&mut self, cx: &mut Context<'_>) -> bool {
+        let is_alone = cx.roster.present() <= 1;
+        if std::mem::take(&mut self.requests.is_abandoned) {
+            self.sponsor = None;
+            return cx.roster.cluster_size() > 1;
+        }
+        let gone = match &self.sponsor {
+            Some(sponsor) => Some(sponsor.clone()),
+            // The node has restarted since.
+            None if is_alone => {
+                let stored = cx.roster.acquaintances(cx.me);
+                let Some(entry) = cx.rng.choice(stored) else {
+                    return false;
+                };
+                Some(entry.contact()).filter(|it| !cx.roster.is_unseen(it.id()))
+            }
+            None => None,
         };
-        decision::answer(&request) == Answer::Yield
-    }
-
-    /// Asks for admission at a node to which this one has yielded.
-    pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact, its_weight: u32) {
-        self.requests
-            .ask(cx, Target::Node(to), Cause::Yielded(its_weight), weight(cx));
-    }
-
-    /// Returns whether to use a grant, or `None` if it does not answer a request of discovery.
-    pub(crate) fn on_granted(
-        &mut self,
-        cx: &mut Context<'_>,
-        seed: &Contact,
-        granted: &JoinGranted,
-        situation: Situation,
-    ) -> Option<bool> {
-        let asked = self.requests.proposals.remove(&granted.seq)?;
-        if granted.cluster != cx.local.cluster() && !asked.cause.may_move(cx) {
-            return Some(false);
+        if let Some(gone) = gone.filter(|it| !is_asking(&self.requests.proposals, it.address)) {
+            (self.requests).ask(cx, Target::Node(gone), Cause::Stranded, 0);
         }
-        let follow = decision::follow(&self.offer(cx, seed, granted, asked, situation));
-        let requests = &mut self.requests;
-        match follow {
-            Follow::Join => return Some(requests.take_offer(cx, seed, granted, asked, situation)),
-            Follow::Invite => requests.invite(cx, seed, asked),
-            Follow::Keep | Follow::Ignore if asked.cause != Cause::Listed => {}
-            Follow::Keep => requests.faults.on_declined_seed(cx.now, &seed.name),
-            Follow::Ignore => requests.faults.on_foreign_seed(cx.now, &seed.name),
-        }
-        Some(false)
+        true
     }
 
-    fn offer(
-        &self,
-        cx: &Context<'_>,
-        seed: &Contact,
-        granted: &JoinGranted,
-        asked: Proposal,
-        situation: Situation,
-    ) -> Offer {
-        let (history, faults) = (cx.local.history(), &self.requests.faults);
-        let has_voted = matches!(history, History::Founded | History::Joined);
-        let may_list_own = cx.now < self.discovery_due && cx.roster.has_unseen();
-        Offer {
-            has_other_id: granted.cluster != cx.local.cluster(),
-            seed_has_quorum: granted.quorum,
-            seed_is_alone: granted.size <= 1,
-            seed_is_foreign: faults.is_foreign(&seed.name),
-            seed_is_listed: asked.cause == Cause::Listed,
-            seed_has_asked_as_cluster: matches!(asked.cause, Cause::Yielded(weight) if weight > UNFORMED_WEIGHT_MAX),
-            seed_is_invited: self.requests.is_invited(cx, seed.id()),
-            answers_invitation: asked.is_invitation,
-            has_asked_alone: asked.was_alone,
-            knows_member: has_voted && granted.members.iter().any(|it| is_known(cx, it)),
-            is_new: cx.local.is_forming(),
-            has_voted,
-            is_founder: history == History::Founded,
-            has_quorum: situation.has_quorum,
-            is_alone: cx.roster.present() <= 1,
-            has_own_seed: faults.has_own_seed() || may_list_own,
-        }
-    }
-
-    pub(crate) fn on_refused(&mut self, now: Instant, from: &Contact, refused: &JoinRefused) {
-        let Requests {
-            proposals,
-            seeds,
-            faults,
-            ..
-        } = &mut self.requests;
-        let Some(asked) = proposals.remove(&refused.seq) else {
+    pub(crate) fn on_refused(&mut self, cx: &Context<'_>, from: &Contact, refused: &JoinRefused) {
+        let (requests, now) = (&mut self.requests, cx.now);
+        let Some(asked) = requests.take_proposal(refused.seq) else {
             return;
         };
-        seeds.on_refused(now, asked.address, &refused.refusal);
+        (requests.seeds).on_refused(now, asked.address, &refused.refusal);
         match refused.refusal {
-            Refusal::NameInUse { address } => faults.on_same_name(now, address),
-            Refusal::SmallerCluster | Refusal::Removed { .. } => {
-                faults.on_foreign_seed(now, &from.name);
+            Refusal::NameInUse { address } => requests.faults.on_same_name(now, address),
+            // New nodes yield to each other all the time.
+            Refusal::SmallerCluster | Refusal::Removed { .. } if !cx.local.is_forming() => {
+                requests.on_apart(cx, from, asked);
+            }
+            Refusal::Withdrawn | Refusal::ClusterName { .. } => {
+                requests.is_abandoned |= asked.cause == Cause::Stranded;
             }
             _ => {}
         }
@@ -250,7 +232,7 @@ impl Requests {
     /// Forgets the state of the current cluster. `is_discovered` is true if discovery found the
     /// next cluster, which therefore contains one of the seeds.
     pub(super) fn reset(&mut self, now: Instant, is_discovered: bool) {
-        (self.proposals, self.invited, self.faults) = Default::default();
+        (self.proposals, self.invited, self.faults, self.is_abandoned) = Default::default();
         self.seeds.reset(now);
         if is_discovered {
             self.faults.on_own_seed(now);
@@ -268,7 +250,6 @@ impl Requests {
                 address,
                 cause,
                 is_invitation: stated > weight(cx),
-                was_alone: weight(cx) <= UNFORMED_WEIGHT_MAX,
             };
             self.seeds.on_asked(sent, address);
             let seq = cx.request_join_as(target, Intent::Discovered, stated);
@@ -276,43 +257,59 @@ impl Requests {
         }
     }
 
-    /// Makes a seed that has no cluster ask this node for admission. Earlier releases do so too.
-    fn invite(&mut self, cx: &mut Context<'_>, seed: &Contact, asked: Proposal) {
-        if self.invited.len() < PROPOSALS_MAX {
-            self.invited
-                .insert(seed.id(), cx.now + cx.config.suspicion_min);
-            self.ask(
-                cx,
-                Target::Node(seed.clone()),
-                asked.cause,
-                INVITATION_WEIGHT,
-            );
+    pub(super) fn proposal(&self, seq: SeqNo) -> Option<Proposal> {
+        self.proposals.get(&seq).copied()
+    }
+
+    pub(super) fn take_proposal(&mut self, seq: SeqNo) -> Option<Proposal> {
+        self.proposals.remove(&seq)
+    }
+
+    /// A seed has answered, and neither side has moved yet.
+    pub(super) fn on_apart(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
+        if asked.cause == Cause::Listed {
+            self.faults.on_foreign_seed(cx.now, &seed.name);
         }
     }
 
-    fn is_invited(&self, cx: &Context<'_>, id: NodeId) -> bool {
+    /// Makes a seed whose side has `members` ask this node for admission. Earlier releases do so too.
+    pub(super) fn invite(
+        &mut self,
+        cx: &mut Context<'_>,
+        seed: &Contact,
+        asked: Proposal,
+        members: u32,
+    ) {
+        if self.invited.len() < PROPOSALS_MAX {
+            (self.invited).insert(seed.id(), cx.now + cx.config.suspicion_min);
+            let stated = meeting::invitation_weight(members.max(weight(cx)));
+            self.ask(cx, Target::Node(seed.clone()), asked.cause, stated);
+        }
+    }
+
+    pub(super) fn is_invited(&self, cx: &Context<'_>, id: NodeId) -> bool {
         self.invited.get(&id).is_some_and(|&until| cx.now < until)
     }
 
     /// Returns whether to use a grant that the node may follow.
-    fn take_offer(
+    pub(super) fn take_offer(
         &mut self,
         cx: &Context<'_>,
         seed: &Contact,
-        granted: &JoinGranted,
         asked: Proposal,
+        (has_other_id, has_cluster): (bool, bool),
         situation: Situation,
     ) -> bool {
-        let is_offer = cx.local.is_forming() && granted.quorum;
+        let has_choice = asked.cause == Cause::Listed || has_other_id;
+        let is_offer = cx.local.is_forming() && has_cluster && has_choice;
         if is_offer && self.seeds.prefers_another(cx, asked.address) {
             self.seeds.reopen(asked.address);
             return false;
         }
-        let is_own = granted.cluster == cx.local.cluster();
-        if is_own {
+        if !has_other_id {
             self.faults.on_own_seed(cx.now);
         }
-        match is_own && (situation.is_idle || cx.roster.is_present(seed.id())) {
+        match !has_other_id && (situation.is_idle || cx.roster.is_present(seed.id())) {
             true => self.seeds.on_met(asked.address),
             false => self.seeds.reopen(asked.address),
         }
@@ -334,25 +331,20 @@ impl Requests {
 }
 
 impl Cause {
-    /// Without discovery, a node moves only if it has yielded and has never had a peer.
-    fn may_move(self, cx: &Context<'_>) -> bool {
+    /// Without discovery, a node moves only if it has yielded and has never had a peer, or is stranded.
+    pub(super) fn may_move(self, cx: &Context<'_>) -> bool {
         let has_no_ties = !cx.local.is_admitted() && !cx.local.is_withdrawn();
-        cx.local.has_discovery() || (self != Self::Listed && has_no_ties)
+        match self {
+            Self::Listed => cx.local.has_discovery(),
+            Self::Yielded => cx.local.has_discovery() || has_no_ties,
+            Self::Stranded => true,
+        }
     }
 }
 
 fn weight(cx: &Context<'_>) -> u32 {
     let has_entered = cx.local.is_admitted() && cx.local.has_moved();
-    decision::weight(cx.local.is_forming(), has_entered, cx.size_on_wire())
-}
-
-/// Whether another node is or was a member, or has taken the address of a missing member.
-fn is_known(cx: &Context<'_>, node: &Profile) -> bool {
-    let id = node.id();
-    id != cx.me
-        && (cx.roster.member(id).is_some()
-            || cx.roster.acquaintance(id).is_some()
-            || missing(cx, &Target::Address(node.address)).is_some())
+    meeting::weight(cx.local.is_forming(), has_entered, cx.size_on_wire())
 }
 
 fn is_asking(proposals: &BTreeMap<SeqNo, Proposal>, address: SocketAddr) -> bool {
@@ -373,7 +365,7 @@ pub(super) fn is_joinable(cx: &Context<'_>, target: &Target) -> bool {
 }
 
 /// The last known state of the target, if it is a failed member or one unseen since the restart.
-fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
+pub(super) fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
     if cx.roster.missing() == 0 {
         return None;
     }

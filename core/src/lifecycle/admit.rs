@@ -8,6 +8,7 @@ use crate::context::Context;
 use crate::member::{Admission, Member, Profile};
 use crate::message::{Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Refusal};
 use crate::output::{Class, Signal};
+use crate::services::is_at_least;
 
 /// A node that asks to join, and its request.
 #[derive(Debug)]
@@ -21,7 +22,7 @@ pub(crate) struct Applicant {
 pub(super) struct Conditions {
     /// A local join or leave has to finish first.
     pub(super) busy: bool,
-    /// If the two are in different clusters, the local node is the one to move.
+    /// The local node is the one to move, or to decide on that.
     pub(super) yields: bool,
     /// The local node is down, and the applicant is not a voter that could restore quorum.
     pub(super) closed: bool,
@@ -53,9 +54,9 @@ impl Applicant {
             // Only an explicit join readmits a removed node.
             let automatic = request.admitted && request.intent != Intent::Explicit;
             let removed = cx.roster.ended(id, request.profile.life.admission);
-            return removed
-                .filter(|_| automatic)
-                .map(|admission| Refusal::Removed { admission });
+            let removed = removed.filter(|_| automatic);
+            let refusal = removed.map(|admission| Refusal::Removed { admission });
+            return refusal.or(local.yields.then_some(Refusal::SmallerCluster));
         }
         match request.intent {
             Intent::Discovered if cx.local.is_withdrawn() => Some(Refusal::Withdrawn),
@@ -68,12 +69,25 @@ impl Applicant {
         self.request.admitted && self.request.cluster == cx.local.cluster()
     }
 
-    /// Whether discovery is about to merge two sides that only an operator may merge.
+    /// Whether discovery is about to merge two sides that only an operator may merge. Since 0.1.6, an
+    /// applicant that may have another history checks that itself.
     pub(super) fn is_on_other_side(&self, cx: &Context<'_>) -> bool {
+        let id = self.contact.id();
         let has_side = self.is_returning(cx) && self.request.size > 1;
+        let is_unknown = cx.roster.member(id).is_none() && cx.roster.acquaintance(id).is_none();
         self.request.intent == Intent::Discovered
             && has_side
-            && super::stays_apart(cx, self.contact.id())
+            && super::stays_apart(cx, id)
+            && !(is_unknown && is_at_least(&self.request.profile.version, (0, 1, 6)))
+    }
+
+    /// Whether the applicant may decline the grant although it has the local cluster id. Gossip would
+    /// then merge the two sides all the same.
+    pub(crate) fn may_stay_apart(&self, cx: &Context<'_>) -> bool {
+        self.request.intent == Intent::Discovered
+            && self.request.cluster == cx.local.cluster()
+            && self.request.size > 0
+            && !cx.roster.is_present(self.contact.id())
     }
 
     /// The address of a live member with the applicant's name, if that is another process at

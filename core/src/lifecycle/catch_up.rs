@@ -87,6 +87,14 @@ impl CatchUp {
         self.deadline
     }
 
+    pub(super) fn has_changed_cluster(&self) -> bool {
+        self.changed_cluster
+    }
+
+    pub(super) fn has_moved_to_lone_seed(&self) -> bool {
+        self.changed_cluster && self.goal_size <= 1
+    }
+
     /// Call once the members of the grant are merged. If the local roster has one of them as
     /// failed, a sync may still be needed.
     pub(super) fn on_grant_merged(&mut self, cx: &Context<'_>) {

@@ -1,9 +1,14 @@
 //! An explicit join, from the first request until it is granted or fails.
+//!
+//! A seed that is alone may be about to join another node, and nobody else would know of the joiner. After
+//! its move, the joiner therefore asks such a seed again. That grant confirms the join, or leads to the
+//! seed's new cluster.
 
 use std::time::Duration;
 
 use crate::context::{Context, Timer};
-use crate::message::{Contact, Intent, JoinRequest, Refusal, SeqNo};
+use crate::member::Incarnation;
+use crate::message::{Contact, Intent, JoinGranted, JoinRequest, Refusal, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{JoinError, Target};
 use crate::time::Instant;
@@ -17,6 +22,8 @@ const RETRY_TIME_MIN: Duration = Duration::from_secs(4);
 const TIMED_OUT_AFTER: Duration = Duration::from_secs(1);
 /// Mean delay before asking a busy target again.
 const BUSY_DELAY: Duration = Duration::from_millis(250);
+/// Delay before asking again a seed that does not list the joiner yet.
+const UNLISTED_DELAY: Duration = Duration::from_millis(25);
 
 #[derive(Debug)]
 pub(super) struct Joining {
@@ -29,6 +36,8 @@ pub(super) struct Joining {
     busy: Option<NodeName>,
     /// The target, if it is joining the local cluster instead. Its arrival completes the join.
     awaited: Option<NodeId>,
+    /// The incarnation with which the node has entered the target's cluster, if it has.
+    entered: Option<Incarnation>,
 }
 
 impl Joining {
@@ -42,7 +51,28 @@ impl Joining {
             sent: cx.now,
             busy: None,
             awaited: None,
+            entered: None,
         }
+    }
+
+    /// Asks a seed that has already admitted the node to another cluster.
+    pub(super) fn confirm(cx: &mut Context<'_>, seed: Contact, deadline: Instant) -> Self {
+        Self {
+            entered: Some(cx.local.life().incarnation),
+            ..Self::begin(cx, Target::Node(seed), deadline)
+        }
+    }
+
+    /// Whether the node has already left its previous cluster.
+    pub(super) fn has_moved(&self) -> bool {
+        self.entered.is_some()
+    }
+
+    /// Returns whether the seed lists the node. From then on, it hands its voter set over if it moves.
+    pub(super) fn on_confirmation(&self, cx: &mut Context<'_>, granted: &JoinGranted) -> bool {
+        cx.timers
+            .set(Timer::Join, self.deadline.min(cx.now + UNLISTED_DELAY));
+        Some(granted.floor) >= self.entered
     }
 
     pub(super) fn seq(&self) -> SeqNo {
@@ -139,6 +169,7 @@ impl Joining {
         *self = Self {
             attempts: self.attempts,
             busy: self.busy.take(),
+            entered: self.entered,
             ..Self::begin(cx, self.target.clone(), self.deadline)
         };
     }

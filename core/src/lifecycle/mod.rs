@@ -2,6 +2,8 @@
 //!
 //! ```text
 //!   Idle ─ join ─▶ Joining ─ granted ─▶ PreparingJoin ─ prepared ─▶ CatchingUp ─▶ Idle
+//!                     ▲                                                │ the seed was alone
+//!                     └────────────────────────────────────────────────┘
 //!   Idle ─ leave ─▶ PreparingLeave ─ prepared ─▶ Leaving ─▶ Idle, alone
 //! ```
 //!
@@ -14,6 +16,7 @@
 
 mod admit;
 mod catch_up;
+mod held;
 mod join;
 pub(crate) mod leave;
 mod name_check;
@@ -31,6 +34,7 @@ use crate::output::{JoinError, Signal};
 use crate::time::Instant;
 pub(crate) use admit::Applicant;
 use catch_up::CatchUp;
+use held::HeldGrants;
 use join::Joining;
 pub use leave::Departure;
 use leave::Leaving;
@@ -40,6 +44,7 @@ use name_check::NameChecks;
 pub(crate) struct Lifecycle {
     phase: Phase,
     name_checks: NameChecks,
+    pub(crate) held: HeldGrants,
 }
 
 #[derive(Debug, Default)]
@@ -138,9 +143,9 @@ impl Lifecycle {
 }
 
 /// Whether the local node and `id` are on different sides of a partition, which only an operator
-/// may merge.
+/// may merge. New nodes are no side.
 fn stays_apart(cx: &Context<'_>, id: NodeId) -> bool {
     let is_apart =
         cx.roster.present() > 1 && !cx.roster.is_present(id) && !cx.roster.is_awaited(id);
-    !cx.config.autoheal && is_apart
+    !cx.config.autoheal && is_apart && !cx.local.is_forming()
 }

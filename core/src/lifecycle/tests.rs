@@ -1,7 +1,7 @@
 use super::*;
 use crate::context::Timer;
 use crate::context::fixture::{CLUSTER, Fixture, contact, id, profile};
-use crate::formation::Formation;
+use crate::formation::{Formation, Verdict};
 use crate::member::{Admission, Incarnation, Instance};
 use crate::message::ClusterId;
 use crate::message::{Intent, JoinRequest, Message, SeqNo};
@@ -53,18 +53,10 @@ fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
             quorum: true,
             members: vec![profile(1)],
         };
-        assert!(
-            lifecycle
-                .on_granted(
-                    &mut node.cx(),
-                    &mut formation(),
-                    &contact(1),
-                    Fingerprint(0),
-                    granted,
-                    true
-                )
-                .is_none()
-        );
+        let cx = &mut node.cx();
+        let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted);
+        let own = grant.and_then(|it| lifecycle.on_verdict(cx, it, Verdict::Unrelated));
+        assert!(own.is_none());
         assert_eq!(lifecycle.is_preparing_join(), prepares);
     }
     assert_eq!(node.take().signals, [Signal::Prepare(Change::Join)]);

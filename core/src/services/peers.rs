@@ -28,6 +28,11 @@ pub fn may_hold_keys(version: &str) -> bool {
     Release::of(version).is_some_and(|release| release != Release::Current { holds_keys: false })
 }
 
+/// Whether a member with this version says that it holds keys.
+pub(crate) fn announces_keys(version: &str) -> bool {
+    version.ends_with(HOLDS_KEYS)
+}
+
 /// Whether a member with this version runs 0.1.2 or later.
 pub(crate) fn is_since_0_1_2(version: &str) -> bool {
     matches!(Release::of(version), Some(Release::Current { .. }))
@@ -97,7 +102,7 @@ impl Peer {
 
 impl Release {
     fn of(version: &str) -> Option<Self> {
-        let holds_keys = version.ends_with(HOLDS_KEYS);
+        let holds_keys = announces_keys(version);
         match numbers(version)? {
             (0, 0, _) | (0, 1, 0) => None,
             (0, 1, 1) => Some(Self::Old),

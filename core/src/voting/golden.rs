@@ -109,15 +109,7 @@ fn confirmed() -> Sender {
 }
 
 fn packet(sender: Sender, body: Body) -> VotePacket {
-    VotePacket {
-        cluster: ClusterTag(0xa1b2_c3d4),
-        vote: Vote { sender, body },
-        disks: Default::default(),
-        handover: None,
-        rules: None,
-        clock: None,
-        known: None,
-    }
+    VotePacket::bare(ClusterTag(0xa1b2_c3d4), Vote { sender, body })
 }
 
 fn lease() -> Lease {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::amendment::Amendment;
 use super::disks::DiskReports;
 use super::disputes::Rules;
+use super::introduction::Introduction;
 use super::lease::{Handover, LeaseMessage};
 use super::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
@@ -29,6 +30,8 @@ pub struct VotePacket {
     pub(crate) rules: Option<Rules>,
     /// Encoded after `rules`: the sender's [`Instant`](crate::Instant) in microseconds. Since 0.1.4.
     pub(crate) clock: Option<u64>,
+    /// Encoded after `clock`, in the answer to a request for it. Since 0.1.6.
+    pub(crate) introduction: Option<Introduction>,
     /// Encoded after `disks`, in a `Prepare` for a first set: the members that the proposer has heard
     /// of, in order. Absent if there are more of them than fit in a voter set. Since 0.1.3.
     pub(crate) known: Option<Vec<NodeId>>,
@@ -127,9 +130,24 @@ impl Vote {
 }
 
 impl VotePacket {
+    /// A packet without trailing fields.
+    pub(super) fn bare(cluster: ClusterTag, vote: Vote) -> Self {
+        Self {
+            cluster,
+            vote,
+            disks: DiskReports::default(),
+            handover: None,
+            rules: None,
+            clock: None,
+            introduction: None,
+            known: None,
+        }
+    }
+
     /// How the packet must be carried.
     pub fn class(&self) -> Class {
         match &self.vote.body {
+            _ if self.is_introduction_request() || self.introduction.is_some() => Class::Reliable,
             Body::Query(_) | Body::Status(_) | Body::Fetch => Class::Datagram,
             Body::Lease(message) if !message.needs_stream() => Class::Datagram,
             _ => Class::Reliable,

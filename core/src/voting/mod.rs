@@ -36,6 +36,7 @@ mod fleet;
 #[cfg(test)]
 mod golden;
 mod hand_over;
+mod introduction;
 mod lease;
 mod leaving;
 mod message;
@@ -57,6 +58,7 @@ mod voters;
 
 pub use bootstrap::{Bootstrap, Seed};
 pub(crate) use fleet::{Fleet, Founding};
+pub(crate) use introduction::{Background, Introduction, Standing, Ties};
 pub(crate) use lease::Handover;
 pub use lease::{
     Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,

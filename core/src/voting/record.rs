@@ -144,7 +144,6 @@ impl VoteRecord {
     }
 
     /// Identifies the history of the voter set.
-    #[cfg(feature = "sim")]
     pub(crate) fn founded(&self) -> Option<crate::Instance> {
         self.version().founded
     }

@@ -170,6 +170,12 @@ impl VotingState {
         self.record.set().is_some()
     }
 
+    /// Whether these two are the only voters.
+    pub(crate) fn is_pair(&self, a: NodeId, b: NodeId) -> bool {
+        let set = self.record.set().filter(|set| set.voters.len() == 2);
+        set.is_some_and(|set| set.seat(a).is_some() && set.seat(b).is_some())
+    }
+
     /// The member version that a voter had when it was voted in.
     pub(crate) fn seated_at(&self, id: NodeId) -> Option<Life> {
         let set = self.record.set()?;
@@ -222,7 +228,7 @@ impl VotingState {
 
     // ---- membership ----
 
-    /// The node was evicted, and is not to run alone.
+    /// The node has lost its cluster, and is new again.
     pub(crate) fn on_evicted(&mut self, fleet: Fleet<'_>) {
         self.restart(fleet, Basis::Bootstrap, false);
     }
@@ -250,6 +256,11 @@ impl VotingState {
             false => Basis::Joined,
         };
         self.restart(fleet, basis, quorum);
+    }
+
+    /// Discovery has merged the keys of a node that ran alone with those of the side of `seed`.
+    pub(crate) fn on_keys_mixed(&mut self, fleet: Fleet<'_>, seed: &NodeName) {
+        self.disputes.on_other_history(fleet.now, seed);
     }
 
     fn restart(&mut self, fleet: Fleet<'_>, basis: Basis, confirmed: bool) {

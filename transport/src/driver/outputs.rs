@@ -168,6 +168,10 @@ impl Driver {
                 ended.push(Outcome::Leave);
             }
             Signal::Membership(membership) => {
+                let was_admitted = std::mem::replace(&mut self.is_admitted, membership.admitted);
+                if was_admitted && !membership.admitted && !membership.withdrawn {
+                    tracing::warn!(%node, "the cluster that this node had joined has no other member left, so it starts again as a new node");
+                }
                 self.checkpointer.on_membership(&self.engine, &membership);
                 self.absent.on_cluster(membership.cluster);
                 let is_joining = self.replies.is_joining();

@@ -23,7 +23,8 @@ impl Node {
     /// limit of 1 MB/s. Dropping the future may or may not send the event.
     ///
     /// # Errors
-    /// If the name or the payload is invalid, or the node is draining or has stopped.
+    /// If the name or the payload is invalid, the node is draining or has stopped, or it was removed
+    /// and waits to be joined again.
     pub async fn send_event(
         &self,
         name: &str,

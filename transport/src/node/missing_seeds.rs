@@ -5,18 +5,21 @@
 //! cluster has to notice it. Dialing that often would cost kilobytes each time, so three members send
 //! reset probes in turn, and dial only when it is answered. Only a node without a cluster answers.
 
-use std::collections::{HashMap, HashSet};
-use std::net::SocketAddr;
+mod names;
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, HashSet};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
-use convoke_core::Target;
 use convoke_core::services::release_of;
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
+use convoke_core::{NodeId, Target};
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use self::names::Names;
 use crate::command::Command;
 use crate::quic::address_of;
 use crate::quic::input::Input;
@@ -43,7 +46,7 @@ const RELEASES_WITHOUT_PROBES: [&str; 5] = ["0.1.0", "0.1.1", "0.1.2", "0.1.3", 
 
 /// Runs until the node ends.
 pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds: Arc<SeedTable>) {
-    let mut answers = HashMap::new();
+    let (mut probed, mut names) = (BTreeMap::new(), Names::default());
     loop {
         let (changed, listed) = (published.changed.notified(), seeds.listed.notified());
         let round = {
@@ -53,7 +56,7 @@ pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds:
                 .identity
                 .is_seeking
                 .store(has_discovery && !has_cluster, Relaxed);
-            (has_discovery && has_cluster).then(|| round(&view, &seeds))
+            (has_discovery && has_cluster).then(|| round(&view, &seeds, &mut names))
         };
         let Some(Round {
             missing,
@@ -61,7 +64,7 @@ pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds:
             offset,
         }) = round.flatten()
         else {
-            answers.clear();
+            probed.clear();
             tokio::select! {
                 () = changed => sleep(PAUSE).await,
                 () = listed => {}
@@ -76,8 +79,23 @@ pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds:
             .unwrap_or_default();
         let phase =
             Duration::from_millis(((wall + offset).as_millis() % period.as_millis()) as u64);
-        answers = Box::pin(run_round(&shared, missing, period - phase, &answers)).await;
+        names.look_up(&shared, &seeds, period);
+        tokio::select! {
+            () = Box::pin(run_round(&shared, missing, period - phase, &mut probed)) => {}
+            // A name has resolved to a new address, which is probed at once.
+            () = listed => {}
+        }
     }
+}
+
+/// A seed that is being probed.
+struct Probed {
+    /// Kept for all its probes, so that a firewall sees one flow.
+    socket: ProbeSocket,
+    /// The local address for which the socket was made.
+    source: IpAddr,
+    /// How many times in a row the seed has answered.
+    answers: u32,
 }
 
 /// This node's part in probing.
@@ -89,7 +107,7 @@ struct Round {
     offset: Duration,
 }
 
-fn round(view: &View, seeds: &SeedTable) -> Option<Round> {
+fn round(view: &View, seeds: &SeedTable, names: &mut Names) -> Option<Round> {
     let can_probe = |it: &&MemberView| {
         it.state == MemberState::Alive
             && !RELEASES_WITHOUT_PROBES.contains(&release_of(&it.version))
@@ -105,60 +123,62 @@ fn round(view: &View, seeds: &SeedTable) -> Option<Round> {
     let running = view.members.unordered().filter(|it| it.state.is_running());
     let (ids, addresses): (HashSet<_>, HashSet<_>) =
         running.map(|it| (it.name.id(), it.address)).unzip();
-    let mut missing = seeds.listed(|address, id| {
+    let is_missing = |address, id: Option<NodeId>| {
         !addresses.contains(&address) && id.is_none_or(|id| !ids.contains(&id))
-    });
+    };
+    let mut missing = seeds.listed(is_missing);
     missing.truncate(SEEDS_MAX);
-    (!missing.is_empty()).then(|| Round {
+    names.follow(&missing, seeds, is_missing);
+    (!missing.is_empty() || names.are_watched()).then(|| Round {
         missing,
         period: INTERVAL * able().take(PROBERS).count().max(1) as u32,
         offset: INTERVAL * rank as u32,
     })
 }
 
-/// Probes each seed once, and takes `period`. Returns how many times in a row each has answered.
+/// Probes each seed once, and takes `period`.
 async fn run_round(
     shared: &Shared,
     seeds: Vec<Target>,
     period: Duration,
-    before: &HashMap<SocketAddr, u32>,
-) -> HashMap<SocketAddr, u32> {
+    probed: &mut BTreeMap<SocketAddr, Probed>,
+) {
     // The timer and the wall clock may disagree about the end of the previous round.
     let period = period.max(PAUSE);
-    let (end, mut answers) = (Instant::now() + period, HashMap::new());
-    let probe = |seed| async move {
-        is_running(shared, address_of(&seed), period)
-            .await
-            .then_some(seed)
-    };
-    let mut probes: FuturesUnordered<_> = seeds.into_iter().map(probe).collect();
-    while let Some(outcome) = probes.next().await {
-        let Some(seed) = outcome else { continue };
-        let earlier = before.get(&address_of(&seed)).copied().unwrap_or(0);
-        answers.insert(address_of(&seed), earlier.saturating_add(1));
-        if earlier == 0 {
-            shared
-                .submit(Input::Command(Command::Redial(seed.clone())))
-                .await;
-        }
-        if earlier < REQUESTS_MAX {
-            shared.submit(Input::Command(Command::Propose(seed))).await;
+    let (end, local) = (Instant::now() + period, shared.bound().gossip);
+    let mut seeds: BTreeMap<_, _> = seeds.into_iter().map(|it| (address_of(&it), it)).collect();
+    seeds.retain(|&address, _| shared.network.carries_knock(local, address));
+    probed.retain(|address, it| seeds.contains_key(address) && it.source == local.ip());
+    for &address in seeds.keys() {
+        if let Entry::Vacant(entry) = probed.entry(address)
+            && let Ok(socket) = ProbeSocket::connect(&*shared.network, local.ip(), address).await
+        {
+            let (source, answers) = (local.ip(), 0);
+            entry.insert(Probed {
+                socket,
+                source,
+                answers,
+            });
         }
     }
+    let probes = probed
+        .iter_mut()
+        .map(|(address, it)| probe_once(shared, &seeds[address], it, period));
+    join_all(probes).await;
     sleep_until(end).await;
-    answers
 }
 
-async fn is_running(shared: &Shared, address: SocketAddr, timeout: Duration) -> bool {
-    let (local, probe) = (
-        shared.bound().gossip,
-        ResetProbe::for_anyone(&shared.identity),
-    );
-    if !shared.network.carries_knock(local, address) {
-        return false;
+async fn probe_once(shared: &Shared, seed: &Target, probed: &mut Probed, timeout: Duration) {
+    let probe = ResetProbe::for_anyone(&shared.identity);
+    if !probe.is_answered_once(&probed.socket, timeout).await {
+        probed.answers = 0;
+        return;
     }
-    match ProbeSocket::connect(&*shared.network, local.ip(), address).await {
-        Ok(socket) => probe.is_answered_once(&socket, timeout).await,
-        Err(_) => false,
+    if probed.answers == 0 {
+        (shared.submit(Input::Command(Command::Redial(seed.clone())))).await;
     }
+    if probed.answers < REQUESTS_MAX {
+        (shared.submit(Input::Command(Command::Propose(seed.clone())))).await;
+    }
+    probed.answers = probed.answers.saturating_add(1);
 }

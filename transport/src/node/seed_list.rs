@@ -216,6 +216,14 @@ impl SeedList {
             node.record_lookup(target, found.as_ref().err());
         }
         let found = found.unwrap_or_default();
+        if let Some((host, _)) = target.endpoint() {
+            let address = |peer: &Peer| match peer {
+                Peer::Address(address) => Some(*address),
+                Peer::Name(_) => None,
+            };
+            let addresses: Vec<_> = found.iter().filter_map(address).collect();
+            (self.seeds).set_host(&host, &addresses, node.0.started.shared.now());
+        }
         propose(node, &found).await;
         peers.extend(found);
         (peers, counts_as)

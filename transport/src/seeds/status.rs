@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use convoke_core::{Instant, NodeId, Profile, Target as EngineTarget};
+use convoke_core::{Host, Instant, NodeId, Profile, Target as EngineTarget};
 use tokio::sync::Notify;
 
 use super::Target;
@@ -35,6 +35,8 @@ struct Status {
     is_unlisted: bool,
     /// How the address was last proposed.
     target: Option<EngineTarget>,
+    /// The host name that resolved to the address, unless the target has it.
+    host: Option<Host>,
     /// Whether the last lookup or dial failed.
     is_lost: bool,
     /// The node that the seed names, or that answered at the seed's address. That node may advertise a
@@ -77,6 +79,26 @@ impl SeedTable {
         if is_new {
             self.listed.notify_waiters();
         }
+    }
+
+    pub(crate) fn is_proposed(&self, address: SocketAddr) -> bool {
+        (self.lock().get(&key(address))).is_some_and(|it| it.target.is_some())
+    }
+
+    /// Records that a listed host name has resolved to these addresses.
+    pub(crate) fn set_host(&self, host: &Host, addresses: &[SocketAddr], now: Instant) {
+        for &address in addresses {
+            self.list(key(address), now, |it| it.host = Some(host.clone()));
+        }
+    }
+
+    /// The host name that a proposed seed was found under, if it has one.
+    pub(crate) fn host(&self, seed: &EngineTarget) -> Option<Host> {
+        let host = match seed {
+            EngineTarget::Node(contact) => contact.name.host(),
+            EngineTarget::Address(address) => self.lock().get(&key(*address))?.host.clone()?,
+        };
+        matches!(host, Host::Domain(_)).then_some(host)
     }
 
     /// The proposed seeds that `select` accepts by their address and their node, sorted by address.

@@ -29,9 +29,9 @@ pub enum ServiceError {
     /// The node cannot answer a read, because it did not obtain the cluster's keys within 15 s.
     #[error("this node does not have the cluster's keys yet: retry when it is ready")]
     Synchronizing,
-    /// The node was removed from its cluster, and joining again would drop the write. Nothing has changed.
+    /// The node was removed from its cluster, and joining again would drop the write or the event. Nothing has changed.
     #[error(
-        "this node was removed from its cluster, and would lose the write when it joins again: write on a member, or first {} on this node",
+        "this node was removed from its cluster, and would lose the write or the event when it joins again: use a member, or first {} on this node",
         crate::setting_names::either("run `convoke cluster join NODE`", "call Node::join")
     )]
     Removed,

@@ -117,8 +117,11 @@ impl Handle {
     ) -> Result<u64, ServiceError> {
         loop {
             let (name, payload) = (name.to_owned(), payload.clone());
-            let sent = self.run(move |task| task.machine.send_event(task.now(), &name, payload));
-            match sent.await? {
+            let sent = self.run(move |task| {
+                let is_member = !task.links.view().is_removed();
+                is_member.then(|| task.machine.send_event(task.now(), &name, payload))
+            });
+            match sent.await?.ok_or(ServiceError::Removed)? {
                 Err(Rejected::Busy { retry_after }) => sleep(retry_after).await,
                 sent => return Ok(sent?),
             }

@@ -67,6 +67,10 @@ impl Lifecycle {
         let Applicant { contact, request } = &applicant;
         let (busy, yields) = match &self.phase {
             Phase::Idle | Phase::CatchingUp(_) => (false, false),
+            // The node may still have to follow its own seed, and would leave the applicant behind.
+            Phase::Joining(joining) if joining.has_moved() => {
+                (request.cluster != cx.local.cluster(), false)
+            }
             Phase::Joining(joining) => {
                 // When nodes join each other in a cycle, the one with the lowest cluster id admits
                 // its applicant.
@@ -77,7 +81,8 @@ impl Lifecycle {
             Phase::PreparingJoin(_) | Phase::PreparingLeave | Phase::Leaving(_) => (true, false),
         };
         let yields = match request.intent {
-            Intent::Discovered => formation.yields_to(cx, request),
+            Intent::Discovered if request.cluster == cx.local.cluster() && !self.is_idle() => false,
+            Intent::Discovered => formation.yields_to(cx, contact, request),
             Intent::Explicit => yields,
             Intent::Return => false,
         };
@@ -95,7 +100,7 @@ impl Lifecycle {
             refusal == Refusal::SmallerCluster && request.intent == Intent::Discovered;
         applicant.refuse(cx, refusal);
         if joins_instead && self.is_idle() {
-            formation.on_yielded(cx, applicant.contact, applicant.request.size);
+            formation.on_yielded(cx, applicant.contact);
         }
         None
     }

@@ -81,14 +81,26 @@ impl Lifecycle {
             && let Some(deadline) = catch_up.deadline().filter(|_| catch_up.seed().id() == id)
         {
             catch_up.resume(cx);
-            let seed = Target::Node(catch_up.seed().clone());
-            self.phase = Phase::Joining(Joining::begin(cx, seed, deadline));
+            let seed = catch_up.seed().clone();
+            self.phase = Phase::Joining(if catch_up.has_changed_cluster() {
+                Joining::confirm(cx, seed, deadline)
+            } else {
+                Joining::begin(cx, Target::Node(seed), deadline)
+            });
         }
     }
 
     pub(super) fn end_catch_up(&mut self, cx: &mut Context<'_>, complete: bool) {
-        if let Phase::CatchingUp(catch_up) = std::mem::take(&mut self.phase) {
-            catch_up.finish(cx, complete);
+        let Phase::CatchingUp(catch_up) = std::mem::take(&mut self.phase) else {
+            return;
+        };
+        match catch_up.deadline() {
+            Some(deadline) if complete && catch_up.has_moved_to_lone_seed() => {
+                catch_up.resume(cx);
+                let seed = catch_up.seed().clone();
+                self.phase = Phase::Joining(Joining::confirm(cx, seed, deadline));
+            }
+            _ => catch_up.finish(cx, complete),
         }
     }
 }

@@ -1,7 +1,7 @@
 //! From a join request to its grant or refusal.
 
 use crate::context::{Context, Timer};
-use crate::formation::{Formation, Situation, is_member};
+use crate::formation::{Verdict, is_member};
 use crate::lifecycle::join::Joining;
 use crate::lifecycle::{Grant, Lifecycle, Phase, stays_apart};
 use crate::member::Fingerprint;
@@ -43,9 +43,12 @@ impl Lifecycle {
         }
     }
 
-    pub(super) fn end_join(&mut self, cx: &mut Context<'_>, result: Result<(), JoinError>) {
+    pub(super) fn end_join(&mut self, cx: &mut Context<'_>, mut result: Result<(), JoinError>) {
         if let Phase::Joining(joining) = std::mem::take(&mut self.phase) {
             cx.requests.close(joining.seq());
+            if joining.has_moved() {
+                result = result.map_err(|_| JoinError::Incomplete(cx.config.join_timeout));
+            }
         }
         cx.timers.stop(Timer::Join);
         cx.signal(Signal::JoinEnded(result));
@@ -59,16 +62,13 @@ impl Lifecycle {
         }
     }
 
-    /// Returns a grant for the current cluster, to be applied at once. A grant for another cluster
-    /// waits for [`Self::on_prepared`].
+    /// Returns the grant, unless it answers no pending request or only confirms a join.
     pub(crate) fn on_granted(
         &mut self,
         cx: &mut Context<'_>,
-        formation: &mut Formation,
         from: &Contact,
         fingerprint: Fingerprint,
         message: JoinGranted,
-        has_quorum: bool,
     ) -> Option<Grant> {
         let Some(request) = cx
             .requests
@@ -78,27 +78,47 @@ impl Lifecycle {
             cx.stats.unbelieved += 1;
             return None;
         };
-        let grant = Grant {
+        if let Phase::Joining(joining) = &self.phase
+            && joining.seq() == message.seq
+            && joining.has_moved()
+            && message.cluster == cx.local.cluster()
+        {
+            if joining.on_confirmation(cx, &message) {
+                self.end_join(cx, Ok(()));
+            }
+            return None;
+        }
+        Some(Grant {
             deadline: self.explicit_deadline(message.seq),
             message,
             seed: from.clone(),
             latency: cx.now.since(request.sent),
             fingerprint,
+        })
+    }
+
+    /// Returns a grant for the current cluster, to be applied at once. A grant for another cluster
+    /// waits for [`Self::on_prepared`].
+    pub(crate) fn on_verdict(
+        &mut self,
+        cx: &mut Context<'_>,
+        grant: Grant,
+        verdict: Verdict,
+    ) -> Option<Grant> {
+        let (is_found, is_other_history) = match verdict {
+            Verdict::Decline => return None,
+            Verdict::Unrelated => (false, false),
+            Verdict::Accept {
+                is_other_history, ..
+            } => (true, is_other_history),
         };
-        let (explicit, is_idle) = (grant.is_explicit(), self.is_idle());
-        let situation = Situation {
-            has_quorum,
-            is_idle,
-        };
-        let follows = formation.on_granted(cx, from, &grant.message, situation);
-        if follows == Some(false) {
-            return None;
-        }
+        let explicit = grant.is_explicit();
         let changes_sides = explicit && is_from_removed_side(cx, &grant);
         if grant.message.cluster == cx.local.cluster() && !changes_sides {
-            return (explicit || !stays_apart(cx, from.id())).then_some(grant);
+            let may_merge = explicit || is_other_history || !stays_apart(cx, grant.seed.id());
+            return may_merge.then_some(grant);
         }
-        if explicit || (follows.is_some() && is_idle) {
+        if explicit || (is_found && self.is_idle()) {
             self.phase = Phase::PreparingJoin(Box::new(grant));
             cx.timers.stop(Timer::Join);
             cx.signal(Signal::Prepare(Change::Join));

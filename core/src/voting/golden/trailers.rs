@@ -1,9 +1,10 @@
-//! Pins the fields that releases 0.1.3 and 0.1.4 append to a vote, after the disk reports.
+//! Pins the fields that releases since 0.1.3 append to a vote, after the disk reports.
 
 use super::{BALLOT, body_of, confirmed, fixture, fixture_name, packet, voter};
 use crate::codec::{decode_vote, encode_vote};
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::voting::disputes::Rules;
+use crate::voting::introduction::{Introduction, Standing, Ties};
 use crate::voting::lease::{Earlier, Handover};
 use crate::voting::message::{Body, Sender, VotePacket};
 
@@ -64,6 +65,25 @@ fn the_clock_follows_the_rules() {
         ..packet(confirmed(), Body::Status(Some(300)))
     };
     assert_trailer(status, &[0, 0, 0xac, 0x02]);
+}
+
+#[test]
+fn the_introduction_follows_the_clock() {
+    for (standing, ties, bytes) in [
+        (Standing::New, Ties::Free, [0, 0]),
+        (Standing::Stale, Ties::Founder, [1, 1]),
+        (Standing::Forming, Ties::Bound, [2, 2]),
+        (Standing::Lone, Ties::Free, [3, 0]),
+        (Standing::Established, Ties::Bound, [4, 2]),
+    ] {
+        let status = VotePacket {
+            rules: Some(Rules::of(&Config::lan())),
+            clock: Some(7),
+            introduction: Some(Introduction { standing, ties }),
+            ..packet(confirmed(), Body::Status(Some(300)))
+        };
+        assert_trailer(status, &[0, 0, 7, bytes[0], bytes[1]]);
+    }
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! Receiving and sending vote messages.
 
 use super::VotingState;
-use crate::message::Contact;
+use crate::message::{ClusterTag, Contact};
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::confirm::Inquiry;
 use crate::voting::disputes::Rules;
 use crate::voting::fleet::Fleet;
+use crate::voting::introduction::{self, Introduction};
 use crate::voting::message::{Body, Sender, Vote, VotePacket};
 use crate::voting::voters::Voter;
 
@@ -124,6 +125,23 @@ impl VotingState {
         }
     }
 
+    /// Asks a seed in `cluster` for its [`Background`](crate::voting::Background).
+    pub(crate) fn request_introduction(&mut self, seed: &Contact, cluster: ClusterTag) {
+        (self.outbox).push(seed.clone(), VotePacket::introduction_request(cluster));
+    }
+
+    /// Answers such a request, also while voting is suspended.
+    pub(crate) fn introduce(&mut self, fleet: Fleet<'_>, to: &Contact, introduction: Introduction) {
+        let (sender, body) = (self.sender(fleet), Body::Status(Some(introduction::NONCE)));
+        let packet = VotePacket {
+            rules: Some(Rules::of(fleet.config)),
+            clock: Some(fleet.now.as_micros()),
+            introduction: Some(introduction),
+            ..VotePacket::bare(fleet.cluster, Vote { sender, body })
+        };
+        self.outbox.push(to.clone(), packet);
+    }
+
     pub(super) fn query(&mut self, fleet: Fleet<'_>, targets: Vec<NodeId>) {
         let nonce = self.per_set.inquiry.as_ref().map_or(0, Inquiry::nonce);
         self.send(fleet, targets, &Body::Query(nonce));
@@ -155,6 +173,7 @@ impl VotingState {
                     rules: vote.states_rules().then(|| Rules::of(fleet.config)),
                     clock: vote.states_rules().then(|| fleet.now.as_micros()),
                     known: vote.states_members().then(|| self.known(fleet)).flatten(),
+                    introduction: None,
                     vote,
                     disks: self.disks.reports().clone(),
                     handover,

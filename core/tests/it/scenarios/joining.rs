@@ -4,7 +4,7 @@ use convoke_core::message::Refusal;
 use convoke_core::output::{Change, JoinError};
 use convoke_core::{ClusterId, Signal, Target};
 
-use super::{World, ms, partitions_detected, s, seeded};
+use super::{World, group, ms, partitions_detected, s, seeded};
 use convoke_core::sim::Health;
 use convoke_core::sim::report::Net;
 
@@ -346,15 +346,15 @@ fn a_node_with_seeds_finds_a_founder_that_does_not_look_for_others() {
     }
 }
 
-#[test]
-fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larger() {
+/// Clusters of five and of three, after half a minute in which each node has listed the first node of
+/// the other cluster, and that of its own if `lists_own`.
+fn two_clusters_with_discovery(lists_own: bool) -> World {
     let mut world = seeded::cluster(14, 5);
     let first = world.nodes.len();
     world.add_many(3);
     world.join(first + 1, first).expect("a join");
     world.join(first + 2, first).expect("a join");
     world.run_for(s(3));
-    let larger = world.nodes[0].engine().membership().cluster;
     let since = world.now;
     for number in world.running() {
         world.tell(number, |engine, _| engine.set_discovery(true));
@@ -362,18 +362,37 @@ fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larg
     // Discovery repeats its proposals every 5 s.
     for _ in 0..6 {
         for number in world.running() {
-            for seed in [0, first] {
+            let own = if number < first { 0 } else { first };
+            for seed in [0, first].into_iter().filter(|&it| lists_own || it != own) {
                 let seed = Target::Address(world.nodes[seed].address);
                 world.tell(number, |engine, now| engine.propose(now, seed));
             }
         }
         world.run_for(s(5));
     }
+    assert_eq!(world.wrong_failures(since).len(), 0);
+    world
+}
+
+#[test]
+fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larger() {
+    let larger = seeded::cluster(14, 5).nodes[0]
+        .engine()
+        .membership()
+        .cluster;
+    let world = two_clusters_with_discovery(false);
     assert!(world.is_converged(), "{}", world.describe());
     for node in &world.nodes {
         assert_eq!(node.engine().membership().cluster, larger);
     }
-    assert_eq!(world.wrong_failures(since).len(), 0);
+}
+
+#[test]
+fn the_only_seed_of_a_cluster_is_as_bound_as_the_members_that_list_it() {
+    let world = two_clusters_with_discovery(true);
+    for side in [group(0, 5), group(5, 8)] {
+        assert!(world.agree(&side), "{}", world.describe());
+    }
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use convoke_core::output::Target;
 use convoke_core::sim::Health;
+use convoke_core::voting::Bootstrap;
 use convoke_core::{ClusterId, Config, Departure, Event};
 
 use super::{World, group, s, seeded, settled};
@@ -124,6 +125,13 @@ fn a_partition_ends_when_one_side_leaves() {
     }
 }
 
+/// Starts a new node that waits for its cluster. A cluster of one would not join a side without quorum.
+fn start_without_quorum(world: &mut World, node: usize) {
+    world.nodes[node].memory.membership.discovery = true;
+    world.nodes[node].bootstrap = Bootstrap::Expect(8);
+    world.start(node);
+}
+
 /// Repeatedly proposes one seed of each side to all nodes, with the delay `apart` between them.
 /// Asserts that the sides stay separate, and that the new node joins one of them.
 fn discover(world: &mut World, sides: &[Vec<usize>; 2], newcomer: usize, apart: Duration) {
@@ -161,7 +169,8 @@ fn pauses() -> impl Iterator<Item = Duration> {
 fn discovery_adds_new_nodes_without_merging_the_sides() {
     for (seed, apart) in (20..).zip(pauses()) {
         let (mut world, sides) = halves(seed, 8);
-        let newcomer = world.add();
+        let newcomer = world.add_down();
+        start_without_quorum(&mut world, newcomer);
         discover(&mut world, &sides, newcomer, apart);
         world
             .join(0, 4)
@@ -184,7 +193,7 @@ fn discovery_of_a_node_that_lost_its_data_does_not_merge_the_sides() {
         world.run_for(s(6));
         let cluster = ClusterId(u128::from(seed));
         world.forget(lost, cluster);
-        world.start(lost);
+        start_without_quorum(&mut world, lost);
         let sides = [sides[0].clone(), group(4, lost)];
         discover(&mut world, &sides, lost, apart);
     }

@@ -269,6 +269,7 @@ async fn a_cluster_sends_a_missing_seed_four_small_probes_a_second() {
         cluster[0].stop().await;
         sleep(secs(5)).await;
         let (socket, mut copies) = (bind(&cluster[0], address).unwrap(), BTreeMap::new());
+        let mut sources = BTreeMap::new();
         let count = async {
             loop {
                 let (mut packet, mut meta) = ([0; 1500], [RecvMeta::default()]);
@@ -277,6 +278,7 @@ async fn a_cluster_sends_a_missing_seed_four_small_probes_a_second() {
                     .await
                     .unwrap();
                 *copies.entry(packet[..meta[0].len].to_vec()).or_insert(0) += 1;
+                sources.insert(packet[..meta[0].len].to_vec(), meta[0].addr);
             }
         };
         let _ = timeout(secs(20), count).await;
@@ -287,5 +289,11 @@ async fn a_cluster_sends_a_missing_seed_four_small_probes_a_second() {
             "{size} hosts: {}",
             copies.len()
         );
+        let mut probes = BTreeMap::new();
+        for packet in copies.keys() {
+            *probes.entry(sources[packet]).or_insert(0) += 1;
+        }
+        let from_kept_sockets: usize = probes.values().filter(|&&count| count > 1).sum();
+        assert!(from_kept_sockets >= 79, "{probes:?}");
     }
 }

@@ -60,6 +60,7 @@ async fn a_removed_node_refuses_writes_and_stops_at_once() {
     assert_shut_out(&node);
     assert_eq!(node.kv().put("k", "v").await, Err(ServiceError::Removed));
     assert_eq!(node.kv().delete("before").await, Err(ServiceError::Removed));
+    assert_eq!(node.send_event("e", "").await, Err(ServiceError::Removed));
     assert_eq!(within(secs(1), node.drain()).await.writes, 1);
     within(secs(1), cluster[2].stop()).await;
 
@@ -67,6 +68,7 @@ async fn a_removed_node_refuses_writes_and_stops_at_once() {
     assert_eq!(node.kv().put("k", "v").await, Err(ServiceError::Removed));
     node.join(&address(&cluster[0].node())).await.unwrap();
     node.kv().put("k", "v").await.unwrap();
+    node.send_event("e", "").await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]

@@ -78,6 +78,25 @@ async fn a_first_start() {
     }
 }
 
+/// The nodes meet in groups first. Those that need no other node have formed clusters by then.
+#[tokio::test(start_paused = true)]
+async fn a_first_start_without_autoheal() {
+    for (setup, apart) in [
+        (Setup::Seeds, 2),
+        (Setup::Founder, 2),
+        (Setup::ExpectOne, 20),
+    ] {
+        let cluster = Cluster::new(6);
+        setup.apply(&cluster, 2);
+        cluster.configure(|options| options.engine.autoheal = false);
+        cluster.cut_off([0, 2, 4]);
+        cluster.start().await.unwrap();
+        sleep(secs(apart)).await;
+        cluster.heal();
+        cluster.converged(secs(10)).await.unwrap();
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_first_start_with_names_that_resolve_in_turn() {
     let mut sheet = Sheet::new("First start, names resolve 0.3 s apart");
@@ -269,7 +288,7 @@ async fn a_replacement_of_the_only_seed() {
             setup.apply(&cluster, 1);
             cluster.start().await.unwrap();
             settle(&cluster).await;
-            replace(&cluster, &mut sheet, (size, setup), 7).await;
+            replace(&cluster, &mut sheet, (size, setup), 2).await;
         }
     }
 }

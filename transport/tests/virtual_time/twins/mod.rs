@@ -1,7 +1,8 @@
 //! Twins of the slow tests of real processes in `tests/tests/it`.
 //!
 //! A twin has the name, the cluster size, the fault and the settings of its original, and adds a time
-//! limit to each step. Hosts count from 0 here, and from 1 there.
+//! limit to each step. Hosts count from 0 here, and from 1 there. `meetings` uses the same testbed for more
+//! cases than real processes could run.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 mod apart;

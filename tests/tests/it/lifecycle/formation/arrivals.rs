@@ -4,7 +4,7 @@ use std::path::Path;
 
 use convoke_tests::{Network, Node, eventually};
 
-use super::{form, launch, wait_for_value};
+use super::{form, launch, short_timers, wait_for_value};
 use crate::partitions::voting::support::{expect_no_lapse, wait_until_settled};
 use crate::upgrades::rolling::{is_at_least, released_binary};
 
@@ -75,4 +75,39 @@ fn seeds_that_are_replaced_together_never_deny_a_key() {
         assert_eq!(seed.api().get("/v1/kv/k").as_deref(), Ok("v"));
     }
     expect_no_lapse(&member);
+}
+
+#[test]
+fn seeds_that_return_at_new_addresses_never_deny_a_key() {
+    let network = Network::new(5);
+    let hosts = |first: u8| {
+        let [a, b] = [first, first + 1].map(Network::address);
+        format!("{a} s1.test\n{b} s2.test\n")
+    };
+    // Each seed is listed in another form.
+    let launch = |n: u8, name: &str, first: u8| {
+        let launch = short_timers(network.launch_named(n, name)).hosts(&hosts(first));
+        launch.args(&["--seed", "a@s1.test,s2.test"])
+    };
+    let start_seeds = |first: u8| {
+        let names = (first..).zip(["a@s1.test", "convoke@s2.test"]);
+        Node::start_all(names.map(|(n, name)| launch(n, name, first)))
+    };
+    let mut seeds = start_seeds(2);
+    // Only its lookups and probes can find the new seeds in time.
+    let member = launch(1, &Network::name(1), 2).env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "10m");
+    let member = [member.start()];
+    member[0].convoke(&["kv", "put", "k", "v"]).expect_code(0);
+    wait_for_value(&seeds, "v");
+    member[0].wait_for_status_line(&["set cluster.founder"]);
+    for seed in &mut seeds {
+        seed.terminate();
+        std::fs::remove_dir_all(seed.data_dir()).unwrap();
+    }
+    wait_until_settled(&member);
+    drop(launch(1, &Network::name(1), 4));
+    for seed in &start_seeds(4) {
+        eventually("the seed is ready", || seed.ready());
+        assert_eq!(seed.api().get("/v1/kv/k").as_deref(), Ok("v"));
+    }
 }

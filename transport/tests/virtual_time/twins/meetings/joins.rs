@@ -95,7 +95,7 @@ async fn a_joiner_that_has_lost_its_target_becomes_ready() {
         let lose_target = async {
             joiner.wait_for(|view| view.cluster_id() == id).await;
             testbed.cut_off([0]);
-            testbed.join([1], 2).await;
+            target.join(&Peer::Name(testbed[2].name())).await.unwrap();
         };
         let peer = Peer::Name(target.name().clone());
         let (_, ()) = tokio::join!(joiner.join(&peer), lose_target);

@@ -183,6 +183,7 @@ async fn check(rule: QuorumRule, file: &str) {
     let recorded = std::fs::read_to_string(&path).unwrap();
     let is_changed = |line: &&str| !recorded.lines().any(|it| it == *line);
     let changed = Vec::from_iter(found.lines().filter(is_changed)).join("\n");
+    assert!(wrong.is_empty(), "these break a promise:\n{wrong}");
     assert!(changed.is_empty(), "these differ from {path}:\n{changed}");
     assert!(
         only.is_some() || found == recorded,

@@ -148,7 +148,8 @@ async fn conclude(
         outcome
             .hazards
             .extend(view.hazards().iter().map(|it| it.kind()));
-        outcome.is_explained &= is_ready(&node) || view.quorum_status().reason().is_some();
+        let status = view.quorum_status();
+        outcome.is_explained &= is_ready(&node) || status.reason().or(status.awaited()).is_some();
         let has = async |key| node.kv().stale().get(key).await.unwrap().is_some();
         outcome.has_own_key &= has(side.key).await;
         for other in sides.iter().filter(|other| other.key != side.key) {

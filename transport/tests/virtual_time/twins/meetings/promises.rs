@@ -15,8 +15,7 @@ const STAYS_STALE: &str = "A stale side gains a majority only from an establishe
 const STAYS_REMOVED: &str = "A removed node stays out";
 const KEEPS_KEYS: &str = "No key vanishes";
 const REPORTS_MIXING: &str = "Keys mix only with a report of `two_histories`";
-const BOUND_KEEPS_APART: &str =
-    "A bound side takes no keys from another bound side, or from one that does not list it";
+const BOUND_KEEPS_APART: &str = "A bound side does not mix its keys with those of another bound side, or of a side that does not list it";
 const EMPTY_JOINS: &str = "A node that has neither keys nor a vote joins a ready side";
 const VOTED_STAYS: &str = "A cluster that has voted does not move to a node that has not, and a cluster without discovery does not move at all";
 const UNBOUND_MERGE: &str = "Sides that list each other merge, unless one is bound or stale";
@@ -114,11 +113,17 @@ pub(super) fn broken_between(
     ])
 }
 
-/// The promise that is broken if two bound sides have mixed their keys through a third.
-pub(super) fn broken_across(this: Party<'_>, other: Party<'_>) -> Vec<&'static str> {
+/// The promise that is broken if two bound sides have mixed their keys through a third. A founder that
+/// lists both takes them for parts of its own cluster.
+pub(super) fn broken_across(
+    this: Party<'_>,
+    other: Party<'_>,
+    third: Party<'_>,
+) -> Vec<&'static str> {
     let are_bound = this.is_bound_against(other) && other.is_bound_against(this);
     let has_mixed = this.0.past.has_key() && this.has_key_of(other);
-    select([(BOUND_KEEPS_APART, are_bound && has_mixed)])
+    let are_spanned = third.0.past.is_founder() && third.lists(this) && third.lists(other);
+    select([(BOUND_KEEPS_APART, are_bound && has_mixed && !are_spanned)])
 }
 
 fn select<const N: usize>(promises: [(&'static str, bool); N]) -> Vec<&'static str> {

@@ -44,7 +44,7 @@ async fn random_meetings_keep_the_promises() {
         let mut broken = Vec::new();
         for n in 0..3 {
             broken.extend(broken_for(party(n), &outcomes));
-            broken.extend(broken_across(party(n), party(n + 1)));
+            broken.extend(broken_across(party(n), party(n + 1), party(n + 2)));
         }
         if !broken.is_empty() {
             wrong.push(format!("{broken:?} in {case}\n{outcomes:?}"));

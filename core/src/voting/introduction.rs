@@ -1,0 +1,110 @@
+//! How a node learns what a seed's side has to lose, before either joins the other.
+//!
+//! A join grant does not say whether the seed has voted, or in which history. The node therefore sends
+//! the seed a `Query` with a reserved nonce and no version of its own. Every release since 0.1.1 answers
+//! with a `Status`, and is not affected otherwise. Since 0.1.6, an [`Introduction`] follows that status.
+
+use serde::{Deserialize, Serialize};
+
+use super::message::{Body, Sender, Vote, VotePacket};
+use super::voters::Version;
+use crate::member::Instance;
+use crate::message::ClusterTag;
+
+pub(super) const NONCE: u64 = u64::MAX;
+
+/// What a side has to lose, from least to most. The order of the variants is also the wire format.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Standing {
+    /// It has neither voted nor quorum.
+    New,
+    /// It has voted, and lacks too many of its voters.
+    Stale,
+    /// It has voted and has its voters, but too few members for a static quorum.
+    Forming,
+    /// It has quorum as a cluster of one, and has never voted.
+    Lone,
+    /// It has voted, and has quorum.
+    Established,
+}
+
+/// What keeps a side in its cluster when it meets one particular node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Ties {
+    Free,
+    /// It has seeds in its own cluster, which it founded because they led to no other.
+    Founder,
+    /// It has seeds in its own cluster, or no discovery.
+    Bound,
+}
+
+/// What a node says about its side to a node outside it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Introduction {
+    pub(crate) standing: Standing,
+    pub(crate) ties: Ties,
+}
+
+/// A seed's answer to [`VotePacket::introduction_request`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Background {
+    pub(crate) cluster: ClusterTag,
+    /// Identifies the history of its voter set, if it has one.
+    pub(crate) history: Option<Instance>,
+    pub(crate) has_voted: bool,
+    /// Whether a quorum of its voters is on its side.
+    pub(crate) is_confirmed: bool,
+    /// `None` from an earlier release.
+    pub(crate) introduction: Option<Introduction>,
+}
+
+impl Standing {
+    pub(crate) fn of(has_voted: bool, has_quorum: bool, is_confirmed: bool) -> Self {
+        match (has_voted, has_quorum) {
+            (true, true) => Self::Established,
+            (false, true) => Self::Lone,
+            (true, false) if is_confirmed => Self::Forming,
+            (true, false) => Self::Stale,
+            (false, false) => Self::New,
+        }
+    }
+
+    pub(crate) fn has_voted(self) -> bool {
+        !matches!(self, Self::New | Self::Lone)
+    }
+}
+
+impl VotePacket {
+    /// The request for a node in `cluster`.
+    pub(super) fn introduction_request(cluster: ClusterTag) -> Self {
+        let sender = Sender {
+            version: Version::default(),
+            confirmed: false,
+            intact: true,
+            pending: false,
+            overdue: false,
+        };
+        let body = Body::Query(NONCE);
+        Self::bare(cluster, Vote { sender, body })
+    }
+
+    pub(crate) fn is_introduction_request(&self) -> bool {
+        self.vote.body == Body::Query(NONCE)
+    }
+
+    /// The answer to such a request, if this packet is one.
+    pub(crate) fn background(&self) -> Option<Background> {
+        (self.vote.body == Body::Status(Some(NONCE))).then(|| Background {
+            cluster: self.cluster,
+            history: self.vote.sender.version.founded,
+            has_voted: self.is_from_voted_set(),
+            is_confirmed: self.vote.sender.confirmed,
+            introduction: self.introduction,
+        })
+    }
+
+    /// Whether the sender has a voter set that a vote has chosen.
+    pub(crate) fn is_from_voted_set(&self) -> bool {
+        self.vote.sender.version.epoch > 0
+    }
+}
