@@ -63,6 +63,12 @@ pub(crate) struct Facts {
     pub(crate) hazards: Vec<Hazard>,
     /// The other members that say that they have long lacked the keys.
     pub(crate) unready: Vec<NodeName>,
+    /// The number of running members with `cluster.voter = false`.
+    pub(crate) nonvoters: usize,
+    /// Those of them that are voters.
+    pub(crate) still_voting: Vec<NodeName>,
+    /// A member whose release does not know that setting.
+    pub(crate) old_member: Option<NodeName>,
     pub(crate) is_autoheal_off: bool,
     pub(crate) quorum_rule: Option<QuorumRule>,
     /// Why the configuration would keep the node from starting again.

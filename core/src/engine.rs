@@ -19,6 +19,7 @@ mod merge;
 mod partitions;
 mod reaping;
 mod removal;
+mod roll_call;
 mod voting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +49,7 @@ use crate::output::{Downed, Membership, Output, Partition, Signal, TagsError};
 use crate::partition::Partitions;
 use crate::quorum::Quorum;
 use crate::reconnect::Reconnect;
+use crate::roll_call::RollCall;
 use crate::stats::Stats;
 use crate::time::Instant;
 use crate::voting::QuorumStatus;
@@ -95,6 +97,7 @@ pub struct Engine {
     formation: Formation,
     reconnect: Reconnect,
     partitions: Partitions,
+    roll_call: RollCall,
     quorum: Quorum,
     ceiling: ceiling::Ceiling,
     hazards: Vec<Hazard>,
@@ -138,6 +141,7 @@ impl Engine {
             formation: Formation::new(now, &membership),
             reconnect: Reconnect::new(now),
             partitions: Partitions::default(),
+            roll_call: RollCall::default(),
             quorum: Quorum::default(),
             ceiling,
             hazards: Vec::new(),

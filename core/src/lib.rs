@@ -131,6 +131,7 @@ mod quorum;
 mod reconnect;
 #[doc(hidden)]
 pub mod remedy;
+mod roll_call;
 pub mod services;
 #[doc(hidden)]
 pub mod setting_names;

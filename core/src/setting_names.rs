@@ -26,6 +26,7 @@ const FIELDS: &[(&str, &str)] = &[
     ("cluster.name", "Options::cluster_name"),
     ("cluster.quorum", "EngineConfig::quorum"),
     ("cluster.split_brain", "EngineConfig::split_brain"),
+    ("cluster.voter", "Options::voter"),
     ("detector.crash_hints", "EngineConfig::crash_hints"),
     ("detector.members_max", "EngineConfig::members_max"),
     ("detector.suspicion_max", "EngineConfig::suspicion_max"),

@@ -23,6 +23,11 @@ pub enum Uncertainty {
     /// The node's protocol task has stalled or ended. Only the driver reports this, never the engine.
     #[error("this node's membership engine has stalled or stopped")]
     Stalled,
+    /// Few of the voters answer, and the node still lists members that it has not reached.
+    #[error(
+        "this node is cut off from most of its cluster, and is finding out which members it still reaches"
+    )]
+    CutOff,
 }
 
 impl Uncertainty {
@@ -33,6 +38,7 @@ impl Uncertainty {
             Self::Isolated => "isolated",
             Self::Down => "down",
             Self::Stalled => "stalled",
+            Self::CutOff => "cut_off",
         }
     }
 }

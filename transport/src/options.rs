@@ -101,6 +101,10 @@ pub struct Options {
     /// Default [`Bootstrap::Alone`]: every new node has quorum as a cluster of one, even if it
     /// cannot reach the others. With [`Options::discovery`] it first asks its seeds.
     pub bootstrap: Bootstrap,
+    /// Whether the node may become a voter. Default `true`. Set `false` on workers that come and go, so
+    /// that their loss costs no quorum. Such a node uses keys and elections like any other, but forms no
+    /// cluster. The setting has no effect while a member runs 0.1.5 or earlier.
+    pub voter: bool,
     /// The application's callbacks for changes of cluster and for split-brain decisions. Default
     /// none.
     pub callbacks: Callbacks,
@@ -133,6 +137,7 @@ impl Options {
             tags: BTreeMap::new(),
             discovery: false,
             bootstrap: Bootstrap::Alone,
+            voter: true,
             callbacks: Callbacks::default(),
             network: Arc::new(Udp),
             port_map: Arc::new(PortRule),

@@ -280,6 +280,11 @@ impl MemberView {
         NotServing::in_version(&self.profile.version).filter(|_| self.state.is_running())
     }
 
+    /// The member's [`Options::voter`](crate::Options::voter).
+    pub fn may_vote(&self) -> bool {
+        !convoke_core::services::is_nonvoter(&self.profile.version)
+    }
+
     /// The member's tags.
     pub fn tags(&self) -> &BTreeMap<String, String> {
         &self.profile.tags

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use convoke::{MemberView, NotServing, View};
+use convoke::{MemberState, MemberView, NotServing, View};
 use convoke_core::NodeName;
+use convoke_core::services::knows_nonvoters;
 use tokio::time::timeout;
 
 use super::service::Service;
@@ -66,7 +67,13 @@ fn facts(service: &Service, view: &View) -> Facts {
     let is_unready = |it: &&MemberView| {
         it.not_serving() == Some(NotServing::Unready) && it.name != *view.local()
     };
+    let is_nonvoter = |it: &&MemberView| it.state.is_running() && !it.may_vote();
+    let is_seated = |name: &&NodeName| view.member(name).is_some_and(|it| is_nonvoter(&it));
+    let is_old = |it: &&MemberView| it.state != MemberState::Left && !knows_nonvoters(&it.version);
     Facts {
+        nonvoters: view.members().filter(is_nonvoter).count(),
+        still_voting: Vec::from_iter(view.quorum_status().voters().filter(is_seated).cloned()),
+        old_member: view.members().find(is_old).map(|it| it.name.clone()),
         expected: match stated {
             Some(nodes) => Expected::Stated(nodes as usize),
             None => (service.discovery.seed_count()).map_or(Expected::Unknown, Expected::Seeds),

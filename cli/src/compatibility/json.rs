@@ -121,6 +121,7 @@ fn uncertainties_keep_their_names() {
     for (uncertainty, word) in [
         (Uncertainty::NotReached, "not_reached"),
         (Uncertainty::Isolated, "isolated"),
+        (Uncertainty::CutOff, "cut_off"),
         (Uncertainty::Down, "down"),
         (Uncertainty::Stalled, "stalled"),
     ] {

@@ -42,7 +42,22 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         all.push(Kind::MembersUnready.advising(message, remedy::of_unready(&facts.unready)));
     }
     all.extend(hazards(status, facts));
+    // A node that has left its cluster is its own voter.
+    all.extend((cluster.size > 1 && !facts.still_voting.is_empty()).then(|| still_voting(facts)));
     all
+}
+
+fn still_voting(facts: &Facts) -> Condition {
+    let names = name_some(&facts.still_voting);
+    let because =
+        |reason| format!("cluster.voter = false has no effect on {names}, because {reason}");
+    match &facts.old_member {
+        Some(member) => Kind::StillVoting.advising(
+            because(format!("{member} runs 0.1.5 or earlier")),
+            "Upgrade or remove every member with such a release",
+        ),
+        None => Kind::StillVoting.with(because("the other voters would have no quorum".into())),
+    }
 }
 
 /// What the node waits for. Under a rule other than `majority`, it may have quorum meanwhile.

@@ -85,6 +85,10 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             facts.absent.push(peer);
         }
         Kind::MembersMissing => facts.expected = Expected::Stated(6),
+        Kind::StillVoting => {
+            (facts.nonvoters, facts.old_member) = (1, "c@h".parse().ok());
+            facts.still_voting.push(peer);
+        }
         Kind::MembersFailed => status.stopped_nodes.push(peer),
         Kind::MembersUnready => facts.unready.push(peer),
         Kind::ReloadRefused => {

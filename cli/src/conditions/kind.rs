@@ -36,6 +36,7 @@ pub(crate) enum Kind {
     RulesDiffer,
     StaticQuorum,
     VotingSuspended,
+    StillVoting,
     KeysOutOfSync,
     Overloaded,
     TimersLate,
@@ -84,6 +85,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::RulesDiffer, "rules_differ", Severity::Warning, "Quorum rules differ"),
     (Kind::StaticQuorum, "static_quorum", Severity::Warning, "The static quorum is too small"),
     (Kind::VotingSuspended, "voting_suspended", Severity::Warning, "Voting is suspended"),
+    (Kind::StillVoting, "still_voting", Severity::Warning, "Members that should not vote are voters"),
     (Kind::KeysOutOfSync, "keys_out_of_sync", Severity::Warning, "This node's keys are out of sync"),
     (Kind::Overloaded, "overloaded", Severity::Warning, "This node is overloaded"),
     (Kind::TimersLate, "timers_late", Severity::Warning, "This node waits for the CPU"),
@@ -203,6 +205,7 @@ impl Kind {
                 "Start the missing members. If the cluster is meant to be smaller, set \
                  cluster.expect to its size and reload"
             }
+            Self::StillVoting => "Start or add members that may vote",
             Self::Overloaded => {
                 "Free CPU or bandwidth. The node recovers by itself, and a restart only adds \
                  work"

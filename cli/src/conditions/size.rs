@@ -37,9 +37,18 @@ impl Expected {
 
 /// Whether the conditions of this cluster depend on [`Facts::absent`].
 pub(crate) fn needs_absent_members(cluster: &Cluster, facts: &Facts) -> bool {
-    let is_short = cluster.size < facts.expected.count() || !facts.missing_seeds.is_empty();
+    let is_short =
+        counted(cluster, facts) < facts.expected.count() || !facts.missing_seeds.is_empty();
     let margin = cluster.voting.as_ref().and_then(|voting| voting.margin);
     cluster.quorum && cluster.size <= SIZE_WITH_NAMES_MAX && (margin == Some(0) || is_short)
+}
+
+/// The running members, without those that may not vote. Static seeds count either way.
+fn counted(cluster: &Cluster, facts: &Facts) -> usize {
+    match facts.expected {
+        Expected::Seeds(_) => cluster.size,
+        Expected::Stated(_) | Expected::Unknown => cluster.size.saturating_sub(facts.nonvoters),
+    }
 }
 
 pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
@@ -52,7 +61,7 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     else {
         return Vec::new();
     };
-    let running = cluster.size;
+    let running = counted(cluster, facts);
     let meant = match facts.expected {
         Expected::Stated(nodes) if nodes >= running && !facts.is_outgrown => nodes,
         expected => expected.count().max(running + facts.absent.len()),
@@ -69,7 +78,10 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     let has_no_margin =
         voting.margin == Some(0) && meant.max(voting.voters) >= SIZE_WITH_MARGIN_MIN;
     let no_margin = has_no_margin.then(|| {
-        let message = format!("with {running} running, the cluster cannot lose another member");
+        let message = match facts.nonvoters {
+            0 => format!("with {running} running, the cluster cannot lose another member"),
+            _ => "the cluster cannot lose another voter".to_owned(),
+        };
         match remedy::of_no_margin(running, facts) {
             Some(remedy) => Kind::NoMargin.advising(message, remedy),
             None => Kind::NoMargin.with(message),
@@ -87,9 +99,15 @@ fn shortfall(running: usize, facts: &Facts) -> Option<Condition> {
     let of_seeds =
         |message: String| Kind::MembersMissing.advising(message, remedy::of_missing_seeds(facts));
     match facts.expected {
-        Expected::Stated(nodes) if running < nodes => Some(
-            Kind::MembersMissing.with(format!("{running} running, but cluster.expect is {nodes}")),
-        ),
+        Expected::Stated(nodes) if running < nodes => {
+            let who = if facts.nonvoters > 0 {
+                " that may vote"
+            } else {
+                ""
+            };
+            let message = format!("{running} running{who}, but cluster.expect is {nodes}");
+            Some(Kind::MembersMissing.with(message))
+        }
         Expected::Seeds(seeds) if running < seeds => Some(of_seeds(format!(
             "{running} running, but there are {seeds} seeds"
         ))),

@@ -184,6 +184,11 @@ fn cluster() -> Vec<Key> {
             "Which node may form a new cluster. The others only join one, even if they reach none of its members. Name one node, or set \"none\" on nodes that are added to a running cluster, such as those of an autoscaling group.",
         ),
         key(
+            "cluster.voter",
+            |s| &mut s.cluster.voter,
+            "Whether this node may become a voter. Set false on workers that come and go, so that their loss costs no quorum. Such a node forms no cluster, and does not count towards cluster.expect. It has no effect while a member runs 0.1.5 or earlier.",
+        ),
+        key(
             "cluster.quorum",
             |s| &mut s.engine.quorum,
             "When the node reports quorum: majority (more than half of the voters are reachable; the voter set follows the member list, but changes only with the consent of a quorum), static:<n> (at least n members are reachable) or none (always).",

@@ -58,6 +58,7 @@ impl Settings {
             engine,
             services: self.services.clone(),
             bootstrap: self.bootstrap(),
+            voter: self.cluster.voter,
             tags: self.tags(),
             discovery: self.cluster.discovery != Discovery::Manual,
             port_map,

@@ -73,6 +73,7 @@ pub(crate) struct Cluster {
     pub(crate) autoclean: Autoclean,
     pub(crate) expect: Option<u32>,
     pub(crate) founder: Founder,
+    pub(crate) voter: bool,
     pub(crate) split_brain: SplitBrain,
     pub(crate) stable_after: Duration,
     pub(crate) on_down: OnDown,
@@ -191,6 +192,7 @@ impl Default for Cluster {
             autoclean: Autoclean(EngineConfig::lan().autoclean),
             expect: None,
             founder: Founder::Any,
+            voter: true,
             split_brain: SplitBrain::Off,
             stable_after: Duration::from_secs(20),
             on_down: OnDown::Stay,
@@ -308,9 +310,9 @@ impl Settings {
         }
     }
 
-    /// Whether `cluster.founder` has its default, with which every node may form a cluster.
+    /// Whether `cluster.founder` has its default, and so lets this node form a cluster.
     pub(crate) fn may_any_found(&self) -> bool {
-        self.cluster.founder == Founder::Any
+        self.cluster.founder == Founder::Any && self.cluster.voter
     }
 
     /// What a new node waits for before it has quorum.

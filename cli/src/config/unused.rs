@@ -33,7 +33,7 @@ fn lone_seed_without_autoheal(effective: &Effective) -> Option<Problem> {
                    cluster has formed";
     let settings = &effective.settings;
     let is_lone_seed = matches!(settings.bootstrap(), Bootstrap::Seeds(seeds) if seeds.len() == 1);
-    (is_lone_seed && !settings.engine.autoheal)
+    (is_lone_seed && settings.cluster.voter && !settings.engine.autoheal)
         .then(|| Problem::of_key(effective.origin(PATH), PATH, message.to_owned()))
 }
 

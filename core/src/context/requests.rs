@@ -44,6 +44,10 @@ impl Purpose {
     fn expects_reply(self) -> bool {
         matches!(self, Self::Probe | Self::Confirm | Self::Control)
     }
+
+    fn is_relay(self) -> bool {
+        matches!(self, Self::Relay { .. })
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -64,6 +68,8 @@ struct Streak {
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     pending: BTreeMap<SeqNo, Request>,
+    /// How many of them are probes on behalf of others.
+    relays: usize,
     last: SeqNo,
     streak: Option<Streak>,
     /// When the local node was first suspected after it received its last reply.
@@ -83,9 +89,12 @@ impl Requests {
                 count: count.saturating_add(1),
             });
         }
-        if self.pending.len() >= REQUESTS_MAX {
-            self.pending.pop_first();
+        if self.pending.len() >= REQUESTS_MAX
+            && let Some((_, oldest)) = self.pending.pop_first()
+        {
+            self.relays -= usize::from(oldest.purpose.is_relay());
         }
+        self.relays += usize::from(purpose.is_relay());
         let sent = now;
         self.pending
             .insert(self.last, Request { to, purpose, sent });
@@ -97,13 +106,14 @@ impl Requests {
     }
 
     pub(crate) fn close(&mut self, seq: SeqNo) -> Option<Request> {
-        self.pending.remove(&seq)
+        let request = self.pending.remove(&seq)?;
+        self.relays -= usize::from(request.purpose.is_relay());
+        Some(request)
     }
 
     /// Number of probes in progress on behalf of others.
     pub(crate) fn relays(&self) -> usize {
-        let is_relay = |request: &&Request| matches!(request.purpose, Purpose::Relay { .. });
-        self.pending.values().filter(is_relay).count()
+        self.relays
     }
 
     /// Whether no ping sent within the last `window` is still unanswered.
@@ -144,13 +154,17 @@ impl Requests {
     }
 
     pub(crate) fn sweep(&mut self, now: Instant) {
-        self.pending
-            .retain(|_, request| now.since(request.sent) < REQUEST_AGE_MAX);
+        self.pending.retain(|_, request| {
+            let is_old = now.since(request.sent) >= REQUEST_AGE_MAX;
+            self.relays -= usize::from(is_old && request.purpose.is_relay());
+            !is_old
+        });
     }
 
     /// Drops all requests. The sequence counter remains, so that a late reply matches no new request.
     pub(super) fn clear(&mut self) {
         self.pending.clear();
+        self.relays = 0;
         self.end_streak();
     }
 

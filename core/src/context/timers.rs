@@ -65,6 +65,8 @@ pub(crate) enum Timer {
     Vote,
     /// Apply the split-brain policy.
     Policy,
+    /// Begin the next round of a roll call.
+    RollCall,
 }
 
 /// How late a deferrable timer may expire. A neighbor's probe usually wakes the node within this

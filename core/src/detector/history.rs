@@ -61,6 +61,10 @@ impl History {
         self.may_be_cut_off(window, now) && self.count(true, window, now) < quorum
     }
 
+    pub(super) fn failed_several(&self, window: Duration, now: Instant) -> bool {
+        self.count(false, window, now) >= 2
+    }
+
     fn count(&self, acked: bool, window: Duration, now: Instant) -> usize {
         let recent = self.recent(window, now);
         recent.filter(|outcome| outcome.acked == acked).count()

@@ -173,6 +173,16 @@ impl Detector {
         self.seen.may_be_cut_off(cx)
     }
 
+    /// Whether a probe has failed, since the last call, in a way that suggests a partition.
+    pub(crate) fn take_cut_off_sign(&mut self) -> bool {
+        std::mem::take(&mut self.seen.has_cut_off_sign)
+    }
+
+    /// Whether the silence is so long that the node pings random members.
+    pub(crate) fn hears_nobody(&self, cx: &Context<'_>) -> bool {
+        self.silence(cx.now) >= targets::random_ping_silence(cx)
+    }
+
     /// Whether a suspect kept sending without refuting, which suggests a one-way partition.
     pub(crate) fn spoke_without_refuting(&self, id: NodeId) -> bool {
         let suspicion = self.suspects().get(id);

@@ -26,6 +26,8 @@ pub(super) struct Observations {
     pub(super) has_ample_quorum: bool,
     /// Whether members join faster than votes admit them.
     pub(super) is_starting: bool,
+    /// A probe has failed in a way that suggests a partition, and the engine has not been told.
+    pub(super) has_cut_off_sign: bool,
     /// When a probe last ended while `lacks_witnesses` was true, and how many the node then needed.
     lacked_witnesses: Option<(Instant, u8)>,
     /// When the mass failure seen in gossip ends.
@@ -52,6 +54,7 @@ impl Observations {
             ports: PortChecks::default(),
             has_ample_quorum: false,
             is_starting: false,
+            has_cut_off_sign: false,
             lacked_witnesses: None,
             mass_failure_until: None,
         }

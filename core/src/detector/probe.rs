@@ -386,6 +386,11 @@ impl Prober {
         if cx.roster.present_life(probe.target) != Some(probe.life) {
             return None;
         }
+        let refused = seen.ports.is_refused(probe.target, probe.started);
+        let window = cx.config.probe_interval * SCAN_TRIGGER_INTERVALS;
+        let is_unexplained = !seen.awareness.has_reply_since(probe.started)
+            || seen.history.failed_several(window, cx.now);
+        seen.has_cut_off_sign |= seen.may_be_cut_off(cx) || (is_unexplained && !refused);
         if !seen.may_suspect(cx, probe.started) {
             cx.stats.probes_gated += 1;
             ping_random_members(cx, suspects);
@@ -398,7 +403,7 @@ impl Prober {
         Some(Report {
             id: probe.target,
             life: probe.life,
-            refused: seen.ports.is_refused(probe.target, probe.started),
+            refused,
             source: Source::Local(way),
         })
     }

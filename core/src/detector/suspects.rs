@@ -3,7 +3,7 @@
 //! A report goes to the suspect and its primary observers, not to the whole cluster. Further
 //! observers are asked only if those do not confirm it; see [`super::escalation`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::expiry::{self, Facts, Reason, Verdict};
@@ -27,6 +27,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub(super) struct Suspects {
     suspicions: BTreeMap<NodeId, Suspicion>,
+    /// The suspects whose host check may still be due.
+    unchecked: BTreeSet<NodeId>,
     flaps: Flaps,
 }
 
@@ -78,13 +80,18 @@ impl Suspects {
 
     /// The next suspect whose host is to be checked.
     pub(super) fn take_host_check(&mut self) -> Option<NodeId> {
-        let mut suspicions = self.suspicions.iter_mut();
-        suspicions.find_map(|(&id, it)| it.take_host_check().then_some(id))
+        while let Some(id) = self.unchecked.pop_first() {
+            if self.get_mut(id).is_some_and(Suspicion::take_host_check) {
+                return Some(id);
+            }
+        }
+        None
     }
 
     /// Starts a suspicion that has no reporter yet.
     pub(super) fn open(&mut self, cx: &mut Context<'_>, id: NodeId, life: Life) {
         cx.prepare_observers(self.len());
+        self.unchecked.insert(id);
         let observers = cx.observers(id, Member::is_present);
         self.suspicions
             .insert(id, Suspicion::new(life, observers, cx.now));
@@ -92,6 +99,7 @@ impl Suspects {
 
     pub(super) fn close(&mut self, cx: &mut Context<'_>, id: NodeId) {
         self.suspicions.remove(&id);
+        self.unchecked.remove(&id);
         cx.timers.stop(Timer::Suspicion(id));
         cx.timers.stop(Timer::Escalate(id));
     }

@@ -440,7 +440,7 @@ impl Engine {
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();
-        self.lifecycle = Default::default();
+        (self.lifecycle, self.roll_call) = Default::default();
         self.formation.reset(now, is_discovered);
         self.partitions.reset(&mut self.shared.at(now));
         self.quorum.reset(&mut self.shared.at(now));

@@ -267,6 +267,9 @@ impl Engine {
         if direct && self.partitions.on_ack(id) {
             self.assess_partition(now);
         }
+        if direct {
+            self.answer_roll_call(now, id, request.sent);
+        }
         let cx = &mut self.shared.at(now);
         match request.purpose {
             Purpose::Leave if direct => {
@@ -376,7 +379,12 @@ impl Engine {
                     self.detector
                         .on_timer(cx, timer, self.dissemination.bootstrap_end());
                 self.apply(now, decision);
+                match timer {
+                    Timer::Probe => self.ping_voters_if_silent(now),
+                    _ => self.call_roll_if_due(now),
+                }
             }
+            Timer::RollCall => self.on_roll_call_timer(now),
             Timer::NameCheck(id) => {
                 if let Some(applicant) = self.lifecycle.on_name_check_timer(
                     cx,

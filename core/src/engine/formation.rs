@@ -112,7 +112,10 @@ impl Engine {
     /// unless it is new.
     pub fn uncertainty(&self) -> Option<Uncertainty> {
         let is_down = self.downed().is_some();
-        (self.formation.uncertainty()).or(is_down.then_some(Uncertainty::Down))
+        let is_cut_off = self.roll_call.outnumbered().is_some() && !self.has_quorum();
+        (self.formation.uncertainty())
+            .or(is_down.then_some(Uncertainty::Down))
+            .or(is_cut_off.then_some(Uncertainty::CutOff))
     }
 
     fn backing(&self) -> Backing {

@@ -73,7 +73,7 @@ impl Engine {
             let situation = self.situation(from.id());
             let introduction = (self.formation).introduce(&self.shared.at(now), from, situation);
             self.vote(now, |voting, fleet| {
-                voting.introduce(fleet, from, introduction)
+                voting.introduce(fleet, from, introduction);
             });
             return false;
         }

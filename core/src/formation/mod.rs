@@ -184,7 +184,7 @@ impl Formation {
         let bootstrap = if has_left {
             Bootstrap::Alone
         } else {
-            bootstrap.normalized()
+            bootstrap.of(local.profile())
         };
         self.was_alone = has_left || has_set == Some(true);
         self.has_run_alone =

@@ -22,6 +22,7 @@ use crate::member::{Admission, Fingerprint, Incarnation, Life, Member, Profile, 
 use crate::message::compact::version_tag;
 use crate::message::{Contact, Failed, IdPrefix, Range, Refutation, Rumor, Short};
 use crate::name::NodeId;
+use crate::services::is_nonvoter;
 use crate::time::Instant;
 use sync_view::NEVER;
 
@@ -196,6 +197,15 @@ impl Roster {
     /// Number of live members.
     pub(crate) fn present(&self) -> usize {
         self.table.present()
+    }
+
+    /// The number of live members that ask not to become voters.
+    pub(crate) fn nonvoters(&self) -> usize {
+        self.table.nonvoters()
+    }
+
+    pub(crate) fn is_nonvoter(&self, id: NodeId) -> bool {
+        (self.member(id)).is_some_and(|member| is_nonvoter(&member.profile.version))
     }
 
     /// Number of failed members.
@@ -384,6 +394,9 @@ impl Roster {
                 present().count()
             ));
         }
+        if present().filter(|&(id, _)| self.is_nonvoter(id)).count() != self.nonvoters() {
+            return Err(format!("a wrong count of {} nonvoters", self.nonvoters()));
+        }
         self.check_index()
     }
 
@@ -460,21 +473,21 @@ impl Roster {
         if self.tombstones.cover(id, standing.life.admission) {
             return Transition::Stale;
         }
-        let Some(member) = self.table.get_mut(id) else {
+        let Some(member) = self.table.get(id) else {
             return self.admit(now, id, profile, standing, age);
         };
         let (retagged, restarted) = (
             profile.tags != member.profile.tags,
             profile.instance != member.profile.instance,
         );
+        let (was, was_suspected) = (member.standing, member.suspected);
         if profile.supersedes(&member.profile) {
-            member.profile = profile.clone();
+            self.table.set_profile(id, profile.clone());
         }
-        if standing <= member.standing {
+        if standing <= was {
             return Transition::Stale;
         }
-        if standing.is_present() && member.is_present() {
-            let was_suspected = member.suspected;
+        if standing.is_present() && was.is_present() {
             self.change(id, |roster| roster.table.set_standing(now, id, standing));
             if restarted {
                 self.table.mark_restarted(now, id);

@@ -1,8 +1,11 @@
 //! The member table, with its counts and fingerprint kept up to date.
 
+use std::sync::Arc;
+
 use crate::id_map::IdMap;
-use crate::member::{Fingerprint, Member, Standing, State};
+use crate::member::{Fingerprint, Member, Profile, Standing, State};
 use crate::name::NodeId;
+use crate::services::is_nonvoter;
 use crate::time::Instant;
 
 /// A full table grows by an eighth, which wastes less memory than doubling.
@@ -15,6 +18,8 @@ pub(super) struct MemberTable {
     members: IdMap<Member>,
     present: usize,
     failed: usize,
+    /// The live members that ask not to become voters.
+    nonvoters: usize,
     fingerprint: Fingerprint,
 }
 
@@ -45,6 +50,10 @@ impl MemberTable {
 
     pub(super) fn failed(&self) -> usize {
         self.failed
+    }
+
+    pub(super) fn nonvoters(&self) -> usize {
+        self.nonvoters
     }
 
     pub(super) fn fingerprint(&self) -> Fingerprint {
@@ -82,8 +91,17 @@ impl MemberTable {
             let growth = GROWTH_MIN.max(self.members.len() / GROWTH_DIVISOR);
             self.members.reserve_exact(growth);
         }
+        self.nonvoters += counts_as_nonvoter(&member);
         self.members.insert(id, member);
         self.count_in(id, standing);
+    }
+
+    pub(super) fn set_profile(&mut self, id: NodeId, profile: Arc<Profile>) {
+        if let Some(member) = self.members.get_mut(&id) {
+            self.nonvoters -= counts_as_nonvoter(member);
+            member.profile = profile;
+            self.nonvoters += counts_as_nonvoter(member);
+        }
     }
 
     pub(super) fn set_standing(&mut self, now: Instant, id: NodeId, standing: Standing) {
@@ -92,7 +110,9 @@ impl MemberTable {
             .get_mut(&id)
             .expect("member is known: looked up by the caller");
         let (was, was_suspected) = (member.standing, member.suspected);
+        self.nonvoters -= counts_as_nonvoter(member);
         member.standing = standing;
+        self.nonvoters += counts_as_nonvoter(member);
         member.suspected = false;
         (member.refused, member.heard, member.held) = (false, false, false);
         if was.state != standing.state || was_suspected {
@@ -125,6 +145,7 @@ impl MemberTable {
 
     pub(super) fn take(&mut self, id: NodeId) -> Option<Member> {
         let member = self.members.swap_remove(&id)?;
+        self.nonvoters -= counts_as_nonvoter(&member);
         self.count_out(id, member.standing);
         Some(member)
     }
@@ -152,4 +173,8 @@ impl MemberTable {
     pub(super) fn miscount(&mut self) {
         self.fingerprint = self.fingerprint.with(1);
     }
+}
+
+fn counts_as_nonvoter(member: &Member) -> usize {
+    usize::from(member.is_present() && is_nonvoter(&member.profile.version))
 }

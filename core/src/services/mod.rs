@@ -36,6 +36,8 @@ pub use ownership::{ZONE_TAG, owners};
 pub use payload::{
     KEY_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, Payload, VALUE_BYTES_MAX, check_name,
 };
+#[doc(hidden)]
+pub use peers::{NONVOTER, is_nonvoter, knows_nonvoters};
 pub use peers::{Peer, announced_version, is_supported_by, may_hold_keys, release_of};
 pub(crate) use peers::{announces_keys, is_at_least, is_since_0_1_2};
 pub use query::{QUERY_TIMEOUT_MAX, Query, QueryId, QueryReply, QuerySummary, QueryUpdate};

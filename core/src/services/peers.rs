@@ -15,6 +15,9 @@ const DIRECT_MAX: usize = 8;
 /// Build metadata that a node appends to its version while it holds keys. A profile has no room for
 /// a new field, and older releases relay the version intact.
 const HOLDS_KEYS: &str = "+keys";
+/// Build metadata of a member that is not to become a voter. It precedes [`HOLDS_KEYS`].
+#[doc(hidden)]
+pub const NONVOTER: &str = "+nonvoter";
 
 /// Whether a member with this [`Profile::version`](crate::Profile::version) runs the services.
 /// Release 0.1.0 does not, and an unknown version is assumed not to.
@@ -31,6 +34,22 @@ pub fn may_hold_keys(version: &str) -> bool {
 /// Whether a member with this version says that it holds keys.
 pub(crate) fn announces_keys(version: &str) -> bool {
     version.ends_with(HOLDS_KEYS)
+}
+
+/// Whether a member with this version asks not to become a voter.
+#[doc(hidden)]
+pub fn is_nonvoter(version: &str) -> bool {
+    version.len() > NONVOTER.len()
+        && version
+            .split('+')
+            .skip(1)
+            .any(|word| word == &NONVOTER[1..])
+}
+
+/// Whether a member with this version leaves such members out of the voter sets that it proposes.
+#[doc(hidden)]
+pub fn knows_nonvoters(version: &str) -> bool {
+    is_at_least(version, (0, 1, 6))
 }
 
 /// Whether a member with this version runs 0.1.2 or later.

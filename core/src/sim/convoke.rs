@@ -65,6 +65,10 @@ pub(super) fn profile(identity: &Identity) -> Arc<Profile> {
     })
 }
 
+pub(super) fn nonvoter_version() -> String {
+    [env!("CARGO_PKG_VERSION"), crate::services::NONVOTER].concat()
+}
+
 fn start(profile: &Profile, cluster_name: Arc<str>, memory: &Memory) -> Start {
     Start {
         name: profile.name.clone(),

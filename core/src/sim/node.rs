@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::convoke::nonvoter_version;
 use super::network::Pipe;
 use super::protocol::{Identity, Protocol};
 use super::voting::{Disk, Payload};
@@ -49,6 +50,8 @@ pub struct Node<P: Protocol> {
     pub memory: P::Memory,
     /// The bootstrap condition for a start without stored state. Default [`Bootstrap::Alone`].
     pub bootstrap: Bootstrap,
+    /// Whether its next process may become a voter. Default `true`.
+    pub voter: bool,
     /// Its stored vote record, with the cluster that the record belongs to.
     pub(super) votes: Option<(u128, VoteRecord)>,
     pub(super) disk: Disk,
@@ -197,6 +200,7 @@ impl<P: Protocol> Node<P> {
             drift_ppm: 0,
             memory: P::blank(seed),
             bootstrap: Bootstrap::Alone,
+            voter: true,
             votes: None,
             disk: Disk::Fast,
             vote_writes: 0,
@@ -241,6 +245,9 @@ impl<P: Protocol> Node<P> {
             rng.u64(..),
             clock.shown(now),
         );
+        if let Some(engine) = engine.as_engine().filter(|_| !self.voter) {
+            engine.set_version(clock.shown(now), &nonvoter_version());
+        }
         let stored = self
             .votes
             .take()

@@ -256,3 +256,21 @@ pub struct Progress {
     /// The estimated fraction that is complete, from 0 to 1.
     pub share: f64,
 }
+
+/// How one side of a partition reacted. Each time is counted from the cut until it holds for all nodes of
+/// the side, and is `None` if that did not happen before the network was restored.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SideTimes {
+    /// Number of nodes.
+    pub nodes: usize,
+    /// From then on, no node had quorum.
+    pub lost_quorum: Option<Duration>,
+    /// From then on, no node answered with members of another side. `None` unless a node was
+    /// [uncertain](crate::Engine::uncertainty).
+    pub stopped_answering: Option<Duration>,
+    /// Every node had reported the partition.
+    pub reported: Option<Duration>,
+    /// Every node listed only this side.
+    pub listed_itself: Option<Duration>,
+}

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::burden::Burden;
@@ -45,6 +46,8 @@ pub struct World<P: Protocol> {
     /// Whether engines that start from now on use voting. Otherwise they count members, like
     /// release 0.1.0. Default `true`.
     pub voting: bool,
+    /// Says for each new node, by its index, whether it may become a [voter](Node::voter). Default: all may.
+    pub voters: fn(usize) -> bool,
     /// The leaders' terms in all elections, in the order of their grants.
     pub terms: Vec<Term>,
     /// The network model.
@@ -142,6 +145,7 @@ impl<P: Protocol> World<P> {
         Self {
             config,
             voting: true,
+            voters: |_| true,
             terms: Vec::new(),
             network: Network::new(rng.u64(..)),
             machine: Machine::default(),
@@ -208,6 +212,7 @@ impl<P: Protocol> World<P> {
         let number = self.nodes.len();
         self.numbers.entry(name.id()).or_default().push(number);
         self.nodes.push(Node::new(name, address, self.rng.u128(..)));
+        self.nodes[number].voter = (self.voters)(number);
         number
     }
 
@@ -222,7 +227,11 @@ impl<P: Protocol> World<P> {
         let profiles: Vec<_> = (first..first + count)
             .map(|number| {
                 let identity = self.nodes[number].identity(now, &mut self.rng);
-                super::convoke::profile(&identity)
+                let mut profile = super::convoke::profile(&identity);
+                if !self.nodes[number].voter {
+                    Arc::make_mut(&mut profile).version = super::convoke::nonvoter_version().into();
+                }
+                profile
             })
             .collect();
         let fleet = P::fleet(&self.config, &profiles, now);

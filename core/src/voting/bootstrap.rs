@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use crate::member::Profile;
 use crate::name::NodeName;
+use crate::services::is_nonvoter;
 
 /// The prefix of the name of a [`Seed::unresolved`]. The port follows it.
 const UNRESOLVED: &str = "unresolved-";
@@ -25,7 +26,7 @@ pub enum Bootstrap {
     /// A majority of these seeds. The node itself counts if it is listed. If it is the only seed, it
     /// waits for one discovery interval before it runs alone, because it may be replacing a member.
     Seeds(Vec<Seed>),
-    /// A majority of this many nodes, the node itself included.
+    /// A majority of this many nodes, the node itself included. Nodes that may not vote do not count.
     Expect(u32),
     /// A cluster that another node formed. The node never proposes the first voter set, but it
     /// counts towards the bootstrap condition of a node that does.
@@ -46,6 +47,14 @@ pub enum Seed {
 }
 
 impl Bootstrap {
+    /// The condition that applies to `node`. A nonvoter forms no cluster.
+    pub(crate) fn of(self, node: &Profile) -> Self {
+        match is_nonvoter(&node.version) {
+            true => Self::JoinOnly,
+            false => self.normalized(),
+        }
+    }
+
     /// The same condition without repeated seeds.
     pub(crate) fn normalized(mut self) -> Self {
         if let Self::Seeds(seeds) = &mut self {
@@ -93,7 +102,7 @@ impl Bootstrap {
     /// How many seeds or nodes `node` counts as. It may be listed twice: by name and by address.
     pub(super) fn weight(&self, node: &Profile) -> usize {
         match self.seeds() {
-            [] => 1,
+            [] => usize::from(!(matches!(self, Self::Expect(_)) && is_nonvoter(&node.version))),
             seeds => seeds.iter().filter(|seed| seed.is(node)).count(),
         }
     }

@@ -65,9 +65,12 @@ impl Change<'_> {
         let seat = |voters| VoterSet::new(version, keep_oldest, voters);
         let set = match current {
             Some(current) => selection::successor(self, current, seat),
-            None => seat(selection::founders(fleet)),
+            None => seat(selection::first(fleet)),
         };
+        // A history begins with a vote, even if those who join a lone node leave its set as it is.
+        let is_joined = fleet.roster.nonvoters() > 0 && fleet.roster.present() > 1;
         let is_needed = self.renewing
+            || (is_joined && self.record.version().epoch == 0)
             || self.rival.is_some()
             || current.is_none_or(|current| self.differs(current, &set));
         let is_viable = !set.voters.is_empty()

@@ -1,8 +1,8 @@
 //! The fresh evidence that a node needs before it gains quorum.
 //!
 //! After a start, a pause or a partition, both the member list and the voter set may be stale. The
-//! node queries its ring neighbours, and becomes confirmed if any of them is confirmed. The
-//! first-ranked voters also query all voters, in case no node is confirmed yet.
+//! node queries its ring neighbours, and becomes confirmed if any of them is confirmed and has
+//! no overdue vote. The first-ranked voters also query all voters, in case no node is confirmed yet.
 
 use super::fleet::Fleet;
 use super::message::Sender;
@@ -118,7 +118,8 @@ impl Inquiry {
 
     /// Counts an answer from a node with the same voter set.
     pub(super) fn on_answer(&mut self, from: NodeId, sender: Sender) {
-        self.vouched |= sender.confirmed;
+        // A node whose vote is overdue is about to lose quorum, and must not pass it on with a new deadline.
+        self.vouched |= sender.confirmed && !sender.overdue;
         if !sender.pending {
             self.answers.insert(from, sender.intact);
         }

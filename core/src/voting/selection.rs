@@ -1,4 +1,6 @@
 //! Which voters the cluster should have next. Safety does not depend on this choice.
+//!
+//! A *nonvoter* asks not to be chosen. If it has a seat all the same, it votes like any other member.
 
 use super::change::Change;
 use super::fleet::Fleet;
@@ -7,7 +9,9 @@ use super::tally::Tally;
 use super::voters::{VOTERS_MAX, Voter, VoterSet};
 use crate::config::SplitBrain;
 use crate::member::State;
+use crate::members::Roster;
 use crate::name::NodeId;
+use crate::services::knows_nonvoters;
 
 /// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
 /// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
@@ -17,12 +21,31 @@ const KEEPING_VOTERS_MIN: usize = 12;
 /// The members with the lowest ids, failed ones included. Ids are hashes, so this is a random
 /// sample on which all nodes with the same member list agree.
 pub(super) fn founders(fleet: Fleet<'_>) -> Vec<Voter> {
-    let members = fleet.roster.by_id().map(|(_, member)| member);
-    let members = members.filter(|member| member.standing.state != State::Left);
+    lowest(fleet, |_| true)
+}
+
+/// The voters of a first set.
+pub(super) fn first(fleet: Fleet<'_>) -> Vec<Voter> {
+    let seats_all = seats_nonvoters(fleet.roster);
+    lowest(fleet, |id| seats_all || !fleet.roster.is_nonvoter(id))
+}
+
+fn lowest(fleet: Fleet<'_>, fits: impl Fn(NodeId) -> bool) -> Vec<Voter> {
+    let members = fleet.roster.by_id();
+    let members = members.filter(|&(id, member)| member.standing.state != State::Left && fits(id));
     members
         .take(VOTERS_MAX)
-        .map(|member| Voter::of(&member.profile))
+        .map(|(_, member)| Voter::of(&member.profile))
         .collect()
+}
+
+/// Whether nonvoters are chosen like any other member. They are beside an earlier release, because
+/// that would seat them again after every vote that leaves them out.
+pub(super) fn seats_nonvoters(roster: &Roster) -> bool {
+    let mut staying = roster
+        .members()
+        .filter(|(_, it)| it.standing.state != State::Left);
+    staying.any(|(_, member)| !knows_nonvoters(&member.profile.version))
 }
 
 /// The successor of `set`. `seat` builds a `VoterSet` from a list of voters.
@@ -31,10 +54,31 @@ pub(super) fn successor(
     set: &VoterSet,
     seat: impl Fn(Vec<Voter>) -> VoterSet,
 ) -> VoterSet {
+    let roster = change.fleet.roster;
+    let of_all = successor_among(change, set, &seat, &|_| true);
+    let has_nonvoter = of_all.voters.iter().any(|it| roster.is_nonvoter(it.id()));
+    if !has_nonvoter || seats_nonvoters(roster) {
+        return of_all;
+    }
+    let willing = successor_among(change, set, &seat, &|id| !roster.is_nonvoter(id));
+    if !willing.voters.is_empty() && change.margin(&willing).is_some() {
+        return willing;
+    }
+    // The others could not serve alone, so the nonvoters that have seats keep them.
+    let may_sit = |id| set.seat(id).is_some() || !roster.is_nonvoter(id);
+    successor_among(change, set, &seat, &may_sit)
+}
+
+fn successor_among(
+    change: &Change<'_>,
+    set: &VoterSet,
+    seat: &dyn Fn(Vec<Voter>) -> VoterSet,
+    may_sit: &dyn Fn(NodeId) -> bool,
+) -> VoterSet {
     let (fleet, config) = (change.fleet, change.fleet.config);
     let among = |fits: &dyn Fn(NodeId) -> bool| {
         seat(members(change, set, &|id| {
-            !change.dismisses(id) && fits(id)
+            may_sit(id) && !change.dismisses(id) && fits(id)
         }))
     };
     let has_left = |id| fleet.state(id) == Some(State::Left);

@@ -29,7 +29,7 @@ use super::renewal::Renewal;
 use super::spread::Spread;
 use super::tally::Tally;
 use super::voters::{Version, Voter, VoterSet};
-use crate::config::{QuorumRule, SplitBrain};
+use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::hazard::Hazard;
 use crate::member::{Life, State};
 use crate::message::Contact;
@@ -68,6 +68,8 @@ struct PerSet {
     /// Runs while the tally shows a quorum that is not yet confirmed.
     inquiry: Option<Inquiry>,
     renewal: Renewal,
+    /// This node has asked for that renewal, because its neighbors are silent.
+    has_demanded: bool,
     proposer: Proposer,
     spread: Spread,
 }
@@ -79,6 +81,8 @@ struct PerCluster {
     non_voting: BTreeSet<NodeId>,
     /// The greatest version of another history that this node has refused to adopt.
     rival: Option<Version>,
+    /// The members that have answered a roll call, while it shows that the node is outnumbered.
+    answered: Option<BTreeSet<NodeId>>,
     removals: Removals,
     leaving: Option<Leaving>,
     resigning: bool,
@@ -136,7 +140,7 @@ impl VotingState {
         let record = like.unwrap_or_else(|| {
             let version = Version::default().found(fleet.now, seed).next();
             let keep_oldest = fleet.config.split_brain == SplitBrain::KeepOldest;
-            let set = VoterSet::new(version, keep_oldest, super::selection::founders(fleet));
+            let set = VoterSet::new(version, keep_oldest, super::selection::first(fleet));
             VoteRecord::new(Default::default(), Basis::Voters(Arc::new(set)))
         });
         let mut voting = Self::new(fleet, Some(record), Bootstrap::Alone, false, seed);
@@ -168,6 +172,24 @@ impl VotingState {
 
     pub(crate) fn has_voters(&self) -> bool {
         self.record.set().is_some()
+    }
+
+    pub(crate) fn voter_ids(&self) -> impl Iterator<Item = NodeId> {
+        let set = self.record.set().into_iter();
+        set.flat_map(|set| set.seated(self.tally.base()))
+            .map(Voter::id)
+    }
+
+    /// Whether the voters for which `is_here` holds are a quorum.
+    pub(crate) fn is_quorum(&self, config: &Config, is_here: impl Fn(NodeId) -> bool) -> bool {
+        self.record.set().is_some_and(|set| {
+            let side = set.seats(|voter| is_here(voter.id()));
+            set.is_quorum(side, self.tally.base(), config.quorum_tie)
+        })
+    }
+
+    pub(crate) fn answered(&self) -> Option<&BTreeSet<NodeId>> {
+        self.per_cluster.answered.as_ref()
     }
 
     /// Whether these two are the only voters.
@@ -330,8 +352,13 @@ impl VotingState {
         }
     }
 
+    /// Counts only these voters as reachable, or again all that the member list shows.
+    pub(crate) fn set_answered(&mut self, answered: Option<BTreeSet<NodeId>>) {
+        self.per_cluster.answered = answered;
+    }
+
     pub(crate) fn set_bootstrap(&mut self, fleet: Fleet<'_>, bootstrap: Bootstrap) {
-        self.bootstrap = bootstrap.normalized();
+        self.bootstrap = bootstrap.of(fleet.local);
         self.review_soon(fleet, false);
     }
 
@@ -405,6 +432,7 @@ impl VotingState {
             let targets = self.per_set.spread.targets(neighbours);
             self.query(fleet, targets);
         }
+        self.repeat_demand(fleet);
         if !self.has_voters()
             || self.per_set.renewal.is_overdue()
             || (self.outcome.confirmed && self.outcome.missing() > 0)

@@ -170,7 +170,7 @@ impl NoQuorum {
             .cloned()
             .collect();
         let met = match bootstrap.seeds().len() {
-            0 => roster.present(),
+            0 => roster.present() - roster.nonvoters(),
             listed => listed - seeds.len(),
         };
         let needed = bootstrap.needed();
@@ -194,7 +194,7 @@ impl NoQuorum {
             }
             Self::Seeds(seeds) if seeds.is_empty() => f.write_str("waiting for discovery to say whether a cluster exists"),
             Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for {} at most, and one that refuses this node until it has not done so for a minute", list(seeds), Setting("detector.suspicion_max")),
-            Self::JoinOnly => write!(f, "waiting to join a member that has quorum: {} does not let this node form a cluster", Setting("cluster.founder")),
+            Self::JoinOnly => write!(f, "waiting to join a member that has quorum: {} or {} does not let this node form a cluster", Setting("cluster.founder"), Setting("cluster.voter")),
             Self::OnlySeed => f.write_str("this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it"),
             Self::Removed => f.write_str("this node was removed from its cluster, or lost a name conflict"),
             Self::NoVoterSet => f.write_str("waiting for the voter set from the other members"),

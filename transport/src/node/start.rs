@@ -146,6 +146,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let has_keys = state.is_some_and(|state| state.values().next().is_some());
     let mut announcement = Announcement::default();
     announcement.keys.holds_keys = has_keys;
+    announcement.is_nonvoter = !options.voter;
     announcement.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, announcement);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);

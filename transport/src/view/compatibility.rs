@@ -20,6 +20,7 @@ fn announced_versions_match_the_release() {
                 is_unready,
             },
             withdrawal: (!is_unready).then_some(reason),
+            is_nonvoter: false,
         };
         let expected = released.replace("0.1.5", env!("CARGO_PKG_VERSION"));
         assert_eq!(announcement.version(), expected);

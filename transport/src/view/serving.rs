@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use convoke_core::services::announced_version;
+use convoke_core::services::{NONVOTER, announced_version};
 
 /// Why a running member is not serving, by its own account. If several reasons hold, it announces the
 /// first.
@@ -53,6 +53,8 @@ pub(crate) struct Announcement {
     pub(crate) keys: KeyState,
     /// The reason that its held tags are withdrawn.
     pub(crate) withdrawal: Option<NotServing>,
+    /// The opposite of [`Options::voter`](crate::Options::voter).
+    pub(crate) is_nonvoter: bool,
 }
 
 /// The part of an [`Announcement`] that the services decide.
@@ -67,7 +69,8 @@ impl Announcement {
         let unready = self.keys.is_unready.then_some(NotServing::Unready);
         let word = self.withdrawal.into_iter().chain(unready).min();
         let word = word.map(|it| format!("+{it}")).unwrap_or_default();
-        let release = [env!("CARGO_PKG_VERSION"), &word].concat();
+        let role = if self.is_nonvoter { NONVOTER } else { "" };
+        let release = [env!("CARGO_PKG_VERSION"), &word, role].concat();
         announced_version(&release, self.keys.holds_keys)
     }
 }
@@ -88,12 +91,20 @@ mod tests {
             (Some(CheckFailing), true, Some(Unready)),
             (Some(Maintenance), true, Some(Maintenance)),
         ] {
-            for holds_keys in [false, true] {
+            for (holds_keys, nonvoter) in
+                [(false, false), (true, false), (false, true), (true, true)]
+            {
                 let keys = KeyState {
                     holds_keys,
                     is_unready,
                 };
-                let version = Announcement { keys, withdrawal }.version();
+                let version = Announcement {
+                    keys,
+                    withdrawal,
+                    is_nonvoter: nonvoter,
+                }
+                .version();
+                assert_eq!(convoke_core::services::is_nonvoter(&version), nonvoter);
                 assert_eq!(NotServing::in_version(&version), expected);
                 assert_eq!(release_of(&version), env!("CARGO_PKG_VERSION"));
                 assert_eq!(may_hold_keys(&version), holds_keys);

@@ -7,6 +7,7 @@ use convoke_core::sim::report::{Contender, Cut, Run, Scenario, Setup};
 use serde::Serialize;
 
 use super::plan::Plan;
+use super::sides::{SideReport, Sides};
 use crate::distribution::{Distribution, Percentiles};
 
 /// Failed runs that are reported in detail.
@@ -26,6 +27,7 @@ pub(super) struct Figures {
     pub(super) first_failed: Distribution,
     pub(super) failed_everywhere: Distribution,
     pub(super) healed: Distribution,
+    pub(super) sides: Sides,
     /// The number of timeouts: by the scenario's time limit, some node had not observed a change,
     /// or the cluster had not healed. The distributions exclude them.
     pub(super) missed: u64,
@@ -242,6 +244,8 @@ struct Outcome {
     first_failed_ms: Percentiles,
     failed_everywhere_ms: Percentiles,
     healed_ms: Percentiles,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    sides: Vec<SideReport>,
     /// Timeouts, which the distributions above exclude.
     never_known: u64,
     never_failed: u64,
@@ -314,6 +318,7 @@ impl Outcome {
             first_failed_ms: figures.first_failed.percentiles(),
             failed_everywhere_ms: figures.failed_everywhere.percentiles(),
             healed_ms: figures.healed.percentiles(),
+            sides: figures.sides.reports(),
             never_known: never.known,
             never_failed: never.failed,
             never_healed: never.healed,

@@ -10,6 +10,7 @@ pub(super) mod plot;
 pub(super) mod progress;
 mod runs;
 mod set;
+mod sides;
 mod stop;
 mod table;
 pub(super) mod words;
@@ -18,7 +19,7 @@ use std::io::{self, Write};
 use std::time::Instant;
 
 use convoke_core::sim;
-use convoke_core::sim::report::{Progress, Run, Setup};
+use convoke_core::sim::report::{Progress, Setup};
 
 use super::print_json;
 use crate::args::{ScenarioArg, SimulateArgs};
@@ -28,17 +29,20 @@ use figures::{Figures, Report};
 use plan::Plan;
 use plot::Target;
 use progress::Bar;
-use runs::Runner;
+use runs::{Runner, Simulated};
 pub(super) use stop::Stop;
 use table::Effort;
 
 /// The function that simulates one seed of a scenario.
 pub(super) fn simulator(
     scenario: ScenarioArg,
-) -> impl Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Run {
+) -> impl Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Simulated {
     move |setup, seed, progress| match scenario.starved() {
-        Some(starved) => sim::run_overload(setup, starved, seed, progress),
-        None => sim::run(setup, seed, progress),
+        Some(starved) => (
+            sim::run_overload(setup, starved, seed, progress),
+            Vec::new(),
+        ),
+        None => sim::run_by_side(setup, seed, progress),
     }
 }
 
@@ -64,8 +68,9 @@ pub(super) fn run(
     let (began, bar) = (Instant::now(), Bar::new(plan.seeds, &plan.scenario));
     let mut figures = Figures::default();
     let mut first = None;
-    runs::all(&plan, parallel, runner, &bar, stop, &mut |run| {
+    runs::all(&plan, parallel, runner, &bar, stop, &mut |(run, sides)| {
         figures.add(&run);
+        figures.sides.add(&sides);
         first.get_or_insert(run);
     })
     .inspect_err(|_| bar.clear())?;
@@ -194,10 +199,13 @@ mod tests {
     /// The output and result of a command in which seed 2 violates an invariant and seed 3 does not
     /// converge.
     fn ran(line: &str) -> (String, anyhow::Result<()>) {
-        let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| Run {
-            converged: seed != 3,
-            violations: Vec::from_iter((seed == 2).then(|| "n1 rose from the dead".to_owned())),
-            ..crash(seed, 4000)
+        let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
+            let run = Run {
+                converged: seed != 3,
+                violations: Vec::from_iter((seed == 2).then(|| "n1 rose from the dead".to_owned())),
+                ..crash(seed, 4000)
+            };
+            (run, Vec::new())
         };
         let mut out = Vec::new();
         let result = run(&args(line), &runner, &Stop::default(), &mut out);
@@ -226,6 +234,34 @@ mod tests {
     }
 
     #[test]
+    fn a_partition_shows_each_side() {
+        let simulate = |format: &str| {
+            let args = args(&format!(
+                "partition --nodes 100 --set split=97:3 --set duration=30s {format}"
+            ));
+            let mut out = Vec::new();
+            run(&args, &simulator(args.scenario), &Stop::default(), &mut out).unwrap();
+            String::from_utf8(out).unwrap()
+        };
+        let json: serde_json::Value = serde_json::from_str(&simulate("--json")).unwrap();
+        let (rest, rack) = (&json["result"]["sides"][0], &json["result"]["sides"][1]);
+        assert_eq!((&rest["nodes"], &rack["nodes"]), (&97.into(), &3.into()));
+        for key in ["lost_quorum_ms", "stopped_answering_ms"] {
+            assert!(rest[key]["max"].is_null(), "{rest}");
+            assert!(rack[key]["max"].as_f64().unwrap() < 10_000.0, "{rack}");
+        }
+        for key in ["reported_ms", "listed_itself_ms"] {
+            assert!(
+                rest[key]["max"].is_f64() && rack[key]["max"].is_f64(),
+                "{json}"
+            );
+        }
+        let text = simulate("");
+        let row = text.lines().find(|it| it.starts_with("97 nodes"));
+        assert_eq!(row.map(|it| it.matches("no").count()), Some(3), "{text}");
+    }
+
+    #[test]
     fn a_successful_run_writes_its_plot() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("plot.svg");
@@ -242,7 +278,7 @@ mod tests {
                 stop.ask();
             }
             progress(Progress { share: 0.5 });
-            crash(seed, 4000)
+            (crash(seed, 4000), Vec::new())
         };
         let mut args = args("crash --nodes 8 --seeds 9");
         // Large enough to run one seed at a time.
@@ -270,7 +306,7 @@ mod tests {
 
     #[test]
     fn an_unwritable_plot_is_reported_before_any_run() {
-        let runner = |_: &Setup, _: u64, _: &mut dyn FnMut(Progress)| -> Run {
+        let runner = |_: &Setup, _: u64, _: &mut dyn FnMut(Progress)| -> Simulated {
             unreachable!("nothing runs")
         };
         let args = args("crash --nodes 8 --plot /none/such/plot.svg");

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{self, Scope, ScopedJoinHandle};
 
 use anyhow::{Context as _, anyhow};
-use convoke_core::sim::report::{Progress, Run, Setup};
+use convoke_core::sim::report::{Progress, Run, Setup, SideTimes};
 
 use super::plan::Plan;
 use super::progress::Bar;
@@ -17,10 +17,14 @@ use super::stop::Stop;
 const WAITING_PER_THREAD_MAX: u64 = 16;
 
 /// The function that simulates one seed.
-pub(super) type Runner<'a> = &'a (dyn Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Run + Sync);
+pub(super) type Runner<'a> =
+    &'a (dyn Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Simulated + Sync);
+
+/// The results of one seed. Only a partition has sides.
+pub(super) type Simulated = (Run, Vec<SideTimes>);
 
 /// A run's index, with its result or its panic message.
-type Ended = (u64, Result<Run, String>);
+type Ended = (u64, Result<Simulated, String>);
 
 /// Runs all seeds of a plan on `threads` threads, and passes the runs to `each` in seed order. Only
 /// the first run keeps its plot data. After a stop, `each` gets only the runs that precede the
@@ -34,7 +38,7 @@ pub(super) fn all(
     runner: Runner<'_>,
     bar: &Bar,
     stop: &Stop,
-    each: &mut dyn FnMut(Run),
+    each: &mut dyn FnMut(Simulated),
 ) -> anyhow::Result<()> {
     thread::scope(|scope| {
         let (sender, ended) = channel();
@@ -64,7 +68,7 @@ impl<'a> Workers<'a> {
         scope: &'scope Scope<'scope, 'a>,
         threads: u64,
         ended: &Receiver<Ended>,
-        each: &mut dyn FnMut(Run),
+        each: &mut dyn FnMut(Simulated),
     ) -> anyhow::Result<()> {
         // The numbers of runs that have started, and have been delivered.
         let (mut begun, mut handed) = (0, 0);
@@ -118,7 +122,7 @@ impl<'a> Workers<'a> {
                 runner(&plan.setup, seed, &mut progress)
             }));
             let run = run
-                .map(|run| slim(run, index))
+                .map(|(run, sides)| (slim(run, index), sides))
                 .map_err(|panic| words(&*panic));
             // The receiver may be gone after another run has panicked.
             let _ = sender.send((index, run));
@@ -170,12 +174,13 @@ mod tests {
         plan(&format!("crash|--nodes|8|--first-seed|10|--seeds|{SEEDS}")).unwrap()
     }
 
-    fn of(seed: u64) -> Run {
-        Run {
+    fn of(seed: u64) -> Simulated {
+        let run = Run {
             seed,
             marks: vec![(Instant::ORIGIN, "crash".into())],
             ..Run::default()
-        }
+        };
+        (run, Vec::new())
     }
 
     #[test]
@@ -194,7 +199,10 @@ mod tests {
             of(seed)
         };
         let mut came = Vec::new();
-        all(&plan, 4, &runner, &bar, &Stop::default(), &mut |run| {
+        all(&plan, 4, &runner, &bar, &Stop::default(), &mut |(
+            run,
+            _,
+        )| {
             came.push(run);
         })
         .unwrap();
@@ -254,7 +262,7 @@ mod tests {
         };
         let mut came = Vec::new();
         let bar = Bar::new(SEEDS, "crash");
-        all(&seeds(), 1, &runner, &bar, &stop, &mut |run| {
+        all(&seeds(), 1, &runner, &bar, &stop, &mut |(run, _)| {
             came.push(run.seed);
         })
         .unwrap();

@@ -33,6 +33,7 @@ pub(super) fn table(plan: &Plan, figures: &Figures, effort: Effort, colour: bool
     };
     page.header(plan);
     page.times(plan, figures);
+    page.sides(figures);
     page.load(plan, figures);
     page.alarms(plan, figures);
     page.footer(plan, figures, effort);
@@ -159,6 +160,15 @@ impl Page {
             ));
         }
         self.line("");
+    }
+
+    fn sides(&mut self, figures: &Figures) {
+        let mut lines = figures.sides.lines(figures.runs).into_iter();
+        if let Some(head) = lines.next() {
+            self.line(&self.paint(DIM, &head));
+            lines.for_each(|line| self.line(&line));
+            self.line("");
+        }
     }
 
     fn load(&mut self, plan: &Plan, figures: &Figures) {

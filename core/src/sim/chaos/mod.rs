@@ -72,3 +72,11 @@ fn run_with(schedule: &Schedule, config: Config, tamper: impl FnOnce(&mut Runner
     }
     runner.outcome()
 }
+
+/// With one seed in seven, every third node may not become a voter.
+fn draw_voters(seed: u64) -> fn(usize) -> bool {
+    match seed % 7 {
+        3 => |node| node % 3 != 2,
+        _ => |_| true,
+    }
+}

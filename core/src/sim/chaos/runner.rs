@@ -77,6 +77,7 @@ impl Runner {
         world.network.tcp_blocked = schedule.seed % 4 == 2;
         world.network.cuts_pass_tcp = schedule.seed.is_multiple_of(3);
         world.burdens = Burden::draw(schedule.seed);
+        world.voters = super::draw_voters(schedule.seed);
         Self {
             world,
             nodes: schedule.nodes,

@@ -20,7 +20,7 @@ use stage::Stage;
 
 use super::baseline::{self, Baseline};
 use super::protocol::Protocol;
-use super::report::{Contender, Net, Progress, Resource, Run, Scenario, Setup};
+use super::report::{Contender, Net, Progress, Resource, Run, Scenario, Setup, SideTimes};
 use crate::engine::Engine;
 
 /// Runs a scenario once, and calls `progress` periodically. The same setup and seed give the same
@@ -30,6 +30,18 @@ use crate::engine::Engine;
 /// The setup is not validated. The run may panic if it has fewer than two nodes, more sides than
 /// nodes, or an invalid [`Setup::config`].
 pub fn run(setup: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)) -> Run {
+    run_by_side(setup, seed, progress).0
+}
+
+/// Like [`run`], and also returns how each side reacted if the scenario is a partition.
+///
+/// # Panics
+/// In the same cases as [`run`].
+pub fn run_by_side(
+    setup: &Setup,
+    seed: u64,
+    progress: &mut dyn FnMut(Progress),
+) -> (Run, Vec<SideTimes>) {
     run_starved(setup, None, seed, progress)
 }
 
@@ -45,7 +57,7 @@ pub fn run_overload(
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> Run {
-    run_starved(setup, Some(starved), seed, progress)
+    run_starved(setup, Some(starved), seed, progress).0
 }
 
 fn run_starved(
@@ -53,7 +65,7 @@ fn run_starved(
     starved: Option<Resource>,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
-) -> Run {
+) -> (Run, Vec<SideTimes>) {
     let baseline = |config: baseline::Config| match setup.net {
         Net::Wan => config.with_wan(),
         Net::Lan | Net::Tail => config,
@@ -77,7 +89,7 @@ fn play<P: Protocol>(
     config: P::Config,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
-) -> Run {
+) -> (Run, Vec<SideTimes>) {
     let mut stage = Stage::<P>::new(setup, config, seed, progress);
     if let Some(starved) = starved {
         overload::play(&mut stage, starved);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::super::protocol::Protocol;
-use super::super::report::Cut;
+use super::super::report::{Cut, SideTimes};
 use super::super::world::World;
 use super::stage::Stage;
 
@@ -32,27 +32,59 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.conclude(&stage.world.running(), healed.is_some());
 }
 
-/// Lets `time` pass, and records when every node first listed only its side, and when every node had
-/// reported the other sides as a partition.
+/// Lets `time` pass, and records when each side reacted, and when all had.
 fn time_detection<P: Protocol>(stage: &mut Stage<'_, P>, sides: &[Vec<usize>], time: Duration) {
     let (began, all) = (stage.world.now, stage.nodes);
     let (mut listed, mut reported) = (None, None);
+    let mut times = vec![(SideTimes::default(), false); sides.len()];
     while stage.world.now < began + time {
         stage.pass(DETECTION_POLL.min((began + time).since(stage.world.now)));
         let (took, nodes) = (stage.world.now.since(began), &mut stage.world.nodes);
-        let mut all_nodes = |has: fn(&mut P, usize, usize) -> bool| {
-            let mut has = |n: usize, own: usize| {
+        let mut holds = |side: &[usize], has: fn(&mut P, usize, usize) -> bool| {
+            let has = |&n: &usize| {
                 let process = nodes[n].process.as_mut();
-                process.is_some_and(|process| has(&mut process.engine, own, all - own))
+                process.is_some_and(|it| has(&mut it.engine, side.len(), all - side.len()))
             };
-            let mut is_done = |side: &Vec<usize>| side.iter().all(|&n| has(n, side.len()));
-            (!sides.is_empty() && sides.iter().all(&mut is_done)).then_some(took)
+            side.iter().all(has).then_some(took)
         };
-        listed = listed.or_else(|| all_nodes(lists_only_its_side));
-        reported = reported.or_else(|| all_nodes(reports_partition));
+        for (side, (times, was_uncertain)) in sides.iter().zip(&mut times) {
+            let since = |known: Option<Duration>, now: Option<Duration>| now.and(known.or(now));
+            times.lost_quorum = since(times.lost_quorum, holds(side, lacks_quorum));
+            times.stopped_answering = since(times.stopped_answering, holds(side, misleads_nobody));
+            times.reported = times.reported.or_else(|| holds(side, reports_partition));
+            times.listed_itself =
+                (times.listed_itself).or_else(|| holds(side, lists_only_its_side));
+            // Only a side that is losing quorum has a reason to be uncertain.
+            *was_uncertain = *was_uncertain
+                || (holds(&side[..1], lacks_quorum).is_some() && holds(side, is_certain).is_none());
+        }
+        let mut everywhere = |has| {
+            let is_done = sides.iter().all(|side| holds(side, has).is_some());
+            (!sides.is_empty() && is_done).then_some(took)
+        };
+        listed = listed.or_else(|| everywhere(lists_only_its_side));
+        reported = reported.or_else(|| everywhere(reports_partition));
     }
     stage.run.failed_everywhere.extend(listed);
     stage.run.known_by_all.extend(reported);
+    let each = sides.iter().zip(times);
+    (stage.sides).extend(each.map(|(side, (times, was_uncertain))| SideTimes {
+        nodes: side.len(),
+        stopped_answering: times.stopped_answering.filter(|_| was_uncertain),
+        ..times
+    }));
+}
+
+fn lacks_quorum<P: Protocol>(node: &mut P, _: usize, _: usize) -> bool {
+    node.as_engine().is_some_and(|engine| !engine.has_quorum())
+}
+
+fn is_certain<P: Protocol>(node: &mut P, _: usize, _: usize) -> bool {
+    node.as_engine().is_none_or(|it| it.uncertainty().is_none())
+}
+
+fn misleads_nobody<P: Protocol>(node: &mut P, own: usize, lost: usize) -> bool {
+    node.size() <= own || !is_certain(node, own, lost)
 }
 
 /// An isolated Convoke node declares no failures, so its report counts instead.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::cpu::Machine;
 use super::super::node::Sent;
 use super::super::protocol::{Health, Protocol};
-use super::super::report::{Load, Params, Progress, Run, Setup};
+use super::super::report::{Load, Params, Progress, Run, Setup, SideTimes};
 use super::super::world::World;
 use crate::time::Instant;
 
@@ -24,6 +24,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub(super) struct Stage<'a, P: Protocol> {
     pub(super) world: World<P>,
     pub(super) run: Run,
+    pub(super) sides: Vec<SideTimes>,
     pub(super) rng: fastrand::Rng,
     pub(super) nodes: usize,
     pub(super) params: Params,
@@ -59,6 +60,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         Self {
             world,
             run,
+            sides: Vec::new(),
             rng,
             nodes: setup.nodes,
             params: setup.params.clone(),
@@ -287,7 +289,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.run.notes.extend(notes.into_iter().take(room));
     }
 
-    pub(super) fn finish(mut self) -> Run {
+    pub(super) fn finish(mut self) -> (Run, Vec<SideTimes>) {
         self.stop_measuring();
         self.close_ledger();
         let trace = self.world.trace();
@@ -298,7 +300,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
             .violations
             .extend(violations.iter().map(ToString::to_string));
         (self.progress)(Progress { share: 1.0 });
-        self.run
+        (self.run, self.sides)
     }
 }
 

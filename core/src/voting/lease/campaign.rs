@@ -15,6 +15,7 @@ use super::{
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
+use crate::voting::selection;
 use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
 /// The part of a term that the holder relies on, in tenths. This is safe even if the holder's clock
@@ -397,7 +398,9 @@ fn future_voters(
     set: Option<&VoterSet>,
     successors: &[Arc<VoterSet>],
 ) -> BTreeSet<NodeId> {
-    let members = fleet.roster.by_id().filter(|(_, it)| it.is_healthy());
+    let seats_all = fleet.roster.nonvoters() == 0 || selection::seats_nonvoters(fleet.roster);
+    let may_sit = |id| seats_all || !fleet.roster.is_nonvoter(id);
+    let members = (fleet.roster.by_id()).filter(|&(id, it)| it.is_healthy() && may_sit(id));
     let proposed = successors.iter().flat_map(|set| &set.voters);
     let is_new = |id| set.is_some_and(|set| set.seat(id).is_none());
     (members.map(|(id, _)| id).take(VOTERS_MAX))

@@ -10,6 +10,7 @@ use crate::voting::confirm::Inquiry;
 use crate::voting::fleet::Fleet;
 use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
+use crate::voting::selection;
 use crate::voting::status::{NoQuorum, QuorumStatus};
 use crate::voting::voters::{Seats, VOTERS_MAX, Version};
 
@@ -66,7 +67,7 @@ impl VotingState {
     /// Whether this node has no voter set yet, or fewer than half of the seats are filled.
     /// A failure ends the latter, as it may be part of a partition.
     pub(crate) fn lacks_voters(&self, roster: &Roster) -> bool {
-        let seats = roster.present().min(VOTERS_MAX);
+        let seats = (roster.present() - roster.nonvoters()).min(VOTERS_MAX);
         self.outcome().is_some()
             && (self.record.set())
                 .is_none_or(|set| set.voters.len() * 2 < seats && roster.failed() == 0)
@@ -88,9 +89,11 @@ impl VotingState {
             ..QuorumStatus::default()
         };
         if self.outcome.confirmed {
-            let mut others = roster.present_ids().filter(|&id| id != me);
+            let is_heir = |id| id != me && roster.is_healthy(id) && !self.disks.fails(id);
             let has_heir = roster.present() <= 1
-                || others.any(|id| roster.is_healthy(id) && !self.disks.fails(id));
+                || (self.voter_ids().chain(roster.present_ids()))
+                    .any(|id| is_heir(id) && !roster.is_nonvoter(id))
+                || (roster.present_ids().any(is_heir) && selection::seats_nonvoters(roster));
             status.assess(config, me, has_heir);
         }
         status.awaited = match self.record.basis() {
@@ -120,13 +123,17 @@ impl VotingState {
             };
             return;
         };
-        let (side, base, tie) = (
+        let (mut side, base, tie) = (
             self.tally.side(fleet, set),
             self.tally.base(),
             fleet.config.quorum_tie,
         );
         let looks_quorate = set.is_quorum(side, base, tie);
-        let is_quorum = looks_quorate && self.per_set.renewal != Renewal::Expired;
+        let mut is_quorum = looks_quorate && self.per_set.renewal != Renewal::Expired;
+        if let Some(answered) = &self.per_cluster.answered {
+            side = side.and(set.seats(|voter| answered.contains(&voter.id())));
+            is_quorum &= set.is_quorum(side, base, tie);
+        }
         let mut confirmed = is_quorum && me.confirmed;
         if is_quorum && !confirmed {
             let inquiry = self

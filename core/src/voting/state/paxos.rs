@@ -61,7 +61,19 @@ impl VotingState {
     pub(super) fn demand_renewal(&mut self, fleet: Fleet<'_>) {
         if fleet.now >= self.demand_after {
             self.demand_after = fleet.now + fleet.config.suspicion_max;
+            self.per_set.has_demanded = true;
             self.require_renewal(fleet, fleet.now);
+        }
+    }
+
+    /// A demand travels from neighbor to neighbor. Among few voters it may reach none that way, so the
+    /// node tells one itself, and learns of the next set from its answer.
+    pub(super) fn repeat_demand(&mut self, fleet: Fleet<'_>) {
+        let is_unheard = self.per_set.has_demanded && self.per_set.renewal.is_overdue();
+        if is_unheard && fleet.roster.nonvoters() > 0 && self.seated_at(fleet.me()).is_none() {
+            let voters = Vec::from_iter(self.voter_ids().filter(|&id| fleet.may_answer(id)));
+            let voter = self.rng.choice(voters);
+            self.query(fleet, Vec::from_iter(voter));
         }
     }
 

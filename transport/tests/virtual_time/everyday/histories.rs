@@ -42,7 +42,9 @@ struct History {
     faulty: Option<(usize, Fault)>,
     /// How many of the first hosts are seeds.
     seeds: usize,
-    /// The other hosts.
+    /// The host that may not vote.
+    worker: Option<usize>,
+    /// The hosts without a fault.
     sound: Vec<usize>,
 }
 
@@ -57,18 +59,29 @@ impl History {
         println!("{size} hosts, {seeds} seeds, {setup:?}, faulty: {faulty:?}");
         let cluster = Cluster::new(size);
         setup.apply(&cluster, seeds);
+        let worker =
+            (faulty.is_none() && seeds < size && size >= 4 && rng.bool()).then(|| size - 1);
+        if let Some(worker) = worker {
+            println!("{:?} may not vote", cluster[worker]);
+            cluster[worker].configure(|options| options.voter = false);
+        }
         let sound = (0..size).filter(|&n| faulty.is_none_or(|(faulty, _)| faulty != n));
         Self {
             cluster,
             setup,
             faulty,
             seeds,
+            worker,
             sound: sound.collect(),
         }
     }
 
     fn hosts(&self) -> impl Iterator<Item = &Host> {
         self.sound.iter().map(|&n| &self.cluster[n])
+    }
+
+    fn has_voter_beside_seeds(&self) -> bool {
+        (self.sound.iter()).any(|&n| n >= self.seeds && Some(n) != self.worker)
     }
 
     /// Never returns.
@@ -119,7 +132,7 @@ impl History {
             // A voter that keeps crashing would itself take the quorum of a few nodes.
             let is_calm = !matches!(self.faulty, Some((_, Fault::RestartsEvery(_))));
             match rng.u8(..8) {
-                5 | 6 if is_calm && self.sound.last() >= Some(&self.seeds) => {
+                5 | 6 if is_calm && self.has_voter_beside_seeds() => {
                     self.replace_seeds(rng).await;
                 }
                 6 | 7 if is_calm && self.sound.len() > 1 => self.remove_and_bring_back(rng).await,

@@ -20,7 +20,11 @@ const RECOVERY_ROUND: Duration = Duration::from_secs(5);
 
 /// Runs the safety trial of a seed.
 pub fn partitions(seed: u64, rule: Rule) -> Report {
-    let mut trial = Trial::new(seed, rule);
+    let (mut trial, size) = Trial::empty(seed, rule, seed % 6);
+    if rule == Rule::Voting {
+        trial.world.voters = crate::sim::chaos::draw_voters(seed);
+    }
+    trial.world.grow(size);
     trial.burden(seed);
     // Only a large cluster has patience, so busy hosts get more of those.
     let may_grow = !matches!(trial.world.config.quorum, QuorumRule::Static(_));

@@ -1,0 +1,216 @@
+//! The roll call: how a node in a large cluster finds out quickly that it is on a small side.
+//!
+//! The detector probes a bounded number of members per second, so the time in which a cut-off rack
+//! corrects its member list grows with the cluster. A roll call takes four rounds of pings at any size:
+//!
+//! ```text
+//!   neighbors ──► 16 voters ──► 40 voters ──► all voters ──► outnumbered
+//! ```
+//!
+//! It ends as soon as a round has enough answers, so a large side rarely gets past the first one. An
+//! outnumbered node counts only the voters that have answered. That lasts until the voters answer, or its
+//! member list has caught up. A roll call raises no suspicion and no gossip, so a wrong result stays local.
+
+mod list_check;
+
+use std::collections::BTreeSet;
+
+use crate::context::{Context, Purpose, Timer};
+use crate::name::NodeId;
+use crate::time::Instant;
+use crate::voting::{VOTERS_MAX, VotingState};
+use list_check::ListCheck;
+
+/// In a cluster of up to this size, the detector is quick enough.
+const UNCALLED_MAX: usize = 64;
+/// The number of voters in each round, and how many eighths of them end the roll call by answering.
+const ROUNDS: [(usize, usize); 3] = [(16, 3), (40, 2), (VOTERS_MAX, 2)];
+/// Up to this many voters are asked all at once, and only a quorum of them ends the roll call.
+const UNSAMPLED_MAX: usize = 32;
+/// The number of voters that an outnumbered node asks at a time.
+const RETRIED: usize = 16;
+
+#[derive(Debug, Default)]
+pub(crate) struct RollCall {
+    call: Option<Box<Call>>,
+    rest_until: Instant,
+}
+
+#[derive(Debug)]
+struct Call {
+    began: Instant,
+    stage: Stage,
+    is_outnumbered: bool,
+    /// The voters, in random order.
+    voters: Vec<NodeId>,
+    /// The members whose answers decide the current round.
+    asked: Vec<NodeId>,
+    answered: BTreeSet<NodeId>,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Neighbors,
+    /// An index into [`ROUNDS`].
+    Voters(usize),
+    Waiting(ListCheck),
+    /// The node hears nobody, so it asks nobody. It starts again when that changes.
+    Isolated,
+}
+
+impl RollCall {
+    /// The members that have answered, if the node is outnumbered.
+    pub(crate) fn outnumbered(&self) -> Option<&BTreeSet<NodeId>> {
+        let call = self.call.as_ref().filter(|it| it.is_outnumbered)?;
+        Some(&call.answered)
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        self.call.is_some()
+    }
+
+    /// Starts a roll call if the cluster is large, unless one is running or has just ended.
+    pub(crate) fn start(&mut self, cx: &mut Context<'_>, voting: &VotingState) {
+        let is_due = !self.is_running() && cx.now >= self.rest_until;
+        if is_due && cx.roster.present() > UNCALLED_MAX && may_ask(cx, voting) {
+            self.call = Some(Call::start(cx, voting, false));
+        }
+    }
+
+    /// A member has answered a ping that was `sent` to it directly.
+    pub(crate) fn on_ack(
+        &mut self,
+        cx: &mut Context<'_>,
+        voting: &VotingState,
+        (id, sent): (NodeId, Instant),
+        is_isolated: bool,
+    ) {
+        let Some(call) = self.call.as_mut().filter(|it| sent >= it.began) else {
+            return;
+        };
+        if matches!(call.stage, Stage::Isolated) && !is_isolated {
+            *call = Call::start(cx, voting, true);
+        } else if call.answered.insert(id) && call.has_enough(cx, voting) {
+            self.end(cx);
+        }
+    }
+
+    pub(crate) fn on_timer(
+        &mut self,
+        cx: &mut Context<'_>,
+        voting: &VotingState,
+        is_isolated: bool,
+    ) {
+        let Some(call) = &mut self.call else {
+            return;
+        };
+        if !may_ask(cx, voting)
+            || call.has_enough(cx, voting)
+            || !call.advance(cx, voting, is_isolated)
+        {
+            self.end(cx);
+        }
+    }
+
+    fn end(&mut self, cx: &mut Context<'_>) {
+        cx.timers.stop(Timer::RollCall);
+        (self.call, self.rest_until) = (None, cx.now + cx.config.suspicion_min);
+    }
+}
+
+/// An overloaded node opens no connections, and withholds quorum by its own rule.
+fn may_ask(cx: &Context<'_>, voting: &VotingState) -> bool {
+    voting.has_voters() && !cx.overload.is_slowed() && !cx.local.is_leaving()
+}
+
+impl Call {
+    fn start(cx: &mut Context<'_>, voting: &VotingState, is_outnumbered: bool) -> Box<Self> {
+        let mut call = Box::new(Self {
+            began: cx.now,
+            stage: Stage::Neighbors,
+            is_outnumbered,
+            voters: voting.voter_ids().collect(),
+            asked: cx.rings().adjacent().to_vec(),
+            answered: BTreeSet::from([cx.me]),
+        });
+        call.ask(cx);
+        call
+    }
+
+    /// Whether the answers show that the node is on no small side.
+    fn has_enough(&self, cx: &Context<'_>, voting: &VotingState) -> bool {
+        let has_answered = |id| self.answered.contains(&id);
+        let count = self.asked.iter().filter(|&&id| has_answered(id)).count();
+        let is_sample = self.voters.len() > UNSAMPLED_MAX;
+        let is_enough = match self.stage {
+            Stage::Neighbors => count * 2 >= self.asked.len(),
+            Stage::Voters(round) => is_sample && count * 8 >= self.asked.len() * ROUNDS[round].1,
+            Stage::Waiting(_) => is_sample && count * 2 > RETRIED,
+            Stage::Isolated => return false,
+        };
+        // A voter that is a quorum by itself still has to hear from somebody.
+        is_enough || (self.answered.len() > 1 && voting.is_quorum(cx.config, has_answered))
+    }
+
+    /// Begins the next round. Returns false if the member list has caught up.
+    fn advance(&mut self, cx: &mut Context<'_>, voting: &VotingState, is_isolated: bool) -> bool {
+        match &mut self.stage {
+            _ if is_isolated => {
+                (self.stage, self.is_outnumbered) = (Stage::Isolated, true);
+                self.answered = BTreeSet::from([cx.me]);
+                self.asked.clear();
+            }
+            Stage::Isolated => {
+                *self = *Self::start(cx, voting, true);
+                return true;
+            }
+            Stage::Neighbors => {
+                cx.rng.shuffle(&mut self.voters);
+                self.sample(0);
+            }
+            &mut Stage::Voters(round) if round + 1 < ROUNDS.len() => self.sample(round + 1),
+            Stage::Voters(_) => {
+                (self.stage, self.is_outnumbered) = (Stage::Waiting(ListCheck::new(cx)), true);
+                self.retry(cx, voting);
+            }
+            Stage::Waiting(list) => {
+                if list.is_done(cx, &self.answered) {
+                    return false;
+                }
+                self.retry(cx, voting);
+            }
+        }
+        self.ask(cx);
+        !is_isolated || cx.roster.present() > 1
+    }
+
+    fn sample(&mut self, round: usize) {
+        let count = match self.voters.len() {
+            all @ ..=UNSAMPLED_MAX => all,
+            all => all.min(ROUNDS[round].0),
+        };
+        (self.stage, self.asked) = (Stage::Voters(round), self.voters[..count].to_vec());
+    }
+
+    fn retry(&mut self, cx: &mut Context<'_>, voting: &VotingState) {
+        let is_missed = |id: &NodeId| !self.answered.contains(id) && cx.roster.is_present(*id);
+        self.asked = voting.voter_ids().filter(is_missed).collect();
+        cx.rng.shuffle(&mut self.asked);
+        self.asked.truncate(RETRIED);
+    }
+
+    fn ask(&mut self, cx: &mut Context<'_>) {
+        for &id in &self.asked {
+            // A voter that has left may still be handing over. Failed members are left to autoheal.
+            let may_answer = cx.roster.member(id).is_some_and(|it| !it.is_failed());
+            if may_answer && !self.answered.contains(&id) {
+                cx.ping(id, Purpose::Contact, None);
+            }
+        }
+        let wait = match self.stage {
+            Stage::Neighbors | Stage::Voters(_) => cx.config.cold_patience(),
+            Stage::Waiting(_) | Stage::Isolated => cx.config.probe_timeout_max,
+        };
+        cx.timers.set(Timer::RollCall, cx.now + wait);
+    }
+}

@@ -1,0 +1,282 @@
+//! Quorum in fleets of hundreds and thousands: small sides, and fleets with few voters.
+
+#![expect(clippy::print_stdout, reason = "the grid shows its margins")]
+
+use std::time::Duration;
+
+use convoke_core::sim::Machine;
+use convoke_core::sim::report::Net;
+use convoke_core::{Config, Event, Uncertainty};
+
+use super::{World, ms, s, seeded};
+
+/// The time within which a side of at most 3% stops, with the LAN profile.
+const RACK_STOPS_WITHIN: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fault {
+    Cut,
+    /// The side receives nothing.
+    Deaf,
+    /// Nothing that the side sends arrives.
+    Mute,
+    /// All links also lose 5% of their packets.
+    Lossy,
+    Wan,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Case {
+    size: usize,
+    side: usize,
+    fault: Fault,
+    /// Which nodes may vote.
+    voters: fn(usize) -> bool,
+}
+
+/// A fleet that has just been cut in two.
+struct Parted {
+    world: World,
+    /// The side with a minority of the voters.
+    minority: Vec<usize>,
+    majority: Vec<usize>,
+}
+
+/// When a node of the minority last had quorum, and last answered with members that it cannot reach.
+#[derive(Debug, Default)]
+struct Last {
+    quorum: Duration,
+    wrong_answer: Duration,
+}
+
+pub(super) fn fleet(seed: u64, size: usize, net: Net, voters: fn(usize) -> bool) -> World {
+    let config = match net {
+        Net::Wan => Config::wan(),
+        _ => Config::lan(),
+    };
+    let mut world = World::empty(seed, config);
+    (world.voters, world.through_codec, world.machine) = (voters, false, Machine::MEASURED);
+    world.network.travel(net);
+    world.settle_cluster(size);
+    world.run_for(world.config.suspicion_max);
+    world
+}
+
+impl Case {
+    fn new(size: usize, side: usize) -> Self {
+        let (fault, voters) = (Fault::Cut, |_| true);
+        Self {
+            size,
+            side,
+            fault,
+            voters,
+        }
+    }
+
+    fn cut(self, seed: u64) -> Parted {
+        let net = match self.fault {
+            Fault::Wan => Net::Wan,
+            _ => Net::Lan,
+        };
+        let mut world = fleet(seed, self.size, net, self.voters);
+        world.keeps_events = false;
+        let mut minority = world.running();
+        seeded::rng(seed).shuffle(&mut minority);
+        let mut majority = minority.split_off(self.side);
+        match self.fault {
+            Fault::Deaf => (world.network).cut_into_one_way(&[minority.clone(), majority.clone()]),
+            Fault::Mute => (world.network).cut_into_one_way(&[majority.clone(), minority.clone()]),
+            _ => (world.network).cut_into(&[minority.clone(), majority.clone()]),
+        }
+        if self.fault == Fault::Lossy {
+            world.network.loss = 0.05;
+        }
+        let status = world.nodes[0].engine().quorum_status();
+        let is_voter = |&&node: &&usize| status.voters().any(|it| *it == world.nodes[node].name);
+        if minority.iter().filter(is_voter).count() * 2 > status.voters().count() {
+            std::mem::swap(&mut minority, &mut majority);
+        }
+        Parted {
+            world,
+            minority,
+            majority,
+        }
+    }
+
+    /// Checks the bounds, and returns how long before the general one the minority lost quorum.
+    fn check(self, seed: u64) -> Duration {
+        let mut parted = self.cut(seed);
+        let bound = parted.world.config.quorum_overlap_max();
+        let last = parted.watch(bound + s(4));
+        let case = format!("{} of {}, {:?}", self.side, self.size, self.fault);
+        println!("{case}, seed {seed}: {last:?}");
+        assert!(last.quorum <= bound, "{case}, seed {seed}: {last:?}");
+        let is_rack = parted.minority.len() * 100 <= self.size * 3 && self.fault != Fault::Wan;
+        let stopped = last.quorum.max(last.wrong_answer);
+        assert!(
+            !is_rack || stopped <= RACK_STOPS_WITHIN,
+            "{case}, seed {seed}: {last:?}"
+        );
+        bound - last.quorum
+    }
+}
+
+impl Parted {
+    /// Also checks that the majority keeps quorum, and keeps answering.
+    fn watch(&mut self, time: Duration) -> Last {
+        let (began, mut last) = (self.world.now, Last::default());
+        while self.world.now.since(began) < time {
+            self.world.run_for(ms(100));
+            let passed = self.world.now.since(began);
+            for &node in &self.minority {
+                let engine = self.world.nodes[node].engine();
+                if engine.has_quorum() {
+                    last.quorum = passed;
+                }
+                if engine.uncertainty().is_none() && engine.size() > self.minority.len() {
+                    last.wrong_answer = passed;
+                }
+            }
+            for &node in &self.majority {
+                let engine = self.world.nodes[node].engine();
+                assert!(
+                    engine.has_quorum() && engine.uncertainty().is_none(),
+                    "n{node} of the majority after {passed:?}: {:?}, {:?}",
+                    engine.quorum_status().reason(),
+                    engine.uncertainty()
+                );
+            }
+        }
+        last
+    }
+
+    /// Restores the network, and returns how long the minority takes to serve again.
+    fn heal(&mut self) -> Duration {
+        self.world.network.mend();
+        let serves = |world: &World, node: usize| {
+            let engine = world.nodes[node].engine();
+            engine.has_quorum() && engine.uncertainty().is_none()
+        };
+        let minority = &self.minority;
+        let took = (self.world).run_until(s(30), |it| minority.iter().all(|&n| serves(it, n)));
+        took.expect("the minority serves again")
+    }
+}
+
+fn check_all(cases: impl IntoIterator<Item = Case>, seeds: u64) {
+    let runs = cases.into_iter();
+    let runs = runs.flat_map(|case| seeded::first(seeds).map(move |seed| case.check(seed)));
+    println!("smallest margin: {:?}", runs.min());
+}
+
+#[test]
+fn a_rack_among_two_thousand_stops_within_ten_seconds() {
+    check_all([Case::new(2000, 60)], 1);
+}
+
+#[test]
+fn a_rack_says_why_it_stops_and_then_answers_for_itself() {
+    let mut parted = Case::new(300, 9).cut(1);
+    parted.watch(s(8));
+    for &node in &parted.minority {
+        let engine = parted.world.nodes[node].engine();
+        let reason = engine.uncertainty();
+        assert!(
+            matches!(reason, Some(Uncertainty::CutOff | Uncertainty::Isolated)),
+            "{reason:?}"
+        );
+        assert!(!engine.quorum_status().unreachable().is_empty());
+    }
+    assert_eq!(parted.watch(s(40)).wrong_answer, Duration::ZERO);
+    for &node in &parted.minority {
+        let engine = parted.world.nodes[node].engine();
+        let state = (engine.size(), engine.uncertainty(), engine.has_quorum());
+        assert_eq!(state, (9, None, false), "n{node}");
+    }
+}
+
+#[test]
+fn a_healed_rack_serves_within_three_seconds_and_the_majority_fails_nobody() {
+    for (seed, length) in seeded::first(3).zip([7, 12, 20]) {
+        let mut parted = Case::new(400, 12).cut(seed);
+        let since = parted.world.now;
+        parted.watch(s(length));
+        let took = parted.heal();
+        assert!(took <= s(3), "after a cut of {length} s: {took:?}");
+        parted.watch(s(15));
+        let mut wrong = parted.world.wrong_failures(since).into_iter();
+        let is_majority = |node| parted.majority.contains(&node);
+        assert!(
+            !wrong.any(|it| is_majority(it.by) && is_majority(it.about)),
+            "after a cut of {length} s"
+        );
+    }
+}
+
+#[test]
+#[ignore = "takes minutes; tests/run --long runs it"]
+fn the_bound_holds_among_250_and_1000() {
+    let sides = |size| [1, 20, size * 3 / 100, size / 10, size / 3].map(|it| Case::new(size, it));
+    check_all([250, 1000].into_iter().flat_map(sides), 3);
+}
+
+#[test]
+#[ignore = "takes minutes; tests/run --long runs it"]
+fn the_bound_holds_among_2000_and_3000() {
+    let sides = |size| [20, size * 3 / 100].map(|side| Case::new(size, side));
+    check_all([2000, 3000].into_iter().flat_map(sides), 3);
+}
+
+#[test]
+#[ignore = "takes minutes; tests/run --long runs it"]
+fn the_bound_holds_with_one_way_cuts_loss_and_the_wan_profile() {
+    let with = |fault| {
+        [20, 100].map(|side| Case {
+            fault,
+            ..Case::new(1000, side)
+        })
+    };
+    let faults = [Fault::Deaf, Fault::Mute, Fault::Lossy, Fault::Wan];
+    check_all(faults.into_iter().flat_map(with), 3);
+}
+
+#[test]
+#[ignore = "takes minutes; tests/run --long runs it"]
+fn the_bound_holds_with_three_and_five_voters_among_1000() {
+    let with = |voters| {
+        [20, 100, 250, 400, 600].map(|side| Case {
+            voters,
+            ..Case::new(1000, side)
+        })
+    };
+    let voters: [fn(usize) -> bool; 2] = [|node| node < 3, |node| node < 5];
+    check_all(voters.into_iter().flat_map(with), 2);
+}
+
+#[test]
+fn five_voters_keep_quorum_and_their_leader_when_990_workers_die() {
+    for stop in [World::kill, World::crash] {
+        let mut world = fleet(seeded::shift(1), 1000, Net::Lan, |node| node < 5);
+        let election = "job".parse().expect("a name");
+        // The leader is a worker that survives.
+        world.campaign(7, &election, s(15)).expect("a campaign");
+        let is_elected = |world: &World| world.current_term(&election).is_some();
+        world.run_until(s(30), is_elected).expect("a leader");
+        let (since, terms) = (world.now, world.terms.len());
+        (10..1000).for_each(|worker| stop(&mut world, worker));
+        for _ in 0..900 {
+            world.run_for(ms(100));
+            assert!(is_elected(&world) && world.terms.len() == terms);
+        }
+        for node in &world.nodes[..10] {
+            let is_loss = |event: &Event| matches!(event, Event::QuorumLost);
+            let lost = node
+                .events
+                .iter()
+                .find(|it| it.0 >= since && is_loss(&it.1));
+            assert!(lost.is_none(), "{}: {lost:?}", node.name);
+            let engine = node.engine();
+            assert_eq!((engine.size(), engine.uncertainty()), (10, None));
+        }
+    }
+}
