@@ -188,10 +188,12 @@ pub(crate) enum ClusterCommand {
     /// Leave the cluster gracefully and keep running as a single-node cluster
     Leave,
     /// Remove NODE from the cluster, whether or not it is running
+    ///
+    /// Several nodes are removed in order. The command fails if any of them could not be removed.
     ForceLeave {
         /// Node name, such as convoke2@10.0.0.7
-        #[arg(value_name = "NODE", value_parser = cli_name)]
-        target: NodeName,
+        #[arg(value_name = "NODE", required = true, value_parser = cli_name)]
+        targets: Vec<NodeName>,
     },
     /// Show the local node's view of the cluster
     Status(StatusArgs),
@@ -240,7 +242,7 @@ pub(crate) struct MembersArgs {
     /// List only members with this tag (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
-    /// List the members reaped from the member list since this node started
+    /// List the members that were reaped from the member list, and how often each is still dialed
     #[arg(long, conflicts_with_all = ["state", "tags"])]
     pub(crate) forgotten: bool,
     /// Print JSON

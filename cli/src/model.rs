@@ -26,7 +26,7 @@ use jiff::Timestamp;
 
 pub(crate) use self::details::{Details, DiscoveryState, EpmdState, Trouble};
 pub(crate) use self::events::{Detail, EventObject};
-pub(crate) use self::operations::{
+pub(crate) use self::operations::{UNCONFIRMED, 
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
     SeedStanding, SeedState,
 };

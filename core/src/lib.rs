@@ -152,6 +152,7 @@ pub use members::observers;
 pub use message::{ClusterId, Contact, Packet};
 pub use name::{Host, NodeId, NodeName};
 pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};
+pub use reconnect::Redial;
 pub use stats::Stats;
 pub use time::Instant;
 pub use uncertainty::Uncertainty;

@@ -1,5 +1,7 @@
 //! The strategy that returns the seeds from the configuration.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use arc_swap::ArcSwap;
 
 use crate::seed::Seed;
@@ -10,6 +12,8 @@ use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 #[derive(Debug)]
 pub struct Static {
     seeds: ArcSwap<Vec<Seed>>,
+    /// No pass has returned these seeds yet.
+    is_replaced: AtomicBool,
 }
 
 impl Static {
@@ -17,12 +21,14 @@ impl Static {
     pub fn new(seeds: Vec<Seed>) -> Self {
         Self {
             seeds: ArcSwap::from_pointee(seeds),
+            is_replaced: AtomicBool::new(false),
         }
     }
 
     /// Replaces the seeds, starting with the next pass.
     pub fn replace(&self, seeds: Vec<Seed>) {
         self.seeds.store(seeds.into());
+        self.is_replaced.store(true, Relaxed);
     }
 }
 
@@ -36,8 +42,13 @@ impl Strategy for Static {
     }
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
+        self.is_replaced.store(false, Relaxed);
         let seeds = self.seeds.load().to_vec();
         Box::pin(async { Ok(seeds) })
+    }
+
+    fn may_rest(&self) -> bool {
+        !self.is_replaced.load(Relaxed)
     }
 }
 

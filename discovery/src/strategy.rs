@@ -108,6 +108,13 @@ pub trait Strategy: Send + Sync + 'static {
     fn is_settled(&self) -> bool {
         false
     }
+
+    /// Whether the loop may [rest](crate::Watch::set_resting), which it asks at every interval. Return true
+    /// if all members have the same source, and [`changed`](Self::changed) does not contact it between
+    /// [`invalidate_cache`](Self::invalidate_cache) and the next `discover`. Default: false.
+    fn may_rest(&self) -> bool {
+        false
+    }
 }
 
 /// For a strategy that is chosen at run time, or to which the application keeps a handle.
@@ -155,6 +162,10 @@ impl<S: Strategy + ?Sized> Strategy for Arc<S> {
 
     fn is_settled(&self) -> bool {
         (**self).is_settled()
+    }
+
+    fn may_rest(&self) -> bool {
+        (**self).may_rest()
     }
 }
 

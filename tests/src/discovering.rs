@@ -124,3 +124,22 @@ pub fn wait_for_trouble(node: &Node) -> String {
         line.map(str::to_owned).ok_or(log.clone())
     })
 }
+
+/// The number of members that keep running their strategy.
+pub const LOOKOUTS: usize = 32;
+
+/// Waits until all but [`LOOKOUTS`] of the nodes say that their discovery rests, and returns their names.
+pub fn wait_until_resting(nodes: &[Node]) -> Vec<String> {
+    eventually("discovery rests", || {
+        let rests = |node: &&Node| {
+            node.convoke(&["cluster", "status"])
+                .stdout
+                .contains("resting")
+        };
+        let resting = Vec::from_iter(nodes.iter().filter(rests).map(|node| node.name.clone()));
+        match resting.len() == nodes.len().saturating_sub(LOOKOUTS) {
+            true => Ok(resting),
+            false => Err(format!("{resting:?}")),
+        }
+    })
+}

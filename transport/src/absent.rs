@@ -4,12 +4,30 @@
 //! by union. An entry ends only when the member runs again or a tombstone covers its admission.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::SystemTime;
 
-use convoke_core::{Admission, NodeId, NodeName};
+use convoke_core::{Admission, Incarnation, NodeId, NodeName, Redial};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of reaped members in a node's record.
 pub(crate) const RECORDED_MAX: usize = 4096;
+
+/// A member that autoclean has reaped, from [`Node::reaped_members`](crate::Node::reaped_members).
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReapedMember {
+    /// The member's name.
+    pub name: NodeName,
+    /// Its last gossip address.
+    pub address: SocketAddr,
+    /// Its last incarnation.
+    pub incarnation: Incarnation,
+    /// When it was reaped, to the second.
+    pub at: SystemTime,
+    /// How often this node still dials it.
+    pub redial: Redial,
+}
 
 /// A member that is not running. Stored and sent by RPC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

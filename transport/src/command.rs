@@ -12,7 +12,7 @@ use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal, Seed
 use convoke_core::{ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName, Target};
 use tokio::sync::oneshot;
 
-use crate::absent::Absentees;
+use crate::absent::{Absentees, ReapedMember};
 use crate::storage::writer::StateWriter;
 use crate::view::serving::{KeyState, NotServing};
 
@@ -70,6 +70,7 @@ pub(crate) enum Command {
     Redial(Target),
     /// List the members that are not running.
     ListAbsent(Reply<Absentees>),
+    ListReaped(Reply<Vec<ReapedMember>>),
     /// Record the absent members that other nodes of this cluster reported, and reply with the full
     /// list.
     LearnAbsent(ClusterId, Absentees, Reply<Absentees>),

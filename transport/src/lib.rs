@@ -130,7 +130,9 @@ pub use convoke_core::{
     NodeName, Profile, Uncertainty,
 };
 
+pub use absent::ReapedMember;
 pub use address::{AddressError, Interface, InterfaceError};
+pub use convoke_core::Redial;
 pub use credentials::identity::Identity;
 pub use credentials::secret::{Secret, SecretError};
 pub use credentials::{ca, identity, secret, security};

@@ -24,10 +24,18 @@ groups:
             See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokenoquorum
 
+      # A few silent hosts in a large fleet with quorum are left to ConvokeMembersFailed.
       - alert: ConvokePartition
         expr: |
           count by (job) (
-            convoke_condition{id="partition"} == 1 or on (job, instance) convoke_partition == 1
+            (convoke_condition{id="partition"} == 1 or on (job, instance) convoke_partition == 1)
+            unless on (job, instance) (
+              convoke_members{state="alive"} > 32
+              and on (job, instance) convoke_quorum == 1
+              and on (job, instance) (
+                convoke_partition_unreachable_members * 50 < on (job, instance) convoke_members{state="alive"}
+              )
+            )
           )
         for: 15s
         labels: {severity: critical}
@@ -189,6 +197,7 @@ groups:
           summary: '{{ or $labels.member "A member" }} of {{ $labels.job }} lacks the keys and stays unready'
           runbook: cli/docs/runbook.md#convokememberunready
 
+      # The second clause finds a list that stays the same while most others change. It adds one for those.
       - alert: ConvokeViewsDiverged
         expr: |
           count by (job) (
@@ -196,12 +205,17 @@ groups:
               "fingerprint", convoke_view_fingerprint and changes(convoke_view_fingerprint[5m]) == 0
             )
           ) > 1
+          or 1 + count by (job) (
+            changes(convoke_view_fingerprint[5m]) == 0
+            and convoke_view_fingerprint and convoke_view_fingerprint offset 5m
+            and on (job) quantile by (job) (0.5, changes(convoke_view_fingerprint[5m])) > 0
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: >-
             The nodes of {{ $labels.job }} hold {{ $value }} different member lists.
-            {{- range printf "topk(1, convoke_view_fingerprint{job=%[1]q}) or bottomk(1, convoke_view_fingerprint{job=%[1]q})" $labels.job | query }}
+            {{- range printf "topk(1, convoke_view_fingerprint{job=%[1]q} and changes(convoke_view_fingerprint[5m]) == 0) or bottomk(1, convoke_view_fingerprint{job=%[1]q} and changes(convoke_view_fingerprint[5m]) == 0)" $labels.job | query }}
             {{ .Labels.instance }} holds one.{{ end }}
           runbook: cli/docs/runbook.md#convokeviewsdiverged
 

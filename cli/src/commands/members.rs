@@ -102,11 +102,13 @@ fn print_forgotten(out: &mut dyn Write, forgotten: &[Forgotten]) -> anyhow::Resu
             member.name.to_string(),
             member.incarnation.to_string(),
             member.at.clone(),
+            member.address.clone().unwrap_or_else(|| "-".into()),
+            member.dialed.clone().unwrap_or_else(|| "-".into()),
         ]
     });
     Ok(table::print(
         out,
-        ["NAME", "INCARNATION", "FORGOTTEN"],
+        ["NAME", "INCARNATION", "FORGOTTEN", "ADDRESS", "DIALED"],
         rows,
     )?)
 }

@@ -17,6 +17,7 @@ mod join;
 mod kv;
 mod lead;
 mod leader;
+mod listing;
 mod maintenance;
 mod measure;
 mod members;

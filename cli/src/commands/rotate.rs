@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
 
-use super::{Wanted, print_json};
+use super::{Wanted, listing, print_json};
 use crate::args::RotateArgs;
 use crate::escape;
 use crate::model::credentials::{RotateRequest, Rotation, RotationState};
@@ -57,7 +57,7 @@ fn conclude(rotation: &Rotation, json: bool, out: &mut dyn Write) -> anyhow::Res
     match &rotation.error {
         Some(error) if rotation.blocked.is_empty() => bail!("{}", escape::line(error)),
         Some(error) => bail!(
-            "{}\nFix these members and {RESUME}. --force continues without members that cannot take part, and locks them out.",
+            "{}\nFix these members and {RESUME}. --force continues without members that cannot take part, and locks them out. In a fleet whose members keep changing, rotate by editing the files: see cli/docs/rotation.md.",
             escape::lines(error)
         ),
         None if json => return Ok(()),
@@ -69,14 +69,13 @@ fn conclude(rotation: &Rotation, json: bool, out: &mut dyn Write) -> anyhow::Res
             "The secrets of an interrupted rotation were retired too."
         )?;
     }
-    for member in &rotation.skipped {
-        writeln!(
-            out,
+    listing::lines(out, &rotation.skipped, |member| {
+        format!(
             "Locked out: {} {}",
             member.name,
             escape::line(&member.reason)
-        )?;
-    }
+        )
+    })?;
     for warning in &rotation.warnings {
         writeln!(out, "Warning: {}", escape::line(warning))?;
     }

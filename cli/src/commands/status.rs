@@ -3,9 +3,9 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use convoke_core::NodeName;
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::listing::join;
 use super::print_json;
 use crate::args::StatusArgs;
 use crate::client::{Channel, NoResponse};
@@ -20,6 +20,9 @@ use crate::{conditions, escape};
 
 /// The polling interval while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+/// The same above [`SMALL_CLUSTER_MAX`] members, because each look lists or asks them all.
+const LARGE_LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const SMALL_CLUSTER_MAX: usize = 32;
 /// The maximum number of nodes named in an error message.
 const NAMED_MAX: usize = 8;
 
@@ -44,11 +47,6 @@ pub(super) fn line(status: &Status) -> String {
     let running = join(&status.running_nodes);
     let stopped = join(&status.stopped_nodes);
     format!("Cluster status: running_nodes: [{running}], stopped_nodes: [{stopped}]")
-}
-
-fn join(names: &[NodeName]) -> String {
-    let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
-    names.join(", ")
 }
 
 pub(super) fn print(out: &mut dyn Write, status: &Status, details: &Details) -> anyhow::Result<()> {
@@ -193,6 +191,7 @@ async fn wait(args: &StatusArgs, node: &Channel) -> anyhow::Result<()> {
     let deadline = Instant::now() + args.timeout;
     let mut seen = Seen::default();
     loop {
+        let began = Instant::now();
         // A request that is still in progress at the deadline is cancelled.
         match timeout_at(deadline, look(args, node, &mut seen)).await {
             Ok(Ok(true)) => return Ok(()),
@@ -201,10 +200,22 @@ async fn wait(args: &StatusArgs, node: &Channel) -> anyhow::Result<()> {
             Ok(Err(error)) => return Err(error),
             Err(_) => return Err(too_late(args, &seen)),
         }
-        if Instant::now() + LOOK_INTERVAL >= deadline {
+        let (left, took) = (
+            deadline.saturating_duration_since(Instant::now()),
+            began.elapsed(),
+        );
+        if left <= LOOK_INTERVAL {
             return Err(too_late(args, &seen));
         }
-        sleep(LOOK_INTERVAL).await;
+        sleep(match seen.size > Some(SMALL_CLUSTER_MAX) {
+            // The last look comes shortly before the deadline.
+            true => LARGE_LOOK_INTERVAL
+                .max(took * 4)
+                .min(left.saturating_sub(took * 2 + LOOK_INTERVAL))
+                .max(LOOK_INTERVAL),
+            false => LOOK_INTERVAL,
+        })
+        .await;
     }
 }
 

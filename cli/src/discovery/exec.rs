@@ -60,6 +60,10 @@ impl Strategy for Exec {
         let failure = |reason| DiscoverError::source(format!("{}: {reason}", self.program.name()));
         Box::pin(async move { self.run().await.map_err(failure) })
     }
+
+    fn may_rest(&self) -> bool {
+        true
+    }
 }
 
 /// Parses the program's output. One invalid word rejects the whole output, because it shows that

@@ -18,6 +18,8 @@ use crate::model::voting::SeedFailure;
 use crate::model::{DiscoveryState, SeedState, Trouble};
 pub(crate) use strategy::etcd_tls;
 
+const RESTING: &str = "resting, while 32 other members look for new nodes";
+
 pub(crate) struct Discovery {
     node: Node,
     strategy: config::Discovery,
@@ -77,6 +79,13 @@ impl Discovery {
             let error = registration.outcome.err()?;
             Some(Trouble::new(&error, registration.since))
         });
+        let resting = self
+            .attached
+            .watch()
+            .is_resting()
+            .then(|| RESTING.to_owned());
+        let remark = (self.implementation.remark()).or_else(|| self.founder_advice());
+        let remarks = Vec::from_iter(resting.into_iter().chain(remark));
         DiscoveryState {
             strategy: self.strategy.to_string(),
             source: self.is_configured().then(|| self.implementation.source()),
@@ -84,7 +93,7 @@ impl Discovery {
             found: found.map(|found| found.seeds.len()),
             failing,
             unregistered,
-            remark: (self.implementation.remark()).or_else(|| self.founder_advice()),
+            remark: (!remarks.is_empty()).then(|| remarks.join("; ")),
         }
     }
 

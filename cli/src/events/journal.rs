@@ -7,21 +7,18 @@
 //! A process counts on from its start time in microseconds. The numbers of two processes therefore
 //! do not overlap, and a number from another process is reported as a gap.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-use convoke::{Event, Notice, Received, Subscription};
-use convoke_core::NodeName;
+use convoke::{Notice, Received, Subscription};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::model::{Detail, EventObject, Forgotten, rfc3339};
+use crate::model::{Detail, EventObject};
 
 /// Events kept for readers that reconnect.
 const EVENTS_MAX: usize = 4096;
-/// Maximum number of reaped members to remember. The earliest reaped is dropped first.
-const FORGOTTEN_MAX: usize = 1024;
 
 /// The log, shared by the writer and its readers. It is not on the packet path, so a lock is
 /// acceptable.
@@ -37,7 +34,6 @@ pub struct Journal {
 struct Log {
     /// Each event's number and JSON. An [`EventObject`] takes six times the memory.
     events: VecDeque<(u64, Arc<str>)>,
-    forgotten: BTreeMap<NodeName, Forgotten>,
 }
 
 /// A reader's position in the log.
@@ -92,11 +88,6 @@ impl Journal {
         }
     }
 
-    /// The members that were reaped and have not returned, sorted by name.
-    pub(crate) fn forgotten(&self) -> Vec<Forgotten> {
-        self.lock().forgotten.values().cloned().collect()
-    }
-
     /// Returns the event's number.
     fn write(&self, notice: &Notice) -> u64 {
         let seq = self.origin + notice.seq;
@@ -110,38 +101,12 @@ impl Journal {
             log.events.pop_front();
         }
         log.events.push_back((seq, json.into()));
-        log.remember(notice);
         seq
     }
 
     fn lock(&self) -> MutexGuard<'_, Log> {
         // Nothing panics under the lock, and an interrupted append would leave the log usable.
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Log {
-    fn remember(&mut self, notice: &Notice) {
-        match &notice.event {
-            Event::MemberForgotten(member) => {
-                let (name, incarnation) = (member.name.clone(), member.life.incarnation.0);
-                let forgotten = Forgotten {
-                    name: name.clone(),
-                    incarnation,
-                    at: rfc3339(notice.at),
-                };
-                self.forgotten.insert(name, forgotten);
-            }
-            Event::MemberJoined(profile) => {
-                self.forgotten.remove(&profile.name);
-            }
-            _ => {}
-        }
-        if self.forgotten.len() > FORGOTTEN_MAX {
-            let oldest = self.forgotten.values().min_by(|a, b| a.at.cmp(&b.at));
-            let name = oldest.expect("more than the limit are held").name.clone();
-            self.forgotten.remove(&name);
-        }
     }
 }
 
@@ -193,7 +158,7 @@ impl Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use convoke::MemberEvent;
+    use convoke::Event;
     use std::time::Duration;
 
     const ORIGIN: u64 = 1000;
@@ -265,27 +230,5 @@ mod tests {
             let found = seen(&mut journal.read_after(Some(start)), 2).await;
             assert_eq!(found, [lost(1), lost(2)]);
         }
-    }
-
-    #[test]
-    fn forgotten_members_are_remembered_within_a_limit() {
-        let (journal, _latest) = Journal::new(ORIGIN);
-        for number in 1..=FORGOTTEN_MAX as u64 + 1 {
-            let name = format!("n{number}@127.0.0.1").parse().unwrap();
-            let event = Event::MemberForgotten(MemberEvent {
-                name,
-                life: convoke::Life::ZERO,
-            });
-            journal.write(&Notice {
-                event,
-                ..notice(number)
-            });
-        }
-        let kept = journal.forgotten();
-        assert_eq!(kept.len(), FORGOTTEN_MAX);
-        assert!(
-            kept.iter()
-                .all(|forgotten| forgotten.name.as_str() != "n1@127.0.0.1")
-        );
     }
 }

@@ -26,6 +26,9 @@ pub(crate) struct NodeRequest {
     pub(crate) node: String,
 }
 
+/// Part of the error for a removal that the voters have not confirmed.
+pub(crate) const UNCONFIRMED: &str = "a quorum of the voters did not confirm it";
+
 /// The result of an operator's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Done {

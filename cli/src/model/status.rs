@@ -108,13 +108,31 @@ pub(crate) struct Member {
     pub(crate) not_serving: Option<String>,
 }
 
-/// A member that was reaped since the local node started.
+/// A member that the local node has reaped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Forgotten {
     #[schema(value_type = String)]
     pub(crate) name: NodeName,
     pub(crate) incarnation: u64,
     pub(crate) at: String,
+    /// Its last gossip address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) address: Option<String>,
+    /// How often the node still dials it: `often`, `rarely` or `never`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) dialed: Option<String>,
+}
+
+impl Forgotten {
+    pub(crate) fn of(member: &convoke::ReapedMember) -> Self {
+        Self {
+            name: member.name.clone(),
+            incarnation: member.incarnation.0,
+            at: rfc3339(member.at),
+            address: Some(member.address.to_string()),
+            dialed: Some(member.redial.as_str().to_owned()),
+        }
+    }
 }
 
 impl Status {

@@ -318,10 +318,13 @@ impl Engine {
                 }
             }
             _ if local.is_leaving() => {}
-            Rumor::Alive(other) | Rumor::Absent { profile: other, .. }
-                if other.instance != local.profile().instance =>
-            {
+            Rumor::Alive(other) if other.instance != local.profile().instance => {
                 self.on_name_conflict(now, other);
+            }
+            // A member that had not heard of that process has admitted this one. If that process still
+            // runs, it answers the refutation itself.
+            Rumor::Absent { profile: other, .. } if other.instance != local.profile().instance => {
+                self.outrank(now, rumor.standing().life.max(other.life));
             }
             Rumor::Alive(_) => {}
             _ if rumor.standing() > Standing::alive(local.life()) => {
@@ -336,6 +339,12 @@ impl Engine {
                 );
             }
             _ => {}
+        }
+    }
+
+    fn outrank(&mut self, now: Instant, other: Life) {
+        if other >= self.profile().life {
+            self.refute(now, other, None);
         }
     }
 

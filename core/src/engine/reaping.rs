@@ -1,11 +1,13 @@
 //! Gives up on absent members: reaps failed and left ones, and fails those unseen since a restart.
 
-use super::Engine;
+use std::time::Duration;
+
+use super::{Acquaintance, Engine};
 use crate::case::What;
 use crate::member::Member;
 use crate::name::NodeId;
 use crate::output::{Event, MemberEvent};
-use crate::reconnect::{self, UnseenStep};
+use crate::reconnect::{self, Redial, UnseenStep};
 use crate::time::Instant;
 
 impl Engine {
@@ -35,6 +37,7 @@ impl Engine {
             let Some(member) = self.shared.roster.reap(id) else {
                 continue;
             };
+            self.shared.roster.set_reaped(id, now, Duration::ZERO);
             self.partitions.on_member_gone(id);
             let (name, life) = (member.profile.name.clone(), member.standing.life);
             let cx = &mut self.shared.at(now);
@@ -45,6 +48,23 @@ impl Engine {
         }
         self.partitions.schedule(&mut self.shared.at(now));
         self.update_quorum(now);
+    }
+
+    /// The reaped members that the node still knows, each with how often it is dialed.
+    pub fn reaped(&self, now: Instant) -> impl Iterator<Item = (&Acquaintance, Redial)> {
+        let roster = &self.shared.roster;
+        roster.reaped().map(
+            move |(entry, may_return)| match may_return && self.config().autoheal {
+                true => (entry, Redial::of(roster, entry, now)),
+                false => (entry, Redial::Never),
+            },
+        )
+    }
+
+    /// Reports, after a restart, how long ago a stored member was reaped. Without this call, the node
+    /// does not know its age, and keeps dialing it as if it had just been reaped.
+    pub fn set_reaped_ago(&mut self, now: Instant, id: NodeId, ago: Duration) {
+        self.shared.roster.set_reaped(id, now, ago);
     }
 
     // ---- unseen members ----

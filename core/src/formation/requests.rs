@@ -17,7 +17,7 @@ use crate::output::Target;
 use crate::time::Instant;
 
 /// Maximum number of pending requests, and of invitations.
-const PROPOSALS_MAX: usize = 64;
+pub(super) const PROPOSALS_MAX: usize = 64;
 /// Members that are met this soon after another are the same sign of a working network.
 const SAME_MEETING: Duration = Duration::from_secs(1);
 
@@ -97,7 +97,9 @@ impl Formation {
                 requests.seeds.on_met(target.address());
             }
         }
-        if may_ask && !is_member {
+        let has_had_turn =
+            requests.seeds.is_silent(target.address()) && requests.seeds.has_backlog();
+        if may_ask && !is_member && !has_had_turn {
             requests.ask(cx, target, Cause::Listed, weight(cx));
         }
     }
@@ -200,7 +202,13 @@ impl Formation {
     /// Expires old entries. If `may_ask`, it also repeats the requests that a new node waits for.
     pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, may_ask: bool) {
         let requests = &mut self.requests;
-        let is_pending = |it: &Proposal| cx.now.since(it.sent) < cx.config.join_timeout;
+        // In a long list of silent seeds, the few that run must not wait for every request to time out.
+        let is_searching = cx.roster.present() == 1 && requests.seeds.has_backlog();
+        let timeout = match is_searching {
+            true => (cx.overload.stretch(cx.config.cold_patience())).min(cx.config.join_timeout),
+            false => cx.config.join_timeout,
+        };
+        let is_pending = |it: &Proposal| cx.now.since(it.sent) < timeout;
         requests.proposals.retain(|_, it| is_pending(it));
         requests.invited.retain(|_, until| cx.now < *until);
         requests.faults.sweep(cx);

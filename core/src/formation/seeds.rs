@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::requests::is_joinable;
+use super::requests::{PROPOSALS_MAX, is_joinable};
 use super::{LISTED_FOR, SeedFault};
 use crate::context::Context;
 use crate::message::Refusal;
@@ -186,7 +186,7 @@ impl Seeds {
     }
 
     /// Drops the seeds that need no answer any more, and returns those to ask again.
-    pub(super) fn sweep(&mut self, cx: &Context<'_>) -> Vec<Target> {
+    pub(super) fn sweep(&mut self, cx: &mut Context<'_>) -> Vec<Target> {
         self.seeds.retain(|_, seed| {
             let is_listed = seed.state.is_open(cx) || cx.now.since(seed.listed) < LISTED_FOR;
             let is_useful = seed.state == State::Met || is_joinable(cx, &seed.target);
@@ -194,7 +194,21 @@ impl Seeds {
         });
         let silent = self.seeds.values().filter(|it| !it.state.is_answer());
         let open = silent.filter(|seed| seed.state.is_open(cx));
-        open.map(|seed| seed.target.clone()).collect()
+        let mut open = Vec::from_iter(open);
+        if self.has_backlog() {
+            cx.rng.shuffle(&mut open);
+            open.sort_by_key(|seed| seed.state != State::Unasked);
+        }
+        open.into_iter().map(|seed| seed.target.clone()).collect()
+    }
+
+    /// Whether there are more seeds than can be asked at once, and some are still waiting for their turn.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.seeds.len() > PROPOSALS_MAX && self.seeds.values().any(|it| it.state == State::Unasked)
+    }
+
+    pub(super) fn is_silent(&self, address: SocketAddr) -> bool {
+        (self.seeds.get(&address)).is_some_and(|it| matches!(it.state, State::Silent(_)))
     }
 
     fn set(&mut self, address: SocketAddr, state: State) {

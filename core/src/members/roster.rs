@@ -278,6 +278,22 @@ impl Roster {
         (self.book.iter()).filter_map(move |(id, entry)| is_contactable(id).then_some(entry))
     }
 
+    /// The reaped members that have not returned, each with whether it may still be in this cluster.
+    pub(crate) fn reaped(&self) -> impl Iterator<Item = (&Acquaintance, bool)> {
+        let entries = self.book.iter();
+        let reaped = entries.filter(|&(id, entry)| entry.forgotten && !self.table.contains(id));
+        reaped.map(|(id, entry)| (entry, !self.book.is_elsewhere(id)))
+    }
+
+    /// Whether a node was reaped so long ago that it is unlikely to return.
+    pub(crate) fn is_long_gone(&self, id: NodeId, now: Instant) -> bool {
+        self.book.is_long_gone(id, now)
+    }
+
+    pub(crate) fn set_reaped(&mut self, id: NodeId, now: Instant, ago: Duration) {
+        self.book.set_reaped(id, now, ago);
+    }
+
     /// A random entry of `contactable` that passes `fits`.
     pub(crate) fn random_acquaintance(
         &self,

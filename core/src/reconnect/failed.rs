@@ -4,13 +4,14 @@ use std::net::SocketAddr;
 
 use crate::context::{Context, Purpose, Timer};
 use crate::member::{Instance, Standing, State};
-use crate::members::Acquaintance;
+use crate::members::{Acquaintance, Roster};
 use crate::message::{Contact, Intent, Message, Ping};
 use crate::output::{Class, Target};
+use crate::time::Instant;
 
 /// Every nth attempt goes to the address book instead of a failed member.
 const ADDRESS_BOOK_EVERY: u32 = 4;
-/// Nodes whose process has ended may be contacted only in every nth `heal_interval`. Most have gone for
+/// Nodes that are dialed [rarely](Redial::Rarely) get their turn in every nth `heal_interval`. Most have gone for
 /// good, and an unanswered dial costs as much as half a minute of probes.
 const DEPARTED_EVERY: u64 = 64;
 /// Approximate number of times that the whole cluster tries each lost member per `heal_interval`. More
@@ -35,12 +36,14 @@ impl FailedContacts {
         Self::schedule(cx);
         let roster = cx.roster;
         self.intervals += 1;
-        let intervals = self.intervals;
+        let (intervals, now) = (self.intervals, cx.now);
         let fits = |entry: &Acquaintance| {
             // Nodes that stopped together have stored each other as left, so a node that has just
             // started also tries members that left.
             let may_restart_too = !entry.forgotten && intervals < DEPARTED_EVERY;
-            !has_ended(entry) || may_restart_too || intervals.is_multiple_of(DEPARTED_EVERY)
+            Redial::of(roster, entry, now) == Redial::Often
+                || may_restart_too
+                || intervals.is_multiple_of(DEPARTED_EVERY)
         };
         let lost = roster.failed() + roster.contactable().filter(|it| fits(it)).count();
         if !cx.config.autoheal
@@ -67,10 +70,36 @@ impl FailedContacts {
     }
 }
 
-/// Whether the node's process is known to have ended. Such a node rarely needs to be contacted, because
-/// it makes contact itself when it restarts.
-fn has_ended(entry: &Acquaintance) -> bool {
-    entry.standing.state == State::Left || (entry.forgotten && entry.crashed)
+/// How often a node dials a reaped member, so that a partition heals by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Redial {
+    /// As often as a failed member, because it may be behind a partition.
+    Often,
+    /// 64 times less often: its process has ended, or it was reaped over two days ago. It makes contact
+    /// itself if it restarts.
+    Rarely,
+    /// It is in another cluster, or autoheal is off.
+    Never,
+}
+
+impl Redial {
+    pub(crate) fn of(roster: &Roster, entry: &Acquaintance, now: Instant) -> Self {
+        let has_ended = entry.standing.state == State::Left || (entry.forgotten && entry.crashed);
+        match has_ended || roster.is_long_gone(entry.name.id(), now) {
+            true => Self::Rarely,
+            false => Self::Often,
+        }
+    }
+
+    /// The word, as in the HTTP API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Often => "often",
+            Self::Rarely => "rarely",
+            Self::Never => "never",
+        }
+    }
 }
 
 /// Contacts a node known only from storage. Addresses get reassigned, so half of the attempts ask

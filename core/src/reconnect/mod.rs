@@ -17,6 +17,7 @@ use crate::context::{Context, Timer};
 use crate::message::{Message, Packet};
 use crate::time::Instant;
 use failed::FailedContacts;
+pub use failed::Redial;
 use rejoin::Rejoin;
 use unseen::UnseenWait;
 pub(crate) use unseen::{UnseenStep, failure_record, had_crashed};

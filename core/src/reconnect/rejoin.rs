@@ -41,7 +41,7 @@ impl Rejoin {
             self.widen_at = Some(cx.now + cx.overload.stretch(cx.config.cold_patience()));
         }
         let is_wide = self.widen_at.take_if(|at| *at <= cx.now).is_some() && !has_peers;
-        let mut contacts = pick(cx, has_peers, is_wide);
+        let mut contacts = pick(cx, has_peers, is_wide, self.backoff.is_zero());
         if contacts.is_empty() {
             return;
         }
@@ -62,7 +62,7 @@ impl Rejoin {
 }
 
 /// Random stored nodes. Without autoheal, they are from the node's own side if there is any.
-fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool) -> Vec<Contact> {
+fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool, is_first: bool) -> Vec<Contact> {
     let (roster, autoheal) = (cx.roster, cx.config.autoheal);
     let fits = |entry: &&Acquaintance| {
         let was_live = entry.standing.state == State::Alive;
@@ -71,6 +71,10 @@ fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool) -> Vec<Contact> {
     let mut stored: Vec<_> = roster.contactable().filter(fits).collect();
     if stored.is_empty() && !has_peers {
         stored.extend(roster.contactable());
+    }
+    let is_recent = |entry: &&Acquaintance| !roster.is_long_gone(entry.name.id(), cx.now);
+    if is_first && stored.iter().any(is_recent) {
+        stored.retain(is_recent);
     }
     cx.rng.shuffle(&mut stored);
     let was_running = |entry: &&Acquaintance| roster.is_awaited(entry.name.id());

@@ -129,3 +129,25 @@ impl Inquiry {
         self.vouched || self.answers.are_quorum(set, base, fleet.config.quorum_tie)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::voting::voters::Version;
+
+    #[test]
+    fn a_node_with_an_overdue_vote_does_not_vouch() {
+        for overdue in [false, true] {
+            let mut inquiry = Inquiry::new(Instant::ORIGIN, 1);
+            let sender = Sender {
+                version: Version::default(),
+                confirmed: true,
+                intact: true,
+                pending: false,
+                overdue,
+            };
+            inquiry.on_answer(NodeId(7), sender);
+            assert_eq!(inquiry.vouched, !overdue);
+        }
+    }
+}

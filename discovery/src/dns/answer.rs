@@ -24,6 +24,8 @@ pub(super) struct Answer {
     pub(super) seeds: Vec<Seed>,
     /// The shortest TTL of the records that it is based on.
     pub(super) time_to_live: Duration,
+    /// An SRV target did not resolve. Every regular pass then asks again, but no earlier one is due.
+    pub(super) is_partial: bool,
 }
 
 /// The cached answer, and the time at which to refresh it.
@@ -62,7 +64,7 @@ impl Cache {
         let refresh = used.max(REFRESH_MIN).mul_f64(1.0 + JITTER * rng.f64());
         self.0.send_replace(Some(Entry {
             seeds: answer.seeds,
-            expires: now + used,
+            expires: now + if answer.is_partial { TTL_MIN } else { used },
             refresh_at: Some(now + refresh),
         }));
     }
@@ -106,6 +108,7 @@ mod tests {
         Answer {
             seeds: vec!["a@10.0.0.7".parse().unwrap()],
             time_to_live: Duration::from_secs(seconds),
+            is_partial: false,
         }
     }
 
@@ -114,6 +117,20 @@ mod tests {
     }
 
     const SOON: Duration = Duration::from_millis(1);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_partial_answer_is_not_cached_and_causes_no_early_pass() {
+        let (cache, is_partial) = (Cache::default(), true);
+        cache.store(
+            Answer {
+                is_partial,
+                ..answer(300)
+            },
+            Instant::now(),
+        );
+        assert!(!expires_within(&cache, Duration::from_secs(299)).await);
+        assert_eq!(cache.fresh(Instant::now()), None);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn an_answer_is_cached_for_its_ttl_and_signals_expiry_once() {

@@ -102,4 +102,8 @@ impl Strategy for Dns {
     fn changed(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.cache.expired())
     }
+
+    fn may_rest(&self) -> bool {
+        true
+    }
 }

@@ -58,6 +58,7 @@ impl<'a> Question<'a> {
         Ok(found.map(|(ips, time_to_live)| Answer {
             seeds: ips.into_iter().filter_map(node).map(Seed::Name).collect(),
             time_to_live,
+            is_partial: false,
         }))
     }
 
@@ -100,7 +101,8 @@ impl<'a> Question<'a> {
         }
         let missing = ports.keys().filter(|host| !hosts.contains_key(*host));
         let missing = chosen(missing.cloned().collect());
-        shortest = shortest.min(self.resolve_targets(missing, &mut hosts).await?);
+        shortest = shortest.min(self.resolve_targets(missing.clone(), &mut hosts).await?);
+        let is_partial = missing.iter().any(|host| !hosts.contains_key(host));
         let mut seeds = Vec::new();
         for (host, ips) in hosts {
             let mut ips = Vec::from_iter(ips);
@@ -115,6 +117,7 @@ impl<'a> Question<'a> {
         Ok(Some(Answer {
             seeds,
             time_to_live: shortest,
+            is_partial,
         }))
     }
 
@@ -147,7 +150,6 @@ impl<'a> Question<'a> {
             }
             if !found.contains_key(&host) {
                 debug!(%host, "skipping an SRV target that does not resolve");
-                shortest = Duration::ZERO;
             }
         }
         match failed {

@@ -1,7 +1,7 @@
 //! The registered nodes: listed once, then kept current by a watch.
 //!
-//! The cached list is used only while a watch is open, with one exception: a watch ends when it
-//! reports a change, and the next read still uses the cache. If a watch breaks, the list is discarded,
+//! The cached list is used only while a watch is open, with one exception: a watch is parked when it
+//! reports a change, and the next read still uses the cache. A new watch would need a new login. If a watch breaks, the list is discarded,
 //! because etcd may come back with a different history.
 
 use std::collections::BTreeMap;
@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use tracing::debug;
 
 use super::client::{Client, Refusal};
+use super::connection::BidiStream;
 use super::error::EtcdError;
 use super::keys::Keys;
 use super::proto::{Event, KeyValue, RangeRequest, WatchCreateRequest, WatchRequest};
@@ -19,7 +20,7 @@ use super::{entry, registration};
 use crate::{Seed, backoff};
 
 /// A list fails if it has read this many registrations and more pages remain.
-const NODES_MAX: usize = 4096;
+const NODES_MAX: usize = 65_536;
 /// Keys per range request.
 const PAGE: i64 = 256;
 
@@ -47,8 +48,12 @@ struct Cache {
     /// Incremented for each new list. A watch may update only the list that it started from.
     generation: u64,
     watched: bool,
-    /// The watch ended to report a change, which has not been read yet.
+    /// The watch has reported a change, which has not been read yet.
     unread: bool,
+    /// The open watch, between two calls of `changed`.
+    parked: Option<BidiStream<WatchRequest>>,
+    /// The caller has discarded the list, and nothing is watched until the next one.
+    is_closed: bool,
 }
 
 type Nodes = BTreeMap<Vec<u8>, Seed>;
@@ -68,7 +73,15 @@ impl Listing {
         self.keys.key_prefix()
     }
 
-    pub(super) fn invalidate(&self) {
+    /// Discards the list, and ends its watch.
+    pub(super) fn close(&self) {
+        let mut cache = self.cache();
+        (cache.nodes, cache.parked, cache.is_closed) = (None, None, true);
+        cache.generation += 1;
+        self.listed.notify_waiters();
+    }
+
+    fn invalidate(&self) {
         self.cache().nodes = None;
     }
 
@@ -93,6 +106,10 @@ impl Listing {
     pub(super) async fn changed(&self) {
         loop {
             let listed = self.listed.notified();
+            if self.cache().is_closed {
+                listed.await;
+                continue;
+            }
             tokio::select! {
                 biased;
                 () = listed => {}
@@ -177,8 +194,17 @@ impl Listing {
     async fn watch(&self, failures: &mut u32) -> bool {
         let _guard = WatchGuard(self);
         let (request, generation) = self.watch_request();
-        let Ok(mut stream) = self.client.open_stream(request).await else {
-            return false;
+        let parked = {
+            let mut cache = self.cache();
+            cache.watched = cache.parked.is_some();
+            cache.parked.take()
+        };
+        let mut stream = match parked {
+            Some(stream) => stream,
+            None => match self.client.open_stream(request).await {
+                Ok(stream) => stream,
+                Err(_) => return false,
+            },
         };
         while let Ok(Some(response)) = stream.responses.message().await {
             if response.compact_revision > 0 {
@@ -193,6 +219,8 @@ impl Listing {
             }
             *failures = 0;
             if self.apply(&response.events, generation) {
+                let mut cache = self.cache();
+                cache.parked = (cache.generation == generation).then_some(stream);
                 return true;
             }
         }

@@ -127,7 +127,7 @@ impl Strategy for Etcd {
     }
 
     fn invalidate_cache(&self) {
-        self.listing.invalidate();
+        self.listing.close();
     }
 
     fn set_local_address(&self, address: SocketAddr) {
@@ -163,5 +163,9 @@ impl Strategy for Etcd {
                 () = self.registration.lost() => {}
             }
         })
+    }
+
+    fn may_rest(&self) -> bool {
+        true
     }
 }

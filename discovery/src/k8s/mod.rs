@@ -160,4 +160,8 @@ impl Strategy for K8s {
     fn changed(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.informer.changed())
     }
+
+    fn may_rest(&self) -> bool {
+        true
+    }
 }

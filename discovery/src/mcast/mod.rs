@@ -212,4 +212,8 @@ impl Strategy for Mcast {
             Ok(())
         })
     }
+
+    fn may_rest(&self) -> bool {
+        true
+    }
 }

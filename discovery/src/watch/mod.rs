@@ -6,6 +6,7 @@
 
 mod clock;
 mod poller;
+mod rest;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch as cell};
 
 use self::clock::Clock;
 use self::poller::{Poller, Request};
+use self::rest::{Rest, RestHandle};
 use crate::backoff;
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
@@ -95,7 +97,7 @@ pub struct Status {
     /// The state of the registration, or `None` while the loop is disabled and until the first
     /// attempt has ended. A strategy that does not register reports success.
     pub registration: Option<Registration>,
-    /// When the next pass is due. `None` during a pass, while the loop is disabled, and while it only
+    /// When the next pass is due. `None` during a pass, while the loop is disabled or rests, and while it only
     /// waits for a change (see `Strategy::is_settled`).
     pub next: Option<SystemTime>,
 }
@@ -124,6 +126,7 @@ pub struct Watch {
     requests: mpsc::Sender<Request>,
     status: cell::Receiver<Status>,
     counters: cell::Receiver<Counters>,
+    rest: RestHandle,
     clock: Clock,
     task: tokio::task::JoinHandle<()>,
 }
@@ -149,7 +152,15 @@ where
         registration: None,
         next: None,
     });
-    let poller = Poller::new(strategy, options, Box::new(propose), enabled_rx, status_tx);
+    let (rest, resting) = Rest::new();
+    let poller = Poller::new(
+        strategy,
+        options,
+        Box::new(propose),
+        enabled_rx,
+        status_tx,
+        resting,
+    );
     let (counters, clock) = (poller.counters.subscribe(), poller.clock);
     let task = tokio::spawn(poller.run(requests_rx));
     Watch {
@@ -157,6 +168,7 @@ where
         requests,
         status,
         counters,
+        rest,
         clock,
         task,
     }
@@ -172,6 +184,21 @@ impl Watch {
     /// pass in progress proposes no more seeds.
     pub fn disable(&self) {
         self.enabled.send_replace(false);
+    }
+
+    /// Lets the loop rest, because other members run the strategy. `members` is the size of the cluster, and
+    /// `None` ends the rest with a pass. A node calls this itself.
+    ///
+    /// The loop rests only after a successful pass, and while [`Strategy::may_rest`] holds. It then drops the
+    /// strategy's cache, and runs a pass only on request, after a change of address, and about once in
+    /// `members` intervals. It still registers the node at every interval.
+    pub fn set_resting(&self, members: Option<usize>) {
+        self.rest.allow(members);
+    }
+
+    /// Whether the loop [rests](Self::set_resting).
+    pub fn is_resting(&self) -> bool {
+        self.rest.is_resting()
     }
 
     /// Reports a new gossip address of the local node. An enabled loop registers it at once.

@@ -9,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
+use super::rest::Rest;
 use super::{Clock, Counters, Found, Pass, Registration, SEEDS_MAX, Status, WatchOptions};
 use crate::backoff;
 use crate::seed::Seed;
@@ -46,6 +47,7 @@ pub(super) struct Poller {
     registered: bool,
     /// The task that waits for [`Strategy::changed`], between the passes of an enabled loop.
     changes: JoinSet<()>,
+    rest: Rest,
 }
 
 impl Poller {
@@ -55,6 +57,7 @@ impl Poller {
         propose: Propose,
         enabled: cell::Receiver<bool>,
         status: cell::Sender<Status>,
+        rest: Rest,
     ) -> Self {
         Self {
             rng: fastrand::Rng::with_seed(options.jitter_seed),
@@ -67,6 +70,7 @@ impl Poller {
             clock: Clock::start(),
             registered: false,
             changes: JoinSet::new(),
+            rest,
         }
     }
 
@@ -84,18 +88,34 @@ impl Poller {
                 self.withdraw().await;
             }
             let due = next.filter(|_| enabled);
-            self.show_next(due);
+            self.show_next(due.filter(|_| !self.rest.has_begun()));
             tokio::select! {
                 // A pass that is due runs before any request, so the sequence of passes does not
                 // depend on a race between them.
                 biased;
                 () = sleep_until(due.unwrap_or(last_pass)), if due.is_some() => {
-                    // The outcome is recorded in the status, and logged if it has changed.
-                    let _ = self.pass(false).await;
+                    if self.keeps_resting() {
+                        self.renew().await;
+                        self.await_change();
+                    } else {
+                        // The outcome is recorded in the status, and logged if it has changed.
+                        let _ = self.pass(false).await;
+                    }
                     last_pass = Instant::now();
                     next = self.wait().map(|wait| last_pass + wait);
                 }
                 changed = self.enabled.changed() => if changed.is_err() { return },
+                changed = self.rest.changed() => match changed {
+                    Err(_) => return,
+                    Ok(()) if self.rest.has_begun() && !self.rest.is_allowed() => {
+                        next = Some(last_pass + CHANGE_GAP);
+                    }
+                    Ok(()) if !self.rest.has_begun() && enabled && self.may_rest() => {
+                        self.begin_rest().await;
+                        next = next.or(self.wait().map(|wait| last_pass + wait));
+                    }
+                    Ok(()) => {}
+                },
                 request = requests.recv() => match request {
                     Some(Request::Pass(reply)) => {
                         // The pass counts even if the caller has stopped waiting.
@@ -105,6 +125,7 @@ impl Poller {
                     }
                     Some(Request::SetAddress(address)) => {
                         self.strategy.set_local_address(address);
+                        self.rest.end();
                         next = Some(Instant::now());
                     }
                     Some(Request::End(reply)) => {
@@ -115,6 +136,8 @@ impl Poller {
                     None => return,
                 },
                 Some(changes) = self.changes.join_next() => match changes {
+                    // The next wait for a change begins only after an interval, or it could return at once.
+                    Ok(()) if self.keeps_resting() => self.renew().await,
                     Ok(()) => next = next.into_iter().chain([last_pass + CHANGE_GAP]).min(),
                     Err(error) => {
                         next = next.or(Some(last_pass + self.options.interval));
@@ -133,6 +156,7 @@ impl Poller {
     /// `requested`.
     async fn pass(&mut self, requested: bool) -> Result<Found, DiscoverError> {
         self.show_next(None);
+        self.rest.end();
         let enabled = *self.enabled.borrow();
         self.registered |= enabled;
         let (answer, registered) = tokio::join!(self.ask(requested), self.register(enabled));
@@ -152,11 +176,46 @@ impl Poller {
             self.propose_all(&found.seeds, requested).await;
             self.counters.send_modify(|counters| counters.proposed += 1);
         }
-        if enabled && self.changes.is_empty() {
+        if enabled && self.may_rest() {
+            self.begin_rest().await;
+        } else if enabled {
+            self.await_change();
+        }
+        outcome
+    }
+
+    fn await_change(&mut self) {
+        if self.changes.is_empty() {
             let strategy = Arc::clone(&self.strategy);
             self.changes.spawn(async move { strategy.changed().await });
         }
-        outcome
+    }
+
+    fn may_rest(&self) -> bool {
+        let has_succeeded =
+            (self.status.borrow().last.as_ref()).is_some_and(|it| it.outcome.is_ok());
+        has_succeeded && self.rest.is_allowed() && self.strategy.may_rest()
+    }
+
+    fn keeps_resting(&self) -> bool {
+        !self.rest.is_over(self.options.interval) && self.may_rest()
+    }
+
+    /// Closes the strategy's watch. It may still report a lost registration, or new settings.
+    async fn begin_rest(&mut self) {
+        self.changes.shutdown().await;
+        self.strategy.invalidate_cache();
+        self.rest.begin(&mut self.rng);
+        self.await_change();
+    }
+
+    /// Registers without a pass.
+    async fn renew(&mut self) {
+        if let Some(registered) = self.register(true).await {
+            let has_failed = u64::from(registered.is_err());
+            (self.counters).send_modify(|counters| counters.registration_failures += has_failed);
+            self.record_registration(registered);
+        }
     }
 
     async fn ask(&self, uncached: bool) -> Result<Vec<Seed>, DiscoverError> {
@@ -181,8 +240,13 @@ impl Poller {
     /// Stops waiting for changes, and withdraws the registration if there may be one.
     async fn withdraw(&mut self) {
         self.changes.shutdown().await;
+        self.rest.end();
         if !std::mem::take(&mut self.registered) {
             return;
+        }
+        // A strategy may keep its watch open between two waits for a change.
+        if self.strategy.may_rest() {
+            self.strategy.invalidate_cache();
         }
         let strategy = Arc::clone(&self.strategy);
         let withdrawn = self.guard(async move { strategy.withdraw().await }).await;
@@ -311,7 +375,7 @@ impl Poller {
             .as_ref()
             .map_or(0, |last| last.failures);
         match failures {
-            0 if self.strategy.is_settled() => None,
+            0 if self.strategy.is_settled() && !self.rest.has_begun() => None,
             0 => Some(backoff::after_success(self.options.interval, &mut self.rng)),
             _ => Some(backoff::after_failure(failures, &mut self.rng)),
         }

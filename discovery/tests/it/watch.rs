@@ -492,3 +492,84 @@ async fn runs_and_failures_are_counted() {
         (3, 2, 0)
     );
 }
+
+/// A source that may rest, and counts the calls that reach it.
+#[derive(Default)]
+struct Restful {
+    passes: AtomicUsize,
+    registrations: AtomicUsize,
+    is_failing: AtomicBool,
+    is_needed: AtomicBool,
+}
+
+impl Strategy for Restful {
+    fn name(&self) -> &'static str {
+        "restful"
+    }
+
+    fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
+        self.passes.fetch_add(1, Ordering::Relaxed);
+        match self.is_failing.load(Ordering::Relaxed) {
+            true => fails(),
+            false => one(),
+        }
+    }
+
+    fn register(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
+        self.registrations.fetch_add(1, Ordering::Relaxed);
+        Box::pin(async { Ok(()) })
+    }
+
+    fn may_rest(&self) -> bool {
+        !self.is_needed.load(Ordering::Relaxed)
+    }
+}
+
+impl Restful {
+    /// The numbers of passes and of registrations in the next seconds.
+    async fn calls_within(&self, seconds: u64) -> (usize, usize) {
+        let take = |count: &AtomicUsize| count.swap(0, Ordering::Relaxed);
+        take(&self.passes);
+        take(&self.registrations);
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        (take(&self.passes), take(&self.registrations))
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_resting_loop_registers_and_runs_a_pass_only_when_it_is_needed() {
+    let source = Arc::new(Restful::default());
+    let (watch, _proposed) = run(source.clone(), WatchOptions::default());
+    watch.set_resting(Some(100));
+    let (passes, registrations) = source.calls_within(200).await;
+    assert!(passes == 1 && registrations > 30 && watch.is_resting());
+    let (passes, _) = source.calls_within(10_000).await;
+    assert!(
+        (15..=25).contains(&passes),
+        "one in 100 intervals: {passes}"
+    );
+
+    watch.run_once().await.expect("a pass");
+    watch.set_local_address(([10, 0, 0, 9], 4370).into()).await;
+    assert_eq!(
+        (source.calls_within(100).await.0, watch.is_resting()),
+        (1, true)
+    );
+    source.is_needed.store(true, Ordering::Relaxed);
+    assert!(source.calls_within(100).await.0 > 15 && !watch.is_resting());
+    source.is_needed.store(false, Ordering::Relaxed);
+    assert_eq!(
+        (source.calls_within(100).await.0, watch.is_resting()),
+        (1, true)
+    );
+
+    source.is_failing.store(true, Ordering::Relaxed);
+    watch.set_resting(None);
+    assert!(source.calls_within(1).await.0 >= 1);
+    watch.set_resting(Some(100));
+    assert!(
+        source.calls_within(100).await.0 > 3,
+        "a failed pass is repeated"
+    );
+    assert!(!watch.is_resting());
+}

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use convoke_core::output::MemberEvent;
 use convoke_core::voting::{Removal, Seed};
 use convoke_core::{Acquaintance, ClusterId, Engine, Member, NodeId};
 
-use crate::absent::{Absentee, Absentees, RECORDED_MAX};
+use crate::absent::{Absentee, Absentees, RECORDED_MAX, ReapedMember};
 use crate::quic::node_state::Shared;
 use crate::storage::absent::{AbsentWriter, StoredAbsentees};
 
@@ -25,19 +25,58 @@ pub(crate) struct AbsentRecord {
 impl AbsentRecord {
     pub(crate) fn new(
         shared: Arc<Shared>,
-        engine: &Engine,
+        engine: &mut Engine,
         stored: StoredAbsentees,
         writer: Option<AbsentWriter>,
     ) -> Self {
         let cluster = engine.membership().cluster;
         let reaped = stored.of(cluster);
-        Self {
+        let mut record = Self {
             shared,
             cluster,
             has_changed: reaped.iter().count() > RECORDED_MAX,
             reaped,
             writer,
+        };
+        record.restore_ages(engine);
+        record
+    }
+
+    /// Tells the engine when its stored members were reaped. One without a time gets the present one.
+    fn restore_ages(&mut self, engine: &mut Engine) {
+        let now = self.shared.now();
+        let wall = self.shared.clock.wall(now);
+        let members = engine.reaped(now).map(|(it, _)| MemberEvent {
+            name: it.name.clone(),
+            life: it.standing.life,
+        });
+        for member in Vec::from_iter(members) {
+            let id = member.name.id();
+            let at = self.reaped_at(id).unwrap_or_else(|| {
+                self.on_reaped(&member, wall);
+                wall
+            });
+            engine.set_reaped_ago(now, id, wall.duration_since(at).unwrap_or_default());
         }
+    }
+
+    fn reaped_at(&self, id: NodeId) -> Option<SystemTime> {
+        SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(self.reaped.get(id)?.listed))
+    }
+
+    /// The reaped members that the engine still knows, sorted by name.
+    pub(super) fn list_reaped(&self, engine: &Engine) -> Vec<ReapedMember> {
+        let now = self.shared.now();
+        let describe = |(entry, redial): (&Acquaintance, _)| ReapedMember {
+            name: entry.name.clone(),
+            address: entry.address,
+            incarnation: entry.standing.life.incarnation,
+            at: (self.reaped_at(entry.name.id())).unwrap_or_else(|| self.shared.clock.wall(now)),
+            redial,
+        };
+        let mut members = Vec::from_iter(engine.reaped(now).map(describe));
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        members
     }
 
     /// Every member that is not running: reaped, failed, left, or not seen since this node started.

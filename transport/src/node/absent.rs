@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Node;
-use crate::absent::Absentees;
+use crate::absent::{Absentees, ReapedMember};
 use crate::command::{Command, Reply};
 use crate::quic::input::Input;
 use crate::quic::node_state::Shared;
@@ -42,6 +42,12 @@ impl Node {
         let mut names: Vec<_> = absent.iter().map(|it| it.name.clone()).collect();
         names.sort();
         names
+    }
+
+    /// The members that this node has reaped, and that have neither returned nor been removed, sorted by
+    /// name. It keeps the last 4,096, also across a restart. Empty once the node has stopped. Cancel safe.
+    pub async fn reaped_members(&self) -> Vec<ReapedMember> {
+        self.command(Command::ListReaped).await.unwrap_or_default()
     }
 }
 

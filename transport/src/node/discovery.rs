@@ -1,7 +1,7 @@
 //! Attaches a discovery strategy to a node.
 //!
 //! The engine decides whether discovery is on: a leave turns it off, even across restarts. The loop that runs
-//! the strategy is enabled and disabled to match, and is told when the node's address changes.
+//! the strategy is enabled and disabled to match, and is told when the node's address changes or it may rest.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,6 +15,7 @@ use convoke_core::{DiscoveryStep, Host, Uncertainty};
 use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
 use tokio::time::sleep;
 
+use super::missing_seeds::can_probe;
 use super::{Node, WeakNode};
 use crate::command::Command;
 use crate::error::StartError;
@@ -33,6 +34,8 @@ use crate::view::publish::Published;
 const LOOKUP_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of such passes. Later ones run at the usual interval.
 const LOOKUPS_MAX: u32 = 24;
+/// The number of members that keep running their strategy. The others rest.
+const LOOKOUTS: usize = 32;
 
 /// A strategy that runs on a node until the node stops. Dropping this handle does not stop it.
 #[derive(Clone)]
@@ -360,6 +363,7 @@ impl Discovery {
             if std::mem::replace(&mut registered, address) != address {
                 self.watch.set_local_address(address).await;
             }
+            self.watch.set_resting(may_rest(&published.view.load()));
             let wanted = published.discovery.load(Ordering::Relaxed);
             match (wanted, self.watch.status().enabled) {
                 (true, false) => self.watch.enable(),
@@ -386,6 +390,18 @@ impl fmt::Debug for Discovery {
             .field("strategy", &self.strategy.name())
             .finish_non_exhaustive()
     }
+}
+
+/// The size of the cluster, if the node is in it and enough other members look out for new nodes. Each
+/// side of a partition has its own. Quorum does not matter, or overload would wake all members at once.
+fn may_rest(view: &View) -> Option<usize> {
+    let is_settled = view.uncertainty().is_none() && view.quorum_status().epoch().is_some();
+    let lower = view
+        .members
+        .unordered()
+        .filter(|it| it.name.id() < view.local().id());
+    let has_lookouts = || lower.filter(|it| can_probe(it)).nth(LOOKOUTS - 1).is_some();
+    (is_settled && view.size() > LOOKOUTS && has_lookouts()).then(|| view.size())
 }
 
 fn own_address(view: &View) -> Option<SocketAddr> {

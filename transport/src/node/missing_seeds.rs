@@ -107,12 +107,14 @@ struct Round {
     offset: Duration,
 }
 
+/// Whether a member runs a release that probes, and is not suspected.
+pub(super) fn can_probe(member: &MemberView) -> bool {
+    member.state == MemberState::Alive
+        && !RELEASES_WITHOUT_PROBES.contains(&release_of(&member.version))
+}
+
 fn round(view: &View, seeds: &SeedTable, names: &mut Names) -> Option<Round> {
-    let can_probe = |it: &&MemberView| {
-        it.state == MemberState::Alive
-            && !RELEASES_WITHOUT_PROBES.contains(&release_of(&it.version))
-    };
-    let able = || view.members.unordered().filter(can_probe);
+    let able = || view.members.unordered().filter(|it| can_probe(it));
     let rank = able()
         .filter(|it| it.name.id() < view.local().id())
         .take(PROBERS)

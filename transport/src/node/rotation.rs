@@ -27,7 +27,7 @@ use crate::rpc::{Answer, running_digest};
 use crate::secret::Secret;
 use crate::security::{CredentialStatus, Mode, Obstacle, Progress, Rotated, RotationError, Stage};
 use crate::setting_names::either;
-use crate::view::{MemberView, View};
+use crate::view::{MemberState, MemberView, View};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const REQUEST_ATTEMPTS: u32 = 4;
@@ -41,6 +41,8 @@ const SURVEY_DELAY: Duration = Duration::from_millis(500);
 const DRAIN_WAIT: Duration = Duration::from_secs(60);
 /// Length limit of an obstacle's reason, which may include text from another member.
 const REASON_CHARS_MAX: usize = 400;
+const TURNOVER: &str =
+    "If members keep joining or leaving, rotate by editing the secret files instead";
 const OLD_MEMBERS_WARNING: &str = "members that run release 0.1.1 do not report reaped members: \
     a node that only they remember is locked out without being named";
 
@@ -74,7 +76,7 @@ impl Node {
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
     /// skipped, which locks them out. `force` also waives the quorum check. A member that drops out
-    /// during [`Stage::Retire`] is an error even then.
+    /// during [`Stage::Retire`] is an error even then, unless it leaves gracefully.
     ///
     /// Cancel safe: the cluster keeps working at every point, and a later call on any member
     /// completes the rotation.
@@ -217,6 +219,7 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         step: &Step,
         mut survey: Survey,
     ) -> Result<Survey, RotationError> {
+        let mut sent = BTreeSet::new();
         for round in 0.. {
             let pending = survey.iter().filter(|(_, status)| !step.is_done(status));
             let pending: Vec<_> = pending.map(|(member, _)| member.clone()).collect();
@@ -225,14 +228,16 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
                 break;
             }
             if round == ROUNDS_MAX {
-                let behind = |member: &MemberView| {
-                    obstacle(
+                let behind = |member: &MemberView| match sent.contains(&member.name) {
+                    true => obstacle(
                         &member.name,
                         "keeps falling behind: is something else writing its secret file?",
-                    )
+                    ),
+                    false => obstacle(&member.name, format!("has just joined. {TURNOVER}")),
                 };
                 return Err(blocked(stage, pending.iter().map(behind).collect()));
             }
+            sent.extend(pending.iter().map(|member| member.name.clone()));
             self.send(stage, step, pending, survey.len()).await?;
             if stage == Stage::Switch {
                 self.node.wait_until_drained(&survey).await;
@@ -321,7 +326,9 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
                 Answer::NotAMember => {}
             }
             if status.secret_writable {
-                let reason = "has a different member list: wait until the cluster has converged";
+                let reason = &format!(
+                    "has a different member list: wait until the cluster has converged. {TURNOVER}"
+                );
                 differing.extend(differs.then(|| obstacle(&member.name, reason)));
                 survey.push((member, status));
             } else {
@@ -346,8 +353,13 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
     fn skip(&mut self, stage: Stage, obstacles: Vec<Obstacle>) -> Result<(), RotationError> {
         let is_local = obstacles.iter().any(|it| it.node == *self.node.name());
         // A member cannot be skipped in the retire stage: it has switched, so it would stay in the
-        // cluster and still accept the old secret.
-        let is_late = |it: &Obstacle| !self.skipped.contains_key(&it.node);
+        // cluster and still accept the old secret. One that has left is no longer in the cluster.
+        let view = self.node.view();
+        let has_left = |name: &NodeName| {
+            view.member(name)
+                .is_some_and(|it| it.state == MemberState::Left)
+        };
+        let is_late = |it: &Obstacle| !self.skipped.contains_key(&it.node) && !has_left(&it.node);
         let keeps_old = stage == Stage::Retire && obstacles.iter().any(is_late);
         if !obstacles.is_empty() && (!self.force || is_local || keeps_old) {
             return Err(blocked(stage, obstacles));

@@ -276,6 +276,32 @@ impl Strategy for SeedList {
     fn is_settled(&self) -> bool {
         lock(&self.state).running.is_some()
     }
+
+    /// A host is looked up until its nodes run, so that [`SeedList::missing`] follows a new address.
+    fn may_rest(&self) -> bool {
+        let (state, view) = (lock(&self.state), self.published.view.load());
+        let runs = |seed: &BootstrapSeed| match seed {
+            BootstrapSeed::Name(name) => view.running_member(name).is_some(),
+            BootstrapSeed::Address(address) => {
+                let member = self
+                    .seeds
+                    .node_at(*address)
+                    .and_then(|id| view.members.by_id(id));
+                let is_here = |it: &MemberView| it.state.is_running() && it.address == *address;
+                member.is_some_and(|it| it.state.is_running())
+                    || view.members.unordered().any(is_here)
+            }
+            _ => false,
+        };
+        let is_found = |target| {
+            state
+                .resolved
+                .get(target)
+                .is_some_and(|it| it.iter().all(runs))
+        };
+        !state.is_replaced
+            && (state.targets.iter()).all(|it| it.endpoint().is_none() || is_found(it))
+    }
 }
 
 /// Proposes peers before the pass ends, so that another seed's slow lookup does not delay them.

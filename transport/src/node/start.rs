@@ -191,7 +191,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let writer = checkpointer.writer();
     let start_writer = |dir| AbsentWriter::start(dir, &shared.tasks, shared.disk.clone());
     let absent_writer = options.data_dir.clone().map(start_writer);
-    let record = AbsentRecord::new(shared.clone(), &engine, reaped, absent_writer);
+    let record = AbsentRecord::new(shared.clone(), &mut engine, reaped, absent_writer);
     let campaigns = Campaigns::new(shared.clone(), options.services.drain_timeout);
     let mut driver = Driver::new(
         shared.clone(),

@@ -39,4 +39,8 @@ impl Strategy for SeedSource {
             }
         })
     }
+
+    fn may_rest(&self) -> bool {
+        true
+    }
 }

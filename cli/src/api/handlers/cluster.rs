@@ -12,7 +12,7 @@ use super::{Answer, RPC_TIMEOUT};
 use crate::api::service::Service;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::problem::Problem;
-use crate::model::{
+use crate::model::{UNCONFIRMED, 
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
 };
 use crate::target::{Target, local_name};
@@ -133,7 +133,7 @@ pub(in crate::api) async fn force_leave(
             StatusCode::SERVICE_UNAVAILABLE,
             "unconfirmed",
             format!(
-                "{name} was not removed: a quorum of the voters did not confirm it. This node may be \
+                "{name} was not removed: {UNCONFIRMED}. This node may be \
                  cut off from them, or their disks may be failing. Check `convoke cluster status` \
                  before you repeat the command: on a node without quorum it takes no vote"
             ),

@@ -60,10 +60,13 @@ pub(in crate::api) async fn members(
 ) -> Result<Response, Problem> {
     let query = MembersQuery::parse(&uri)?;
     if query.forgotten {
-        let mut members = service.journal.forgotten();
+        let mut members = service.node.reaped_members().await;
         members.retain(|member| query.filter.matches_name(&member.name));
         let headers = query.paginate(&uri, &mut members, |member| &member.name);
-        let members = members.iter().cloned().map(ListedMember::Forgotten);
+        let members = members
+            .iter()
+            .map(Forgotten::of)
+            .map(ListedMember::Forgotten);
         return Ok((headers, Json(Array(members))).into_response());
     }
     let view = service.node.view();

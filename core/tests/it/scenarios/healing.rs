@@ -444,3 +444,19 @@ fn a_declaration_from_another_side_is_verified_locally() {
     world.run_for(s(20));
     assert_eq!(world.count("failed", since), 0, "{}", world.describe());
 }
+
+#[test]
+fn sides_that_have_reaped_each_other_merge_within_seconds_after_a_day() {
+    let config = convoke_core::Config {
+        quorum: convoke_core::config::QuorumRule::None,
+        ..convoke_core::Config::lan()
+    };
+    let mut world = super::settled(40, 4, config);
+    (world.keeps_events, world.checks) = (false, false);
+    world.network.cut_into(&[vec![0, 1], vec![2, 3]]);
+    world.run_for(s(25 * 3600));
+    assert_eq!(world.nodes[0].engine().reaped(world.now).count(), 2);
+    world.network.mend();
+    let merged = world.run_until(s(10), World::is_converged);
+    assert!(merged.is_some(), "{}", world.describe());
+}

@@ -171,7 +171,11 @@ fn check_all(cases: impl IntoIterator<Item = Case>, seeds: u64) {
 
 #[test]
 fn a_rack_among_two_thousand_stops_within_ten_seconds() {
-    check_all([Case::new(2000, 60)], 1);
+    let last = Case::new(2000, 60).cut(seeded::shift(0)).watch(s(13));
+    assert!(
+        last.quorum.max(last.wrong_answer) <= RACK_STOPS_WITHIN,
+        "{last:?}"
+    );
 }
 
 #[test]

@@ -267,3 +267,33 @@ fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     let back = world.run_until(s(15), |w| w.agree(&[0, 1, 2, 5]));
     assert!(back.is_some(), "{}", world.describe());
 }
+
+/// The member that admits a replacement may itself be new, and not know the process that it replaces.
+#[test]
+fn the_record_of_an_ended_process_does_not_take_the_name_from_its_replacement() {
+    use convoke_core::message::{Message, Rumor};
+    use convoke_core::member::{Admission, Instance, Standing, State};
+
+    for state in [State::Left, State::Failed] {
+        let mut world = seeded::cluster(30, 3);
+        let mut former = (**world.nodes[2].engine().profile()).clone();
+        former.life.admission = Admission(former.life.admission.0 + 2);
+        (former.instance, former.address) = (Instance::new(1, 1), "10.1.0.1:4370".parse().unwrap());
+        let record = Rumor::Absent {
+            standing: Standing {
+                life: former.life,
+                state,
+            },
+            profile: former.into(),
+            age: 2,
+            refused: false,
+            heard: false,
+        };
+        for node in [0, 2] {
+            world.forge(1, node, vec![Message::Rumor(record.clone())]);
+        }
+        world.run_for(s(5));
+        assert_eq!(world.nodes[2].engine().size(), 3, "{state:?}");
+        assert!(world.is_converged(), "{state:?}: {}", world.describe());
+    }
+}

@@ -409,6 +409,7 @@ fn voting_starts_after_an_upgrade_and_is_suspended_by_a_rollback() {
 }
 
 #[test]
+#[ignore = "the large_fleets scenarios stand in for it; tests/run --long runs it"]
 fn a_minority_of_a_large_cluster_loses_quorum_within_the_bound() {
     for minority in [2, 5, 15, 40, 100] {
         let mut world = settled(12, 400, Config::lan());

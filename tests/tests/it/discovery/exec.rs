@@ -127,3 +127,34 @@ fn a_hanging_program_ends_at_its_time_limit_or_with_the_agent() {
         });
     }
 }
+
+#[test]
+fn a_long_list_is_shortened_only_on_a_terminal() {
+    let fleet = Fleet::new();
+    let seeds = Vec::from_iter((100..220).map(|n| fleet.address(n).to_string()));
+    let node = launch(&fleet, 1, &format!("echo {}", seeds.join(" "))).start();
+    let piped = node.convoke(&["cluster", "discovery", "run"]).stdout;
+    assert!(
+        seeds.iter().all(|it| piped.matches(it).count() >= 2),
+        "{piped}"
+    );
+
+    let command = node.command(&["cluster", "discovery", "run"]);
+    let words = [command.get_program()]
+        .into_iter()
+        .chain(command.get_args());
+    let line = Vec::from_iter(words.map(|word| format!("'{}'", word.display()))).join(" ");
+    let mut script = std::process::Command::new("script");
+    script
+        .args(["-qec", &line, "/dev/null"])
+        .env_clear()
+        .env("PATH", "/usr/bin:/bin");
+    script.envs(
+        command
+            .get_envs()
+            .filter_map(|(key, value)| Some((key, value?))),
+    );
+    let shown = convoke_tests::run(&mut script).stdout;
+    assert_eq!(shown.matches("and 100 more").count(), 2, "{shown}");
+    assert!(shown.lines().count() < 30, "{shown}");
+}

@@ -6,4 +6,5 @@ mod etcd;
 mod exec;
 mod k8s;
 mod mcast;
+mod resting;
 mod static_seeds;

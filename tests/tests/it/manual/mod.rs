@@ -2,6 +2,7 @@
 
 mod configuration;
 mod first_steps;
+mod large_fleet;
 pub(crate) mod links;
 mod production;
 mod programs;

@@ -81,6 +81,44 @@ tests:
       - {series: 'convoke_view_fingerprint{instance="b"}', values: '8x40'}
     promql_expr_test:
       - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokeViewsDiverged"}', value: 1}]}
+  # One list is stuck while the others change.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_view_fingerprint{instance="a"}', values: '7x40'}
+      - {series: 'convoke_view_fingerprint{instance="b"}', values: '8+1x40'}
+      - {series: 'convoke_view_fingerprint{instance="c"}', values: '8+1x40'}
+    promql_expr_test:
+      - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokeViewsDiverged"}', value: 1}]}
+  # All lists change, and are scraped at different moments.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_view_fingerprint{instance="a"}', values: '7+1x40'}
+      - {series: 'convoke_view_fingerprint{instance="b"}', values: '8+1x40'}
+    promql_expr_test:
+      - {<<: *steady, exp_samples: []}
+  # Two silent hosts among thousands.
+  - interval: 1m
+    input_series:
+      - *up
+      - &cut {series: 'convoke_partition', values: '1x40'}
+      - &quorum {series: 'convoke_quorum', values: '1x40'}
+      - &thousands {series: 'convoke_members{state="alive"}', values: '2000x40'}
+      - {series: 'convoke_members{state="failed"}', values: '2x40'}
+      - {series: 'convoke_partition_unreachable_members', values: '2x40'}
+    promql_expr_test:
+      - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokeMembersFailed"}', value: 1}]}
+  # Sixty of them.
+  - interval: 1m
+    input_series:
+      - *up
+      - *cut
+      - *quorum
+      - *thousands
+      - {series: 'convoke_partition_unreachable_members', values: '60x40'}
+    promql_expr_test:
+      - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokePartition"}', value: 1}]}
   - interval: 1m
     input_series:
       - *up

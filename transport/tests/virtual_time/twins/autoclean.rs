@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke::View;
+use convoke::{Redial, View};
 use tokio::time::Instant;
 
 use super::events::are_close;
@@ -75,4 +75,27 @@ async fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     testbed[1].stop().await;
     testbed.start(0..2).await;
     testbed.wait_until_settled(REJOIN, 0..2).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_host_that_was_reaped_days_ago_is_dialed_rarely_also_after_a_restart() {
+    let testbed = start(3, secs(10)).await;
+    testbed[2].power_off().await;
+    testbed.wait(secs(40), 0..2, has_reaped(&testbed, 2)).await;
+    for (hours, expected, dials) in [(25, Redial::Often, 2..100), (25, Redial::Rarely, 0..1)] {
+        tokio::time::sleep(secs(10)).await;
+        testbed[0].stop().await;
+        testbed[0].set_wall_clock(testbed[0].wall_clock() + HOUR * hours);
+        testbed.start([0]).await;
+        let node = testbed[0].node();
+        tokio::time::sleep(secs(120)).await;
+        let reaped = node.reaped_members().await;
+        let listed = Vec::from_iter(reaped.iter().map(|it| (it.address, it.redial)));
+        assert_eq!(listed, [(testbed[2].address(), expected)]);
+        let failed = node.stats().dials_failed;
+        assert!(dials.contains(&failed), "{expected:?}: {failed} dials");
+    }
+    testbed.start([2]).await;
+    testbed.wait_until_whole(REJOIN, 0..3).await;
+    assert_eq!(testbed[0].node().reaped_members().await, []);
 }

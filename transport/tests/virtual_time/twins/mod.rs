@@ -15,6 +15,7 @@ mod loss;
 mod meetings;
 mod one_way;
 mod replacement;
+mod resting;
 mod settings;
 mod split_brain;
 mod splits;

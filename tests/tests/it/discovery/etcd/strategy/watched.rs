@@ -102,3 +102,39 @@ async fn a_key_that_moves_between_pages_is_listed_exactly_once() {
     writer.join().expect("the transactions succeed");
     assert_eq!(counts, [1001].into());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn five_thousand_registrations_are_listed() {
+    let fleet = Fleet::new();
+    let etcd = Etcd::start(&fleet);
+    for batch in 0..40 {
+        let put = |n| format!("put {FOLDER}/n{n}@10.1.{batch}.1 \"\"\n");
+        etcd.transaction(&(0..125).map(put).collect::<String>());
+    }
+    assert_eq!(
+        at(&etcd, 1).discover().await.expect("etcd answers").len(),
+        5000
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_arrival_needs_no_login_and_no_list_after_the_token_has_expired() {
+    let fleet = Fleet::new();
+    let mut etcd = Etcd::start(&fleet);
+    etcd.enable_users("convoke", "secret", "convokecl/");
+    let strategy = Found::new(&me(1), super::with_user(&etcd, "convoke", "secret"));
+    let schedule = WatchOptions {
+        interval: Duration::from_secs(3600),
+        ..WatchOptions::default()
+    };
+    let watch = watch(Arc::new(strategy), schedule, |_| Box::pin(async {}));
+    let arrive = |node: u8| {
+        let value = format!(r#"{{"address":"10.0.0.{node}:4370"}}"#);
+        etcd.ctl(&["put", &format!("{FOLDER}/n{node}@10.0.0.{node}"), &value]);
+        expect_seeds(&watch, node.into(), &seed(node));
+    };
+    arrive(2);
+    // A new watch would need a login, which now fails.
+    etcd.set_password("convoke", "another");
+    (3..=5).for_each(arrive);
+}

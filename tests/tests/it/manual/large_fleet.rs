@@ -1,0 +1,123 @@
+//! The page "Large fleets", with 48 processes and a real etcd.
+
+use std::fs;
+
+use convoke_tests::discovering::{LOOKOUTS, wait_until_resting};
+use convoke_tests::server::Etcd;
+use convoke_tests::{Fleet, Node, curl, eventually};
+
+use super::{read, repository};
+
+/// Starts these hosts with one of the page's two files.
+fn start(fleet: &Fleet, etcd: &Etcd, block: usize, hosts: impl Iterator<Item = u8>) -> Vec<Node> {
+    let page = read(&repository().join("cli/docs/large-fleets.md"));
+    let (text, _) = (page.split("```toml").nth(block + 1))
+        .and_then(|rest| rest.split_once("```"))
+        .expect("a block");
+    let file = fleet.folder().join(format!("{block}.toml"));
+    let text = text.replace("http://etcd.example.org:2379", &etcd.urls()[0]);
+    fs::write(&file, text).expect("a writable folder");
+    // All hosts have one host name here, so each gets its name from its launch.
+    let launch = |n| fleet.launch_named(&format!("convoke@{}", fleet.address(n)));
+    let args = ["--config", file.to_str().expect("a UTF-8 path")];
+    Node::start_all(hosts.map(|n| {
+        launch(n)
+            .args(&args)
+            .env("CONVOKE_CLUSTER_AUTOCLEAN", "20s")
+    }))
+}
+
+fn wait_for_watchers(etcd: &Etcd, count: usize) {
+    eventually(&format!("{count} watchers"), || {
+        let metrics = curl(None, &[&format!("{}/metrics", etcd.urls()[0])])?;
+        let mut lines = metrics.lines();
+        match lines.find_map(|it| it.strip_prefix("etcd_debugging_mvcc_watcher_total ")) {
+            Some(found) if found == count.to_string() => Ok(()),
+            found => Err(format!("{found:?}")),
+        }
+    });
+}
+
+fn wait_until_ready(nodes: &[Node]) {
+    eventually("all are ready", || nodes.iter().try_for_each(Node::ready));
+}
+
+#[test]
+#[ignore = "starts 48 processes; tests/run --long runs it"]
+fn five_voters_carry_a_fleet_of_workers() {
+    let fleet = Fleet::new();
+    let mut etcd = Etcd::start(&fleet);
+    let mut nodes = start(&fleet, &etcd, 0, 1..=5);
+    wait_until_ready(&nodes);
+    nodes.extend(start(&fleet, &etcd, 1, 6..=32));
+    wait_until_ready(&nodes);
+    wait_until_resting(&nodes);
+    wait_for_watchers(&etcd, LOOKOUTS);
+    nodes.extend(start(&fleet, &etcd, 1, 33..=48));
+    wait_until_ready(&nodes);
+    let resting = wait_until_resting(&nodes);
+    wait_for_watchers(&etcd, LOOKOUTS);
+    nodes[0].wait_for_metric("convoke_voters", 5..=5);
+
+    let key = format!("convokecl/convoke/nodes/{}", resting[0]);
+    let entry: serde_json::Value =
+        serde_json::from_str(&etcd.ctl(&["get", &key, "-w", "json"])).expect("JSON");
+    let lease = entry["kvs"][0]["lease"].as_i64().expect("a lease");
+    etcd.ctl(&["lease", "revoke", &format!("{lease:x}")]);
+    eventually("a resting node registers again", || {
+        let keys = etcd.keys(&key);
+        keys.contains(&key).then_some(()).ok_or(format!("{keys:?}"))
+    });
+
+    let mut workers = nodes.split_off(5);
+    workers.sort_by_key(|node| !resting.contains(&node.name));
+    workers.split_off(33).iter_mut().for_each(Node::kill);
+    nodes.extend(workers);
+    let resting = wait_until_resting(&nodes);
+    wait_for_watchers(&etcd, LOOKOUTS);
+
+    etcd.kill(0);
+    let lookout = nodes.iter().find(|node| !resting.contains(&node.name));
+    (lookout.expect("a lookout")).wait_for_status_line(&["discovery_failing"]);
+
+    nodes.split_off(5).iter_mut().for_each(Node::kill);
+    eventually("the workers are reaped", || {
+        let listed = nodes[0].status()?.members.len();
+        (listed == 5)
+            .then_some(())
+            .ok_or(format!("{listed} members"))
+    });
+    wait_until_ready(&nodes);
+}
+
+#[test]
+fn the_voters_stay_ready_when_more_workers_than_voters_are_killed() {
+    let fleet = Fleet::new();
+    let etcd = Etcd::start(&fleet);
+    let (voters, mut workers) = (
+        start(&fleet, &etcd, 0, 1..=3),
+        start(&fleet, &etcd, 1, 4..=7),
+    );
+    wait_until_ready(&workers);
+    workers[0].convoke(&["kv", "put", "k", "v"]).expect_code(0);
+    voters[0].wait_for_status_line(&["3 running that may vote, but cluster.expect is 5"]);
+    voters[0].wait_for_metric("convoke_voters", 3..=3);
+    workers.iter_mut().for_each(Node::kill);
+    for worker in &workers {
+        voters[0].wait_for_state(&worker.name, "failed");
+    }
+    wait_until_ready(&voters);
+
+    // One command removes them all, and continues after a wrong name.
+    let mut command = vec!["cluster", "force-leave", "nobody@h"];
+    command.extend(workers.iter().map(|node| node.name.as_str()));
+    let removed = voters[0].convoke(&command);
+    assert_eq!(removed.code, Some(1), "{removed:?}");
+    assert!(removed.stderr.contains("\nnobody@h: "), "{removed:?}");
+    assert_eq!(
+        removed.stdout.matches("stopped_nodes: []").count(),
+        1,
+        "{removed:?}"
+    );
+    assert_eq!(voters[0].view().members.len(), 3);
+}

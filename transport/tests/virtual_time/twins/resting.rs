@@ -1,0 +1,75 @@
+//! Only 32 members of a settled cluster keep asking their discovery source.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use convoke::discovery::{BoxFuture, DiscoverError, Seed, Strategy};
+use convoke::testing::{Cluster, Host};
+use convoke::{Bootstrap, Node};
+use tokio::time::sleep;
+
+use crate::common::secs;
+
+const SIZE: usize = 36;
+
+struct Counted {
+    source: Arc<dyn Strategy>,
+    passes: AtomicUsize,
+}
+
+impl Strategy for Counted {
+    fn name(&self) -> &'static str {
+        "counted"
+    }
+
+    fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
+        self.passes.fetch_add(1, Relaxed);
+        self.source.discover()
+    }
+
+    fn may_rest(&self) -> bool {
+        true
+    }
+}
+
+async fn start(host: &Host, bootstrap: Bootstrap) -> Arc<Counted> {
+    let (source, passes) = (host.discovery(), AtomicUsize::new(0));
+    let counted = Arc::new(Counted { source, passes });
+    let start =
+        async |options| Node::start_discovering(options, bootstrap, |_| counted.clone()).await;
+    host.start_with(start).await.unwrap();
+    counted
+}
+
+/// The hosts that run a pass in every interval, for three intervals.
+async fn lookouts(sources: &[Arc<Counted>]) -> Vec<usize> {
+    sources.iter().for_each(|it| it.passes.store(0, Relaxed));
+    sleep(secs(15)).await;
+    Vec::from_iter((0..sources.len()).filter(|&n| sources[n].passes.load(Relaxed) >= 2))
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_32_lowest_members_look_out_and_others_take_their_places() {
+    let cluster = Cluster::new(SIZE);
+    cluster.set_seeds([0]);
+    cluster[0].set_seeds(Vec::new());
+    let mut sources = vec![start(&cluster[0], Bootstrap::Founder).await];
+    for host in &cluster.hosts()[1..] {
+        host.configure(|options| options.voter = false);
+        sources.push(start(host, Bootstrap::JoinOnly).await);
+    }
+    cluster.converged(secs(30)).await.unwrap();
+    sleep(secs(2)).await;
+    let mut by_id = Vec::from_iter(0..SIZE);
+    by_id.sort_by_key(|&n| cluster[n].name().id());
+    let lowest = |by_id: &[usize]| Vec::from_iter((0..SIZE).filter(|n| by_id[..32].contains(n)));
+    assert_eq!(lookouts(&sources).await, lowest(&by_id));
+
+    let lost = Vec::from_iter(by_id.iter().copied().filter(|&n| n != 0).take(3));
+    for &n in &lost {
+        cluster[n].power_off().await;
+    }
+    by_id.retain(|n| !lost.contains(n));
+    sleep(secs(6)).await;
+    assert_eq!(lookouts(&sources).await, lowest(&by_id));
+}
