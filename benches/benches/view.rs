@@ -1,6 +1,12 @@
-//! Publishing one member's change to a large view, while a reader holds the previous view.
+//! Publishing one member's change to a large view, and reading views meanwhile.
 
-use convoke::LonePublisher;
+use std::hint::black_box;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, RwLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use convoke::{LonePublisher, View};
 use convoke_benches::crowd::engine;
 use convoke_benches::profile;
 use convoke_core::{Engine, NodeId};
@@ -70,5 +76,55 @@ fn list(c: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, change, come_and_go, list);
+/// The time of one read while other threads read too, and one publishes without pause. The baseline takes
+/// its write lock only to swap the pointer.
+fn read(c: &mut Criterion) {
+    let mut group = c.benchmark_group("read while publishing");
+    let (all, id) = (engine(10_000), profile(1).id());
+    let mut publisher = LonePublisher::new(&all);
+    let (reader, locked) = (publisher.reader(), RwLock::new(publisher.view()));
+    for threads in [1, 2, 4] {
+        group.bench_function(BenchmarkId::new("lock-free", threads), |b| {
+            b.iter_custom(|reads| race(threads, reads, &reader, || publisher.publish(&all, id)));
+        });
+        group.bench_function(BenchmarkId::new("RwLock", threads), |b| {
+            let read = || locked.read().expect("nothing panics").clone();
+            let mut publish = || {
+                publisher.publish(&all, id);
+                let view = publisher.view();
+                let _old = std::mem::replace(&mut *locked.write().expect("nothing panics"), view);
+            };
+            b.iter_custom(|reads| race(threads, reads, &read, &mut publish));
+        });
+    }
+    group.finish();
+}
+
+/// The time until each of the threads has read that often.
+fn race(
+    threads: usize,
+    reads: u64,
+    read: &(impl Fn() -> Arc<View> + Sync),
+    mut publish: impl FnMut(),
+) -> Duration {
+    let is_done = AtomicBool::new(false);
+    thread::scope(|scope| {
+        let readers = scope.spawn(|| {
+            let began = Instant::now();
+            thread::scope(|scope| {
+                for _ in 0..threads {
+                    scope.spawn(|| (0..reads).for_each(|_| drop(black_box(read()))));
+                }
+            });
+            is_done.store(true, Relaxed);
+            began.elapsed()
+        });
+        while !is_done.load(Relaxed) {
+            publish();
+        }
+        readers.join().expect("nothing panics")
+    })
+}
+
+criterion_group!(benches, change, come_and_go, list, read);
 criterion_main!(benches);

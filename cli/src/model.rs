@@ -26,9 +26,9 @@ use jiff::Timestamp;
 
 pub(crate) use self::details::{Details, DiscoveryState, EpmdState, Trouble};
 pub(crate) use self::events::{Detail, EventObject};
-pub(crate) use self::operations::{UNCONFIRMED, 
+pub(crate) use self::operations::{
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
-    SeedStanding, SeedState,
+    SeedStanding, SeedState, UNCONFIRMED,
 };
 pub(crate) use self::status::{Cluster, Forgotten, Member, Status};
 

@@ -105,6 +105,8 @@ pub struct Engine {
     swept_status: QuorumStatus,
     /// The members that this node left behind when it joined another cluster with the same ID.
     left_behind: BTreeSet<NodeId>,
+    /// A failure of the local node at a lower incarnation has been counted, or was that of an earlier process.
+    uncounted: Incarnation,
 }
 
 impl Engine {
@@ -147,6 +149,7 @@ impl Engine {
             hazards: Vec::new(),
             swept_status: QuorumStatus::default(),
             left_behind: BTreeSet::new(),
+            uncounted: membership.incarnation,
             shared,
         };
         engine.restore(now, start.tombstones, start.contacts);

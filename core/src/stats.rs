@@ -17,6 +17,8 @@ pub struct Stats {
     pub suspicions: u64,
     /// Times that this node refuted a suspicion or another outdated claim about itself.
     pub refutations: u64,
+    /// Times that this process learned that another member had listed it as failed.
+    pub declared_failed: u64,
     /// Members that this node declared failed at the end of a suspicion.
     #[doc(alias = "failure declarations")]
     pub verdicts: u64,

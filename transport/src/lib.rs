@@ -40,27 +40,36 @@
 //! }
 //! ```
 //!
-//! [`Node`] begins with the dozen methods that most programs need.
 //! Views are eventually consistent, and [quorum](View::quorum) is not a lock. The guides
 //! `docs/embedding.md` and `docs/services.md` in this package cover the library in more detail.
 //!
-//! # Modules
+//! # What most programs need
 //!
-//! | Module | Contents |
+//! | To | Use |
 //! |---|---|
-//! | [`node`], [`options`] | Starting, configuring and controlling a node |
-//! | [`view`], [`events`] | Membership snapshots and events |
-//! | [`services`] | Key-value state, user events, queries and calls |
-//! | [`ports`] | Tags that declare the ports of a member's services |
-//! | [`discovery`], [`seeds`] | Strategies that find other nodes, and the forms of a seed |
-//! | [`stats`], [`metrics`] | Counters, and their Prometheus form |
-//! | [`secret`], [`identity`] | The cluster secret and TLS certificates |
-//! | [`security`], [`ca`] | Secret rotation, certificates from a CA, and connection limits |
-//! | [`peer`], [`port_map`] | Resolving node names to addresses and ports |
-//! | [`diagnose`], [`why`] | Connectivity checks and the failure detector's decision log |
-//! | [`measure`] | How fast updates spread in a running cluster |
-//! | [`network`], [`faults`] | Custom sockets and fault injection for tests |
-//! | `testing` | Whole clusters in memory and in virtual time, for an application's tests |
+//! | Start and stop a node | [`Node`], [`Options`], [`NodeName`], [`Secret`], [`Bootstrap`] |
+//! | Read the members and quorum | [`View`], [`MemberView`] |
+//! | Follow their changes | [`Subscription`], [`Event`] |
+//! | Advertise a service | [`HeldTags`] |
+//! | Call another member | [`Call`], [`CallError`] |
+//!
+//! The page of [`Node`] begins with its most important methods.
+//!
+//! # Other tasks
+//!
+//! | To | Use |
+//! |---|---|
+//! | Find other nodes | [`discovery`], [`seeds`], [`peer`], [`port_map`] |
+//! | Share keys, and send events and queries | [`services`] |
+//! | Run something on one node | [`elections`] |
+//! | Divide work among the members | [`View::try_owners`], [`OwnerWatch`], [`ports`] |
+//! | Find out why a node does not serve | [`QuorumStatus`], [`Uncertainty`], [`Hazard`], [`Health`], [`Lifecycle`] |
+//! | Investigate the network or a failure | [`diagnose`], [`why`], [`measure`] |
+//! | Monitor a node | [`stats`], [`metrics`] |
+//! | Rotate the secret, or use a CA | [`security`], [`ca`], [`secret`], [`identity`] |
+//! | Tune the failure detector | [`EngineConfig`] |
+//! | Test an application | `testing`, [`faults`], [`network`] |
+//! | Handle an error | [`error`] |
 //!
 //! # Cargo features
 //!

@@ -89,6 +89,10 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// | Check the node | [`health`](Node::health), [`storage_problem`](Node::storage_problem), [`stats`](Node::stats) |
 /// | Benchmark the cluster | [`measure`](Node::measure) |
 /// | Investigate a failure | [`why`](Node::why), [`diagnose`](Node::diagnose), [`seed_failures`](Node::seed_failures) |
+///
+/// Where methods are alike, new programs need only one. [`remove_member`](Node::remove_member) covers
+/// [`force_leave`](Node::force_leave) and [`remove`](Node::remove). [`View::try_owners`] covers the other
+/// methods for owners, unless the local zone should come first.
 #[derive(Clone)]
 pub struct Node(Arc<Inner>);
 

@@ -3,6 +3,7 @@
 //! Every change publishes a new [`View`], which shares its unchanged members with the previous one.
 //! Holding a view never blocks the node.
 
+pub(crate) mod changes;
 #[cfg(test)]
 mod compatibility;
 #[cfg(test)]
@@ -27,7 +28,9 @@ use convoke_core::{
     ClusterId, Fingerprint, Hazard, Incarnation, Member, NodeName, Profile, State, Uncertainty,
 };
 
+use crate::view::changes::Changes;
 use crate::view::members::Members;
+pub(crate) use crate::view::owners::zone_of;
 pub use crate::view::serving::NotServing;
 
 /// An immutable snapshot of the cluster as one node saw it. Get one from
@@ -47,6 +50,7 @@ pub struct View {
     pub(crate) down: Option<Down>,
     pub(crate) size: usize,
     pub(crate) members: Members,
+    pub(crate) changes: Changes,
     /// How many times a manual join has moved this process to another cluster.
     pub(crate) manual_joins: u32,
 }

@@ -3,6 +3,7 @@
 //! Each cell comes from one `convoke simulate --json` command, so the table is the same on every
 //! machine.
 
+mod growth;
 mod reading;
 mod rows;
 mod simulate;
@@ -34,7 +35,10 @@ struct Arguments {
     /// Number of seeds for every row [default: each row's own]
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..=10_000))]
     seeds: Option<u64>,
-    /// Put the table into benches/docs/simulated.md, between its markers
+    /// Make the table of growth instead, for benches/docs/growth.md
+    #[arg(long, conflicts_with_all = ["rows", "seeds"])]
+    growth: bool,
+    /// Put the table into its page, between the markers
     #[arg(long, conflicts_with_all = ["quick", "rows"])]
     write: bool,
     /// The `convoke` program [default: the one beside this program, which `cargo run` builds]
@@ -48,10 +52,20 @@ pub fn main() -> ExitCode {
 }
 
 fn run(args: &Arguments) -> anyhow::Result<()> {
+    let page = if args.growth { growth::PAGE } else { PAGE };
     if args.write {
-        page_with("")?;
+        page_with(page, "")?;
     }
     let program = program::convoke(args.program.as_deref(), env::var_os("CARGO").is_some())?;
+    if args.growth {
+        let table = growth::table(&program, args.quick)?;
+        let _ = write!(io::stdout(), "{table}");
+        return if args.write {
+            store(page, &table)
+        } else {
+            Ok(())
+        };
+    }
     let rows = rows::plan(&args.rows, args.quick, args.seeds);
     let outcomes = simulate::all(&program, &rows);
 
@@ -68,14 +82,18 @@ fn run(args: &Arguments) -> anyhow::Result<()> {
         "a simulation failed, see above; nothing was written"
     );
     if args.write {
-        fs::write(PAGE, page_with(&table)?).with_context(|| format!("cannot write {PAGE}"))?;
+        store(page, &table)?;
     }
     let missed = Vec::from_iter(table::missed(&rows, &outcomes));
     ensure!(missed.is_empty(), "targets missed:\n{}", missed.join("\n"));
     Ok(())
 }
 
-fn page_with(table: &str) -> anyhow::Result<String> {
-    let page = fs::read_to_string(PAGE).with_context(|| format!("cannot read {PAGE}"))?;
-    table::insert(&page, table).context(PAGE)
+fn store(path: &str, table: &str) -> anyhow::Result<()> {
+    fs::write(path, page_with(path, table)?).with_context(|| format!("cannot write {path}"))
+}
+
+fn page_with(path: &str, table: &str) -> anyhow::Result<String> {
+    let page = fs::read_to_string(path).with_context(|| format!("cannot read {path}"))?;
+    table::insert(&page, table).with_context(|| path.to_owned())
 }

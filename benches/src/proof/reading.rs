@@ -12,6 +12,9 @@ pub(super) enum Reading {
     Failed,
     FailedMax,
     Healed,
+    /// When the last side of a partition had lost quorum, and had stopped answering.
+    RackLostQuorum,
+    RackStopped,
     Messages,
     MessageRate,
     ByteRate,
@@ -36,6 +39,7 @@ impl Reading {
         match self {
             Self::Known | Self::Failed | Self::Healed if p50 == NEVER => vec![NEVER],
             Self::Known | Self::Failed | Self::Healed => vec![p50, max],
+            Self::RackLostQuorum | Self::RackStopped => vec![p50, max],
             Self::KnownP99 => vec![p99],
             Self::FailedMax => vec![max],
             Self::Messages => vec![of.messages_per_node],
@@ -80,12 +84,13 @@ impl Reading {
         }
     }
 
-    fn amount(self, value: f64) -> String {
+    pub(super) fn amount(self, value: f64) -> String {
         match self {
             Self::Messages | Self::MessageRate | Self::Suspicions => format!("{value:.2}"),
             Self::FalseFailures | Self::FalseFailuresByObserver => count(value as u64),
             Self::ByteRate => bytes(value) + "/s",
             Self::BusiestBytes => bytes(value),
+            _ if value == NEVER => "never".to_owned(),
             _ if value > 0.0 && value < 99.95 => format!("{value:.1} ms"),
             _ if value < 999.5 => format!("{value:.0} ms"),
             _ => format!("{:.2} s", value / 1e3),
@@ -95,15 +100,17 @@ impl Reading {
     /// The distribution that this reading's times come from, and its number of timeouts.
     fn times(self, of: &Outcome) -> (&Percentiles, u64) {
         let times = &of.including_timeouts;
-        match self {
-            Self::Failed | Self::FailedMax => (&times.failed_everywhere_ms, of.never_failed),
-            Self::Healed => (&times.healed_ms, of.never_healed),
+        match (self, of.sides.last()) {
+            (Self::Failed | Self::FailedMax, _) => (&times.failed_everywhere_ms, of.never_failed),
+            (Self::Healed, _) => (&times.healed_ms, of.never_healed),
+            (Self::RackLostQuorum, Some(rack)) => (&rack.lost_quorum_ms, 0),
+            (Self::RackStopped, Some(rack)) => (&rack.stopped_answering_ms, 0),
             _ => (&times.known_by_all_ms, of.never_known),
         }
     }
 }
 
-fn bytes(value: f64) -> String {
+pub(super) fn bytes(value: f64) -> String {
     match value {
         ..999.5 => format!("{value:.0} B"),
         999.5..99_950.0 => format!("{:.2} KB", value / 1e3),

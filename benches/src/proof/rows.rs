@@ -6,7 +6,7 @@ use crate::harness::record::Limit::{self, AtMost, Below};
 /// The title of a group of rows, and the function that adds them.
 type Group = (&'static str, fn(&mut Plan));
 
-pub(super) const GROUPS: [Group; 9] = [
+pub(super) const GROUPS: [Group; 10] = [
     ("Graceful leave", leave),
     ("Silent crash", crash),
     ("Mass failure", mass_crash),
@@ -16,6 +16,7 @@ pub(super) const GROUPS: [Group; 9] = [
     ("Concurrent joins and restarts", storms),
     ("Idle load", idle),
     ("Across four regions, round trips of up to 290 ms", regions),
+    ("A rack of 2 % is cut off", rack),
 ];
 
 /// Two pairs of node count and seed count: one for the full table, and one for `--quick`.
@@ -298,6 +299,21 @@ fn partitions(plan: &mut Plan) {
                 plan.row(what, case, FalseFailures, ZERO);
             }
         }
+    }
+}
+
+fn rack(plan: &mut Plan) {
+    for scale in [[(250, 3), (100, 2)], [(1000, 3), (200, 1)]] {
+        let case = plan.case("partition --set split=49:1 --set duration=45s", scale);
+        let (case, limits) = (case.with_model_seeds(0), [AtMost(10_000.0)]);
+        plan.row("it has lost quorum", case.clone(), RackLostQuorum, &limits);
+        plan.row(
+            "it has stopped answering",
+            case.clone(),
+            RackStopped,
+            &limits,
+        );
+        plan.row("every node lists only its side", case, Failed, &[]);
     }
 }
 

@@ -38,9 +38,19 @@ pub(super) struct Outcome {
     pub(super) suspicions: u64,
     pub(super) messages_per_node: f64,
     pub(super) messages_per_node_per_s: f64,
+    pub(super) bytes_per_node: f64,
     pub(super) bytes_per_node_per_s: f64,
     pub(super) bytes_of_busiest_node: f64,
     pub(super) converged: bool,
+    /// The sides of a partition.
+    #[serde(default)]
+    pub(super) sides: Vec<Side>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub(super) struct Side {
+    pub(super) lost_quorum_ms: Percentiles,
+    pub(super) stopped_answering_ms: Percentiles,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -84,7 +94,7 @@ pub(super) fn all(program: &Path, rows: &[Row]) -> Outcomes {
     })
 }
 
-fn simulate(program: &Path, arguments: &str) -> anyhow::Result<Outcome> {
+pub(super) fn simulate(program: &Path, arguments: &str) -> anyhow::Result<Outcome> {
     let mut command = Command::new(program);
     command
         .args(["simulate", "--json"])

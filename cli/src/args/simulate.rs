@@ -1,9 +1,10 @@
 //! The arguments of `convoke simulate`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use convoke_core::sim::report::{Contender, Net, Resource, Scenario};
+use convoke_core::sim::report::{Contender, Net, Operation, Resource, Scenario};
 
 use super::key_and_value;
 
@@ -19,18 +20,23 @@ pub(crate) struct SimulateArgs {
     /// Scenario to simulate
     #[arg(value_name = "SCENARIO")]
     pub(crate) scenario: ScenarioArg,
-    /// Number of nodes
-    #[arg(long, value_name = "N", value_parser = nodes)]
-    pub(crate) nodes: usize,
+    /// Number of nodes, or a list such as 30,100,300
+    #[arg(long, value_name = "N", required = true, value_delimiter = ',', value_parser = nodes)]
+    pub(crate) nodes: Vec<usize>,
     /// Number of runs, each with a different random seed
     #[arg(long, value_name = "K", default_value_t = 1, value_parser = seeds)]
     pub(crate) seeds: u64,
     /// Random seed of the first run; later runs use consecutive seeds
     #[arg(long, value_name = "S", default_value_t = 1, value_parser = first_seed)]
     pub(crate) first_seed: u64,
-    /// Membership protocol to simulate
-    #[arg(long, value_name = "P", default_value = "convoke")]
-    pub(crate) protocol: ProtocolArg,
+    /// Membership protocol to simulate, or a list such as convoke,lifeguard
+    #[arg(
+        long,
+        value_name = "P",
+        default_value = "convoke",
+        value_delimiter = ','
+    )]
+    pub(crate) protocol: Vec<ProtocolArg>,
     /// Packet loss rate on every link, such as 0.05 or 5% [default: 0, or 0.1 in the loss scenario]
     #[arg(long, value_name = "P", value_parser = loss)]
     pub(crate) loss: Option<f64>,
@@ -44,12 +50,35 @@ pub(crate) struct SimulateArgs {
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
-    /// Plot propagation time, network load and member states to this SVG file
+    /// Plot propagation time, network load and member states to this SVG file. With lists, plot time
+    /// and traffic against size
     #[arg(long, value_name = "FILE.svg")]
     pub(crate) plot: Option<PathBuf>,
     /// Run even if the estimated memory use exceeds this machine's total memory
     #[arg(long)]
     pub(crate) force: bool,
+}
+
+impl SimulateArgs {
+    /// The arguments for each size and protocol, smallest size first.
+    pub(crate) fn each(&self) -> Vec<Self> {
+        let (sizes, protocols) = (
+            BTreeSet::from_iter(&self.nodes),
+            BTreeSet::from_iter(&self.protocol),
+        );
+        let single = |&size: &usize, &protocol: &ProtocolArg| Self {
+            nodes: vec![size],
+            protocol: vec![protocol],
+            ..self.clone()
+        };
+        let of_size = |size| protocols.iter().map(move |protocol| single(size, protocol));
+        sizes.into_iter().flat_map(of_size).collect()
+    }
+
+    /// The first size. Clap requires one.
+    pub(crate) fn size(&self) -> usize {
+        self.nodes[0]
+    }
 }
 
 const AFTER_HELP: &str = "\
@@ -58,7 +87,8 @@ Scenario parameters for --set (defaults in brackets):
                    anomalies: 2m; partition, churn, steady, starvation: 1m]; for crashes, the
                    period over which load is measured [until all nodes detect the crash]
   share=FRACTION   fraction of members affected, such as 0.1 or 10% [mass-crash: 0.1; churn: 0.2
-                   per minute; asymmetric: 0.01; flapping: one member; join-storm: 1]
+                   per minute; asymmetric: 0.01; flapping: one member; join-storm: 1;
+                   scale-in, and each wave of rolling-restart: 0.1]
   split=RATIO      relative sizes of the sides, such as 9:1 or 2:1:1 [partition: 1:1]
   cut=MODE         link failure mode. partition: [both], one-way, pairs or lossy;
                    asymmetric: [lossy] or one-way; flapping: [both] or one-way
@@ -108,14 +138,18 @@ pub(crate) enum ScenarioArg {
     CpuStarvation,
     /// The same, but every link slows to 100 bytes per second instead
     BandwidthStarvation,
+    /// All members restart gracefully, in waves
+    RollingRestart,
+    /// A fraction of the members leave simultaneously
+    ScaleIn,
 }
 
 impl ScenarioArg {
-    /// The simulator's equivalent.
+    /// The simulator's equivalent, or the scenario with the same parameters and figures.
     pub(crate) const fn scenario(self) -> Scenario {
         match self {
             Self::Leave => Scenario::Leave,
-            Self::JoinStorm => Scenario::JoinStorm,
+            Self::JoinStorm | Self::RollingRestart | Self::ScaleIn => Scenario::JoinStorm,
             Self::Crash => Scenario::Crash,
             Self::MassCrash => Scenario::MassCrash,
             Self::Anomalies => Scenario::Anomalies,
@@ -126,6 +160,15 @@ impl ScenarioArg {
             Self::Steady | Self::CpuStarvation | Self::BandwidthStarvation => Scenario::Steady,
             Self::Flapping => Scenario::Flapping,
             Self::RestartAll => Scenario::RestartAll,
+        }
+    }
+
+    /// The operation that runs in place of that scenario.
+    pub(crate) const fn operation(self) -> Option<Operation> {
+        match self {
+            Self::RollingRestart => Some(Operation::RollingRestart),
+            Self::ScaleIn => Some(Operation::ScaleIn),
+            _ => None,
         }
     }
 
@@ -140,7 +183,7 @@ impl ScenarioArg {
 }
 
 /// The value of `--protocol`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum ProtocolArg {
     /// Convoke's protocol
     Convoke,
@@ -304,13 +347,14 @@ mod tests {
         assert_eq!(
             names.join(" "),
             "leave join-storm crash mass-crash anomalies loss partition asymmetric churn steady \
-             flapping restart-all cpu-starvation bandwidth-starvation"
+             flapping restart-all cpu-starvation bandwidth-starvation rolling-restart scale-in"
         );
         assert!(words.iter().all(|(_, meaning)| !meaning.is_empty()));
         for arg in ScenarioArg::value_variants() {
-            let debug = match arg.starved() {
-                Some(resource) => format!("{resource:?}Starvation"),
-                None => format!("{:?}", arg.scenario()),
+            let debug = match (arg.starved(), arg.operation()) {
+                (Some(resource), _) => format!("{resource:?}Starvation"),
+                (_, Some(operation)) => format!("{operation:?}"),
+                _ => format!("{:?}", arg.scenario()),
             };
             assert_eq!(
                 debug,

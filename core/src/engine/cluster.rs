@@ -9,7 +9,7 @@ use crate::case::What;
 use crate::context::Timer;
 use crate::dissemination::Cause;
 use crate::lifecycle::{Applicant, Grant, Prepared, leave};
-use crate::member::{Admission, Fingerprint, Life, Profile, Standing};
+use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing, State};
 use crate::message::{
     ClusterId, Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Rumor,
 };
@@ -294,6 +294,7 @@ impl Engine {
     // ---- rumors about the local node ----
 
     pub(super) fn on_rumor_about_local(&mut self, now: Instant, from: &Contact, rumor: &Rumor) {
+        self.count_own_failure(now, rumor);
         let local = &self.shared.local;
         match rumor {
             // It concerns an earlier node with this name. A join gives this one a later admission.
@@ -339,6 +340,18 @@ impl Engine {
                 );
             }
             _ => {}
+        }
+    }
+
+    /// Also counts a failure that is already refuted, because others have acted on it.
+    fn count_own_failure(&mut self, now: Instant, rumor: &Rumor) {
+        let Standing { life, state } = rumor.standing();
+        let own = self.uncounted..=self.profile().life.incarnation;
+        if state == State::Failed && own.contains(&life.incarnation) {
+            self.uncounted = life.above(Incarnation(0)).incarnation;
+            self.shared.stats.declared_failed += 1;
+            self.shared.outbox.mark_changed(self.shared.local.id());
+            self.vote(now, VotingState::on_declared_failed);
         }
     }
 

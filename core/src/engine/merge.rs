@@ -9,11 +9,11 @@ use super::Engine;
 use crate::context::Timer;
 use crate::detector::Decision;
 use crate::dissemination::{Cause, Traits};
-use crate::member::{Instance, Member, Profile, Standing, State};
+use crate::member::{Instance, Life, Member, Profile, Standing, State};
 use crate::members::{Change, Transition};
-use crate::message::{Contact, Failed, Rumor};
+use crate::message::{Contact, Failed, Message, Rumor};
 use crate::name::NodeId;
-use crate::output::{Event, MemberEvent};
+use crate::output::{Class, Event, MemberEvent};
 use crate::time::Instant;
 use findings::Before;
 
@@ -37,8 +37,27 @@ impl Engine {
                 self.detector.start_queued(&mut self.shared.at(now));
             }
             _ => {
+                let sender = (rumor.id() == from.id())
+                    .then(|| self.member(from.id()))
+                    .flatten();
+                let failed = sender.filter(|it| it.is_failed());
+                let failed = failed.map(|it| (it.standing.life, it.profile.instance));
                 self.merge(now, &rumor, Some(from.id()), true);
+                if let Some((life, instance)) = failed {
+                    self.tell_of_failure(now, from, life, instance);
+                }
             }
+        }
+    }
+
+    /// A member that has returned may have refuted only a suspicion. It has to know that it was listed as
+    /// failed, because others may have taken over its work.
+    fn tell_of_failure(&mut self, now: Instant, to: &Contact, life: Life, instance: Instance) {
+        let member = self.member(to.id());
+        if member.is_some_and(|it| it.is_present() && it.profile.instance == instance) {
+            let cx = &mut self.shared.at(now);
+            let failed = Failed::new(to.id(), life, cx.me, cx.config.verdict_quorum);
+            cx.reply(to, Class::Datagram, [Message::Rumor(Rumor::Failed(failed))]);
         }
     }
 

@@ -67,6 +67,18 @@ pub enum Resource {
     Bandwidth,
 }
 
+/// What [`run_operation`](super::run_operation) does to a cluster. [`Params::share`] of the members take
+/// part at a time, by default a tenth.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[non_exhaustive]
+pub enum Operation {
+    /// All members stop gracefully and start again, in waves. [`Run::known_by_all`] has the time of each
+    /// wave, from its start until all member lists agree.
+    RollingRestart,
+    /// Members stop gracefully at the same time. [`Run::known_by_all`] is the time until the others know.
+    ScaleIn,
+}
+
 /// A protocol to compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Contender {

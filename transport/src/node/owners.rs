@@ -4,15 +4,15 @@
 //! is certain. The fingerprint covers only the first, and also changes with every refutation.
 
 use std::collections::BTreeMap;
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::Uncertainty;
+use convoke_core::{Profile, Uncertainty};
 use tokio::time::timeout;
 
 use super::Node;
-use crate::view::{MemberView, View};
+use crate::view::changes::MemberChange;
+use crate::view::{View, zone_of};
 
 /// A stalled engine publishes no view, so its stall is noticed only by looking this often.
 const STALL_POLL: Duration = Duration::from_secs(1);
@@ -24,7 +24,16 @@ const STALL_POLL: Duration = Duration::from_secs(1);
 pub struct OwnerWatch {
     node: Node,
     tags: BTreeMap<String, String>,
-    reported: Option<Result<u64, Uncertainty>>,
+    /// The last view that was reported, or found to change nothing.
+    seen: Option<Position>,
+}
+
+/// How far the changes had come in a view.
+#[derive(Clone, Copy, Debug)]
+struct Position {
+    changes: u64,
+    upsets: u64,
+    uncertainty: Option<Uncertainty>,
 }
 
 impl Node {
@@ -44,7 +53,7 @@ impl Node {
         OwnerWatch {
             node: self.clone(),
             tags: tags.clone(),
-            reported: None,
+            seen: None,
         }
     }
 }
@@ -55,15 +64,23 @@ impl OwnerWatch {
     ///
     /// The owners may differ when a member with the tags joins, stops or changes its zone, when one gains
     /// or loses the tags, and when [uncertainty](View::uncertainty) begins or ends. The restart of such a
-    /// member is reported too, because its data may be gone. Changes between two calls are reported as one.
+    /// member is reported too, because its data may be gone. So is the return of this node after others
+    /// have declared it failed, because they have owned its keys meanwhile.
+    ///
+    /// Changes between two calls are reported as one, even if they cancel out.
     ///
     /// Returns `None` once the node has stopped. Cancel safe.
     pub async fn next(&mut self) -> Option<Arc<View>> {
         loop {
-            let mut state = None;
+            let (seen, tags, mut reported) = (&mut self.seen, &self.tags, None);
             let has_changed = |view: &View| {
-                state = Some(summary(view, &self.tags));
-                state != self.reported
+                let has_changed = seen.is_none_or(|it| it.precedes_change(view, tags));
+                *(if has_changed {
+                    &mut reported
+                } else {
+                    &mut *seen
+                }) = Some(Position::of(view));
+                has_changed
             };
             let changed = async {
                 tokio::select! {
@@ -73,24 +90,38 @@ impl OwnerWatch {
                 }
             };
             if let Ok(view) = timeout(STALL_POLL, changed).await {
-                self.reported = state;
+                self.seen = reported;
                 return view;
             }
         }
     }
 }
 
-/// A digest of all that the owners depend on, whatever the order of the members.
-fn summary(view: &View, tags: &BTreeMap<String, String>) -> Result<u64, Uncertainty> {
-    view.uncertainty().map_or(Ok(()), Err)?;
-    let digest = |member: &MemberView| {
-        let mut hasher = DefaultHasher::new();
-        let instance = member.profile().instance;
-        (member.name.id(), instance, member.zone(), view.local_zone()).hash(&mut hasher);
-        hasher.finish()
-    };
-    Ok(view
-        .running_with(tags)
-        .map(digest)
-        .fold(0, u64::wrapping_add))
+impl Position {
+    fn of(view: &View) -> Self {
+        Self {
+            changes: view.changes.count,
+            upsets: view.changes.upsets,
+            uncertainty: view.uncertainty(),
+        }
+    }
+
+    /// Whether the owners among the members with these tags may have changed on the way to `view`.
+    fn precedes_change(self, view: &View, tags: &BTreeMap<String, String>) -> bool {
+        let is_owner = |it: &&Arc<Profile>| {
+            tags.iter()
+                .all(|(key, value)| it.tags.get(key) == Some(value))
+        };
+        let matters = |MemberChange { before, after }: &MemberChange| {
+            let both = [before, after].map(Option::as_ref);
+            let [before, after] =
+                both.map(|it| it.filter(is_owner).map(|it| (it.instance, zone_of(it))));
+            let has_moved = matches!(both, [Some(a), Some(b)] if a.name == *view.local() && zone_of(a) != zone_of(b));
+            before != after || has_moved
+        };
+        let has_new_owners =
+            || (view.changes.after(self.changes)).is_none_or(|mut it| it.any(matters));
+        (self.upsets, self.uncertainty) != (view.changes.upsets, view.uncertainty())
+            || (self.uncertainty.is_none() && has_new_owners())
+    }
 }

@@ -16,6 +16,7 @@ use futures_util::future::Either;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 
+use super::recent_calls::RecentCalls;
 use crate::command::{Command, Reply};
 use crate::credentials::store::CredentialStore;
 use crate::health::{Health, Heartbeat};
@@ -54,6 +55,7 @@ pub(crate) struct Shared {
     pub(crate) tasks: Tasks,
     pub(crate) heartbeat: Heartbeat,
     pub(crate) disk: DiskHealth,
+    pub(crate) calls: RecentCalls,
     pub(crate) elections: watch::Sender<Arc<Elections>>,
     pub(crate) streams: Arc<Semaphore>,
     /// Permits for hello requests.
@@ -106,6 +108,7 @@ impl Shared {
             tasks,
             heartbeat: Heartbeat::default(),
             disk: DiskHealth::default(),
+            calls: RecentCalls::default(),
             elections: watch::Sender::default(),
             streams: Arc::new(Semaphore::new(STREAMS_KILOBYTES_MAX)),
             hellos: Semaphore::new(HELLOS_MAX),

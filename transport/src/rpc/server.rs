@@ -147,10 +147,12 @@ async fn respond(
                     .is_none_or(|it| it.profile().life >= life)
                     .then_some(())
             };
-            Response::Knows {
-                cluster: view.cluster_id(),
-                is_known: timeout(GOSSIP_WAIT, published.wait(is_known)).await.is_ok(),
+            let is_known = timeout(GOSSIP_WAIT, published.wait(is_known)).await.is_ok();
+            if is_known {
+                shared.calls.arrived(peer.id()).await;
             }
+            let cluster = view.cluster_id();
+            Response::Knows { cluster, is_known }
         }
         Err(_) => Response::Unknown,
     };

@@ -32,6 +32,7 @@ impl History {
             down: None,
             size: 0,
             members: Members::new(),
+            changes: Default::default(),
             manual_joins: 0,
         };
         let rng = fastrand::Rng::with_seed(seed);

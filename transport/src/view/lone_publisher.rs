@@ -39,6 +39,12 @@ impl LonePublisher {
         self.publisher.publish(engine, self.clock.now());
     }
 
+    /// A function that returns the latest view on any thread, as `Node::view` does.
+    pub fn reader(&self) -> impl Fn() -> Arc<View> + Sync + use<> {
+        let published = self.published.clone();
+        move || published.view.load_full()
+    }
+
     /// The latest view.
     pub fn view(&self) -> Arc<View> {
         self.published.view.load_full()

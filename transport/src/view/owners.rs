@@ -105,8 +105,12 @@ impl View {
 impl MemberView {
     /// The member's failure zone: the value of its tag `zone`.
     pub fn zone(&self) -> Option<&str> {
-        self.tags().get(ZONE_TAG).map(String::as_str)
+        zone_of(self.profile())
     }
+}
+
+pub(crate) fn zone_of(profile: &convoke_core::Profile) -> Option<&str> {
+    profile.tags.get(ZONE_TAG).map(String::as_str)
 }
 
 fn rank<'a>(

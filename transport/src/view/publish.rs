@@ -18,6 +18,7 @@ use crate::network::Network;
 use crate::runtime::clock::Clock;
 use crate::setting_names::Setting;
 use crate::stats::{EventCounts, NodeStats};
+use crate::view::changes::Changes;
 use crate::view::members::Members;
 use crate::view::{Down, MemberView, Partition, View};
 
@@ -67,6 +68,9 @@ pub(crate) struct Publisher {
     cluster_name: Arc<str>,
     local: NodeName,
     members: Members,
+    changes: Changes,
+    /// The engine's count of this node's failures, as far as `changes` has them.
+    declared_failed: u64,
     /// Shared between views until it changes, because it can list half of the members.
     partition: Option<Arc<Partition>>,
     changed: bool,
@@ -104,6 +108,7 @@ impl Publisher {
             down: None,
             size: engine.size(),
             members: Members::new(),
+            changes: Changes::default(),
             manual_joins: 0,
         };
         let (notices, subscriptions) = Notices::new();
@@ -124,6 +129,8 @@ impl Publisher {
             cluster_name,
             local,
             members: Members::new(),
+            changes: Changes::default(),
+            declared_failed: 0,
             partition: None,
             changed: true,
             is_admitted: engine.membership().admitted,
@@ -152,6 +159,9 @@ impl Publisher {
         let member = engine.member(id);
         let view = member.and_then(|member| MemberView::new(member, self.clock.wall(member.since)));
         let running = self.members.running();
+        let before = self.members.by_id(id).filter(|it| it.state.is_running());
+        let after = member.filter(|it| it.is_present()).map(|it| &it.profile);
+        self.changes.note(before.map(|it| &it.profile), after);
         match view {
             Some(member) => self.members.insert(member),
             None => self.members.remove(id),
@@ -161,6 +171,11 @@ impl Publisher {
         }
         if id == self.local.id() {
             self.partition = self.partition(engine);
+            // To the others, this node was gone and has returned.
+            let failures = engine.stats().declared_failed;
+            if std::mem::replace(&mut self.declared_failed, failures) != failures {
+                self.changes.note(None, after);
+            }
         }
     }
 
@@ -206,6 +221,8 @@ impl Publisher {
             self.refresh_members(engine);
         }
         if std::mem::take(&mut self.changed) {
+            let was_certain = self.published.view.load().uncertainty.is_none();
+            self.changes.upsets += u64::from(was_certain != engine.uncertainty().is_none());
             let before = self.published.view.swap(Arc::new(self.view(engine)));
             log_hazards(&before, engine);
             self.published
@@ -302,6 +319,7 @@ impl Publisher {
             down: self.down(engine),
             size: engine.size(),
             members: self.members.clone(),
+            changes: self.changes.clone(),
             manual_joins: self.manual_joins,
         }
     }

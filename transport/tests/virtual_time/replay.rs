@@ -178,7 +178,7 @@ fn the_guides_commands_replay_a_failure_and_seed_nothing_but_tests() {
     for output in [copy, once].map(run) {
         assert!(output.status.success(), "{output:?}");
     }
-    let (found, replayed) = (run(many), run(replay));
+    let (found, replayed) = (run(many), run(&format!("cd src && {replay}")));
     let advice = String::from_utf8_lossy(&found.stderr);
     assert!(
         advice.contains(&format!("To replay: {replay}\n")),

@@ -41,3 +41,39 @@ async fn a_stall_does_not_count_towards_a_suspicion_timeout() {
         "the same stall causes a failure if it goes unnoticed"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_reader_and_a_subscriber_that_stop_for_ever_delay_no_detection() {
+    use futures_util::FutureExt as _;
+
+    let (cluster, nodes) = fleet(4, |_| {}).await;
+    let (_never_read, _held) = (nodes[0].subscribe(), nodes[0].view());
+    // This thread stops in the middle of a read.
+    let (stopped, has_stopped) = std::sync::mpsc::channel();
+    let (_keep, never) = std::sync::mpsc::channel::<()>();
+    let node = nodes[0].clone();
+    std::thread::spawn(move || {
+        let read = node.wait_for(|_| stopped.send(()).is_ok() && never.recv().is_err());
+        read.now_or_never();
+    });
+    has_stopped.recv().unwrap();
+    // The subscriber's queue overflows.
+    let mut following = nodes[0].subscribe();
+    for n in 0..=convoke::events::NOTICES_MAX / 2 {
+        let held = nodes[0].hold_tags([("n", n.to_string())]).await.unwrap();
+        following.next().await.unwrap();
+        drop(held);
+        following.next().await.unwrap();
+    }
+    cluster[3].power_off().await;
+    let detected = async |node: &convoke::Node| {
+        let began = tokio::time::Instant::now();
+        node.wait_for(|view| view.size() == 3).await.unwrap();
+        began.elapsed()
+    };
+    let (burdened, free) = tokio::join!(detected(&nodes[0]), detected(&nodes[1]));
+    assert!(
+        burdened < secs(6) && burdened < free + ms(200),
+        "{burdened:?} against {free:?}"
+    );
+}

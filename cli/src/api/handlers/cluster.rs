@@ -12,8 +12,8 @@ use super::{Answer, RPC_TIMEOUT};
 use crate::api::service::Service;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::problem::Problem;
-use crate::model::{UNCONFIRMED, 
-    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
+use crate::model::{
+    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest, UNCONFIRMED,
 };
 use crate::target::{Target, local_name};
 

@@ -9,12 +9,14 @@ mod plan;
 pub(super) mod plot;
 pub(super) mod progress;
 mod runs;
+mod series;
 mod set;
 mod sides;
 mod stop;
 mod table;
 pub(super) mod words;
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::Instant;
 
@@ -30,6 +32,7 @@ use plan::Plan;
 use plot::Target;
 use progress::Bar;
 use runs::{Runner, Simulated};
+use series::{Point, SeriesReport};
 pub(super) use stop::Stop;
 use table::Effort;
 
@@ -37,12 +40,16 @@ use table::Effort;
 pub(super) fn simulator(
     scenario: ScenarioArg,
 ) -> impl Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Simulated {
-    move |setup, seed, progress| match scenario.starved() {
-        Some(starved) => (
+    move |setup, seed, progress| match (scenario.starved(), scenario.operation()) {
+        (Some(starved), _) => (
             sim::run_overload(setup, starved, seed, progress),
             Vec::new(),
         ),
-        None => sim::run_by_side(setup, seed, progress),
+        (_, Some(operation)) => (
+            sim::run_operation(setup, operation, seed, progress),
+            Vec::new(),
+        ),
+        _ => sim::run_by_side(setup, seed, progress),
     }
 }
 
@@ -57,48 +64,72 @@ pub(super) fn run(
     stop: &Stop,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let mut plan = Plan::new(args)?;
+    let plans = Plan::all(args)?;
     let target = args.plot.as_deref().map(Target::new).transpose()?;
     let room = memory::available();
     if !args.force {
-        fits(&plan, memory::total())?;
+        plans
+            .iter()
+            .try_for_each(|plan| fits(plan, memory::total()))?;
     }
-    warn(&plan, room);
-    let parallel = memory::parallel(&plan.setup, room);
-    let (began, bar) = (Instant::now(), Bar::new(plan.seeds, &plan.scenario));
-    let mut figures = Figures::default();
-    let mut first = None;
-    runs::all(&plan, parallel, runner, &bar, stop, &mut |(run, sides)| {
-        figures.add(&run);
-        figures.sides.add(&sides);
-        first.get_or_insert(run);
-    })
-    .inspect_err(|_| bar.clear())?;
+    warn(&plans, room);
+    let batches = Vec::from_iter(
+        plans
+            .iter()
+            .map(|it| (it, memory::parallel(&it.setup, room))),
+    );
+    let work = plans
+        .iter()
+        .map(|it| it.seeds * it.setup.nodes as u64)
+        .sum();
+    let (began, bar) = (Instant::now(), Bar::new(work, &plans[0].scenario));
+    let (mut points, mut first) = (Vec::from_iter(plans.iter().cloned().map(Point::new)), None);
+    let ran = runs::all(&batches, runner, &bar, stop, &mut |index, simulated| {
+        points[index].add(&simulated);
+        first.get_or_insert(simulated.0);
+    });
     bar.clear();
+    ran?;
     // A Ctrl-C after the last run does not count as an interruption.
-    let stopped = figures.runs < plan.seeds;
-    let wanted = std::mem::replace(&mut plan.seeds, figures.runs);
-    if figures.runs == 0 {
+    let (wanted, runs) = (
+        args.seeds * plans.len() as u64,
+        points.iter().map(|it| it.figures.runs).sum(),
+    );
+    let Some(first) = first else {
         return Err(interrupted(0, wanted));
-    }
+    };
+    points.retain(|it| it.figures.runs > 0);
+    points
+        .iter_mut()
+        .for_each(|it| it.plan.seeds = it.figures.runs);
+    let (command, is_single) = (Plan::command_of_all(args), plans.len() == 1);
+    let Point { plan, figures, .. } = &points[0];
     let effort = Effort {
         took: began.elapsed(),
-        parallel: parallel.min(usize::try_from(plan.seeds).unwrap_or(usize::MAX)),
+        parallel: batches[0]
+            .1
+            .min(usize::try_from(plan.seeds).unwrap_or(usize::MAX)),
     };
-    let printed = if args.json {
-        print_json(out, &Report::new(&plan, &figures))
-    } else {
-        let text = table::table(&plan, &figures, effort, colour(&io::stdout()));
-        write!(out, "{text}").map_err(Into::into)
+    let printed = match (args.json, is_single) {
+        (true, true) => print_json(out, &Report::new(plan, figures)),
+        (true, false) => print_json(out, &SeriesReport::new(&command, &points)),
+        (false, true) => {
+            let text = table::table(plan, figures, effort, colour(&io::stdout()));
+            write!(out, "{text}").map_err(Into::into)
+        }
+        (false, false) => write!(out, "{}", series::table(&command, &points)).map_err(Into::into),
     };
     // The plot is written even if printing failed, for example on a closed pipe.
-    if let (Some(target), Some(first)) = (target, &first) {
-        target.write(&plot::svg(&plan, &figures, first)?)?;
+    if let Some(target) = target {
+        target.write(&match is_single {
+            true => plot::svg(plan, figures, &first)?,
+            false => plot::growth::svg(&command, &points)?,
+        })?;
     }
     printed?;
-    match stopped {
-        true => Err(interrupted(figures.runs, wanted)),
-        false => check_runs(&plan, &figures),
+    match runs < wanted {
+        true => Err(interrupted(runs, wanted)),
+        false => check_runs(&points),
     }
 }
 
@@ -134,7 +165,8 @@ fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
 }
 
 /// Prints warnings about unused settings and low memory, before the first run.
-fn warn(plan: &Plan, room: Option<u64>) {
+fn warn(plans: &[Plan], room: Option<u64>) {
+    let plan = &plans[plans.len() - 1];
     let needed = memory::of_world(&plan.setup);
     let short = room.filter(|room| *room < needed).map(|room| {
         format!(
@@ -145,33 +177,39 @@ fn warn(plan: &Plan, room: Option<u64>) {
             words::bytes(room as f64)
         )
     });
-    for warning in plan.warnings.iter().chain(&short) {
+    let mut said = BTreeSet::new();
+    let warnings = plans.iter().flat_map(|it| &it.warnings).chain(&short);
+    for warning in warnings.filter(|it| said.insert(*it)) {
         // A closed stderr is not an error.
         let _ = writeln!(io::stderr(), "convoke: warning: {warning}");
     }
 }
 
 /// Fails with the details of the failed runs, if there are any.
-fn check_runs(plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
-    if figures.faulty == 0 {
+fn check_runs(points: &[Point]) -> anyhow::Result<()> {
+    let sum = |of: fn(&Figures) -> u64| points.iter().map(|it| of(&it.figures)).sum::<u64>();
+    let (faulty, runs) = (sum(|it| it.faulty), sum(|it| it.runs));
+    if faulty == 0 {
         return Ok(());
     }
-    let details: Vec<String> = figures
-        .faults
-        .iter()
-        .map(|fault| table::fault(plan, fault))
-        .collect();
-    let more = figures.faulty - details.len() as u64;
+    let faults = points.iter().flat_map(|it| {
+        it.figures
+            .faults
+            .iter()
+            .map(|fault| table::fault(&it.plan, fault))
+    });
+    let details = Vec::from_iter(faults);
+    let more = faulty - details.len() as u64;
     let more = match more {
         0 => String::new(),
         more => format!("\nand {} more", words::count(more)),
     };
-    let wrong = words::count(figures.faulty);
+    let wrong = words::count(faulty);
     Err(Exit::error(
         Code::Refused,
         format!(
             "{wrong} of {} failed\n{}{more}",
-            words::counted(figures.runs, "run"),
+            words::counted(runs, "run"),
             details.join("\n")
         ),
     ))
@@ -262,6 +300,65 @@ mod tests {
     }
 
     #[test]
+    fn lists_give_one_table_one_object_and_one_plot() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("plot.svg");
+        let lists = "crash --nodes 30,8,30 --protocol swim,convoke --set suspicion_min=2s";
+        let (out, result) = ran(&format!("{lists} --plot {}", file.display()));
+        let rows = out.lines().filter(|it| it.contains("4.00 s"));
+        let rows =
+            Vec::from_iter(rows.map(|it| Vec::from_iter(it.split_whitespace().take(2)).join(" ")));
+        assert_eq!(
+            rows,
+            ["convoke 8", "convoke 30", "swim 8", "swim 30"],
+            "{out}"
+        );
+        assert!(
+            result.is_ok() && out.ends_with(&format!("convoke simulate {lists}\n")),
+            "{out}"
+        );
+        let svg = std::fs::read_to_string(&file).unwrap();
+        assert!(svg.contains("plain SWIM") && !svg.contains("Lifeguard") && !svg.contains("NaN"));
+
+        let json = |line: &str| serde_json::from_str::<serde_json::Value>(&ran(line).0).unwrap();
+        let results = &json(&format!("{lists} --json"))["results"];
+        assert_eq!(results[3], json("crash --nodes 30 --protocol swim --json"));
+        let error = ran("crash --nodes 8,9 --seeds 2")
+            .1
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.starts_with("2 of 4 runs failed") && error.contains("--nodes 9 --first-seed 2"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn an_interrupted_series_keeps_the_sizes_that_have_run() {
+        let stop = Stop::default();
+        let runner = |setup: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
+            if setup.nodes == 5001 {
+                stop.ask();
+            }
+            progress(Progress { share: 0.5 });
+            (crash(seed, 4000), Vec::new())
+        };
+        let (args, mut out) = (args("crash --nodes 5000,5001 --force"), Vec::new());
+        let error = run(&args, &runner, &stop, &mut out).unwrap_err();
+        assert!(
+            error
+                .to_string()
+                .starts_with("interrupted after 1 of 2 runs"),
+            "{error}"
+        );
+        let text = String::from_utf8(out).unwrap();
+        assert!(
+            text.contains(" 5,000 ") && !text.contains(" 5,001 "),
+            "{text}"
+        );
+    }
+
+    #[test]
     fn a_successful_run_writes_its_plot() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("plot.svg");
@@ -282,7 +379,7 @@ mod tests {
         };
         let mut args = args("crash --nodes 8 --seeds 9");
         // Large enough to run one seed at a time.
-        args.nodes = 5000;
+        args.nodes = vec![5000];
         args.force = true;
         let mut out = Vec::new();
         let error = run(&args, &runner, &stop, &mut out).unwrap_err();

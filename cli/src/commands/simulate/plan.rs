@@ -32,7 +32,30 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Validates the arguments.
+    /// The plan for each size and protocol, smallest size first. In a comparison with Convoke, its
+    /// settings apply to it alone.
+    ///
+    /// # Errors
+    /// As for [`Plan::new`].
+    pub(super) fn all(args: &SimulateArgs) -> Result<Vec<Self>, Exit> {
+        let has_convoke = args.protocol.contains(&ProtocolArg::Convoke);
+        let plan = |mut single: SimulateArgs| {
+            let is_model = has_convoke && single.protocol != [ProtocolArg::Convoke];
+            single
+                .set
+                .retain(|(key, _)| !is_model || set::is_parameter(key));
+            Self::new(&single)
+        };
+        args.each().into_iter().map(plan).collect()
+    }
+
+    /// The command that repeats the runs of all those plans.
+    pub(super) fn command_of_all(args: &SimulateArgs) -> String {
+        let common = common(args, &word(&args.scenario).0);
+        with_seeds(common, args.first_seed, args.seeds)
+    }
+
+    /// Validates the arguments for the first size and protocol.
     ///
     /// # Errors
     /// A usage error for an invalid setting or range of seeds.
@@ -51,13 +74,13 @@ impl Plan {
             )
         })?;
         let (scenario, meaning) = word(&args.scenario);
-        let (protocol, _) = word(&args.protocol);
+        let (protocol, _) = word(&args.protocol[0]);
         let (net, travel) = word(&args.net);
         Ok(Self {
             setup: Setup {
                 scenario: args.scenario.scenario(),
-                protocol: args.protocol.contender(),
-                nodes: args.nodes,
+                protocol: args.protocol[0].contender(),
+                nodes: args.size(),
                 loss: args.loss.unwrap_or_else(|| usual_loss(args)),
                 net: args.net.net(),
                 config: overrides.config,
@@ -77,24 +100,23 @@ impl Plan {
 
     /// The command that repeats all runs.
     pub(super) fn command(&self) -> String {
-        self.with_seeds(self.first_seed, self.seeds)
+        with_seeds(self.common.clone(), self.first_seed, self.seeds)
     }
 
     /// The command that repeats the run of one seed.
     pub(super) fn replay(&self, seed: u64) -> String {
-        self.with_seeds(seed, 1)
+        with_seeds(self.common.clone(), seed, 1)
     }
+}
 
-    fn with_seeds(&self, first: u64, seeds: u64) -> String {
-        let mut command = self.common.clone();
-        if seeds != 1 {
-            command += &format!(" --seeds {seeds}");
-        }
-        if first != 1 {
-            command += &format!(" --first-seed {first}");
-        }
-        command
+fn with_seeds(mut command: String, first: u64, seeds: u64) -> String {
+    if seeds != 1 {
+        command += &format!(" --seeds {seeds}");
     }
+    if first != 1 {
+        command += &format!(" --first-seed {first}");
+    }
+    command
 }
 
 fn usual_loss(args: &SimulateArgs) -> f64 {
@@ -105,9 +127,11 @@ fn usual_loss(args: &SimulateArgs) -> f64 {
 }
 
 fn common(args: &SimulateArgs, scenario: &str) -> String {
-    let mut command = format!("convoke simulate {scenario} --nodes {}", args.nodes);
-    if args.protocol != ProtocolArg::Convoke {
-        command += &format!(" --protocol {}", word(&args.protocol).0);
+    let sizes = Vec::from_iter(args.nodes.iter().map(usize::to_string)).join(",");
+    let mut command = format!("convoke simulate {scenario} --nodes {sizes}");
+    if args.protocol != [ProtocolArg::Convoke] {
+        let protocols = Vec::from_iter(args.protocol.iter().map(|it| word(it).0));
+        command += &format!(" --protocol {}", protocols.join(","));
     }
     if let Some(loss) = args.loss {
         command += &format!(" --loss {loss}");

@@ -23,7 +23,7 @@ impl Bar {
     }
 
     fn on(target: ProgressDrawTarget, runs: u64, title: &str) -> Self {
-        let bar = ProgressBar::with_draw_target(Some(runs * STEPS_PER_RUN), target);
+        let bar = ProgressBar::with_draw_target(Some(runs.saturating_mul(STEPS_PER_RUN)), target);
         let style = ProgressStyle::with_template(
             "{prefix} {wide_bar} {percent:>3} %  {elapsed} elapsed, {eta} remaining",
         );
@@ -37,8 +37,14 @@ impl Bar {
 
     /// A handle for one run's progress.
     pub(in crate::commands) fn run(&self) -> Lane<'_> {
+        self.long_run(1)
+    }
+
+    /// The same for a run that counts as this many.
+    pub(super) fn long_run(&self, weight: u64) -> Lane<'_> {
         Lane {
             bar: &self.bar,
+            weight,
             steps: 0,
         }
     }
@@ -53,6 +59,7 @@ impl Bar {
 #[derive(Debug)]
 pub(in crate::commands) struct Lane<'a> {
     bar: &'a ProgressBar,
+    weight: u64,
     steps: u64,
 }
 
@@ -62,7 +69,7 @@ impl Lane<'_> {
         // NaN becomes zero.
         let steps = (progress.share.clamp(0.0, 1.0) * STEPS_PER_RUN as f64) as u64;
         if steps > self.steps {
-            self.bar.inc(steps - self.steps);
+            self.bar.inc((steps - self.steps) * self.weight);
             self.steps = steps;
         }
     }

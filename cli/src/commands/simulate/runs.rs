@@ -1,4 +1,4 @@
-//! Runs the seeds in parallel, and delivers the results in seed order.
+//! Runs the seeds in parallel, and delivers the results in the order of their plans and seeds.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -26,36 +26,38 @@ pub(super) type Simulated = (Run, Vec<SideTimes>);
 /// A run's index, with its result or its panic message.
 type Ended = (u64, Result<Simulated, String>);
 
-/// Runs all seeds of a plan on `threads` threads, and passes the runs to `each` in seed order. Only
-/// the first run keeps its plot data. After a stop, `each` gets only the runs that precede the
-/// first unfinished run.
+/// A plan, and the most runs that may be in progress when one of its own begins.
+pub(super) type Batch<'a> = (&'a Plan, usize);
+
+/// Runs all seeds of these plans, which have equally many, and passes each run to `each` with the index of
+/// its plan. Only the first run keeps its plot data. After a stop, `each` gets only the runs that precede
+/// the first unfinished run.
 ///
 /// # Errors
 /// If the simulator panics, or a thread cannot be started.
 pub(super) fn all(
-    plan: &Plan,
-    threads: usize,
+    batches: &[Batch<'_>],
     runner: Runner<'_>,
     bar: &Bar,
     stop: &Stop,
-    each: &mut dyn FnMut(Simulated),
+    each: &mut dyn FnMut(usize, Simulated),
 ) -> anyhow::Result<()> {
     thread::scope(|scope| {
         let (sender, ended) = channel();
         let workers = Workers {
-            plan,
+            batches,
             runner,
             bar,
             stop,
             sender,
         };
-        workers.work(scope, threads as u64, &ended, each)
+        workers.work(scope, &ended, each)
     })
 }
 
 /// Starts one thread per seed, and collects the results.
 struct Workers<'a> {
-    plan: &'a Plan,
+    batches: &'a [Batch<'a>],
     runner: Runner<'a>,
     bar: &'a Bar,
     stop: &'a Stop,
@@ -66,21 +68,21 @@ impl<'a> Workers<'a> {
     fn work<'scope>(
         &self,
         scope: &'scope Scope<'scope, 'a>,
-        threads: u64,
         ended: &Receiver<Ended>,
-        each: &mut dyn FnMut(Simulated),
+        each: &mut dyn FnMut(usize, Simulated),
     ) -> anyhow::Result<()> {
         // The numbers of runs that have started, and have been delivered.
         let (mut begun, mut handed) = (0, 0);
         let (mut working, mut waiting) = (BTreeMap::new(), BTreeMap::new());
-        while handed < self.plan.seeds {
-            let ahead = handed + WAITING_PER_THREAD_MAX * threads;
+        let runs = self.batches.iter().map(|(plan, _)| plan.seeds).sum();
+        let threads = |index| self.batches[self.locate(index).0].1;
+        while handed < runs {
+            let ahead = handed + WAITING_PER_THREAD_MAX * threads(handed) as u64;
             let stopped = self.stop.is_asked();
             if stopped && working.is_empty() {
                 break;
             }
-            let until = self.plan.seeds.min(ahead);
-            while !stopped && (working.len() as u64) < threads && begun < until {
+            while !stopped && begun < ahead.min(runs) && working.len() < threads(begun) {
                 working.insert(begun, self.begin(scope, begun)?);
                 begun += 1;
             }
@@ -97,11 +99,19 @@ impl<'a> Workers<'a> {
                 Err(words) => return Err(self.panicked(index, &words)),
             }
             while let Some(run) = waiting.remove(&handed) {
-                each(run);
+                each(self.locate(handed).0, run);
                 handed += 1;
             }
         }
         Ok(())
+    }
+
+    /// The index of a run's plan, and its seed.
+    fn locate(&self, index: u64) -> (usize, u64) {
+        let Plan {
+            seeds, first_seed, ..
+        } = self.batches[0].0;
+        ((index / seeds) as usize, first_seed + index % seeds)
     }
 
     fn begin<'scope>(
@@ -109,11 +119,11 @@ impl<'a> Workers<'a> {
         scope: &'scope Scope<'scope, 'a>,
         index: u64,
     ) -> anyhow::Result<ScopedJoinHandle<'scope, ()>> {
-        let (plan, runner, bar, sender) = (self.plan, self.runner, self.bar, self.sender.clone());
-        let stop = self.stop;
-        let seed = plan.first_seed + index;
+        let ((batch, seed), stop) = (self.locate(index), self.stop);
+        let (runner, bar, sender) = (self.runner, self.bar, self.sender.clone());
+        let plan = self.batches[batch].0;
         let work = move || {
-            let mut lane = bar.run();
+            let mut lane = bar.long_run(plan.setup.nodes as u64);
             let mut progress = |progress| {
                 stop.unwind_if_asked();
                 lane.reached(progress);
@@ -134,8 +144,8 @@ impl<'a> Workers<'a> {
     }
 
     fn panicked(&self, index: u64, words: &str) -> anyhow::Error {
-        let seed = self.plan.first_seed + index;
-        let replay = self.plan.replay(seed);
+        let (batch, seed) = self.locate(index);
+        let replay = self.batches[batch].0.replay(seed);
         anyhow!("the simulator panicked at seed {seed}: {words}\n  replay: {replay}")
     }
 }
@@ -199,12 +209,15 @@ mod tests {
             of(seed)
         };
         let mut came = Vec::new();
-        all(&plan, 4, &runner, &bar, &Stop::default(), &mut |(
-            run,
-            _,
-        )| {
-            came.push(run);
-        })
+        all(
+            &[(&plan, 4)],
+            &runner,
+            &bar,
+            &Stop::default(),
+            &mut |_, (run, _)| {
+                came.push(run);
+            },
+        )
         .unwrap();
         let order: Vec<u64> = came.iter().map(|run| run.seed).collect();
         assert_eq!(order, (10..10 + SEEDS).collect::<Vec<_>>());
@@ -226,7 +239,14 @@ mod tests {
             of(seed)
         };
         let bar = Bar::new(SEEDS, "crash");
-        all(&seeds(), 2, &runner, &bar, &Stop::default(), &mut |_| {}).unwrap();
+        all(
+            &[(&seeds(), 2)],
+            &runner,
+            &bar,
+            &Stop::default(),
+            &mut |_, _| {},
+        )
+        .unwrap();
         assert!((1..=2).contains(&most.load(Ordering::SeqCst)));
     }
 
@@ -247,7 +267,14 @@ mod tests {
             of(seed)
         };
         let bar = Bar::new(SEEDS, "crash");
-        all(&seeds(), 1, &runner, &bar, &Stop::default(), &mut |_| {}).unwrap();
+        all(
+            &[(&seeds(), 1)],
+            &runner,
+            &bar,
+            &Stop::default(),
+            &mut |_, _| {},
+        )
+        .unwrap();
     }
 
     #[test]
@@ -262,9 +289,15 @@ mod tests {
         };
         let mut came = Vec::new();
         let bar = Bar::new(SEEDS, "crash");
-        all(&seeds(), 1, &runner, &bar, &stop, &mut |(run, _)| {
-            came.push(run.seed);
-        })
+        all(
+            &[(&seeds(), 1)],
+            &runner,
+            &bar,
+            &stop,
+            &mut |_, (run, _)| {
+                came.push(run.seed);
+            },
+        )
         .unwrap();
         assert_eq!(came, [10, 11, 12, 13]);
     }
@@ -276,7 +309,14 @@ mod tests {
             of(seed)
         };
         let bar = Bar::new(SEEDS, "crash");
-        let error = all(&seeds(), 2, &runner, &bar, &Stop::default(), &mut |_| {}).unwrap_err();
+        let error = all(
+            &[(&seeds(), 2)],
+            &runner,
+            &bar,
+            &Stop::default(),
+            &mut |_, _| {},
+        )
+        .unwrap_err();
         let expected = "the simulator panicked at seed 12: the roster forgot itself\n  \
                         replay: convoke simulate crash --nodes 8 --first-seed 12";
         assert_eq!(error.to_string(), expected);

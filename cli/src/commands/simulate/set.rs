@@ -72,14 +72,15 @@ pub(super) struct Overrides {
 /// A usage error for the first invalid option, or for all invalid detector values together.
 pub(super) fn overrides(args: &SimulateArgs) -> Result<Overrides, Exit> {
     let mut params = Params {
-        checks: args.nodes <= CHECKED_NODES_MAX,
+        checks: args.size() <= CHECKED_NODES_MAX,
         ..Params::default()
     };
     let mut flags = profile(args);
     let mut warnings = Vec::new();
     for (key, value) in &args.set {
-        if PARAMETERS.iter().any(|(name, _)| name == key) {
-            parameter(&mut params, key, value, args.nodes).map_err(|wrong| refused(key, &wrong))?;
+        if is_parameter(key) {
+            parameter(&mut params, key, value, args.size())
+                .map_err(|wrong| refused(key, &wrong))?;
             warnings.extend(unused_warning(key, args.scenario.scenario()));
             possible(key, &params, args.scenario.scenario())
                 .map_err(|wrong| refused(key, &wrong))?;
@@ -97,6 +98,11 @@ pub(super) fn overrides(args: &SimulateArgs) -> Result<Overrides, Exit> {
         config,
         warnings,
     })
+}
+
+/// Whether a key sets a scenario parameter, and not one of Convoke's settings.
+pub(super) fn is_parameter(key: &str) -> bool {
+    PARAMETERS.iter().any(|(name, _)| *name == key)
 }
 
 /// `--net wan` selects the `wan` detector profile, unless `--set` names another.
@@ -131,8 +137,8 @@ fn detector(key: &str, value: &str, args: &SimulateArgs) -> Result<Flag, Exit> {
             "this key does not apply to simulations: use a scenario parameter or a \
              [detector] key",
         )),
-        (true, true) if args.protocol != crate::args::ProtocolArg::Convoke => {
-            let (protocol, _) = crate::args::word(&args.protocol);
+        (true, true) if args.protocol[0] != crate::args::ProtocolArg::Convoke => {
+            let (protocol, _) = crate::args::word(&args.protocol[0]);
             Err(refused(
                 key,
                 &format!(
@@ -218,12 +224,12 @@ fn capped(params: &Params, args: &SimulateArgs) -> Option<String> {
     let share = params
         .share
         .filter(|_| args.scenario.scenario() == Scenario::MassCrash)?;
-    let all = (args.nodes as f64 * share).round() as usize >= args.nodes;
+    let all = (args.size() as f64 * share).round() as usize >= args.size();
     all.then(|| {
         format!(
             "--set share: {} of the {} nodes will crash; one must survive as an observer",
-            args.nodes - 1,
-            args.nodes
+            args.size() - 1,
+            args.size()
         )
     })
 }
@@ -351,10 +357,10 @@ mod tests {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
         SimulateArgs {
             scenario,
-            nodes: 100,
+            nodes: vec![100],
             seeds: 1,
             first_seed: 1,
-            protocol: ProtocolArg::Convoke,
+            protocol: vec![ProtocolArg::Convoke],
             loss: None,
             net: NetArg::Lan,
             set: set.iter().map(owned).collect(),
@@ -380,7 +386,7 @@ mod tests {
         assert_eq!(overrides.params, checked);
         assert_eq!(overrides.config, Config::lan());
         let mut large = args(ScenarioArg::Crash, &[]);
-        large.nodes = CHECKED_NODES_MAX + 1;
+        large.nodes = vec![CHECKED_NODES_MAX + 1];
         assert!(!super::overrides(&large).unwrap().params.checks);
     }
 
@@ -515,7 +521,7 @@ mod tests {
     #[test]
     fn baselines_take_parameters_but_no_detector_keys() {
         let mut args = args(ScenarioArg::Steady, &[("duration", "1m")]);
-        args.protocol = ProtocolArg::Swim;
+        args.protocol = vec![ProtocolArg::Swim];
         assert!(overrides(&args).is_ok());
         args.set = vec![("suspicion_min".into(), "2s".into())];
         let message = overrides(&args).unwrap_err().message;

@@ -280,6 +280,16 @@ impl Page {
     }
 }
 
+/// The scenario and the network, on two lines.
+pub(super) fn titles(plan: &Plan) -> String {
+    let (meaning, travel) = (lower_first(&plan.meaning), lower_first(&plan.travel));
+    let loss = percent(plan.setup.loss);
+    format!(
+        "{}: {meaning}\n{} network: {travel}, {loss} % loss",
+        plan.scenario, plan.net
+    )
+}
+
 /// Describes a failed run, with the command that replays it.
 pub(super) fn fault(plan: &Plan, fault: &Fault) -> String {
     let unequal = (!fault.converged).then(|| match fault.differences.is_empty() {

@@ -11,6 +11,7 @@ mod degraded_links;
 mod idle;
 mod join_storm;
 mod leave;
+mod operations;
 mod overload;
 mod partition;
 mod restart_all;
@@ -20,7 +21,9 @@ use stage::Stage;
 
 use super::baseline::{self, Baseline};
 use super::protocol::Protocol;
-use super::report::{Contender, Net, Progress, Resource, Run, Scenario, Setup, SideTimes};
+use super::report::{
+    Contender, Net, Operation, Progress, Resource, Run, Scenario, Setup, SideTimes,
+};
 use crate::engine::Engine;
 
 /// Runs a scenario once, and calls `progress` periodically. The same setup and seed give the same
@@ -42,7 +45,7 @@ pub fn run_by_side(
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> (Run, Vec<SideTimes>) {
-    run_starved(setup, None, seed, progress)
+    run_script(setup, Script::Scenario, seed, progress)
 }
 
 /// Runs an overload scenario in place of [`Setup::scenario`]: restricts a resource for
@@ -57,12 +60,33 @@ pub fn run_overload(
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> Run {
-    run_starved(setup, Some(starved), seed, progress).0
+    run_script(setup, Script::Overload(starved), seed, progress).0
 }
 
-fn run_starved(
+/// Runs an operation in place of [`Setup::scenario`].
+///
+/// # Panics
+/// In the same cases as [`run`].
+pub fn run_operation(
     setup: &Setup,
-    starved: Option<Resource>,
+    operation: Operation,
+    seed: u64,
+    progress: &mut dyn FnMut(Progress),
+) -> Run {
+    run_script(setup, Script::Operation(operation), seed, progress).0
+}
+
+#[derive(Clone, Copy)]
+enum Script {
+    /// That of the setup.
+    Scenario,
+    Overload(Resource),
+    Operation(Operation),
+}
+
+fn run_script(
+    setup: &Setup,
+    script: Script,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> (Run, Vec<SideTimes>) {
@@ -71,45 +95,50 @@ fn run_starved(
         Net::Lan | Net::Tail => config,
     };
     match setup.protocol {
-        Contender::Convoke => play::<Engine>(setup, starved, setup.config.clone(), seed, progress),
+        Contender::Convoke => play::<Engine>(setup, script, setup.config.clone(), seed, progress),
         Contender::Lifeguard => {
             let config = baseline(baseline::Config::lifeguard());
-            play::<Baseline>(setup, starved, config, seed, progress)
+            play::<Baseline>(setup, script, config, seed, progress)
         }
         Contender::Swim => {
             let config = baseline(baseline::Config::swim());
-            play::<Baseline>(setup, starved, config, seed, progress)
+            play::<Baseline>(setup, script, config, seed, progress)
         }
     }
 }
 
 fn play<P: Protocol>(
     setup: &Setup,
-    starved: Option<Resource>,
+    script: Script,
     config: P::Config,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> (Run, Vec<SideTimes>) {
     let mut stage = Stage::<P>::new(setup, config, seed, progress);
-    if let Some(starved) = starved {
-        overload::play(&mut stage, starved);
-        return stage.finish();
-    }
-    match setup.scenario {
-        Scenario::Leave => leave::play(&mut stage),
-        Scenario::JoinStorm => join_storm::play(&mut stage),
-        Scenario::Crash => crash::one(&mut stage),
-        Scenario::MassCrash => crash::many(&mut stage),
-        Scenario::Anomalies => anomalies::play(&mut stage),
-        Scenario::Loss => idle::loss(&mut stage),
-        Scenario::Steady => idle::steady(&mut stage),
-        Scenario::Partition => partition::play(&mut stage),
-        Scenario::Asymmetric => degraded_links::asymmetric(&mut stage),
-        Scenario::Flapping => degraded_links::flapping(&mut stage),
-        Scenario::Churn => churn::play(&mut stage),
-        Scenario::RestartAll => restart_all::play(&mut stage),
+    match script {
+        Script::Scenario => play_scenario(&mut stage, setup.scenario),
+        Script::Overload(starved) => overload::play(&mut stage, starved),
+        Script::Operation(Operation::RollingRestart) => operations::rolling_restart(&mut stage),
+        Script::Operation(Operation::ScaleIn) => operations::scale_in(&mut stage),
     }
     stage.finish()
+}
+
+fn play_scenario<P: Protocol>(stage: &mut Stage<'_, P>, scenario: Scenario) {
+    match scenario {
+        Scenario::Leave => leave::play(stage),
+        Scenario::JoinStorm => join_storm::play(stage),
+        Scenario::Crash => crash::one(stage),
+        Scenario::MassCrash => crash::many(stage),
+        Scenario::Anomalies => anomalies::play(stage),
+        Scenario::Loss => idle::loss(stage),
+        Scenario::Steady => idle::steady(stage),
+        Scenario::Partition => partition::play(stage),
+        Scenario::Asymmetric => degraded_links::asymmetric(stage),
+        Scenario::Flapping => degraded_links::flapping(stage),
+        Scenario::Churn => churn::play(stage),
+        Scenario::RestartAll => restart_all::play(stage),
+    }
 }
 
 #[cfg(test)]

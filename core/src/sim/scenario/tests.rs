@@ -134,3 +134,35 @@ fn the_load_of_a_short_run_is_all_in_its_bins() {
     assert_eq!(sent, run.bytes);
     assert_eq!(run.load.length(), run.measured);
 }
+
+#[test]
+fn operations_converge_under_every_protocol_at_every_share() {
+    for protocol in [Contender::Convoke, Contender::Lifeguard, Contender::Swim] {
+        for (nodes, share, waves) in [(2, None, 2), (20, None, 10), (20, Some(1.0), 2)] {
+            let checks = true;
+            let setup = Setup {
+                protocol,
+                ..setup(
+                    Scenario::JoinStorm,
+                    nodes,
+                    Params {
+                        share,
+                        checks,
+                        ..Params::default()
+                    },
+                )
+            };
+            for (operation, samples) in
+                [(Operation::RollingRestart, waves), (Operation::ScaleIn, 1)]
+            {
+                let run = run_operation(&setup, operation, 1, &mut |_| {});
+                let found = (run.converged, run.known_by_all.len(), &run.violations[..]);
+                assert_eq!(
+                    found,
+                    (true, samples, &[][..]),
+                    "{protocol:?} {operation:?} {nodes} {share:?}"
+                );
+            }
+        }
+    }
+}

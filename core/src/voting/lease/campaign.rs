@@ -215,6 +215,13 @@ impl Campaign {
         }
     }
 
+    /// Renews a granted lease now, to learn whether it has a successor.
+    pub(in crate::voting) fn renew_now(&mut self, now: Instant) {
+        if let Phase::Leading { renew_at, .. } = &mut self.phase {
+            *renew_at = now;
+        }
+    }
+
     /// The voter set changed, so the answers are void.
     pub(in crate::voting) fn on_set_changed(&mut self, now: Instant) {
         self.repeats_release = true;
@@ -301,6 +308,12 @@ impl Campaign {
             Phase::Leading { until, .. } | Phase::Renewing { until, .. } if *until <= now => {
                 // Send no release: a user on another host, whose clock is slower, may still rely on
                 // the lease.
+                Some(Phase::Ended)
+            }
+            // The host was paused together with its clock, and the lease has expired elsewhere.
+            Phase::Leading { .. } | Phase::Renewing { .. }
+                if cx.leases.iter().any(|it| it.succeeds(&self.lease)) =>
+            {
                 Some(Phase::Ended)
             }
             &Phase::Leading { until, renew_at } => (renew_at <= now).then(|| {

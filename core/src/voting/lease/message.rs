@@ -72,8 +72,8 @@ pub(in crate::voting) enum LeaseMessage {
         /// The voters to pass it on to. Empty on the second hop.
         to: Vec<NodeId>,
     },
-    /// Tells a holder that another history gave a token at least as high as that of its lease. That
-    /// history has been merged into the current one.
+    /// Tells a holder that a later lease was granted, or that another history gave a token at least as high
+    /// as that of its lease. That history has been merged into the current one.
     Outranked(Lease),
     /// For how many seconds the sender's voter set has been in use.
     Age(u64),
@@ -147,6 +147,11 @@ impl LeaseMessage {
 impl Lease {
     pub(in crate::voting) fn term(&self) -> Duration {
         from_millis(self.term_ms)
+    }
+
+    /// Whether this lease proves that the term of `other` is over.
+    pub(in crate::voting) fn succeeds(&self, other: &Self) -> bool {
+        self.granted && self.name == other.name && self.token > other.token
     }
 
     /// Whether `other` is this lease, or is ruled out by it. A grant rules out every other claim up

@@ -126,6 +126,11 @@ impl VotingState {
         self.record.ledger_mut().set_earlier(None);
     }
 
+    /// Others have declared this node failed, so its leases may have expired while its clock stood still.
+    pub(crate) fn on_declared_failed(&mut self, fleet: Fleet<'_>) {
+        (self.leases.campaigns.values_mut()).for_each(|it| it.renew_now(fleet.now));
+    }
+
     pub(crate) fn observe_leases(&mut self, until: Instant) {
         self.leases.observe_until = self.leases.observe_until.max(until);
     }

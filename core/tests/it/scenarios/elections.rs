@@ -388,3 +388,43 @@ fn an_election_costs_no_more_among_a_thousand_members() {
     println!("{small} bytes among 128, {large} among 1,000");
     assert!(large * 10 <= small * 11, "{small} and {large} bytes");
 }
+
+/// The leader's clock stops with its host, so by its own count most of its lease is left.
+#[test]
+fn a_suspended_leader_stops_at_the_first_proof_of_a_successor() {
+    let lease = s(30);
+    for (seed, leader) in seeded::first(8).zip([0, 3].into_iter().cycle()) {
+        let mut world = seeded::empty(seed, Config::lan());
+        world.voters = |node| node < 3;
+        world.settle_cluster(4);
+        let leads = |world: &World| {
+            matches!(
+                world.candidacy(leader, &job()),
+                Some(CandidacyState::Leading { .. })
+            )
+        };
+        for node in [leader, 1] {
+            world
+                .campaign(node, &job(), lease)
+                .expect("the campaign begins");
+            world.run_for(s(2));
+        }
+        world.suspend(2);
+        world.run_for(lease + s(10));
+        world.resume(2);
+        world.run_for(s(5));
+        assert!(
+            leads(&world) && world.terms.len() == 1,
+            "a follower's pause costs no term"
+        );
+
+        world.suspend(leader);
+        await_term(&mut world, 2);
+        world.run_for(s(5));
+        world.resume(leader);
+        let ended = world.run_until(ms(1500), |world| !leads(world));
+        assert!(ended.is_some(), "seed {seed}, leader n{leader}");
+        world.run_for(lease);
+        assert_eq!(world.terms.len(), 2, "the successor stays");
+    }
+}

@@ -418,7 +418,7 @@ fn a_new_node_finds_three_members_among_a_thousand_silent_seeds() {
             rng.shuffle(&mut seeds);
             for &address in &seeds {
                 world.tell(new, |engine, now| {
-                    engine.propose(now, Target::Address(address))
+                    engine.propose(now, Target::Address(address));
                 });
             }
             world.run_until(s(5), World::is_converged).is_some()

@@ -271,8 +271,8 @@ fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
 /// The member that admits a replacement may itself be new, and not know the process that it replaces.
 #[test]
 fn the_record_of_an_ended_process_does_not_take_the_name_from_its_replacement() {
-    use convoke_core::message::{Message, Rumor};
     use convoke_core::member::{Admission, Instance, Standing, State};
+    use convoke_core::message::{Message, Rumor};
 
     for state in [State::Left, State::Failed] {
         let mut world = seeded::cluster(30, 3);

@@ -34,6 +34,7 @@ pub(in crate::services) async fn call(
         return Err(Rejected::InvalidTimeout { limit }.into());
     }
     let _call = links.begin_call().ok_or(Rejected::Draining)?;
+    let _open = links.shared.calls.begin(name.id());
     let view = links.view();
     let member = view.running_member(name);
     let member = member.ok_or_else(|| CallError::NotRunning(name.clone()))?;

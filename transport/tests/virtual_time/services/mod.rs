@@ -10,3 +10,4 @@ mod lifecycle;
 mod messages;
 mod sharded_cache;
 mod sharding;
+mod takeover;

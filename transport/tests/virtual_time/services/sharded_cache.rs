@@ -132,3 +132,82 @@ async fn a_crash_loses_no_entry_and_fails_calls_only_until_it_is_detected() {
         );
     }
 }
+
+const MANY: usize = 400;
+
+/// Five hosts, of which the first `running` hold all keys. A round trip then takes 12 ms.
+async fn filled(running: usize) -> (Cluster, Vec<(Cache, HeldTags)>) {
+    let cluster = Cluster::new(5);
+    let caches = join_all(cluster.hosts()[..running].iter().map(serve)).await;
+    cluster.converged(ms(10_000)).await.unwrap();
+    sleep(ms(1000)).await;
+    let entry = Entry {
+        version: 1,
+        value: String::new(),
+    };
+    for key in 0..MANY {
+        caches[0].0.put(&key.to_string(), &entry).await.unwrap();
+    }
+    cluster.faults().set_delay(ms(5));
+    (cluster, caches)
+}
+
+async fn missing(cache: &Cache) -> usize {
+    let get = async |key: usize| cache.get(&key.to_string()).await.unwrap();
+    join_all((0..MANY).map(get))
+        .await
+        .iter()
+        .filter(|it| it.is_none())
+        .count()
+}
+
+/// A member is in maintenance for a second while the others move entries to a new member. A minute
+/// later, each entry must be on its two owners and nowhere else.
+#[tokio::test(start_paused = true)]
+async fn entries_return_to_a_member_after_a_brief_maintenance() {
+    let (cluster, mut caches) = filled(4).await;
+    caches.push(serve(&cluster[4]).await);
+    sleep(ms(200)).await;
+    cluster[1].node().enable_maintenance("brief").await.unwrap();
+    sleep(ms(1000)).await;
+    cluster[1].node().disable_maintenance().await.unwrap();
+    sleep(ms(60_000)).await;
+
+    let (view, tags) = (
+        cluster[0].node().view(),
+        [("role".into(), "cache".into())].into(),
+    );
+    let owned = |host: &Host| {
+        let owners = (0..MANY).flat_map(|key| view.try_owners(key.to_string(), 2, &tags).unwrap());
+        owners.filter(|it| it.name == host.name()).count()
+    };
+    let held = Vec::from_iter(caches.iter().map(|it| it.0.len()));
+    assert_eq!(
+        held,
+        Vec::from_iter(cluster.hosts().iter().map(owned)),
+        "entries held and owned"
+    );
+}
+
+/// Two members are added together, so some keys get two new owners.
+#[tokio::test(start_paused = true)]
+async fn reads_find_their_entries_while_two_members_join() {
+    let (cluster, caches) = filled(3).await;
+    let _new = join_all(cluster.hosts()[3..].iter().map(serve)).await;
+    sleep(ms(100)).await;
+    assert_eq!(
+        missing(&caches[0].0).await,
+        0,
+        "of {MANY} acknowledged entries read as absent"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handover_takes_few_round_trips() {
+    let (cluster, mut caches) = filled(3).await;
+    let began = Instant::now();
+    assert!(caches[2].0.len() > MANY / 2);
+    stop(&cluster[2], caches.remove(2)).await;
+    assert!(began.elapsed() < secs(1), "{:?}", began.elapsed());
+    assert_eq!(missing(&caches[0].0).await, 0);
+}

@@ -19,7 +19,7 @@ async fn three() -> Cluster {
     cluster
 }
 
-fn workers() -> BTreeMap<String, String> {
+pub(super) fn workers() -> BTreeMap<String, String> {
     [("role".into(), "worker".into())].into()
 }
 

@@ -7,6 +7,7 @@
 mod clock;
 mod file;
 mod grid;
+pub(super) mod growth;
 pub(in crate::commands) mod known;
 mod load;
 mod marks;

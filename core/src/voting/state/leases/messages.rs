@@ -107,6 +107,10 @@ impl VotingState {
     ) -> Option<LeaseMessage> {
         let (is_voter, is_recent) = (self.is_seated(fleet.me()), fleet.extends_leases(from.id()));
         let is_provisional = !is_voter || self.record.accepted().is_some();
+        let mut known = self.record.ledger().leases().iter();
+        if is_recent && request.lease.granted && known.any(|it| it.succeeds(&request.lease)) {
+            return Some(LeaseMessage::Outranked(request.lease.clone()));
+        }
         if !request.lease.granted && !self.record.ledger().leases().contains(&request.lease) {
             // The new voters have not stored this claim.
             self.leases.succession.ready.clear();

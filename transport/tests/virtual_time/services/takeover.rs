@@ -1,0 +1,154 @@
+//! What a node learns when others take over its shards, and the last calls before it gives them up.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use convoke::testing::Cluster;
+use convoke::{Call, CallError, HeldTags, Node, View};
+use tokio::time::{sleep, timeout};
+
+use super::sharding::workers;
+use crate::common::secs;
+
+/// The shards that this view gives to its own node.
+fn mine(view: &View) -> BTreeSet<u8> {
+    let is_mine = |shard: &u8| {
+        let owners = view.try_owners([*shard], 1, &workers());
+        owners.is_ok_and(|owners| owners.first().is_some_and(|it| it.name == *view.local()))
+    };
+    (0..64).filter(is_mine).collect()
+}
+
+async fn serving(size: usize) -> (Cluster, Vec<HeldTags>) {
+    let (cluster, mut held) = (Cluster::new(size), Vec::new());
+    cluster.start().await.unwrap();
+    cluster.converged(secs(10)).await.unwrap();
+    for node in cluster.nodes() {
+        held.push(node.hold_tags(workers()).await.unwrap());
+        node.confirm_tags(secs(15)).await.unwrap();
+    }
+    sleep(secs(5)).await;
+    (cluster, held)
+}
+
+/// A member is in maintenance for a moment while the follower is busy with an earlier change. Meanwhile
+/// the follower's node owned more shards, and took their data.
+#[tokio::test(start_paused = true)]
+async fn a_change_that_is_undone_between_two_calls_is_reported() {
+    let (cluster, _held) = serving(5).await;
+    let (a, b) = (cluster[0].node(), cluster[1].node());
+    let mut changes = a.watch_owners(&workers());
+    let before = mine(&changes.next().await.unwrap());
+
+    b.enable_maintenance("brief").await.unwrap();
+    sleep(secs(2)).await;
+    assert!(mine(&a.view()).len() > before.len());
+    b.disable_maintenance().await.unwrap();
+    sleep(secs(2)).await;
+
+    let reported = timeout(secs(60), changes.next()).await;
+    assert!(
+        reported.is_ok(),
+        "the node gained shards and lost them again, and the watch said nothing"
+    );
+}
+
+/// A node is cut off just long enough for the others to take its shards. Their state may have changed
+/// elsewhere, so its watch must tell it to load them again.
+#[tokio::test(start_paused = true)]
+async fn a_node_learns_that_others_have_owned_its_shards() {
+    let ((cluster, _held), mut silent) = (serving(5).await, 0);
+    for (n, host) in cluster.hosts().iter().enumerate() {
+        let mut changes = host.node().watch_owners(&workers());
+        let shards = mine(&changes.next().await.unwrap());
+        let reported = tokio::spawn(async move { changes.next().await });
+
+        cluster.cut_off([n]);
+        let has_taken = |other: &Node| {
+            *other.name() != host.name() && !mine(&other.view()).is_disjoint(&shards)
+        };
+        let taken = async {
+            while !cluster.nodes().iter().any(has_taken) {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(secs(10), taken).await.unwrap();
+        sleep(Duration::from_millis(100)).await;
+        cluster.heal();
+        cluster.converged(secs(60)).await.unwrap();
+
+        sleep(secs(30)).await;
+        silent += usize::from(!reported.is_finished());
+        reported.abort();
+    }
+    assert_eq!(
+        silent, 0,
+        "of 5 nodes lost their shards to others, and their watch said nothing"
+    );
+}
+
+/// The guide's `submit`.
+async fn submit(node: &Node, shard: u8) -> Result<(), CallError> {
+    loop {
+        let owner = node.view().try_owners([shard], 1, &workers()).unwrap()[0]
+            .name
+            .clone();
+        match node.call(&owner, "job", "", secs(10)).await {
+            Err(error) if !error.may_have_run() => sleep(Duration::from_millis(100)).await,
+            outcome => return outcome.map(drop),
+        }
+    }
+}
+
+/// The packet with a job is lost just before its owner stops by the guide's recipe. The job has not
+/// run, so `submit` must be able to give it to the next owner.
+#[tokio::test(start_paused = true)]
+async fn a_job_on_its_way_to_a_stopping_owner_does_not_fail() {
+    let (cluster, mut held) = serving(3).await;
+    for node in cluster.nodes() {
+        node.handle_calls("job", async |call: Call| Ok::<_, &str>(call.payload))
+            .unwrap();
+    }
+    let (client, owner) = (cluster[0].node(), cluster[2].node());
+    let shard = *mine(&owner.view()).first().unwrap();
+    submit(&client, shard).await.unwrap();
+    sleep(secs(1)).await;
+
+    cluster
+        .faults()
+        .cut_one_way(cluster[0].address(), cluster[2].address());
+    let stop = async {
+        sleep(Duration::from_millis(2)).await;
+        cluster.heal();
+        drop(held.pop());
+        owner.confirm_tags(secs(15)).await.unwrap();
+        owner.shutdown().await;
+    };
+    let (outcome, ()) = tokio::join!(submit(&client, shard), stop);
+    outcome.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refuted_suspicion_and_other_tags_change_no_owner() {
+    let (cluster, _held) = serving(5).await;
+    let mut watches = Vec::from_iter(cluster.nodes().iter().map(|it| it.watch_owners(&workers())));
+    for watch in &mut watches {
+        watch.next().await.unwrap();
+    }
+    let _other = cluster[1]
+        .node()
+        .hold_tags([("disk", "ssd")])
+        .await
+        .unwrap();
+    cluster.cut_off([0]);
+    let name = cluster[0].name();
+    let is_suspect =
+        |node: &Node| node.view().member(&name).unwrap().state == convoke::MemberState::Suspect;
+    while !cluster.nodes().iter().any(is_suspect) {
+        sleep(Duration::from_millis(10)).await;
+    }
+    cluster.heal();
+    for watch in &mut watches {
+        assert!(timeout(secs(10), watch.next()).await.is_err());
+    }
+}
