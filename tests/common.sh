@@ -17,7 +17,7 @@ declare -A packages=(
     [chromium]=chromium [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux [dpkg-shlibdeps]=dpkg-dev
     [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
-    [gunicorn]=gunicorn [memberlist]=golang-github-hashicorp-memberlist-dev
+    [gunicorn]=gunicorn [kill]=procps [memberlist]=golang-github-hashicorp-memberlist-dev
 )
 
 probe() {
@@ -26,6 +26,10 @@ probe() {
         root) [ "$(id -u)" = 0 ] && setpriv --reuid=65534 true ;;
         namespaces) tests/isolated ip netns add probe ;;
         tun) tests/isolated ip tuntap add dev probe mode tap ;;
+        # The tests boot it in a cgroup of their own.
+        systemd) [ -x /lib/systemd/systemd ] && [ -x /bin/kill ] && unshare --mount --cgroup sh -ec \
+            'mount -t cgroup2 none "$0"; rmdir "$(mktemp -d -p "$0")"' "$scratch" ;;
+        kill) [ -x /bin/kill ] ;;
         release-*) tests/released-binary --check "${1#release-}" ;;
         libfaketime) compgen -G '/usr/lib/*/faketime/libfaketime.so.1' ;;
         npm-packages) [ tests/browser/node_modules/.package-lock.json -nt tests/browser/package-lock.json ] ;;
@@ -71,6 +75,7 @@ can_run() {
         case $requirement in
             root | micromamba) needed=$requirement ;;
             namespaces) needed="iproute2 and permission to create namespaces" ;;
+            systemd) needed="the packages systemd and procps, and permission to create a cgroup" ;;
             tun) needed="access to /dev/net/tun" ;;
             npm-packages) needed="'npm ci' to succeed in tests/browser" ;;
             git) needed="a Git clone" ;;

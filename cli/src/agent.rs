@@ -6,6 +6,7 @@ mod expected_size;
 mod file_access;
 pub(crate) mod preflight;
 mod reread;
+mod service_state;
 mod start;
 
 use std::path::{Path, PathBuf};
@@ -137,6 +138,7 @@ impl Agent {
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
         let unused_directories =
             UnusedDirectories::follow(&settings.node.name, &settings.cluster.name.0, &data_dir);
+        service_state::refuse_second_secret(&places, settings, &data_dir)?;
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
             Some(address) => Some(borrowed_port::retry(|| dns::Sockets::bind(address)).await?),
@@ -339,7 +341,7 @@ impl Agent {
 
     /// Logs what was applied, and which changes wait for a restart. `autoclean` is the value in
     /// effect, which is logged because a flag may override the file.
-    fn tell_reloaded(&self, changed: &[&str], autoclean: &str) {
+    fn tell_reloaded(&self, changed: &[&'static str], autoclean: &str) {
         let uses_seeds = self.discovery.is_static();
         let taken = match uses_seeds {
             true => "log level, autoclean and seeds",
@@ -357,11 +359,12 @@ impl Agent {
         let profile = changed.contains(&"detector.profile");
         let implied =
             |key: &str| profile && key.starts_with("detector.") && key != "detector.profile";
-        for key in changed {
-            if !applied(key) && !implied(key) {
-                warn!("{key} changed: takes effect at the next start");
-            }
+        let mut pending = changed.to_vec();
+        pending.retain(|key| !applied(key) && !implied(key));
+        for key in &pending {
+            warn!("{key} changed: takes effect at the next start");
         }
+        self.next_start.set_pending_keys(pending);
     }
 
     /// Drains the node, leaves the cluster and closes everything. A downed node (`is_graceful` is

@@ -73,6 +73,10 @@ pub(crate) struct Facts {
     pub(crate) quorum_rule: Option<QuorumRule>,
     /// Why the configuration would keep the node from starting again.
     pub(crate) start_failure: Option<String>,
+    /// The name with which the node would start, if its host has been renamed.
+    pub(crate) next_name: Option<String>,
+    /// The keys that a reload has changed, and that take effect only at a start.
+    pub(crate) pending_keys: Vec<&'static str>,
     /// The tags of each hold that was refused lately, with the reason.
     pub(crate) refused_holds: Vec<String>,
     pub(crate) is_overloaded: bool,

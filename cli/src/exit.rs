@@ -111,7 +111,7 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
         true => "cannot write to stdout: ",
         false => "",
     };
-    logging::print_error(&format!("convoke: {of_stdout}{}\n", describe(&error)));
+    logging::print_failure(&format!("convoke: {of_stdout}{}\n", describe(&error)));
     ExitCode::from(code(&error) as u8)
 }
 

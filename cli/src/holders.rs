@@ -3,6 +3,7 @@
 //! Each has a [`HeldTags`] guard, and reports the checks that its tags depend on. The agent never
 //! runs a client's check, so the API cannot make it start a program or open a connection.
 
+mod crashes;
 mod refusals;
 mod returning;
 
@@ -15,9 +16,11 @@ use std::time::{Duration, SystemTime};
 use convoke::{HeldTags, Node, ServiceError};
 use futures_util::future::{FutureExt as _, OptionFuture};
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, timeout};
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
+use self::crashes::Crashes;
 use self::refusals::Refusals;
 use self::returning::{Recorded, Returning};
 use crate::model::holds::{
@@ -42,6 +45,9 @@ pub(crate) struct Holders {
     first_results: watch::Sender<()>,
     returning: Arc<Mutex<Returning>>,
     refusals: Arc<Mutex<Refusals>>,
+    crashes: Arc<Mutex<Crashes>>,
+    /// The task that tells the other members while a service keeps crashing.
+    crash_mark: Arc<Mutex<Option<AbortHandle>>>,
 }
 
 /// A handle to one holder. Dropping it withdraws the holder's tags, and removes its checks from the status.
@@ -61,6 +67,7 @@ struct Entry {
     /// A guard without tags, which tells the other members of the failure while `held` is an error.
     blocked: Option<HeldTags>,
     is_active: bool,
+    has_crashed: bool,
     /// `None` for a configured check.
     client: Option<Recorded>,
     /// The holder's latest reports, from which `checks` is derived.
@@ -78,6 +85,8 @@ impl Holders {
             first_results: watch::Sender::new(()),
             returning: Arc::default(),
             refusals: Arc::default(),
+            crashes: Arc::default(),
+            crash_mark: Arc::default(),
         }
     }
 
@@ -166,6 +175,9 @@ impl Holders {
         let mut entries = self.lock();
         let entry = entries.get_mut(id)?;
         entry.updated.notify_one();
+        if update.crashed && !std::mem::replace(&mut entry.has_crashed, true) {
+            self.on_crash(entry.tags.clone());
+        }
         if entry.held.is_err() {
             entry.held = self.node.reserve_tags(entry.tags.clone());
         }
@@ -218,8 +230,23 @@ impl Holders {
     /// All checks, sorted by name.
     pub(crate) fn checks(&self) -> Vec<CheckStatus> {
         let mut checks = Vec::from_iter(self.lock().values().flat_map(|it| it.checks.clone()));
+        checks.extend(lock(&self.crashes).checks(Instant::now()));
         checks.sort_by(|a, b| a.name.cmp(&b.name));
         checks
+    }
+
+    fn on_crash(&self, tags: Tags) {
+        let is_repeated = lock(&self.crashes).record(Instant::now(), tags);
+        let guard = is_repeated.then(|| self.node.reserve_tags(Tags::new()));
+        let Some(Ok(guard)) = guard else { return };
+        guard.set_failing();
+        let marking = tokio::spawn(async move {
+            sleep(crashes::LIFETIME).await;
+            drop(guard);
+        });
+        if let Some(earlier) = lock(&self.crash_mark).replace(marking.abort_handle()) {
+            earlier.abort();
+        }
     }
 
     fn insert(
@@ -237,6 +264,7 @@ impl Holders {
             inherited: None,
             blocked: None,
             is_active: false,
+            has_crashed: false,
             client,
             reports: Vec::new(),
             checks: Vec::new(),

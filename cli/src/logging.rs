@@ -1,6 +1,7 @@
 //! Logs go to stderr as text or JSON, at a level that can change while the node runs.
 
 mod escaped;
+mod journal;
 mod output;
 mod queue;
 
@@ -12,7 +13,10 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
-pub(crate) use self::output::{FlushOnExit, dropped_lines, is_blocked, print, print_error};
+use self::journal::Prioritized;
+pub(crate) use self::output::{
+    FlushOnExit, dropped_lines, is_blocked, print, print_error, print_failure,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogFormat {
@@ -42,12 +46,12 @@ pub(crate) fn start(level: &str, format: LogFormat) -> anyhow::Result<LevelHandl
         LogFormat::Json => fmt::layer()
             .json()
             .flatten_event(true)
-            .with_writer(move || escaped::JsonLines(queue))
+            .with_writer(Prioritized::new(escaped::JsonLines(queue)))
             .boxed(),
         LogFormat::Text => fmt::layer()
             .fmt_fields(escaped::TextFields)
             .with_ansi(colour(&io::stderr()))
-            .with_writer(move || queue)
+            .with_writer(Prioritized::new(queue))
             .boxed(),
     };
     tracing_subscriber::registry()

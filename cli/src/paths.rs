@@ -8,6 +8,15 @@ use crate::environment::Environment;
 
 /// The run directory of root and of system services.
 pub(crate) const SYSTEM_RUN_DIR: &str = "/run/convoke";
+/// The state directory of root and of the supplied unit.
+const SYSTEM_DATA_ROOT: &str = "/var/lib/convoke";
+/// Where the archive, the package and a manual installation put the unit.
+const UNIT_FILES: [&str; 4] = [
+    "/etc/systemd/system/convoke.service",
+    "/usr/local/lib/systemd/system/convoke.service",
+    "/usr/lib/systemd/system/convoke.service",
+    "/lib/systemd/system/convoke.service",
+];
 /// The run directory of root in a login session, which sets `XDG_RUNTIME_DIR`.
 const LOGIN_RUN_DIR: &str = "/run/user/0/convoke";
 /// The longest path of a Unix socket in bytes: the size of `sun_path` minus the terminating zero.
@@ -37,8 +46,27 @@ impl Places {
     pub(crate) fn data_root(&self) -> PathBuf {
         match self.environment.path("XDG_STATE_HOME") {
             Some(state) => state.join("convoke"),
-            None if self.root => PathBuf::from("/var/lib/convoke"),
+            None if self.root => PathBuf::from(SYSTEM_DATA_ROOT),
             None => self.home().join(".local/state/convoke"),
+        }
+    }
+
+    /// Where systemd keeps the state of the unit's dynamic user, with [`Places::data_root`] as a link
+    /// to it. `None` unless this is root with the system's directories.
+    pub(crate) fn private_data_root(&self) -> Option<&'static Path> {
+        let is_system = self.root && self.data_root() == Path::new(SYSTEM_DATA_ROOT);
+        is_system.then_some(Path::new("/var/lib/private/convoke"))
+    }
+
+    /// The command with which this user starts a node on this host.
+    pub(crate) fn start_command(&self) -> &'static str {
+        let is_installed = || {
+            UNIT_FILES.iter().any(|it| Path::new(it).exists())
+                && Path::new("/run/systemd/system").exists()
+        };
+        match self.private_data_root() {
+            Some(private) if private.exists() || is_installed() => "systemctl start convoke",
+            _ => "convoke start",
         }
     }
 

@@ -1,6 +1,6 @@
 //! Node names as an operator writes them.
 
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 pub(crate) use convoke::seeds::Target;
 use convoke_core::NodeName;
@@ -15,6 +15,7 @@ pub(crate) const HOSTNAME: &str = "{hostname}";
 pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::NameError> {
     match text.split_once('@') {
         Some((name, host)) if host.contains(HOSTNAME) => {
+            TEMPLATE.get_or_init(|| text.to_owned());
             format!("{name}@{}", host.replace(HOSTNAME, &HOST)).parse()
         }
         None if !text.is_empty() => format!("{text}@127.0.0.1").parse(),
@@ -22,8 +23,21 @@ pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::Nam
     }
 }
 
+/// The name that the agent's node would have after a restart, if the host has been renamed since it
+/// started as `current`.
+pub(crate) fn name_after_renaming(current: &NodeName) -> Option<String> {
+    let template = TEMPLATE.get()?;
+    let is_current = |text: &String| text.parse::<NodeName>().is_ok_and(|it| it == *current);
+    let [started, next] = [&*HOST, &host_name()].map(|host| template.replace(HOSTNAME, host));
+    (is_current(&started) && !is_current(&next)).then_some(next)
+}
+
 /// Read once, so that a reload does not rename the node.
-static HOST: LazyLock<String> = LazyLock::new(|| {
+static HOST: LazyLock<String> = LazyLock::new(host_name);
+/// The first name with [`HOSTNAME`] that this process has read. An agent reads its own name first.
+static TEMPLATE: OnceLock<String> = OnceLock::new();
+
+fn host_name() -> String {
     let name = nix::unistd::gethostname().unwrap_or_default();
     name.to_string_lossy().into_owned()
-});
+}

@@ -2,6 +2,9 @@
 //!
 //! The agent's user is the owner of its data directory. Root can read everything, so it judges by modes,
 //! and reports only what is certain.
+//!
+//! From version 257, systemd leaves a dynamic user's directory to `nobody`, and maps that owner for the
+//! service. A file of `nobody` elsewhere is then not the agent's.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
@@ -13,12 +16,13 @@ use rustix::process::geteuid;
 use super::preflight::is_readable;
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, SYSTEM_FILE};
-use crate::paths::Places;
+use crate::paths::{Places, SYSTEM_RUN_DIR};
 
 /// The bits of a mode for other users. Those for the group and the owner are shifted by 3 and 6.
 const READ: u32 = 4;
 const WRITE: u32 = 2;
 const SEARCH: u32 = 1;
+const NOBODY: u32 = 65534;
 const DATA_FILES: [&str; 6] = [
     "lock",
     "state.json",
@@ -43,6 +47,15 @@ fn agent(effective: &Effective, data_dir: &Path) -> Option<Metadata> {
     owned(data_dir).filter(|_| !ran_as_root)
 }
 
+/// Whether the directory's owner stands for a dynamic user.
+fn is_mapped(agent: &Metadata, places: &Places) -> bool {
+    let runs_as_another = || match Path::new(SYSTEM_RUN_DIR).metadata() {
+        Ok(runtime) => ![0, NOBODY].contains(&runtime.uid()),
+        Err(_) => places.data_root().is_symlink(),
+    };
+    agent.uid() == NOBODY && places.private_data_root().is_some() && runs_as_another()
+}
+
 /// Whether this process runs as the unprivileged user of this host's agent.
 pub(super) fn is_agent(effective: &Effective, data_dir: &Path) -> bool {
     agent(effective, data_dir).is_some_and(|it| it.uid() == geteuid().as_raw())
@@ -57,6 +70,17 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
     if !is_agent && !geteuid().is_root() {
         return Vec::new();
     }
+    let places = Places::of_process();
+    let (is_mapped, root) = (is_mapped(&agent, &places), places.data_root());
+    let user = match is_mapped {
+        true => "a dynamic user".to_owned(),
+        false => format!("user {}", agent.uid()),
+    };
+    let may_own = |path: &Path| {
+        !is_mapped
+            || path.starts_with(&root)
+            || (places.private_data_root()).is_some_and(|it| path.starts_with(it))
+    };
     let denial = |file: &PathBuf| {
         // The agent reaches its data directory, perhaps by a mount of its own.
         let directories = file
@@ -66,25 +90,29 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
         let mut needs = directories
             .map(|it| (it, SEARCH))
             .chain([(file.as_path(), READ)]);
-        let (path, bit) = needs.find(|(path, bit)| is_denied(&agent, path, *bit))?;
-        let (shown, uid) = (path.display(), agent.uid());
+        let (path, bit) = needs.find(|(path, bit)| is_denied(&agent, path, *bit, may_own(path)))?;
+        let shown = path.display();
         let fix = match bit {
-            SEARCH => format!("chmod o+x {shown}"),
-            _ => format!("chown {uid}:{} {shown}", agent.gid()),
+            SEARCH => format!("run `chmod o+x {shown}`"),
+            _ if may_own(path) => format!("run `chown {}:{} {shown}`", agent.uid(), agent.gid()),
+            _ if path == Path::new(SYSTEM_FILE) => format!("run `chmod o+r {shown}`"),
+            _ => format!("move it into {}, and name it there", root.display()),
         };
         // The agent itself may have a capability or a group that the modes do not show.
         (!is_agent || !is_readable(file)).then(|| {
             format!(
-                "the agent runs as user {uid}, who cannot read {}: run `{fix}`",
+                "the agent runs as {user}, who cannot read {}: {fix}",
                 file.display()
             )
         })
     };
     let files = files(effective, data_dir, is_agent);
-    let is_closed = !is_agent && is_denied(&agent, data_dir, WRITE);
+    let is_closed = !is_agent && is_denied(&agent, data_dir, WRITE, true);
     let closed = is_closed.then(|| {
         let (uid, gid, dir) = (agent.uid(), agent.gid(), data_dir.display());
-        format!("the agent runs as user {uid}, who cannot write to {dir}: run `chown -R {uid}:{gid} {dir}`")
+        format!(
+            "the agent runs as {user}, who cannot write to {dir}: run `chown -R {uid}:{gid} {dir}`"
+        )
     });
     closed
         .into_iter()
@@ -126,14 +154,14 @@ fn files(effective: &Effective, data_dir: &Path, is_agent: bool) -> Vec<PathBuf>
 }
 
 /// The agent's further groups are unknown, so any group but root's may be one of them.
-fn is_denied(agent: &Metadata, path: &Path, bit: u32) -> bool {
+fn is_denied(agent: &Metadata, path: &Path, bit: u32, may_own: bool) -> bool {
     let Ok(file) = path.metadata() else {
         return false;
     };
     let allows = |shift: u32| file.mode() & (bit << shift) != 0;
     let has_acl = || getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
     let may_be_in_group = || file.gid() != 0 || agent.gid() == 0 || has_acl();
-    match file.uid() == agent.uid() {
+    match may_own && file.uid() == agent.uid() {
         true => !allows(6),
         false => !(allows(0) || (allows(3) && may_be_in_group())),
     }

@@ -14,7 +14,7 @@ use convoke::{Options, SecretError, StoreError};
 use rustix::fs::{Access, access};
 
 use super::credentials::is_pipe;
-use super::file_access;
+use super::{file_access, service_state};
 use crate::api::tls::{FileError, Tls};
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, Origin, Problem};
@@ -87,6 +87,9 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
             checked,
             paths.into_iter().flatten().all(|it| is_readable(it)),
         );
+    }
+    if let Some(warning) = service_state::left_behind(&Places::of_process()) {
+        findings.add(warning, false);
     }
     findings.is_agent = file_access::is_agent(effective, &data_dir);
     for denial in file_access::denials(effective, &data_dir) {

@@ -103,6 +103,7 @@ impl Configured {
             let update = HoldUpdate {
                 active: Some(report.is_passing()),
                 checks: Some(vec![report]),
+                crashed: false,
             };
             holders.update(&id, update);
         };

@@ -46,7 +46,7 @@ async fn choose(wanted: Option<&str>, places: &Places) -> anyhow::Result<Channel
     }
     let chosen = match wanted {
         Some(wanted) => named(wanted, &running, places).await,
-        None => only(&running),
+        None => only(&running, places),
     };
     let is_absent = |exit: &Exit| exit.code == Code::NoNode && running.is_empty();
     chosen.map_err(|error| match error.downcast_ref().is_some_and(is_absent) {
@@ -97,11 +97,14 @@ fn configured_data_dir() -> Option<PathBuf> {
     config::load(&sources).ok()?.settings.node.data_dir
 }
 
-fn only(running: &[Entry]) -> anyhow::Result<Channel> {
+fn only(running: &[Entry], places: &Places) -> anyhow::Result<Channel> {
     match running {
         [] => Err(Exit::error(
             Code::NoNode,
-            "no node is running on this host: start one with `convoke start`",
+            format!(
+                "no node is running on this host: start one with `{}`",
+                places.start_command()
+            ),
         )),
         [one] => Ok(channel(one)),
         several => {
@@ -142,7 +145,7 @@ async fn named(wanted: &str, running: &[Entry], places: &Places) -> anyhow::Resu
     let socket = control_socket(&name, &places.data_dir(&name), &places.run_dir());
     match liveness(&socket).await {
         Liveness::Answers => Ok(Channel::Local { name, socket }),
-        _ => Err(not_running(&name, running)),
+        _ => Err(not_running(&name, running, places)),
     }
 }
 
@@ -153,9 +156,9 @@ fn channel(entry: &Entry) -> Channel {
     }
 }
 
-fn not_running(name: &NodeName, running: &[Entry]) -> anyhow::Error {
+fn not_running(name: &NodeName, running: &[Entry], places: &Places) -> anyhow::Error {
     let hint = match running {
-        [] => "start it with `convoke start`".to_owned(),
+        [] => format!("start it with `{}`", places.start_command()),
         others => format!("running nodes: {}", names(others)),
     };
     Exit::error(

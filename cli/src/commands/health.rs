@@ -1,9 +1,11 @@
 //! `convoke health`: a probe of the node as an exit code.
 
+use std::collections::BTreeMap;
 use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
+use convoke::ports::{declared, instance_key};
 use tokio::time::{sleep, timeout};
 
 use super::{Wanted, report};
@@ -12,6 +14,7 @@ use crate::conditions::Kind;
 use crate::config::Tag;
 use crate::exit::{Code, Exit};
 use crate::model::Status;
+use crate::model::holds::CheckStatus;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// How long `--safe-to-stop` waits for the conditions, which only add a warning.
@@ -35,10 +38,13 @@ pub(super) async fn run(
 /// The node has just tested its files, because it was asked whether it may stop.
 async fn warn_of_next_start(wanted: &Wanted) -> anyhow::Result<()> {
     let status: Status = wanted.channel().await?.get("/v1/status").await?;
-    let conditions = status.conditions.iter().flatten();
-    for refused in conditions.filter(|it| it.id == Kind::ReloadRefused.id()) {
-        let (name, reason) = (&status.local, &refused.message);
-        report(&format!("warning: {name} would not start again: {reason}"));
+    for condition in status.conditions.iter().flatten() {
+        let (name, reason) = (&status.local, &condition.message);
+        if condition.id == Kind::ReloadRefused.id() {
+            report(&format!("warning: {name} would not start again: {reason}"));
+        } else if condition.id == Kind::HostRenamed.id() {
+            report(&format!("warning: {reason}. {}", condition.remedy));
+        }
     }
     Ok(())
 }
@@ -65,10 +71,11 @@ async fn check_serving(tags: &[Tag], wanted: &Wanted) -> anyhow::Result<String> 
     let mut hazards = status.cluster.hazards.iter();
     let withdrawn = hazards.find(|it| it.kind == Kind::Withdrawn.id());
     reasons.extend(withdrawn.map(|it| it.detail.clone()));
-    let failing = status.checks.iter().filter(|it| !it.is_passing());
+    let counts = |it: &&CheckStatus| !it.is_passing() && !is_of_other_instance(it, tags);
+    let failing = status.checks.iter().filter(counts);
     reasons.extend(failing.map(|it| format!("the check {} is {}", it.name, it.state)));
     let own = status.members.iter().find(|it| it.name == status.local);
-    let lacks = |tag: &&Tag| own.and_then(|it| it.tags.get(&tag.key)) != Some(&tag.value);
+    let lacks = |tag: &&Tag| !own.is_some_and(|it| has(&it.tags, tag));
     let lacking = tags.iter().filter(lacks);
     reasons.extend(lacking.map(|it| format!("it lacks the tag {}={}", it.key, it.value)));
     ensure!(
@@ -77,6 +84,22 @@ async fn check_serving(tags: &[Tag], wanted: &Wanted) -> anyhow::Result<String> 
         reasons.join("; ")
     );
     Ok(serving)
+}
+
+/// An instance `NAME_port.PORT` has the key `NAME_port` itself while no older one is healthy.
+fn has(tags: &BTreeMap<String, String>, wanted: &Tag) -> bool {
+    tags.iter().any(|(key, value)| {
+        *value == wanted.value
+            && (*key == wanted.key || instance_key(key, value).as_ref() == Some(&wanted.key))
+    })
+}
+
+/// Whether the check belongs to a service of which `wanted` names only other instances.
+fn is_of_other_instance(check: &CheckStatus, wanted: &[Tag]) -> bool {
+    let own = Vec::from_iter((check.tags.iter()).filter_map(|(key, value)| declared(key, value)));
+    let named = Vec::from_iter(wanted.iter().filter_map(|it| declared(&it.key, &it.value)));
+    let is_named = |(service, _): &(&str, u16)| named.iter().any(|it| it.0 == *service);
+    own.iter().any(is_named) && !own.iter().any(|it| named.contains(it))
 }
 
 async fn ask(wanted: &Wanted, path: &str, condition: &str) -> anyhow::Result<String> {

@@ -121,6 +121,20 @@ impl Hold {
         }
     }
 
+    /// Withdraws the tags, and tells the node that the service has crashed. Call [`Self::end`] next.
+    /// Cancel safe, because the node counts one crash for each hold.
+    pub(super) async fn report_crash(&self) {
+        if let (Some(client), Some((_, url))) = (&self.client, &self.open) {
+            let update = HoldUpdate {
+                active: Some(false),
+                checks: None,
+                crashed: true,
+            };
+            // An older agent refuses the update, and then shows only that the tags are gone.
+            let _ = client.post_for_stream(url.as_str(), &update).await;
+        }
+    }
+
     /// Withdraws the tags, and waits until the node has confirmed that or they have expired. Cancel
     /// safe.
     pub(super) async fn end(&mut self) {
@@ -172,6 +186,7 @@ impl Hold {
                 let update = HoldUpdate {
                     active: Some(reports.iter().all(CheckReport::is_passing)),
                     checks: Some(reports),
+                    crashed: false,
                 };
                 *expiry = expiry_after(self.ttl);
                 let mut sent = client.post_for_stream(url.as_str(), &update).await;
@@ -234,7 +249,7 @@ async fn withdraw(client: &Client, url: &Url) -> bool {
         // Release 0.1.3 has no `DELETE`, and some proxies refuse it.
         let inactive = HoldUpdate {
             active: Some(false),
-            checks: None,
+            ..HoldUpdate::default()
         };
         sent = client.post_for_stream(url.as_str(), &inactive).await;
     }

@@ -76,7 +76,9 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
         }
         Interruption::Done => command.finish().await,
     };
-    let _ = timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await;
+    let has_crashed = *command.job.stages().borrow() == Stage::Crashed
+        || matches!(outcome, Ok(Outcome::NotRun { .. }));
+    withdraw(&mut hold, has_crashed).await;
     if let Some(error) = stale_token {
         return Err(error);
     }
@@ -122,12 +124,24 @@ async fn hold_while_running(
     let checks = Group::start(checks, node.as_deref(), |it| report(&it.to_string()));
     tokio::select! {
         biased;
-        _ = stages.wait_for(|stage| *stage == Stage::Ended) => {}
+        _ = stages.wait_for(|stage| matches!(stage, Stage::Ended | Stage::Crashed)) => {}
         stale = hold.keep(checks.reports()) => return Some(stale),
     }
     drop(checks);
-    let _ = timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await;
+    let has_crashed = *stages.borrow() == Stage::Crashed;
+    withdraw(hold, has_crashed).await;
     None
+}
+
+/// Withdraws the tags of a command that has ended.
+async fn withdraw(hold: &mut Hold, has_crashed: bool) {
+    let withdrawn = async {
+        if has_crashed {
+            hold.report_crash().await;
+        }
+        hold.end().await;
+    };
+    let _ = timeout(HURRIED_WITHDRAWAL_WAIT, withdrawn).await;
 }
 
 /// The running command, and the signals for it.

@@ -94,6 +94,8 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::ReloadRefused => {
             facts.start_failure = Some("convoke.toml:3:1: intervall: unknown key".into());
         }
+        Kind::HostRenamed => facts.next_name = Some("a@h.example.com".into()),
+        Kind::RestartNeeded => facts.pending_keys.push("dns.ttl"),
         Kind::ForeignSeed => hazard(Hazard::ForeignSeed(peer)),
         Kind::NameInUse => hazard(Hazard::NameInUse("192.0.2.1:4370".parse().unwrap())),
         Kind::RulesDiffer => hazard(Hazard::RulesDiffer(peer)),

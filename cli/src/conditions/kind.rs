@@ -45,6 +45,8 @@ pub(crate) enum Kind {
     CheckFailing,
     HoldRefused,
     ReloadRefused,
+    HostRenamed,
+    RestartNeeded,
     CredentialsNotReloading,
     CrlOutdated,
     HttpsCertificateInvalid,
@@ -94,6 +96,8 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::CheckFailing, "check_failing", Severity::Warning, "Checks are failing"),
     (Kind::HoldRefused, "hold_refused", Severity::Warning, "Tags of a service were refused"),
     (Kind::ReloadRefused, "reload_refused", Severity::Warning, "The next start would fail"),
+    (Kind::HostRenamed, "host_renamed", Severity::Warning, "The next start would be another node"),
+    (Kind::RestartNeeded, "restart_needed", Severity::Warning, "Changed keys are not in effect"),
     (Kind::CredentialsNotReloading, "credentials_not_reloading", Severity::Warning, "Changed credentials cannot be loaded"),
     (Kind::CrlOutdated, "crl_outdated", Severity::Warning, "A revocation list is outdated"),
     (Kind::HttpsCertificateInvalid, "https_certificate_invalid", Severity::Warning, "Clients refuse the HTTPS certificate"),
@@ -230,6 +234,11 @@ impl Kind {
                 "Correct this before the node stops. The node tests its files again every 2 s: \
                  once this warning has ended, reload"
             }
+            Self::HostRenamed => {
+                "Restore the host name, or set node.name to this node's name. Another node would \
+                 lack this one's vote, stored tags and maintenance mark"
+            }
+            Self::RestartNeeded => "Restart the node, or undo the change and reload",
             Self::CredentialsNotReloading => {
                 "Correct the file: the node keeps its previous credentials meanwhile, but may \
                  not survive a restart"

@@ -1,4 +1,4 @@
-//! Whether the node's files, as they are now, would let it start again.
+//! Whether the node's files, as they are now, would let it start again, and what that would change.
 //!
 //! A start that fails for its configuration exits with a code that systemd does not retry, and may come
 //! weeks after the mistake. So the agent tests its files at each reload and before a planned stop. After
@@ -21,6 +21,7 @@ const TEST_WAIT: Duration = Duration::from_secs(2);
 pub(crate) struct NextStart {
     failure: watch::Sender<Option<String>>,
     requested: Option<Arc<Notify>>,
+    pending_keys: watch::Sender<Vec<&'static str>>,
 }
 
 impl NextStart {
@@ -30,6 +31,7 @@ impl NextStart {
         let this = Self {
             failure: failure.clone(),
             requested: Some(requested.clone()),
+            ..Self::default()
         };
         let test = Arc::new(test);
         tokio::spawn(async move {
@@ -54,6 +56,15 @@ impl NextStart {
     /// The result of the last test. Never waits.
     pub(crate) fn failure(&self) -> Option<String> {
         self.failure.borrow().clone()
+    }
+
+    /// The keys of the last reload that take effect only at a start.
+    pub(crate) fn pending_keys(&self) -> Vec<&'static str> {
+        self.pending_keys.borrow().clone()
+    }
+
+    pub(crate) fn set_pending_keys(&self, keys: Vec<&'static str>) {
+        self.pending_keys.send_replace(keys);
     }
 
     /// Tests now. If that takes long, it returns before the result is known.

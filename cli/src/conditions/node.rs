@@ -21,6 +21,8 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     all.extend(checks(&status.checks).filter(|_| status.maintenance.is_none()));
     all.extend(refused_holds(&facts.refused_holds));
     all.extend(facts.start_failure.iter().map(|it| start_failure(it)));
+    all.extend(facts.next_name.iter().map(|it| renamed(status, it)));
+    all.extend(pending_keys(&facts.pending_keys));
     all.extend(facts.discovery.iter().flat_map(discovery));
     let epmd = facts.epmd.iter().filter_map(|it| it.reason.as_deref());
     all.extend(epmd.map(|it| Kind::EpmdUnregistered.ending_with(it, EpmdState::ADVICE)));
@@ -88,6 +90,18 @@ fn start_failure(errors: &str) -> Condition {
         details: lines.collect(),
         ..first
     }
+}
+
+fn renamed(status: &Status, next: &str) -> Condition {
+    let name = &status.local;
+    Kind::HostRenamed.with(format!(
+        "the host name has changed, so {name} would start again as {next}"
+    ))
+}
+
+fn pending_keys(keys: &[&str]) -> Option<Condition> {
+    let message = format!("a reload cannot change {}", keys.join(", "));
+    (!keys.is_empty()).then(|| Kind::RestartNeeded.with(message))
 }
 
 fn discovery(state: &DiscoveryState) -> impl Iterator<Item = Condition> {

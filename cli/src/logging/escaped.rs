@@ -20,6 +20,7 @@ impl<'w> FormatFields<'w> for TextFields {
 }
 
 /// Takes one whole JSON log line per write.
+#[derive(Clone)]
 pub(super) struct JsonLines<W>(pub(super) W);
 
 impl<W: io::Write> io::Write for JsonLines<W> {

@@ -9,7 +9,10 @@ use std::panic::{self, PanicHookInfo};
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use tracing::Level;
+
 use super::LogFormat;
+use super::journal::with_priority;
 use super::queue::Queue;
 use crate::escape;
 
@@ -35,11 +38,11 @@ impl Drop for FlushOnExit {
 pub(super) fn queue_stderr(format: LogFormat) -> io::Result<&'static Queue> {
     let queue = Queue::start(duplicate(io::stderr())?, move |count| {
         let message = format!("dropped {count} log lines: stderr was blocked or not writable");
-        log_line(format, "WARN", &message)
+        log_line(format, Level::WARN, &message)
     })?;
     let queue = STDERR.get_or_init(|| queue);
     panic::set_hook(Box::new(move |panic| {
-        queue.push(log_line(format, "ERROR", &describe(panic)).as_bytes());
+        queue.push(log_line(format, Level::ERROR, &describe(panic)).as_bytes());
         // Wait for the write here, because a panic that aborts never reaches `FlushOnExit`.
         queue.drain(MESSAGE_WAIT);
     }));
@@ -56,7 +59,19 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
 
 /// Writes to stderr, after the queued log lines if logging has started.
 pub(crate) fn print_error(text: &str) {
-    let text = escape::messages(text);
+    let escaped = escape::messages(text);
+    match text.starts_with("convoke: warning: ") {
+        true => write_error(&with_priority(Level::WARN, &escaped)),
+        false => write_error(&escaped),
+    }
+}
+
+/// Like [`print_error`], for the error with which the process ends.
+pub(crate) fn print_failure(text: &str) {
+    write_error(&with_priority(Level::ERROR, &escape::messages(text)));
+}
+
+fn write_error(text: &str) {
     match STDERR.get() {
         Some(queue) => queue.push(text.as_bytes()),
         // A failure of stderr cannot be reported anywhere.
@@ -91,18 +106,19 @@ fn describe(panic: &PanicHookInfo<'_>) -> String {
 
 /// Formats a log line without the `tracing` subscriber. The subscriber might filter the line out,
 /// or might itself have panicked.
-fn log_line(format: LogFormat, level: &str, message: &str) -> String {
+fn log_line(format: LogFormat, level: Level, message: &str) -> String {
     let (timestamp, target) = (format!("{:.6}", jiff::Timestamp::now()), module_path!());
-    match format {
+    let line = match format {
         LogFormat::Text => format!(
             "{timestamp} {level:>5} {target}: {}\n",
             escape::lines(message)
         ),
         LogFormat::Json => {
             let object = serde_json::json!({
-                "timestamp": timestamp, "level": level, "message": message, "target": target,
+                "timestamp": timestamp, "level": level.as_str(), "message": message, "target": target,
             });
             escape::json(&format!("{object}\n"))
         }
-    }
+    };
+    with_priority(level, &line).into_owned()
 }

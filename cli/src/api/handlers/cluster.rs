@@ -7,7 +7,7 @@ use convoke::{ForceLeaveError, JoinError, LeaveError, Node, PartitionKind, Peer,
 use convoke_core::output;
 
 use super::extract::Body;
-use super::members::{find, not_a_member};
+use super::members::{find, not_removable};
 use super::{Answer, RPC_TIMEOUT};
 use crate::api::service::Service;
 use crate::model::diagnosis::Diagnosis;
@@ -150,7 +150,7 @@ pub(in crate::api) async fn force_leave(
             Ok(done(false, Vec::new()))
         }
         Err(ForceLeaveError::Cluster(output::ForceLeaveError::NotInCluster)) => {
-            Err(not_a_member(&service.node, &name))
+            Err(not_removable(&service.node, &name))
         }
         Err(error @ ForceLeaveError::Stopped) => Err(Problem::stopped(&error.to_string())),
     }

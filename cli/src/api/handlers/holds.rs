@@ -45,7 +45,7 @@ pub(in crate::api) async fn open_hold(
     let id = holder.id.clone();
     let update = HoldUpdate {
         active: request.active.or(Some(true)),
-        checks: None,
+        ..HoldUpdate::default()
     };
     apply(&service, &id, update).await?;
     let ended = holder.ended(ttl);

@@ -125,12 +125,22 @@ fn describe(node: &Node, member: &MemberView) -> Member {
     Member::of(member, node.rtt(&member.name))
 }
 
+fn not_a_member(node: &Node, name: &NodeName) -> Problem {
+    unknown_name(node, name, |_| true)
+}
+
+/// The name may be that of a member that was just removed, so no running member is suggested.
+pub(super) fn not_removable(node: &Node, name: &NodeName) -> Problem {
+    unknown_name(node, name, |member| !member.state.is_running())
+}
+
 /// The error for an unknown name. It suggests members whose names differ only in the host part,
 /// because a name given without a host means `name@127.0.0.1`.
-pub(super) fn not_a_member(node: &Node, name: &NodeName) -> Problem {
+fn unknown_name(node: &Node, name: &NodeName, may_suggest: fn(&&MemberView) -> bool) -> Problem {
     let view = node.view();
     let similar: Vec<&str> = view
         .members()
+        .filter(may_suggest)
         .filter(|member| member.name.local_part() == name.local_part())
         .map(|member| member.name.as_str())
         .take(SUGGESTIONS_MAX)

@@ -69,6 +69,8 @@ pub(super) enum Report {
     Extended(Duration),
     /// The command's own process has exited. Others may remain.
     Exited,
+    /// Sent instead of [`Report::Exited`] if it has failed without being told to stop.
+    Crashed,
     /// It has succeeded without being told to stop, and others do remain, as when a server daemonizes.
     LeftProcesses,
     /// All of the command's processes have ended.

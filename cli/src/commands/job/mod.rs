@@ -57,6 +57,8 @@ pub(super) enum Stage {
     Prepared,
     Running,
     Ended,
+    /// It has ended with an error, without being told to stop.
+    Crashed,
 }
 
 impl Job {
@@ -122,6 +124,7 @@ impl Job {
                         self.stage.send_replace(Stage::Running);
                     }
                     Some(Report::Exited) => _ = self.stage.send_replace(Stage::Ended),
+                    Some(Report::Crashed) => _ = self.stage.send_replace(Stage::Crashed),
                     Some(Report::LeftProcesses) => super::report(LEFT_PROCESSES),
                     Some(Report::Extended(deadline)) => self.deadline = Some(deadline),
                     Some(Report::Finished(outcome)) => return Ok(outcome),

@@ -214,8 +214,15 @@ impl Run {
         // The command also counts as stopped if `lead` has killed it at the deadline.
         let was_stopped = self.plan.is_stopping || system::now() >= self.plan.deadline;
         if let Some(status) = status {
-            link.send(&Report::Exited).await;
             let was_asked = was_stopped || self.plan.got_stop_signal || self.plan.was_interrupted;
+            // A service manager may signal the command itself.
+            let is_stop = |it: &Signal| code(status) == super::status_after(*it);
+            let is_clean = status.success() || [Signal::TERM, Signal::INT].iter().any(is_stop);
+            link.send(match was_asked || is_clean {
+                true => &Report::Exited,
+                false => &Report::Crashed,
+            })
+            .await;
             if status.success() && !was_asked && self.descendants.has_jobs() {
                 link.send(&Report::LeftProcesses).await;
             }
@@ -227,9 +234,7 @@ impl Run {
             () = self.descendants.jobs_ended() => {}
             never = acknowledge(link) => never,
         }
-        let status = self.descendants.leader_exited().await;
-        let signalled = || 128 + status.signal().unwrap_or_default();
-        let code = status.code().unwrap_or_else(signalled) as u8;
+        let code = code(self.descendants.leader_exited().await);
         match was_stopped {
             true => Outcome::Stopped(code),
             false => Outcome::Exited(code),
@@ -334,4 +339,10 @@ impl Run {
             self.descendants.signal_group(Signal::CONT);
         }
     }
+}
+
+/// The exit code that a shell would report.
+fn code(status: ExitStatus) -> u8 {
+    let signalled = || 128 + status.signal().unwrap_or_default();
+    status.code().unwrap_or_else(signalled) as u8
 }

@@ -300,11 +300,14 @@ fn the_unit_matches_the_programs_behavior() {
     }
 }
 
-/// The manual's unit for `convoke lead`.
+/// The manual's unit for `convoke lead`, which is that for `run` with another command.
 fn unit_of_lead() -> String {
-    let manual = text("../docs/elections.md");
-    let (_, rest) = manual.split_once("```ini\n").expect("it has a unit");
-    rest.split_once("```").expect("the block ends").0.to_owned()
+    let manual = text("../docs/production.md");
+    let (_, rest) = manual.rsplit_once("```ini\n").expect("it has a unit");
+    let command = rest.split_once("```").expect("the block ends").0;
+    let unit = crate::services::held_tags::users::unit_of_run().replace("\\\n", " ");
+    let replaced = unit.lines().find(|it| it.starts_with("ExecStart="));
+    unit.replace(replaced.expect("a command"), command)
 }
 
 /// Both programs may need many restarts: the agent exits at once while its address is missing, and

@@ -1,9 +1,10 @@
 //! Follows "From three hosts to production" on four hosts with the page's addresses.
 //!
-//! Every `sh` block runs unchanged. The hosts have no systemd and no SSH server, so `systemctl` and
-//! `scp` are the stand-ins in `production/programs`. The test does what the page asks for in prose.
+//! Every `sh` block runs unchanged. The hosts run real systemd, but no SSH server, so `scp` is the
+//! stand-in in `production/programs`. The test does what the page asks for in prose.
 
 mod machine;
+mod mistakes;
 mod page;
 mod procedures;
 mod site;

@@ -146,6 +146,27 @@ fn a_released_member_relays_the_word_and_still_fetches_that_members_keys() {
 }
 
 #[test]
+fn a_command_that_keeps_crashing_is_shown_until_that_has_stopped() {
+    let fleet = Fleet::new();
+    let nodes = fleet.start_cluster(2);
+    let (peer, member) = (&nodes[0], &nodes[1]);
+    let run = |code: i32| {
+        let script = format!("exit {code}");
+        let words = ["run", "--tag", "role=web", "--", "sh", "-c", &script];
+        member.convoke(&words).expect_code(code);
+        member.convoke(&["health", "--serving"])
+    };
+    (member.convoke(&["health", "--serving", "--wait", "3m"])).expect_code(0);
+    for code in [0, 143, 1, 0] {
+        run(code).expect_code(0);
+    }
+    run(1).expect_complaint(&["the check restarts is failing"]);
+    wait_for_word(peer, member, Some("check-failing"));
+    wait_for_word(peer, member, None);
+    member.convoke(&["health", "--serving"]).expect_code(0);
+}
+
+#[test]
 fn a_member_whose_rpc_port_is_blocked_is_a_condition_of_the_others() {
     const UNREADY: &[&str] = &["members_unready"];
     let network = Network::new(2);

@@ -1,19 +1,20 @@
-//! A host with a root shell, and with its own `/etc`, `/run`, `/usr/local` and `/var/lib`.
+//! A host with real systemd and a root shell, and with its own `/etc`, `/run`, `/usr/local` and `/var/lib`.
 //!
 //! Root has the umask of a hardened host, 027.
 
+use std::cell::RefCell;
 use std::fs;
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
 
-use convoke_tests::{Host, Run, TIMEOUT, require, run_within};
+use convoke_tests::{Host, Run, TIMEOUT, eventually, require, run_within};
 
-/// Replaces the system's directories by those under `$0`, and runs the script `$1`.
-const ENTER: &str = r#"mount --bind /etc/alternatives "$0/etc/alternatives" 2>/dev/null
-mount --bind "$MACHINES/shared" "$0/var/lib/shared" || exit
-for folder in run usr/local var/lib etc; do mount -n --rbind "$0/$folder" "/$folder" || exit; done
-cd "$0/root" && umask 027 && exec bash -e -o pipefail -c "$1""#;
+const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/manual/production");
+/// Where a machine sees the disks of all machines.
+const MACHINES: &str = "/var/lib/machines";
 
+const GROUPS: &str = "root:x:0:\nwww-data:x:33:\nprometheus:x:900:\n";
 const USERS: &str = "root:x:0:0::/root:/bin/sh
 www-data:x:33:33::/:/bin/false
 prometheus:x:900:900::/:/bin/false
@@ -30,32 +31,45 @@ pub(super) struct Machine {
     host: Host,
     address: String,
     root: PathBuf,
+    systemd: RefCell<Option<Systemd>>,
+}
+
+/// Dropping it cuts the power.
+struct Systemd {
+    boot: Child,
+    /// A process in its namespaces.
+    pid: String,
 }
 
 impl Machine {
     /// Gives `host` this address, and an empty disk in the folder that all machines share.
     pub(super) fn new(host: &Host, address: String, machines: &Path) -> Self {
-        require("root");
-        require("python3");
+        for requirement in ["root", "systemd", "python3"] {
+            require(requirement);
+        }
         host.ip(&format!("addr replace {address}/24 dev eth0\n"));
-        host.firewall("flush ruleset\n");
-        let root = machines.join(&address);
         let machine = Self {
             host: host.clone(),
+            root: machines.join(&address),
             address,
-            root,
+            systemd: RefCell::default(),
         };
-        for folder in [
-            "etc/alternatives",
-            "root",
-            "run",
-            "usr/local/bin",
-            "var/lib/shared",
-        ] {
+        for folder in ["etc/systemd/system", "root", "usr/local/bin"] {
             fs::create_dir_all(machine.path(folder)).expect("a writable folder");
         }
         machine.write("etc/passwd", USERS);
+        machine.write("etc/group", GROUPS);
+        machine.write("etc/machine-id", &"1".repeat(32));
+        machine.install_program("programs/scp");
+        machine.power_on();
         machine
+    }
+
+    /// Copies a file of this test's folder to `/usr/local/bin`.
+    pub(super) fn install_program(&self, file: &str) {
+        let source = Path::new(FILES).join(file);
+        let name = source.file_name().expect("a file");
+        fs::copy(&source, self.path("usr/local/bin").join(name)).expect(file);
     }
 
     /// Where the test finds a file of this machine.
@@ -71,6 +85,7 @@ impl Machine {
 
     pub(super) fn install_unit(&self, name: &str, user: &str, command: &str) {
         let unit = format!("[Service]\nUser={user}\nExecStart={command}\n");
+        let unit = unit + "[Install]\nWantedBy=multi-user.target\n";
         self.write(&format!("etc/systemd/system/{name}.service"), &unit);
     }
 
@@ -81,27 +96,43 @@ impl Machine {
 
     /// Boots after `systemctl reboot`, with the firewall rules that the page says to load.
     pub(super) fn boot(&self) {
+        eventually("the services have stopped", || {
+            let run = self.shell("systemctl is-active reboot.target");
+            (run.code == Some(0)).then_some(()).ok_or(run.stdout)
+        });
+        self.systemd.take();
+        self.power_on();
+        self.expect("nft -f /etc/convoke/firewall.nft");
+    }
+
+    fn power_on(&self) {
         self.host.firewall("flush ruleset\n");
-        self.expect("nft -f /etc/convoke/firewall.nft && systemctl default");
+        let mut command = Command::new(Path::new(FILES).join("programs/boot"));
+        command.arg(&self.root).env("PATH", path());
+        let mut command = self.host.wrap(&command);
+        let command = command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut boot = command.spawn().expect("bash starts");
+        let mut lines = BufReader::new(boot.stdout.take().expect("a pipe")).lines();
+        let pid = lines.next().expect("systemd boots").expect("a number");
+        self.systemd.replace(Some(Systemd { boot, pid }));
     }
 
     /// Runs a script in root's home directory, until its first command fails.
     pub(super) fn shell(&self, script: &str) -> Run {
-        let programs = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/tests/it/manual/production/programs"
-        );
-        let path = std::env::var("PATH").expect("PATH is set");
-        let mut command = Command::new("unshare");
+        let systemd = self.systemd.borrow();
+        let pid = &systemd.as_ref().expect("the machine is on").pid;
+        let mut command = Command::new("nsenter");
         command
-            .args(["--mount", "sh", "-c", ENTER])
-            .arg(&self.root)
-            .arg(script)
-            .env("PATH", format!("{programs}:/usr/local/bin:/usr/bin:{path}"))
-            .env("HOME", self.path("root"))
+            .args(["--target", pid, "--mount", "--net", "--uts", "--ipc"])
+            .arg(format!("--pid=/proc/{pid}/ns/pid_for_children"))
+            .args(["bash", "-e", "-o", "pipefail", "-c"])
+            .arg(format!("cd; umask 027\n{script}"))
+            .env_clear()
+            .env("PATH", path())
+            .env("HOME", format!("{MACHINES}/{}/root", self.address))
             .env("ADDRESS", &self.address)
-            .env("MACHINES", self.root.parent().expect("the shared folder"));
-        run_within(&mut self.host.wrap(&command), TIMEOUT)
+            .env("MACHINES", MACHINES);
+        run_within(&mut command, TIMEOUT)
     }
 
     /// Runs a script that must succeed, and returns its output.
@@ -121,11 +152,23 @@ impl Machine {
 impl Drop for Machine {
     #[expect(clippy::print_stderr, reason = "explains a failed test")]
     fn drop(&mut self) {
-        self.shell("systemctl poweroff --force --force");
-        if std::thread::panicking() {
-            let logs = self.shell("tail --verbose --lines 80 /run/*.log").stdout;
-            eprintln!("on {}:\n{logs}", self.address);
+        if std::thread::panicking() && self.systemd.get_mut().is_some() {
+            let logs = self.shell("tail --verbose --lines 80 /var/lib/*.log");
+            eprintln!("on {}:\n{}", self.address, logs.stdout);
         }
+        self.systemd.take();
         let _ = fs::remove_dir_all(&self.root);
     }
+}
+
+impl Drop for Systemd {
+    fn drop(&mut self) {
+        // This closes the script's input first.
+        let _ = self.boot.wait();
+    }
+}
+
+fn path() -> String {
+    let inherited = std::env::var("PATH").expect("PATH is set");
+    format!("/usr/local/bin:/usr/bin:{inherited}")
 }

@@ -17,6 +17,7 @@ const BRING_BACK: &str = "Bring a removed host back";
 const CONFIGURE: &str = "Change the configuration";
 const ROTATE_TOKEN: &str = "Rotate a token";
 const ROTATE_SECRET: &str = "Rotate the secret";
+const HTTPS: &str = "Turn on HTTPS";
 const REBOOT: &str = "Reboot hosts in turn";
 const UPGRADE: &str = "Upgrade the package";
 const RECOVER: &str = "Recover from the loss of two hosts";
@@ -36,6 +37,7 @@ fn the_page_has_no_other_procedure() {
         CONFIGURE,
         ROTATE_TOKEN,
         ROTATE_SECRET,
+        HTTPS,
         REBOOT,
         UPGRADE,
         RECOVER,
@@ -143,6 +145,7 @@ impl Cluster {
         self.workload.check_after_loss(&self.site, &lost, RECOVER);
         // The new host has the address of one that was removed.
         self.add(1);
+        self.turn_on_https();
     }
 
     fn add(&mut self, n: u8) {
@@ -153,12 +156,29 @@ impl Cluster {
         self.check(ADD);
     }
 
+    /// The workload's client speaks only plain HTTP, so this comes last.
+    fn turn_on_https(&self) {
+        require("openssl");
+        for &n in &self.site.members {
+            self.site.host(n).expect(
+                "openssl req -config /dev/null -x509 -newkey ed25519 -nodes -subj /CN=convoke \
+                     -addext subjectAltName=IP:$ADDRESS,IP:127.0.0.1 \
+                     -keyout /var/lib/convoke/http.key -out /etc/convoke/http.pem
+                 cp /etc/convoke/http.pem /etc/convoke/http-ca.pem",
+            );
+        }
+        self.site.perform(&self.blocks(HTTPS), &[], &[]);
+        self.expect_healthy(HTTPS);
+        self.workload.check_state(&self.site, HTTPS);
+    }
+
     fn configure(&mut self) {
         let [reload, restart] = self.blocks(CONFIGURE).try_into().expect("two blocks");
         let first = self.site.host(1);
         edit(first, r#"/^\[node\]/a tagz = ["rack=a"]"#);
         let refused = first.shell("systemctl reload convoke");
-        refused.expect_code(1).expect_complaint(&["tagz"]);
+        refused.expect_code(1);
+        first.expect("grep -q '^convoke: .*tagz' /var/lib/convoke.log");
         eventually("the refusal is a condition", || {
             let shown = conditions(first)?;
             let is_shown = shown.iter().any(|it| it["id"] == "reload_refused");
@@ -174,6 +194,13 @@ impl Cluster {
             machine.expect("convoke health --serving --tag rack=a --wait 2m");
             edit(machine, r#"/^\[dns\]/a ttl = "3s""#);
         }
+        let first = self.site.host(1);
+        first.expect("systemctl reload convoke");
+        eventually("the key that needs a restart is a condition", || {
+            let shown = conditions(first)?;
+            let is_shown = |it: &Value| it["message"] == "a reload cannot change dns.ttl";
+            (shown.iter().any(is_shown).then_some(())).ok_or(format!("{shown:?}"))
+        });
         self.site.perform(&[restart], &[], &[]);
         self.check("a restart");
         for machine in self.site.member_hosts() {
@@ -245,7 +272,7 @@ impl Cluster {
                 let shown = conditions(machine)?;
                 shown.is_empty().then_some(()).ok_or(format!("{shown:?}"))
             });
-            assert!(!machine.path("run/convoke.exits").exists(), "{step}");
+            assert!(!machine.path("var/lib/convoke.failures").exists(), "{step}");
         }
     }
 
@@ -254,9 +281,9 @@ impl Cluster {
         read(&self.site.host(n).path("var/lib/convoke").join(name))
     }
 
-    /// The process ids of the members' agents.
+    /// An identifier of each agent's current run.
     fn agents(&self) -> Vec<String> {
-        let id = |machine: &Machine| read(&machine.path("run/convoke.main"));
+        let id = |machine: &Machine| machine.expect("systemctl show -p InvocationID convoke");
         self.site.member_hosts().map(id).collect()
     }
 }

@@ -52,6 +52,10 @@ pub(super) struct Site {
 impl Site {
     /// Three hosts and the monitor, with nothing but the release files.
     pub(super) fn new(program: Program) -> Self {
+        Self::of(program, &[1, 2, 3, MONITOR])
+    }
+
+    pub(super) fn of(program: Program, hosts: &[u8]) -> Self {
         let mut site = Self {
             production: Page::open("production.md"),
             procedures: Page::open("procedures.md"),
@@ -62,7 +66,7 @@ impl Site {
             folder: tempfile::tempdir().expect("the temporary folder is writable"),
         };
         pack_release(site.folder.path(), program);
-        for n in [1, 2, 3, MONITOR] {
+        for &n in hosts {
             site.provide(n);
         }
         site
@@ -133,7 +137,7 @@ impl Site {
     }
 
     /// Runs blocks of the procedures page, which concern the hosts that are `arriving` or `gone`.
-    /// Neither are in `members`.
+    /// Neither are in `members`. The last host of each block runs it twice, as after a lost connection.
     pub(super) fn perform(&self, blocks: &[Block], arriving: &[u8], gone: &[u8]) {
         let list = |hosts: &[u8]| Vec::from_iter(hosts.iter().map(|&n| address(n))).join(" ");
         let function = self.procedures.all_blocks().remove(0);
@@ -145,7 +149,7 @@ impl Site {
             list(gone),
             function.script
         );
-        let run = |n, block: &Block| self.host(n).expect(&format!("{prelude}{}", block.script));
+        let script = |block: &Block| format!("{prelude}{}", block.script);
         let mut blocks = blocks.iter().peekable();
         while let Some(block) = blocks.next() {
             let after_boot =
@@ -161,10 +165,21 @@ impl Site {
             };
             assert_ne!(hosts, [0; 0], "{block:?}");
             for &n in hosts {
-                run(n, block);
-                if let Some(block) = after_boot {
-                    self.host(n).boot();
-                    run(n, block);
+                let (machine, is_repeated) = (self.host(n), hosts.last() == Some(&n));
+                for block in [block].into_iter().chain(after_boot) {
+                    for is_second in [false, true].into_iter().take(1 + usize::from(is_repeated)) {
+                        if is_second && block.script.contains("force-leave") {
+                            let again = machine.shell(&script(block));
+                            again.expect_complaint(&["is not in the cluster"]);
+                            assert!(!again.stderr.contains("did you mean"), "{again:?}");
+                        } else {
+                            machine.expect(&script(block));
+                        }
+                        if block.script.contains("systemctl reboot") {
+                            machine.boot();
+                            machine.expect("convoke health --wait 2m");
+                        }
+                    }
                 }
                 if block.hosts().ends_with("in turn") {
                     let tags = self.host(n).expect("convoke tags list");

@@ -5,18 +5,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
 
 use convoke_tests::eventually;
 
-use super::machine::Machine;
 use super::site::{MONITOR, Site, address};
 use crate::manual::read;
-
-const SERVICES: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/it/manual/production/services"
-);
 
 pub(super) struct Workload {
     /// The `--stop-delay` of the service's `run`.
@@ -43,7 +36,7 @@ impl Workload {
         wait_until_listed(site);
         tell_agents(site);
         let monitor = site.host(MONITOR);
-        install(monitor, "client");
+        monitor.install_program("services/client");
         monitor.install_unit("client", "root", "/usr/local/bin/client");
         monitor.expect("systemctl enable --now client");
         workload
@@ -62,7 +55,7 @@ impl Workload {
         let run = joined.lines().find(|it| it.starts_with("ExecStart="));
         let billing = joined.replace(run.expect("a command"), lead);
         for (name, unit) in [("web", &web), ("billing", &billing)] {
-            install(machine, name);
+            machine.install_program(&format!("services/{name}"));
             machine.write(&format!("etc/systemd/system/{name}.service"), unit);
         }
         machine.expect("systemctl enable --now web billing");
@@ -94,7 +87,7 @@ impl Workload {
     fn next_lines(&mut self, site: &Site) -> Vec<String> {
         wait_until_listed(site);
         tell_agents(site);
-        let log = site.host(MONITOR).path("run/client.log");
+        let log = site.host(MONITOR).path("var/lib/client.log");
         let writes = |text: &str| text.matches("wrote ").count();
         let before = writes(&read(&log));
         let text = eventually("the client writes", || {
@@ -110,7 +103,7 @@ impl Workload {
         lines
     }
 
-    fn check_state(&self, site: &Site, step: &str) {
+    pub(super) fn check_state(&self, site: &Site, step: &str) {
         for machine in site.member_hosts() {
             eventually(&format!("{step}: a member has every key"), || {
                 let listed = machine.expect("convoke kv list");
@@ -129,17 +122,13 @@ impl Workload {
                 fields.map(|it| it.parse::<u64>().expect("a number"))
             };
             assert!(field(1).is_sorted_by(|a, b| a < b), "{step}: {terms}");
-            let process = field(2).next_back();
-            let runs = process.is_some_and(|id| Path::new(&format!("/proc/{id}")).exists());
+            let runs = field(1).zip(field(2)).last().is_some_and(|(token, id)| {
+                let probe = format!("grep -qzx CONVOKE_FENCING_TOKEN={token} /proc/{id}/environ");
+                (site.member_hosts()).any(|it| it.shell(&probe).code == Some(0))
+            });
             runs.then_some(()).ok_or(terms)
         });
     }
-}
-
-fn install(machine: &Machine, program: &str) {
-    machine.expect(&format!(
-        "install -Dt /usr/local/bin '{SERVICES}/{program}'"
-    ));
 }
 
 /// Waits until every member's DNS lists exactly the members.

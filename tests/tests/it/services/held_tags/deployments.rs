@@ -56,6 +56,21 @@ fn a_blue_green_deployment_of_the_only_instance_loses_no_request() {
 }
 
 #[test]
+fn a_blue_green_deployment_replaces_an_instance_that_is_failing() {
+    let fleet = site();
+    let node = server(&fleet).start();
+    let flags = "--tag role=web --tag http_port=8080 --check-command false --check-interval 50ms";
+    let mut blue = super::run(&node, &format!("{flags} --stop-delay 0s"), super::SERVICE);
+    super::wait_for_check(&node, "sh", "failing", "");
+    let [block] = blocks(CHECKS, "Several instances on one node");
+    let script = format!("OLD={}\n{block}echo status $?; echo green $!", blue.id());
+    let deployment = Process::start(&mut shell(&fleet, &node, 1, &script));
+    let _green = Killed(deployment.number("green", 0));
+    assert_eq!(deployment.number("status", 0), 0, "{}", deployment.output());
+    assert_eq!(blue.exit_code(), Some(143));
+}
+
+#[test]
 fn rebooting_three_hosts_whose_service_starts_slowly_loses_no_request() {
     let fleet = site();
     let mut nodes = [server(&fleet), fleet.launch(2), fleet.launch(3)].map(|it| it.start());
@@ -64,7 +79,8 @@ fn rebooting_three_hosts_whose_service_starts_slowly_loses_no_request() {
     let pool = Pool::start(&fleet, &[1, 2, 3]);
     let [before, after] = blocks(PROCEDURES, "Reboot hosts in turn");
     fs::write(fleet.folder().join("convoke.toml"), "").unwrap();
-    let before = before.replace("/etc/convoke/", "");
+    // The rest of the pause is for Prometheus, which does not run here.
+    let before = (before.replace("/etc/convoke/", "")).replace("sleep 20", "sleep 5");
     for ((node, server), n) in nodes.iter_mut().zip(&mut servers).zip(1..) {
         let run = |node: &Node, block: &str| {
             let script = format!("systemctl() {{ [ $1 = reboot ]; }}\n{block}");

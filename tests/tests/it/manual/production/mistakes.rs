@@ -1,0 +1,112 @@
+//! One step beside the manual's path, root does not strand a host.
+
+use super::machine::Machine;
+use super::site::{Program, Site};
+
+const CONFIGURE: &str = r#"cat >/etc/convoke/convoke.toml <<END
+node.name = "convoke@{hostname}"
+http.read_token_file = "/var/lib/convoke/convoke-read.token"
+END
+chmod 644 /etc/convoke/convoke.toml
+echo "$ADDRESS web web.example.test" >/etc/hosts
+chmod 644 /etc/hosts
+hostname web"#;
+const GENERATE: &str = "convoke secret generate --out secret
+convoke secret generate --token --out convoke-read.token";
+const COPY: &str = "cp secret convoke-read.token /var/lib/convoke/";
+const START: &str = "systemctl start convoke && convoke health --wait 1m";
+
+/// A host with the release, a configuration and, in root's home directory, the credentials.
+fn site() -> Site {
+    let mut site = Site::of(Program::Linked, &[]);
+    site.install(1);
+    site.host(1).expect(CONFIGURE);
+    site.host(1).expect(GENERATE);
+    site
+}
+
+#[track_caller]
+fn expect_complaint(host: &Machine, script: &str, code: i32, words: &[&str]) {
+    host.shell(script).expect_code(code).expect_complaint(words);
+}
+
+#[test]
+fn the_service_survives_late_credentials_and_roots_own_start() {
+    let site = site();
+    let host = site.host(1);
+    let members = host.shell("convoke members");
+    members.expect_complaint(&["`systemctl start convoke`"]);
+    host.shell("systemctl start convoke");
+    host.expect(&format!("systemctl stop convoke\n{COPY}\n{START}"));
+    host.expect("convoke kv put a b; systemctl stop convoke");
+
+    let words = ["second secret", "security.secret_file="];
+    expect_complaint(host, "convoke start", 78, &words);
+    host.expect("test ! -e .config/convoke/secret");
+    host.expect(
+        "convoke start --set security.secret_file=/var/lib/convoke/secret &
+         convoke health --wait 1m; convoke kv put c d; convoke stop; wait",
+    );
+    host.expect(START);
+    assert_eq!(host.expect("convoke kv get a; convoke kv get c"), "bd");
+
+    // Root's other nodes are not the service's.
+    host.expect(
+        "convoke start --config /dev/null --node-name n1@127.0.0.1 &
+         convoke --node n1@127.0.0.1 health --wait 1m; convoke --node n1@127.0.0.1 stop; wait",
+    );
+}
+
+#[test]
+fn a_half_erased_host_and_a_renamed_one_are_reported_before_their_start() {
+    let site = site();
+    let host = site.host(1);
+    host.expect(&format!("{COPY}\n{START}\nhostname web.example.test"));
+    let words = ["convoke@web would start again as convoke@web.example.test"];
+    expect_complaint(host, "convoke health --safe-to-stop --wait 1m", 0, &words);
+    host.expect("hostname web; ! convoke cluster status | grep host_renamed");
+
+    host.expect("systemctl stop convoke; rm -rf /var/lib/convoke");
+    let check = "convoke config check /etc/convoke/convoke.toml";
+    expect_complaint(host, check, 0, &["would start with them"]);
+    let install = site.production.blocks("Install").remove(0).script;
+    host.expect(&format!("{install}{COPY}"));
+    let remedy = "rm -r /var/lib/private/convoke";
+    expect_complaint(host, check, 0, &["cannot start", remedy]);
+    host.expect(&format!("{remedy}\n{START}"));
+}
+
+/// From version 257, systemd leaves the state directory to `nobody`.
+#[test]
+fn the_remedy_for_an_unreadable_file_does_not_take_nobody_for_the_agent() {
+    let site = site();
+    let host = site.host(1);
+    host.expect(&format!("{COPY}\n{START}\nsystemctl stop convoke"));
+    let file = "/etc/convoke/convoke.toml";
+    host.expect(&format!(
+        "chown -R 65534:65534 /var/lib/convoke/ {file}; chmod 600 {file}"
+    ));
+    let (check, remedy) = ("convoke config check", format!("chmod o+r {file}"));
+    expect_complaint(host, check, 78, &["a dynamic user", &remedy]);
+    host.expect(&format!("{remedy}\n{check}\n{START}"));
+}
+
+/// `dpkg` needs more of a system than these machines have, so the test runs the package's script.
+#[test]
+fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
+    let site = site();
+    let host = site.host(1);
+    let script = include_str!("../../../../../cli/deploy/debian/postinst");
+    host.write("root/postinst", script);
+    host.expect(&format!(
+        "rmdir /var/lib/convoke; sh postinst configure\n{COPY}\n{START}"
+    ));
+    let run = || host.expect("systemctl show -p InvocationID convoke");
+    let (first, upgrade) = (run(), "sh postinst configure 0.1.5");
+    host.expect("echo 'bogus = 1' >>/etc/convoke/convoke.toml");
+    expect_complaint(host, upgrade, 0, &["bogus", "previous version"]);
+    assert_eq!(run(), first);
+    host.expect(&format!("sed -i /bogus/d /etc/convoke/*.toml\n{upgrade}"));
+    assert_ne!(run(), first);
+    host.expect("convoke health --wait 1m; test -L /run/systemd/units/invocation:convoke.service");
+}
