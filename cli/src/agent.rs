@@ -179,6 +179,7 @@ impl Agent {
         service.outgrown = Outgrown::follow(&node, service.expected.subscribe(), &data_dir);
         service.unused_directories = unused_directories;
         let next_start = reread::next_start(sources, effective);
+        next_start.set_name_template(effective.name_template.clone());
         service.next_start = next_start.clone();
         service.is_autoheal_off = !settings.engine.autoheal;
         service.quorum_rule = Some(settings.engine().quorum);
@@ -279,6 +280,7 @@ impl Agent {
                     error!("reload incomplete: the membership engine did not respond");
                     return;
                 }
+                (self.next_start).set_name_template(effective.name_template.clone());
                 self.tell_reloaded(&running.differing(&effective), &autoclean.print());
             }
             Err(error) => {

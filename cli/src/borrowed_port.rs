@@ -113,7 +113,7 @@ fn holders(protocol: &str, port: u16) -> Option<Vec<Holder>> {
 }
 
 /// Whether the kernel may give this port to a client.
-fn is_ephemeral(port: u16) -> bool {
+pub(crate) fn is_ephemeral(port: u16) -> bool {
     let range = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let range = Vec::from_iter(
         range

@@ -15,7 +15,7 @@ use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 use self::journal::Prioritized;
 pub(crate) use self::output::{
-    FlushOnExit, dropped_lines, is_blocked, print, print_error, print_failure,
+    FlushOnExit, dropped_lines, is_blocked, print, print_error, print_failure, print_warning,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,7 @@
 //! The default locations of data, secrets and sockets on this host.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use convoke_core::NodeName;
@@ -56,6 +58,15 @@ impl Places {
     pub(crate) fn private_data_root(&self) -> Option<&'static Path> {
         let is_system = self.root && self.data_root() == Path::new(SYSTEM_DATA_ROOT);
         is_system.then_some(Path::new("/var/lib/private/convoke"))
+    }
+
+    /// Whether the service is stopped, and its next start gives it every file in [`Places::data_root`].
+    /// The units of earlier releases do not.
+    pub(crate) fn awaits_handover(&self) -> bool {
+        let unit = UNIT_FILES.iter().find_map(|it| fs::read_to_string(it).ok());
+        self.private_data_root().is_some_and(Path::exists)
+            && unit.is_some_and(|it| it.contains("\nExecStartPre=-+/bin/chown "))
+            && !fs::metadata(SYSTEM_RUN_DIR).is_ok_and(|it| it.uid() != 0)
     }
 
     /// The command with which this user starts a node on this host.

@@ -1,6 +1,6 @@
 //! Node names as an operator writes them.
 
-use std::sync::{LazyLock, OnceLock};
+use std::sync::LazyLock;
 
 pub(crate) use convoke::seeds::Target;
 use convoke_core::NodeName;
@@ -15,7 +15,6 @@ pub(crate) const HOSTNAME: &str = "{hostname}";
 pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::NameError> {
     match text.split_once('@') {
         Some((name, host)) if host.contains(HOSTNAME) => {
-            TEMPLATE.get_or_init(|| text.to_owned());
             format!("{name}@{}", host.replace(HOSTNAME, &HOST)).parse()
         }
         None if !text.is_empty() => format!("{text}@127.0.0.1").parse(),
@@ -24,9 +23,8 @@ pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::Nam
 }
 
 /// The name that the agent's node would have after a restart, if the host has been renamed since it
-/// started as `current`.
-pub(crate) fn name_after_renaming(current: &NodeName) -> Option<String> {
-    let template = TEMPLATE.get()?;
+/// started as `current`. `template` is `node.name` as it is written.
+pub(crate) fn name_after_renaming(template: &str, current: &NodeName) -> Option<String> {
     let is_current = |text: &String| text.parse::<NodeName>().is_ok_and(|it| it == *current);
     let [started, next] = [&*HOST, &host_name()].map(|host| template.replace(HOSTNAME, host));
     (is_current(&started) && !is_current(&next)).then_some(next)
@@ -34,8 +32,6 @@ pub(crate) fn name_after_renaming(current: &NodeName) -> Option<String> {
 
 /// Read once, so that a reload does not rename the node.
 static HOST: LazyLock<String> = LazyLock::new(host_name);
-/// The first name with [`HOSTNAME`] that this process has read. An agent reads its own name first.
-static TEMPLATE: OnceLock<String> = OnceLock::new();
 
 fn host_name() -> String {
     let name = nix::unistd::gethostname().unwrap_or_default();

@@ -1,7 +1,7 @@
 //! The roll call: how a node in a large cluster finds out quickly that it is on a small side.
 //!
 //! The detector probes a bounded number of members per second, so the time in which a cut-off rack
-//! corrects its member list grows with the cluster. A roll call takes four rounds of pings at any size:
+//! corrects its member list grows with the cluster. A roll call takes four or five rounds of pings at any size:
 //!
 //! ```text
 //!   neighbors ──► 16 voters ──► 40 voters ──► all voters ──► outnumbered
@@ -25,6 +25,11 @@ use list_check::ListCheck;
 const UNCALLED_MAX: usize = 64;
 /// The number of voters in each round, and how many eighths of them end the roll call by answering.
 const ROUNDS: [(usize, usize); 3] = [(16, 3), (40, 2), (VOTERS_MAX, 2)];
+/// A node that some neighbors answer is probably among many crashes, not on a small side. With this many
+/// answers it first asks a few voters, which saves most of the handshakes.
+const PROMISING: usize = 2;
+/// The number of answers, with those of the neighbors, that end the roll call in that round.
+const CONVINCING: usize = 5;
 /// Up to this many voters are asked all at once, and only a quorum of them ends the roll call.
 const UNSAMPLED_MAX: usize = 32;
 /// The number of voters that an outnumbered node asks at a time.
@@ -51,6 +56,8 @@ struct Call {
 #[derive(Debug)]
 enum Stage {
     Neighbors,
+    /// See [`PROMISING`].
+    FewVoters,
     /// An index into [`ROUNDS`].
     Voters(usize),
     Waiting(ListCheck),
@@ -144,6 +151,7 @@ impl Call {
         let is_sample = self.voters.len() > UNSAMPLED_MAX;
         let is_enough = match self.stage {
             Stage::Neighbors => count * 2 >= self.asked.len(),
+            Stage::FewVoters => self.answered.len() > CONVINCING,
             Stage::Voters(round) => is_sample && count * 8 >= self.asked.len() * ROUNDS[round].1,
             Stage::Waiting(_) => is_sample && count * 2 > RETRIED,
             Stage::Isolated => return false,
@@ -166,8 +174,15 @@ impl Call {
             }
             Stage::Neighbors => {
                 cx.rng.shuffle(&mut self.voters);
-                self.sample(0);
+                let answers = self.answered.len() - 1;
+                if answers >= PROMISING && self.voters.len() > UNSAMPLED_MAX {
+                    let count = 2 * CONVINCING.saturating_sub(answers) + 1;
+                    (self.stage, self.asked) = (Stage::FewVoters, self.voters[..count].to_vec());
+                } else {
+                    self.sample(0);
+                }
             }
+            Stage::FewVoters => self.sample(0),
             &mut Stage::Voters(round) if round + 1 < ROUNDS.len() => self.sample(round + 1),
             Stage::Voters(_) => {
                 (self.stage, self.is_outnumbered) = (Stage::Waiting(ListCheck::new(cx)), true);
@@ -208,7 +223,7 @@ impl Call {
             }
         }
         let wait = match self.stage {
-            Stage::Neighbors | Stage::Voters(_) => cx.config.cold_patience(),
+            Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) => cx.config.cold_patience(),
             Stage::Waiting(_) | Stage::Isolated => cx.config.probe_timeout_max,
         };
         cx.timers.set(Timer::RollCall, cx.now + wait);

@@ -105,7 +105,7 @@ impl Driver {
         Self {
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
             seeds: Arc::default(),
-            bootstrap: BootstrapSeeds::new(options.bootstrap.clone()),
+            bootstrap: BootstrapSeeds::new(options.first_quorum()),
             caller: CallbackRunner::start(options.callbacks.clone(), shared.clone(), campaigns),
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,

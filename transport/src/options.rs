@@ -102,8 +102,8 @@ pub struct Options {
     /// cannot reach the others. With [`Options::discovery`] it first asks its seeds.
     pub bootstrap: Bootstrap,
     /// Whether the node may become a voter. Default `true`. Set `false` on workers that come and go, so
-    /// that their loss costs no quorum. Such a node uses keys and elections like any other, but forms no
-    /// cluster. The setting has no effect while a member runs 0.1.5 or earlier.
+    /// that their loss costs no quorum. Such a node uses keys and elections like any other. With
+    /// [`Options::discovery`], it forms no cluster. The setting has no effect while a member runs 0.1.5 or earlier.
     pub voter: bool,
     /// The application's callbacks for changes of cluster and for split-brain decisions. Default
     /// none.
@@ -116,6 +116,14 @@ pub struct Options {
 }
 
 impl Options {
+    /// The bootstrap condition in effect. A worker must not form a cluster whenever it finds no seed.
+    pub(crate) fn first_quorum(&self) -> Bootstrap {
+        match self.discovery && !self.voter {
+            true => Bootstrap::JoinOnly,
+            false => self.bootstrap.clone(),
+        }
+    }
+
     /// The default options for a node with this name and cluster secret.
     pub fn new(name: NodeName, secret: Secret) -> Self {
         Self {

@@ -89,7 +89,7 @@ fn facts(service: &Service, view: &View) -> Facts {
         is_autoheal_off: service.is_autoheal_off,
         quorum_rule: service.quorum_rule,
         start_failure: service.next_start.failure(),
-        next_name: crate::target::name_after_renaming(node.name()),
+        next_name: service.next_start.name(node.name()),
         pending_keys: service.next_start.pending_keys(),
         refused_holds: service.holders.refused(),
         is_overloaded: node.stats().slowdown > 1,

@@ -140,6 +140,11 @@ pub(crate) async fn await_port(settings: &Http, name: &NodeName) -> anyhow::Resu
     let Some(address) = address(settings, name) else {
         return Ok(());
     };
+    // Several agents on a host share the default port, and finding its holder reads the kernel's whole
+    // TCP table.
+    if settings.listen.is_none() && !borrowed_port::is_ephemeral(address.port()) {
+        return Ok(());
+    }
     match borrowed_port::retry(|| std::future::ready(bind_configured(address))).await {
         // The default port has a fallback.
         Err(error) if borrowed_port::is_cause(&error) && settings.listen.is_some() => Err(error),

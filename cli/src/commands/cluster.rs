@@ -56,9 +56,13 @@ async fn force_leave(
             .post::<_, Done>("/v1/cluster/force-leave", &NodeRequest { node })
             .await
         {
+            Ok(done) if !done.changed && targets.iter().any(|it| it != target) => {
+                failures.push(format!(
+                    "{target} is this node: remove it from another member"
+                ));
+            }
             Ok(done) => {
                 let all = all.get_or_insert_with(|| done.clone());
-                all.changed |= done.changed;
                 let notes = done.notes.into_iter().filter(|it| !all.notes.contains(it));
                 let notes = Vec::from_iter(notes);
                 all.notes.extend(notes);

@@ -94,10 +94,13 @@ fn has(tags: &BTreeMap<String, String>, wanted: &Tag) -> bool {
     })
 }
 
-/// Whether the check belongs to a service of which `wanted` names only other instances.
+/// Whether the check has a port key of which `wanted` names only other instances, as `NAME_port.PORT`.
 fn is_of_other_instance(check: &CheckStatus, wanted: &[Tag]) -> bool {
     let own = Vec::from_iter((check.tags.iter()).filter_map(|(key, value)| declared(key, value)));
-    let named = Vec::from_iter(wanted.iter().filter_map(|it| declared(&it.key, &it.value)));
+    let instances = wanted
+        .iter()
+        .filter(|it| instance_key(&it.key, &it.value).is_none());
+    let named = Vec::from_iter(instances.filter_map(|it| declared(&it.key, &it.value)));
     let is_named = |(service, _): &(&str, u16)| named.iter().any(|it| it.0 == *service);
     own.iter().any(is_named) && !own.iter().any(|it| named.contains(it))
 }

@@ -21,6 +21,8 @@ use crate::checks::{Group, verify_ca_files};
 use crate::config::checks::{Check, add_tags};
 use crate::config::show_duration;
 use crate::exit::{Code, Exit, Status};
+use crate::model::holds::{CheckReport, CheckState};
+use crate::{escape, logging};
 
 /// Time between the stop signal and SIGKILL for processes that outlive the command's own process,
 /// such as a server that a shell script has started.
@@ -36,7 +38,7 @@ const STOPPING: [Signal; 3] = [Signal::TERM, Signal::QUIT, Signal::INT];
 
 pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let ignored = Signals::catch_ignored().context("cannot catch the ignored signals")?;
-    crate::logging::queue_errors()?;
+    logging::queue_errors()?;
     let mut tags = BTreeMap::new();
     add_tags(&mut tags, args.tags.clone()).map_err(|it| Exit::new(Code::Usage, it))?;
     let program = Path::new(&args.command[0]).file_name().unwrap_or_default();
@@ -121,7 +123,7 @@ async fn hold_while_running(
     node: Option<String>,
 ) -> Option<anyhow::Error> {
     let _ = stages.wait_for(|stage| *stage != Stage::Prepared).await;
-    let checks = Group::start(checks, node.as_deref(), |it| report(&it.to_string()));
+    let checks = Group::start(checks, node.as_deref(), report_check);
     tokio::select! {
         biased;
         _ = stages.wait_for(|stage| matches!(stage, Stage::Ended | Stage::Crashed)) => {}
@@ -131,6 +133,14 @@ async fn hold_while_running(
     let has_crashed = *stages.borrow() == Stage::Crashed;
     withdraw(hold, has_crashed).await;
     None
+}
+
+fn report_check(check: &CheckReport) {
+    let line = format!("convoke: {}\n", escape::line(&check.to_string()));
+    match check.state {
+        CheckState::Starting | CheckState::Passing => logging::print_error(&line),
+        _ => logging::print_warning(&line),
+    }
 }
 
 /// Withdraws the tags of a command that has ended.

@@ -235,7 +235,7 @@ impl Kind {
                  once this warning has ended, reload"
             }
             Self::HostRenamed => {
-                "Restore the host name, or set node.name to this node's name. Another node would \
+                "Restore the host name, or set node.name to this node's name and reload. Another node would \
                  lack this one's vote, stored tags and maintenance mark"
             }
             Self::RestartNeeded => "Restart the node, or undo the change and reload",

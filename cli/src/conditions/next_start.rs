@@ -7,9 +7,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::NodeName;
 use tokio::sync::{Notify, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
+
+use crate::target::name_after_renaming;
 
 /// Time between two tests while the last has failed.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -22,6 +25,7 @@ pub(crate) struct NextStart {
     failure: watch::Sender<Option<String>>,
     requested: Option<Arc<Notify>>,
     pending_keys: watch::Sender<Vec<&'static str>>,
+    name_template: watch::Sender<Option<String>>,
 }
 
 impl NextStart {
@@ -65,6 +69,15 @@ impl NextStart {
 
     pub(crate) fn set_pending_keys(&self, keys: Vec<&'static str>) {
         self.pending_keys.send_replace(keys);
+    }
+
+    /// The name with which the node would start instead of `current`, if its host has been renamed.
+    pub(crate) fn name(&self, current: &NodeName) -> Option<String> {
+        name_after_renaming(self.name_template.borrow().as_deref()?, current)
+    }
+
+    pub(crate) fn set_name_template(&self, template: Option<String>) {
+        self.name_template.send_replace(template);
     }
 
     /// Tests now. If that takes long, it returns before the result is known.

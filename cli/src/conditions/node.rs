@@ -5,7 +5,7 @@ use convoke::security::ConcernKind;
 use super::{Facts, Kind, UnusedDirectory, warnings};
 use crate::model::conditions::Condition;
 use crate::model::health::{Health, KEYS_ADVICE, PANICKED_ADVICE, STALLED_ADVICE};
-use crate::model::holds::CheckStatus;
+use crate::model::holds::{CheckStatus, show_tags};
 use crate::model::lifecycle::Lifecycle;
 use crate::model::{DiscoveryState, EpmdState, Status};
 
@@ -70,7 +70,11 @@ fn phase(lifecycle: &Lifecycle) -> Option<Condition> {
 }
 
 fn checks(checks: &[CheckStatus]) -> Option<Condition> {
-    let describe = |it: &CheckStatus| format!("{} is {}", it.name, it.state);
+    let is_ambiguous = |name: &str| checks.iter().filter(|it| it.name == name).count() > 1;
+    let describe = |it: &CheckStatus| match is_ambiguous(&it.name) {
+        true => format!("{} [{}] is {}", it.name, show_tags(&it.tags), it.state),
+        false => format!("{} is {}", it.name, it.state),
+    };
     let failing = Vec::from_iter(checks.iter().filter(|it| it.fails()).map(describe));
     (!failing.is_empty()).then(|| Kind::CheckFailing.with(failing.join(", ")))
 }

@@ -186,7 +186,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.voter",
             |s| &mut s.cluster.voter,
-            "Whether this node may become a voter. Set false on workers that come and go, so that their loss costs no quorum. Such a node forms no cluster, and does not count towards cluster.expect. It has no effect while a member runs 0.1.5 or earlier.",
+            "Whether this node may become a voter. Set false on workers that come and go, so that their loss costs no quorum. Such a node does not count towards cluster.expect, and with discovery forms no cluster. It has no effect while a member runs 0.1.5 or earlier.",
         ),
         key(
             "cluster.quorum",

@@ -48,6 +48,7 @@ pub(crate) use template::{show, template};
 pub(crate) use value::{Parse, Raw, show_duration};
 
 use crate::environment::Environment;
+use crate::target::HOSTNAME;
 use file::Document;
 pub(crate) use file::SYSTEM_FILE;
 use key::Key;
@@ -94,6 +95,8 @@ pub(crate) struct Effective {
     pub(crate) ambiguities: Vec<Problem>,
     /// The warning that the system's file cannot be reached. A running node reports it as its own.
     pub(crate) hidden_file: Option<Problem>,
+    /// `node.name` as it is written, if it contains `{hostname}`.
+    pub(crate) name_template: Option<String>,
     origins: BTreeMap<&'static str, Origin>,
 }
 
@@ -184,7 +187,13 @@ fn finish(
     assignments: &[Assignment],
     mut problems: Vec<Problem>,
 ) -> Result<Effective, ConfigError> {
+    let name = assignments.iter().rfind(|it| it.key.path == "node.name");
+    let name_template = name.and_then(|it| match &it.raw {
+        Raw::Text(text) | Raw::Word(text) if text.contains(HOSTNAME) => Some(text.clone()),
+        _ => None,
+    });
     let mut effective = Effective {
+        name_template,
         settings: Settings::default(),
         file,
         warnings: Vec::new(),

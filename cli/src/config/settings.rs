@@ -319,6 +319,9 @@ impl Settings {
     pub(crate) fn bootstrap(&self) -> Bootstrap {
         match (self.cluster.expect, self.cluster.discovery) {
             _ if !self.cluster.founder.allows(&self.node.name) => Bootstrap::JoinOnly,
+            (_, discovery) if !self.cluster.voter && discovery != Discovery::Manual => {
+                Bootstrap::JoinOnly
+            }
             (Some(nodes), _) => Bootstrap::Expect(nodes),
             (None, Discovery::Static) => Bootstrap::Seeds(
                 self.cluster

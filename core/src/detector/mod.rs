@@ -16,7 +16,15 @@
 //! 4. Time in which the local node was paused or received nothing does not count against others.
 //! 5. While the local node waits for the CPU, it gives more time to a suspect whose host still answers.
 //!
-//! Sources: SWIM §4.1 to §4.3; Lifeguard §IV.
+//! | Origin | Files |
+//! |---|---|
+//! | SWIM §4.1 to §4.3 | `probe`, `relay`, `suspects`, `declarations`, and the round robin in `targets` |
+//! | Lifeguard §IV | `awareness`, the shrinking timeout in `suspicion`, and the nack in `relay` |
+//! | Convoke: whom to probe | `schedule`, `paths`, `peers`, `scan`, and the neighbors in `targets` |
+//! | Convoke: quicker evidence | `hints`, `port_check`, `escalation`, `confirm`, `investigations` |
+//! | Convoke: fewer false failures | `expiry`, `flaps`, `history`, `patience` |
+//!
+//! `decision`, `observations` and `report` hold the types that they share.
 
 mod awareness;
 mod confirm;

@@ -201,8 +201,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_the_table_of_moves() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/meetings.md");
-        let page = std::fs::read_to_string(page).unwrap();
+        let page = include_str!("../../docs/meetings.md");
         let is_plain = |side: &Side| !(side.is_bound || side.has_keys || side.lists_other);
         for from in sides().filter(is_plain) {
             let targets = sides().filter(|to| is_plain(to) && may_move(from, *to));

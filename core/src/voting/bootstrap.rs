@@ -47,9 +47,10 @@ pub enum Seed {
 }
 
 impl Bootstrap {
-    /// The condition that applies to `node`. A nonvoter forms no cluster.
+    /// The condition that applies to `node`. A nonvoter that waits for others forms no cluster. One that
+    /// is to run alone does so, or a node that an operator joins to it would find no voter set.
     pub(crate) fn of(self, node: &Profile) -> Self {
-        match is_nonvoter(&node.version) {
+        match is_nonvoter(&node.version) && self != Self::Alone {
             true => Self::JoinOnly,
             false => self.normalized(),
         }

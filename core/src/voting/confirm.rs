@@ -31,6 +31,13 @@ pub(super) struct Inquiry {
     retry_at: Instant,
 }
 
+impl Sender {
+    /// A node whose vote is overdue is about to lose quorum, and must not pass it on with a new deadline.
+    pub(super) fn vouches(self) -> bool {
+        self.confirmed && !self.overdue
+    }
+}
+
 impl Inquiry {
     pub(super) fn new(now: Instant, nonce: u64) -> Self {
         Self {
@@ -118,8 +125,7 @@ impl Inquiry {
 
     /// Counts an answer from a node with the same voter set.
     pub(super) fn on_answer(&mut self, from: NodeId, sender: Sender) {
-        // A node whose vote is overdue is about to lose quorum, and must not pass it on with a new deadline.
-        self.vouched |= sender.confirmed && !sender.overdue;
+        self.vouched |= sender.vouches();
         if !sender.pending {
             self.answers.insert(from, sender.intact);
         }

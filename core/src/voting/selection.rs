@@ -64,6 +64,11 @@ pub(super) fn successor(
     if !willing.voters.is_empty() && change.margin(&willing).is_some() {
         return willing;
     }
+    let is_out = |voter: &Voter| change.fleet.is_removed(voter) || change.dismisses(voter.id());
+    if set.voters.iter().all(is_out) {
+        // No voter will return, and a cluster without voters could not tell its sides apart.
+        return of_all;
+    }
     // The others could not serve alone, so the nonvoters that have seats keep them.
     let may_sit = |id| set.seat(id).is_some() || !roster.is_nonvoter(id);
     successor_among(change, set, &seat, &may_sit)

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use convoke_core::voting::{CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, Elections};
+use convoke_core::{ClusterId, Hazard};
 use tokio::sync::{RwLock, RwLockReadGuard, Semaphore, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -15,6 +16,7 @@ use super::leadership::{Grant, Leadership, Loss, Term};
 use crate::command::{Command, Reply};
 use crate::quic::node_state::Shared;
 use crate::runtime::clock::Awake;
+use crate::view::publish::Published;
 
 /// Maximum number of campaigns on one node, including those that wait behind another for the same name.
 const QUEUED_MAX: u32 = 16 * ELECTIONS_MAX as u32;
@@ -30,6 +32,7 @@ type Outcome = Result<Leadership, ElectionError>;
 #[derive(Debug)]
 pub(crate) struct Campaigns {
     shared: Arc<Shared>,
+    published: Arc<Published>,
     /// Each task holds a permit.
     running: Arc<Semaphore>,
     turns: Mutex<BTreeMap<ElectionName, Weak<Turn>>>,
@@ -56,9 +59,22 @@ struct Task {
 }
 
 impl Campaigns {
-    pub(crate) fn new(shared: Arc<Shared>, recall_timeout: Duration) -> Arc<Self> {
+    /// Whether the node is still in `cluster`, and that has met no other. A term then ends only because
+    /// its lease has expired elsewhere, as while the host was paused together with its clock.
+    fn is_undisturbed(&self, cluster: ClusterId) -> bool {
+        let view = self.published.view.load();
+        let disturbs = |it: &Hazard| matches!(it, Hazard::TwoHistories(_) | Hazard::Withdrawn);
+        view.cluster_id() == cluster && !view.hazards().iter().any(disturbs)
+    }
+
+    pub(crate) fn new(
+        shared: Arc<Shared>,
+        published: Arc<Published>,
+        recall_timeout: Duration,
+    ) -> Arc<Self> {
         Arc::new(Self {
             shared,
+            published,
             running: Arc::new(Semaphore::new(QUEUED_MAX as usize)),
             turns: Mutex::default(),
             recall: watch::Sender::new(None),
@@ -231,6 +247,7 @@ impl Task {
         mut abandoned: oneshot::Receiver<()>,
     ) -> bool {
         let (node, name) = (self.campaigns.shared.name().clone(), self.name.clone());
+        let cluster = self.campaigns.published.view.load().cluster_id();
         let mut overdue = self.campaigns.overdue.subscribe();
         let mut moving = self.campaigns.moving.subscribe();
         let (mut paused, mut hand_over_by) = (self.campaigns.paused.subscribe(), None);
@@ -247,6 +264,7 @@ impl Task {
             );
             let ended = match self.grant() {
                 _ if before.until <= now || awake.has_slept() => Loss::Expired,
+                None if self.campaigns.is_undisturbed(cluster) => Loss::Expired,
                 None => Loss::ClusterChanged,
                 Some((_, until)) => {
                     let after = Term { until, loss };

@@ -42,7 +42,7 @@ pub(super) struct Term {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Loss {
-    /// The lease was not renewed in time, or the host was suspended. Another node may lead now.
+    /// The lease was not renewed in time, or the host was suspended or paused. Another node may lead now.
     Expired,
     /// The node is [draining](crate::Node::drain). It keeps the lease until the guard is dropped,
     /// for at most the drain timeout.

@@ -192,7 +192,11 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let start_writer = |dir| AbsentWriter::start(dir, &shared.tasks, shared.disk.clone());
     let absent_writer = options.data_dir.clone().map(start_writer);
     let record = AbsentRecord::new(shared.clone(), &mut engine, reaped, absent_writer);
-    let campaigns = Campaigns::new(shared.clone(), options.services.drain_timeout);
+    let campaigns = Campaigns::new(
+        shared.clone(),
+        published.clone(),
+        options.services.drain_timeout,
+    );
     let mut driver = Driver::new(
         shared.clone(),
         engine,
@@ -423,7 +427,7 @@ fn engine(
         options.engine.clone(),
         start,
         votes,
-        BootstrapSeeds::new(options.bootstrap.clone()).named(own_name),
+        BootstrapSeeds::new(options.first_quorum()).named(own_name),
         u64::from_le_bytes(random()),
         shared.now(),
     )

@@ -176,7 +176,7 @@ impl Cluster {
     }
 
     /// Waits until the running nodes are one cluster: each is ready, has quorum, lists exactly the
-    /// running nodes as running, and counts them all as voters. Returns the time that this took. Cancel safe.
+    /// running nodes as running, and counts all that may vote as voters. Returns the time that this took. Cancel safe.
     ///
     /// # Errors
     /// The same as for [`Cluster::wait_for`].
@@ -185,8 +185,8 @@ impl Cluster {
             let (view, nodes) = (node.view(), self.nodes());
             let voters = BTreeSet::from_iter(view.quorum_status().voters());
             let agrees = |other: &Node| {
-                view.running_member(other.name()).is_some()
-                    && voters.contains(other.name())
+                view.running_member(other.name())
+                    .is_some_and(|it| voters.contains(other.name()) || !it.may_vote())
                     && view.fingerprint() == other.view().fingerprint()
             };
             node.lifecycle().phase == Phase::Ready

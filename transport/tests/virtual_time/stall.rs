@@ -60,10 +60,11 @@ async fn a_reader_and_a_subscriber_that_stop_for_ever_delay_no_detection() {
     // The subscriber's queue overflows.
     let mut following = nodes[0].subscribe();
     for n in 0..=convoke::events::NOTICES_MAX / 2 {
-        let held = nodes[0].hold_tags([("n", n.to_string())]).await.unwrap();
-        following.next().await.unwrap();
+        let mut announced = async || tokio::time::timeout(secs(5), following.next()).await;
+        let held = nodes[1].hold_tags([("n", n.to_string())]).await.unwrap();
+        announced().await.unwrap().unwrap();
         drop(held);
-        following.next().await.unwrap();
+        announced().await.unwrap().unwrap();
     }
     cluster[3].power_off().await;
     let detected = async |node: &convoke::Node| {

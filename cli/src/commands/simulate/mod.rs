@@ -275,7 +275,7 @@ mod tests {
     fn a_partition_shows_each_side() {
         let simulate = |format: &str| {
             let args = args(&format!(
-                "partition --nodes 100 --set split=97:3 --set duration=30s {format}"
+                "partition --nodes 100 --set split=97:3 --set duration=45s {format}"
             ));
             let mut out = Vec::new();
             run(&args, &simulator(args.scenario), &Stop::default(), &mut out).unwrap();
@@ -303,7 +303,7 @@ mod tests {
     fn lists_give_one_table_one_object_and_one_plot() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("plot.svg");
-        let lists = "crash --nodes 30,8,30 --protocol swim,convoke --set suspicion_min=2s";
+        let lists = "leave --nodes 30,8,30 --protocol swim,convoke --set suspicion_min=2s";
         let (out, result) = ran(&format!("{lists} --plot {}", file.display()));
         let rows = out.lines().filter(|it| it.contains("4.00 s"));
         let rows =
@@ -322,8 +322,8 @@ mod tests {
 
         let json = |line: &str| serde_json::from_str::<serde_json::Value>(&ran(line).0).unwrap();
         let results = &json(&format!("{lists} --json"))["results"];
-        assert_eq!(results[3], json("crash --nodes 30 --protocol swim --json"));
-        let error = ran("crash --nodes 8,9 --seeds 2")
+        assert_eq!(results[3], json("leave --nodes 30 --protocol swim --json"));
+        let error = ran("leave --nodes 8,9 --seeds 2")
             .1
             .unwrap_err()
             .to_string();

@@ -50,7 +50,9 @@ impl Headline {
         use Scenario::*;
         let (time, samples): (_, fn(&Run) -> &[Duration]) = match scenario {
             Leave => ("until all nodes know", |run| &run.known_by_all),
-            JoinStorm => ("until all member lists agree", |run| &run.known_by_all),
+            JoinStorm => ("until all member lists agree, in the slowest wave", |run| {
+                &run.known_by_all
+            }),
             Crash | MassCrash | Anomalies => ("until all nodes have detected it", |run| {
                 &run.failed_everywhere
             }),
@@ -80,7 +82,7 @@ impl Spread {
         sorted.sort_by(f64::total_cmp);
         Some(Self {
             least: *sorted.first()?,
-            median: sorted[(sorted.len() - 1) / 2],
+            median: sorted[(sorted.len() - 1) / 2].midpoint(sorted[sorted.len() / 2]),
             greatest: *sorted.last()?,
         })
     }

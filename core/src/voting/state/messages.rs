@@ -105,8 +105,9 @@ impl VotingState {
             Some(inquiry) if *body == Body::Status(Some(inquiry.nonce())) => {
                 inquiry.on_answer(from, sender);
             }
-            // A late answer must not cause another query, or a slow node would never catch up.
-            Some(_) if sender.confirmed && !matches!(body, Body::Status(Some(_))) => {
+            // A late answer must not cause another query, or a slow node would never catch up. Nor must
+            // a node that cannot vouch: it answers each query with several messages.
+            Some(_) if sender.vouches() && !matches!(body, Body::Status(Some(_))) => {
                 self.query(fleet, vec![from]);
             }
             _ => {}

@@ -54,7 +54,7 @@ pub(super) fn fleet(seed: u64, size: usize, net: Net, voters: fn(usize) -> bool)
         Net::Wan => Config::wan(),
         _ => Config::lan(),
     };
-    let mut world = World::empty(seed, config);
+    let mut world = seeded::empty(seed, config);
     (world.voters, world.through_codec, world.machine) = (voters, false, Machine::MEASURED);
     world.network.travel(net);
     world.settle_cluster(size);
@@ -260,7 +260,7 @@ fn the_bound_holds_with_three_and_five_voters_among_1000() {
 #[test]
 fn five_voters_keep_quorum_and_their_leader_when_990_workers_die() {
     for stop in [World::kill, World::crash] {
-        let mut world = fleet(seeded::shift(1), 1000, Net::Lan, |node| node < 5);
+        let mut world = fleet(1, 1000, Net::Lan, |node| node < 5);
         let election = "job".parse().expect("a name");
         // The leader is a worker that survives.
         world.campaign(7, &election, s(15)).expect("a campaign");

@@ -9,7 +9,7 @@ use super::{World, group, s, seeded};
 
 /// Three voters and four workers.
 fn mixed(seed: u64) -> World {
-    fleet(seeded::shift(seed), 7, Net::Lan, |node| node < 3)
+    fleet(seed, 7, Net::Lan, |node| node < 3)
 }
 
 /// The voters, on which all running nodes agree.
@@ -159,5 +159,47 @@ fn a_new_voter_takes_over_once_all_lost_voters_are_removed() {
     assert_eq!(
         (voters(&world), with_quorum(&world)),
         (vec![new], group(3, 8))
+    );
+}
+
+#[test]
+fn workers_take_the_seats_once_every_voter_is_removed_and_give_them_to_a_new_one() {
+    for is_running in [false, true] {
+        let mut world = mixed(6);
+        if !is_running {
+            (0..3).for_each(|voter| world.crash(voter));
+            world.run_for(s(30));
+        }
+        for voter in 0..3 {
+            let name = world.nodes[voter].name.clone();
+            (world.tell(3, |engine, now| engine.force_leave(now, &name))).expect("a member");
+            world.run_for(s(2));
+        }
+        if is_running {
+            (0..3).for_each(|voter| world.crash(voter));
+        }
+        world.run_for(s(15));
+        assert_eq!(
+            (voters(&world), with_quorum(&world)),
+            (group(3, 7), group(3, 7))
+        );
+        let new = world.add_down();
+        world.nodes[new].voter = true;
+        world.start(new);
+        world.join(new, 3).expect("a join");
+        world.run_for(s(10));
+        assert_eq!(voters(&world), [new]);
+    }
+}
+
+#[test]
+fn a_node_that_is_joined_by_hand_to_a_new_worker_becomes_the_voter() {
+    let mut world = seeded::new(7);
+    world.voters = |node| node == 2;
+    world.grow(3);
+    world.run_for(s(10));
+    assert_eq!(
+        (voters(&world), with_quorum(&world)),
+        (vec![2], group(0, 3))
     );
 }

@@ -287,8 +287,10 @@ fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
     assert_eq!(relabeling["targetLabel"], "job");
     let jobs = [&relabeling["replacement"], &json!("convoke-other")];
 
-    let mut cases: Value =
-        serde_saphyr::from_str(include_str!("../monitoring/alert_cases.yml")).unwrap();
+    // The default budget limits the aliases per anchor.
+    let options = serde_saphyr::options! { budget: None };
+    let cases = include_str!("../monitoring/alert_cases.yml");
+    let mut cases: Value = serde_saphyr::from_str_with_options(cases, options).unwrap();
     cases["rule_files"] = json!(["rules.json"]);
     for case in cases["tests"].as_array_mut().unwrap() {
         let doubled = list(&case["input_series"]).flat_map(|input| {

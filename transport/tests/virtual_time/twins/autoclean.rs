@@ -90,8 +90,8 @@ async fn a_host_that_was_reaped_days_ago_is_dialed_rarely_also_after_a_restart()
         let node = testbed[0].node();
         tokio::time::sleep(secs(120)).await;
         let reaped = node.reaped_members().await;
-        let listed = Vec::from_iter(reaped.iter().map(|it| (it.address, it.redial)));
-        assert_eq!(listed, [(testbed[2].address(), expected)]);
+        let listed = Vec::from_iter(reaped.iter().map(|it| (it.address.ip(), it.redial)));
+        assert_eq!(listed, [(testbed[2].address().ip(), expected)]);
         let failed = node.stats().dials_failed;
         assert!(dials.contains(&failed), "{expected:?}: {failed} dials");
     }

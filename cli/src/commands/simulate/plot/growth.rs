@@ -84,11 +84,16 @@ pub(in super::super) fn svg(command: &str, points: &[Point]) -> anyhow::Result<S
 fn header(area: &Area<'_>, points: &[Point]) -> anyhow::Result<()> {
     let plan = &points[0].plan;
     area.draw_text(&plan.meaning, &bold(theme::TITLE, TEXT), (0, 30))?;
+    let runs = || points.iter().map(|it| it.figures.runs);
+    let (fewest, most) = (runs().min().unwrap_or(0), runs().max().unwrap_or(0));
+    let seeds = match fewest == most {
+        true => counted(most, "seed"),
+        false => format!("{fewest} to {most} seeds"),
+    };
     let words = format!(
-        "Simulated {} network with {} % loss. Lines are medians of {}, and bands their range.",
+        "Simulated {} network with {} % loss. Lines are medians of {seeds}, and bands their range.",
         plan.net,
-        percent(plan.setup.loss),
-        counted(plan.seeds, "seed")
+        percent(plan.setup.loss)
     );
     area.draw_text(&words, &regular(BODY, FAINT), (0, 54))?;
     let mut x = 0;

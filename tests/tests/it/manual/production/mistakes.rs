@@ -47,6 +47,7 @@ fn the_service_survives_late_credentials_and_roots_own_start() {
         "convoke start --set security.secret_file=/var/lib/convoke/secret &
          convoke health --wait 1m; convoke kv put c d; convoke stop; wait",
     );
+    host.expect("convoke config check; chown 1000 /var/lib/convoke/convoke-read.token");
     host.expect(START);
     assert_eq!(host.expect("convoke kv get a; convoke kv get c"), "bd");
 
@@ -64,7 +65,8 @@ fn a_half_erased_host_and_a_renamed_one_are_reported_before_their_start() {
     host.expect(&format!("{COPY}\n{START}\nhostname web.example.test"));
     let words = ["convoke@web would start again as convoke@web.example.test"];
     expect_complaint(host, "convoke health --safe-to-stop --wait 1m", 0, &words);
-    host.expect("hostname web; ! convoke cluster status | grep host_renamed");
+    host.expect("sed -i 's/{hostname}/web/' /etc/convoke/convoke.toml; systemctl reload convoke");
+    host.expect("while convoke cluster status | grep host_renamed; do sleep 0.1; done");
 
     host.expect("systemctl stop convoke; rm -rf /var/lib/convoke");
     let check = "convoke config check /etc/convoke/convoke.toml";
@@ -98,6 +100,8 @@ fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
     let host = site.host(1);
     let script = include_str!("../../../../../cli/deploy/debian/postinst");
     host.write("root/postinst", script);
+    // A container image forbids packages to restart services.
+    host.expect("test ! -e /usr/sbin/policy-rc.d || mount --bind /bin/true /usr/sbin/policy-rc.d");
     host.expect(&format!(
         "rmdir /var/lib/convoke; sh postinst configure\n{COPY}\n{START}"
     ));
