@@ -44,7 +44,7 @@ impl Engine {
                 let failed = failed.map(|it| (it.standing.life, it.profile.instance));
                 self.merge(now, &rumor, Some(from.id()), true);
                 if let Some((life, instance)) = failed {
-                    self.tell_of_failure(now, from, life, instance);
+                    self.tell_of_failure(now, from.id(), (life, instance), Class::Datagram);
                 }
             }
         }
@@ -52,12 +52,18 @@ impl Engine {
 
     /// A member that has returned may have refuted only a suspicion. It has to know that it was listed as
     /// failed, because others may have taken over its work.
-    fn tell_of_failure(&mut self, now: Instant, to: &Contact, life: Life, instance: Instance) {
-        let member = self.member(to.id());
+    fn tell_of_failure(
+        &mut self,
+        now: Instant,
+        to: NodeId,
+        (life, instance): (Life, Instance),
+        class: Class,
+    ) {
+        let member = self.member(to);
         if member.is_some_and(|it| it.is_present() && it.profile.instance == instance) {
             let cx = &mut self.shared.at(now);
-            let failed = Failed::new(to.id(), life, cx.me, cx.config.verdict_quorum);
-            cx.reply(to, Class::Datagram, [Message::Rumor(Rumor::Failed(failed))]);
+            let failed = Failed::new(to, life, cx.me, cx.config.verdict_quorum);
+            cx.send(to, class, [Message::Rumor(Rumor::Failed(failed))]);
         }
     }
 
@@ -197,6 +203,9 @@ impl Engine {
             }
             Transition::Joined { was } => {
                 self.on_joined(now, id, was, before.instance);
+                if let Some(failed) = self.declared.take(id, now).zip(before.instance) {
+                    self.tell_of_failure(now, id, failed, Class::Reliable);
+                }
                 return Some(true);
             }
             Transition::Renewed {
@@ -208,6 +217,12 @@ impl Engine {
                 return Some(true);
             }
             Transition::Failed(Change { was_present }) => {
+                if let Rumor::Failed(failed) = rumor
+                    && failed.by == self.shared.local.id()
+                {
+                    let until = now + self.config().suspicion_min;
+                    self.declared.insert(id, failed.life, until);
+                }
                 self.classify_failure(now, id, Duration::ZERO);
                 let refused = self.member(id).is_some_and(|member| member.refused);
                 let event = before

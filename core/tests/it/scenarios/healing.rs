@@ -460,3 +460,21 @@ fn sides_that_have_reaped_each_other_merge_within_seconds_after_a_day() {
     let merged = world.run_until(s(10), World::is_converged);
     assert!(merged.is_some(), "{}", world.describe());
 }
+
+/// The cut ends while the declaration spreads, so the member may refute only a suspicion.
+#[test]
+fn a_member_learns_that_it_was_listed_as_failed_however_briefly() {
+    for (seed, wait) in seeded::first(40).zip([0, 10, 30, 60, 300].into_iter().cycle()) {
+        let mut world = seeded::cluster(seed, 40);
+        world.network.cut_into(&[group(0, 1), group(1, 40)]);
+        let is_listed = |world: &World| (1..40).any(|node| world.health(node, 0) == Health::Failed);
+        world
+            .run_until(s(30), is_listed)
+            .expect("it is declared failed");
+        world.run_for(ms(wait));
+        world.network.mend();
+        world.run_for(s(10));
+        let told = world.tell(0, |engine, _| engine.stats().declared_failed);
+        assert!(told > 0, "seed {seed}, after {wait} ms");
+    }
+}
