@@ -20,7 +20,7 @@ mod liveness;
 pub(crate) mod node_state;
 pub(crate) mod peers;
 mod pool;
-mod recent_calls;
+pub(crate) mod recent_calls;
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -65,14 +65,15 @@ impl Driver {
             let bytes = codec::encode_marker(&marker);
             self.transmit(now, Target::Node(to), Class::Datagram, bytes);
         }
-        if let Some(elections) = self.engine.poll_elections() {
-            self.shared.elections.send_replace(elections.into());
-        }
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }
         self.absent.store();
         self.publisher.publish(&self.engine, now);
+        // A leader whose term has ended looks for the reason in the view.
+        if let Some(elections) = self.engine.poll_elections() {
+            self.shared.elections.send_replace(elections.into());
+        }
         // Replies follow publication, so that a caller finds its join or leave in the view.
         for outcome in ended {
             match outcome {

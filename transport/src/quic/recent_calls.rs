@@ -1,18 +1,16 @@
 //! The calls that may still be on their way to a member.
 //!
 //! A member that withdraws its tags asks the others to confirm it, and may stop once they have. A node
-//! therefore confirms only when its recent calls to that member have ended, or have had the time to
-//! arrive despite a lost packet.
+//! therefore confirms only when that member has acknowledged the calls that were sent before the
+//! withdrawal was known. Later calls do not count, so a steady flow of them delays nothing.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use convoke_core::NodeId;
-use tokio::time::{Instant, sleep};
+use convoke_core::{Life, NodeId};
+use tokio::time::sleep;
 
-/// A call that has not ended within this time is taken to have arrived.
-const ARRIVAL: Duration = Duration::from_millis(500);
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 #[derive(Debug, Default)]
@@ -21,30 +19,28 @@ pub(crate) struct RecentCalls(Mutex<Open>);
 #[derive(Debug, Default)]
 struct Open {
     next: u64,
-    /// When each call began, by its member and its number.
-    calls: BTreeMap<(NodeId, u64), Instant>,
+    calls: BTreeSet<Key>,
 }
 
-/// Dropping it ends the call.
-pub(crate) struct OpenCall<'a>(&'a RecentCalls, (NodeId, u64));
+/// A call's member, the version of that member which this node knew, and a number.
+type Key = (NodeId, Life, u64);
+
+/// Dropping it means that the call has arrived or ended.
+pub(crate) struct OpenCall<'a>(&'a RecentCalls, Key);
 
 impl RecentCalls {
-    pub(crate) fn begin(&self, member: NodeId) -> OpenCall<'_> {
+    pub(crate) fn begin(&self, member: NodeId, life: Life) -> OpenCall<'_> {
         let mut open = self.lock();
-        let key = (member, open.next);
+        let key = (member, life, open.next);
         open.next += 1;
-        open.calls.insert(key, Instant::now());
+        open.calls.insert(key);
         OpenCall(self, key)
     }
 
-    /// Waits for the calls to this member that have begun so far, for at most [`ARRIVAL`].
-    pub(crate) async fn arrived(&self, member: NodeId) {
-        let end = self.lock().next;
-        let is_on_its_way = || {
-            let open = self.lock();
-            let newest = open.calls.range((member, 0)..(member, end)).next_back();
-            newest.is_some_and(|(_, began)| began.elapsed() < ARRIVAL)
-        };
+    /// Waits for the calls that were sent to this member before its version `life` was known.
+    pub(crate) async fn arrived(&self, member: NodeId, life: Life) {
+        let earlier = (member, Life::ZERO, 0)..(member, life, 0);
+        let is_on_its_way = || self.lock().calls.range(earlier.clone()).next().is_some();
         while is_on_its_way() {
             sleep(POLL_INTERVAL).await;
         }

@@ -147,10 +147,11 @@ async fn respond(
                     .is_none_or(|it| it.profile().life >= life)
                     .then_some(())
             };
-            let is_known = timeout(GOSSIP_WAIT, published.wait(is_known)).await.is_ok();
-            if is_known {
-                shared.calls.arrived(peer.id()).await;
-            }
+            let settled = async {
+                published.wait(is_known).await;
+                shared.calls.arrived(peer.id(), life).await;
+            };
+            let is_known = timeout(GOSSIP_WAIT, settled).await.is_ok();
             let cluster = view.cluster_id();
             Response::Knows { cluster, is_known }
         }

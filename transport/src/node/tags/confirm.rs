@@ -38,7 +38,7 @@ pub struct Unconfirmed {
 impl Node {
     /// Waits until every running member knows this node's tags as they are now. Call it after dropping
     /// a [`HeldTags`](crate::HeldTags): no member then chooses this node by those tags. A member confirms only
-    /// when its calls to this node have ended, or have had half a second to arrive. Cancel safe.
+    /// when the calls that it has sent to this node before have arrived or ended. Cancel safe.
     ///
     /// A member that has crashed is awaited until it is declared failed. One that is cut off and already
     /// declared failed is not asked. Each member gets one request, so do not call this often.

@@ -13,6 +13,7 @@ use quinn::{Connection, ConnectionError};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, CallError, ENCODED_BYTES_MAX, Request, Response};
+use crate::quic::recent_calls::OpenCall;
 use crate::services::link::{CALL_STREAM, NOT_A_MEMBER};
 use crate::services::links::Links;
 use crate::view::{MemberView, View};
@@ -34,7 +35,6 @@ pub(in crate::services) async fn call(
         return Err(Rejected::InvalidTimeout { limit }.into());
     }
     let _call = links.begin_call().ok_or(Rejected::Draining)?;
-    let _open = links.shared.calls.begin(name.id());
     let view = links.view();
     let member = view.running_member(name);
     let member = member.ok_or_else(|| CallError::NotRunning(name.clone()))?;
@@ -92,7 +92,16 @@ async fn call_remote(
     is_sent: &AtomicBool,
 ) -> Result<Response, CallError> {
     let lane = links.lanes.enter(member.name.id(), &request.handler);
-    let _turn = lane.turn().await;
+    let Some(_turn) = lane.turn().await else {
+        return Ok(Response::Draining);
+    };
+    let life = links
+        .view()
+        .member(&member.name)
+        .unwrap_or(member)
+        .profile()
+        .life;
+    let on_its_way = links.shared.calls.begin(member.name.id(), life);
     let connection = links.connection(member).await;
     let connection = connection.map_err(CallError::Unreachable)?;
     let _work = connection.work();
@@ -103,10 +112,14 @@ async fn call_remote(
             let _ = connection.send_datagram(vec![0].into());
         }
     };
-    tokio::select! {
-        response = exchange(&connection, request, deadline, is_sent) => response,
+    let response = tokio::select! {
+        response = exchange(&connection, request, deadline, is_sent, on_its_way) => response,
         never = keep_alive => never,
+    };
+    if matches!(response, Ok(Response::Draining)) {
+        lane.close();
     }
+    response
 }
 
 async fn exchange(
@@ -114,6 +127,7 @@ async fn exchange(
     mut request: Request,
     deadline: Instant,
     is_sent: &AtomicBool,
+    on_its_way: OpenCall<'_>,
 ) -> Result<Response, CallError> {
     let lost = |error: &dyn Display| {
         let kind = match is_sent.load(Relaxed) {
@@ -144,8 +158,18 @@ async fn exchange(
     bytes[1..5].copy_from_slice(&length.to_le_bytes());
     // Ignore a write error: a busy member responds without reading the request.
     let _ = send.write_all(&bytes).await;
+    let acknowledged = send.stopped();
     drop((send, bytes));
-    let response = receive.read_to_end(ENCODED_BYTES_MAX).await;
+    let arrival = async {
+        let _ = acknowledged.await;
+        drop(on_its_way);
+        pending().await
+    };
+    let response = tokio::select! {
+        biased;
+        response = receive.read_to_end(ENCODED_BYTES_MAX) => response,
+        never = arrival => never,
+    };
     let response = response.map_err(|error| lost(&error))?;
     postcard::from_bytes(&response).map_err(|_| lost(&"the response is malformed"))
 }

@@ -45,8 +45,15 @@ impl Lanes {
 }
 
 impl Lane<'_> {
-    pub(super) async fn turn(&self) -> SemaphorePermit<'_> {
-        self.turns.acquire().await.expect("a lane is never closed")
+    /// `None` if the lane is closed.
+    pub(super) async fn turn(&self) -> Option<SemaphorePermit<'_>> {
+        self.turns.acquire().await.ok()
+    }
+
+    /// Refuses the waiting callers, because the member is draining. If they went on to ask it, it could
+    /// exit with their calls on the way. The lane opens again once it has no callers.
+    pub(super) fn close(&self) {
+        self.turns.close();
     }
 }
 

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use convoke::testing::Cluster;
 use convoke::{Call, CallError, HeldTags, Node, View};
-use tokio::time::{sleep, timeout};
+use futures_util::future::try_join_all;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::sharding::workers;
-use crate::common::secs;
+use crate::common::{ms, secs};
 
 /// The shards that this view gives to its own node.
 fn mine(view: &View) -> BTreeSet<u8> {
@@ -100,32 +101,66 @@ async fn submit(node: &Node, shard: u8) -> Result<(), CallError> {
     }
 }
 
-/// The packet with a job is lost just before its owner stops by the guide's recipe. The job has not
-/// run, so `submit` must be able to give it to the next owner.
+/// Three workers whose jobs take this long, and a shard of the last. The first has a connection to it.
+async fn working(job: Duration) -> (Cluster, Vec<HeldTags>, u8) {
+    let (cluster, held) = serving(3).await;
+    for node in cluster.nodes() {
+        let work = move |call: Call| async move {
+            sleep(job).await;
+            Ok::<_, &str>(call.payload)
+        };
+        node.handle_calls("job", work).unwrap();
+    }
+    let shard = *mine(&cluster[2].node().view()).first().unwrap();
+    submit(&cluster[0].node(), shard).await.unwrap();
+    sleep(secs(1)).await;
+    (cluster, held, shard)
+}
+
+/// Stops the last worker by the guide's recipe. Returns how long the confirmation took.
+async fn stop_last(cluster: &Cluster, held: &mut Vec<HeldTags>) -> Duration {
+    let (owner, began) = (cluster[2].node(), Instant::now());
+    drop(held.pop());
+    owner.confirm_tags(secs(15)).await.unwrap();
+    let confirmed = began.elapsed();
+    owner.shutdown().await;
+    confirmed
+}
+
+/// The packets with a job are lost until just before its owner stops. The longer that lasts, the later
+/// QUIC sends the next one.
 #[tokio::test(start_paused = true)]
 async fn a_job_on_its_way_to_a_stopping_owner_does_not_fail() {
-    let (cluster, mut held) = serving(3).await;
-    for node in cluster.nodes() {
-        node.handle_calls("job", async |call: Call| Ok::<_, &str>(call.payload))
-            .unwrap();
+    for lost_for in [2, 480, 900] {
+        let (cluster, mut held, shard) = working(Duration::ZERO).await;
+        let client = cluster[0].node();
+        cluster
+            .faults()
+            .cut_one_way(cluster[0].address(), cluster[2].address());
+        let stop = async {
+            sleep(ms(lost_for)).await;
+            cluster.heal();
+            stop_last(&cluster, &mut held).await
+        };
+        let (outcome, _) = tokio::join!(submit(&client, shard), stop);
+        assert!(outcome.is_ok(), "{lost_for} ms: {outcome:?}");
     }
-    let (client, owner) = (cluster[0].node(), cluster[2].node());
-    let shard = *mine(&owner.view()).first().unwrap();
-    submit(&client, shard).await.unwrap();
-    sleep(secs(1)).await;
+}
 
-    cluster
-        .faults()
-        .cut_one_way(cluster[0].address(), cluster[2].address());
+/// Most of the jobs still wait at the caller when their owner stops.
+#[tokio::test(start_paused = true)]
+async fn a_backlog_of_jobs_neither_fails_nor_delays_a_stop() {
+    let (cluster, mut held, shard) = working(ms(100)).await;
+    cluster.faults().set_delay(ms(10));
+    let client = cluster[0].node();
     let stop = async {
-        sleep(Duration::from_millis(2)).await;
-        cluster.heal();
-        drop(held.pop());
-        owner.confirm_tags(secs(15)).await.unwrap();
-        owner.shutdown().await;
+        sleep(ms(150)).await;
+        stop_last(&cluster, &mut held).await
     };
-    let (outcome, ()) = tokio::join!(submit(&client, shard), stop);
+    let jobs = try_join_all((0..1000).map(|_| submit(&client, shard)));
+    let (outcome, confirmed) = tokio::join!(jobs, stop);
     outcome.unwrap();
+    assert!(confirmed < ms(150), "{confirmed:?}");
 }
 
 #[tokio::test(start_paused = true)]
