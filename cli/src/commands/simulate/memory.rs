@@ -1,9 +1,12 @@
 //! Estimates a simulation's memory use, and how many can run in parallel.
 
 use std::num::NonZero;
+use std::path::Path;
 use std::thread::available_parallelism;
 
-use convoke_core::sim::report::{Cut, Scenario, Setup};
+use convoke_core::sim::report::{Cut, Operation, Scenario, Setup};
+
+use super::plan::Plan;
 
 /// Bytes per member in each node's view, in a converged cluster.
 const BYTES_PER_VIEW: u64 = 120;
@@ -11,11 +14,27 @@ const BYTES_PER_VIEW: u64 = 120;
 const BYTES_PER_LOST: u64 = 900;
 /// Additional bytes for each member that all nodes learn of at the same time.
 const BYTES_PER_NEW: u64 = 200;
+/// A series takes up to this many times the estimates of its parallel runs. Those omit what does not grow
+/// with the square of the size, and what the allocator keeps of earlier runs.
+const PARALLEL_MARGIN: u64 = 3;
 /// Larger simulations run one at a time.
 const PARALLEL_NODES_MAX: usize = 4000;
 
 /// The approximate peak memory use of one run, in bytes.
-pub(super) fn of_world(setup: &Setup) -> u64 {
+pub(super) fn of_run(plan: &Plan) -> u64 {
+    // No node learns of a new member in a scale-in, and each learns of all in a rolling restart.
+    let scenario = match plan.operation {
+        None => plan.setup.scenario,
+        Some(Operation::ScaleIn) => Scenario::Leave,
+        Some(_) => Scenario::RestartAll,
+    };
+    of_world(&Setup {
+        scenario,
+        ..plan.setup.clone()
+    })
+}
+
+fn of_world(setup: &Setup) -> u64 {
     let pairs = (setup.nodes as u64).pow(2);
     let share = |share: Option<f64>| (pairs as f64 * share.unwrap_or(1.0)) as u64;
     BYTES_PER_VIEW * pairs
@@ -38,12 +57,30 @@ fn unreachable_pairs(setup: &Setup) -> u64 {
     ((setup.nodes as f64).powi(2) * (1.0 - together.sum::<f64>())) as u64
 }
 
-/// The machine's available memory in bytes, if the kernel reports it.
+/// The available memory in bytes, if the kernel reports it. In a container, that is at most its limit.
 pub(super) fn available() -> Option<u64> {
-    parse(
-        &std::fs::read_to_string("/proc/meminfo").ok()?,
-        "MemAvailable:",
-    )
+    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
+    let machine = parse(&read("/proc/meminfo"), "MemAvailable:");
+    let limit = cgroup_limit(Path::new("/sys/fs/cgroup"), &read("/proc/self/cgroup"));
+    machine.into_iter().chain(limit).min()
+}
+
+/// The lowest memory limit of these control groups and their ancestors, in version 2 or 1.
+fn cgroup_limit(root: &Path, groups: &str) -> Option<u64> {
+    let of_line = |line: &str| {
+        let (controller, group) = line.split_once(':')?.1.split_once(":/")?;
+        let file = match controller {
+            "" => "memory.max",
+            "memory" => "memory.limit_in_bytes",
+            _ => return None,
+        };
+        let limit = |group| {
+            let text = std::fs::read_to_string(root.join(controller).join(group).join(file));
+            text.ok()?.trim().parse::<u64>().ok()
+        };
+        Path::new(group).ancestors().filter_map(limit).min()
+    };
+    groups.lines().filter_map(of_line).min()
 }
 
 /// The machine's total memory in bytes, if the kernel reports it.
@@ -58,12 +95,14 @@ fn parse(meminfo: &str, name: &str) -> Option<u64> {
 }
 
 /// The number of runs to execute in parallel.
-pub(super) fn parallel(setup: &Setup, available: Option<u64>) -> usize {
-    if setup.nodes > PARALLEL_NODES_MAX {
+pub(super) fn parallel(plan: &Plan, available: Option<u64>) -> usize {
+    if plan.setup.nodes > PARALLEL_NODES_MAX {
         return 1;
     }
     let cores = available_parallelism().map_or(1, NonZero::get);
-    let fit = available.map_or(u64::MAX, |bytes| bytes / of_world(setup).max(1));
+    let fit = available.map_or(u64::MAX, |bytes| {
+        bytes / (PARALLEL_MARGIN * of_run(plan)).max(1)
+    });
     cores.min(usize::try_from(fit).unwrap_or(usize::MAX)).max(1)
 }
 
@@ -72,6 +111,7 @@ mod tests {
     use convoke_core::Config;
     use convoke_core::sim::report::{Contender, Net, Params};
 
+    use super::super::plan::tests::plan;
     use super::*;
 
     fn world(scenario: Scenario, nodes: usize, split: &[u32]) -> Setup {
@@ -106,11 +146,37 @@ mod tests {
 
     #[test]
     fn large_worlds_and_small_machines_run_one_at_a_time() {
-        let of = |nodes| world(Scenario::Steady, nodes, &[1]);
+        let of = |nodes| plan(&format!("steady|--nodes|{nodes}")).unwrap();
         assert_eq!(parallel(&of(4001), None), 1);
-        assert_eq!(parallel(&of(1000), Some(of_world(&of(1000)) - 1)), 1);
+        assert_eq!(parallel(&of(1000), Some(of_run(&of(1000)) - 1)), 1);
+        assert_eq!(parallel(&of(1000), Some(500 << 20)), 1);
         let cores = available_parallelism().map_or(1, NonZero::get);
         assert_eq!(parallel(&of(1000), None), cores);
+    }
+
+    #[test]
+    fn a_scale_in_needs_no_memory_for_new_members() {
+        let of = |scenario| of_run(&plan(&format!("{scenario}|--nodes|10000")).unwrap());
+        assert_eq!(of("scale-in"), of("leave"));
+        assert_eq!(of("rolling-restart|--set|share=0.1"), of("restart-all"));
+    }
+
+    #[test]
+    fn the_lowest_limit_above_the_process_counts() {
+        let root = tempfile::tempdir().unwrap();
+        for (file, limit) in [
+            ("pod/memory.max", "2000\n"),
+            ("pod/job/memory.max", "max\n"),
+            ("memory/memory.limit_in_bytes", "3000\n"),
+        ] {
+            let file = root.path().join(file);
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(file, limit).unwrap();
+        }
+        let limit = |groups| cgroup_limit(root.path(), groups);
+        assert_eq!(limit("0::/pod/job\n"), Some(2000));
+        assert_eq!(limit("4:memory:/docker/1f\n1:cpu:/\n0::/\n"), Some(3000));
+        assert_eq!(limit("0::/\n"), None);
     }
 
     #[test]

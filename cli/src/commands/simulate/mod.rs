@@ -73,11 +73,7 @@ pub(super) fn run(
             .try_for_each(|plan| fits(plan, memory::total()))?;
     }
     warn(&plans, room);
-    let batches = Vec::from_iter(
-        plans
-            .iter()
-            .map(|it| (it, memory::parallel(&it.setup, room))),
-    );
+    let batches = Vec::from_iter(plans.iter().map(|it| (it, memory::parallel(it, room))));
     let work = plans
         .iter()
         .map(|it| it.seeds * it.setup.nodes as u64)
@@ -148,7 +144,7 @@ fn interrupted(runs: u64, wanted: u64) -> anyhow::Error {
 
 /// Refuses a simulation that needs more than the machine's total memory.
 fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
-    let needed = memory::of_world(&plan.setup);
+    let needed = memory::of_run(plan);
     match total.filter(|total| *total < needed) {
         Some(total) => Err(Exit::new(
             Code::Refused,
@@ -167,7 +163,7 @@ fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
 /// Prints warnings about unused settings and low memory, before the first run.
 fn warn(plans: &[Plan], room: Option<u64>) {
     let plan = &plans[plans.len() - 1];
-    let needed = memory::of_world(&plan.setup);
+    let needed = memory::of_run(plan);
     let short = room.filter(|room| *room < needed).map(|room| {
         format!(
             "simulating {} nodes needs about {} of memory, but only {} is available: the run \
@@ -331,6 +327,26 @@ mod tests {
             error.starts_with("2 of 4 runs failed") && error.contains("--nodes 9 --first-seed 2"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn a_series_names_only_the_time_that_its_scenario_has() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("plot.svg");
+        for (scenario, has_time, has_waves) in [
+            ("steady", false, false),
+            ("scale-in", true, false),
+            ("rolling-restart", true, true),
+        ] {
+            let args = args(&format!("{scenario} --nodes 3,4 --plot {}", file.display()));
+            let mut out = Vec::new();
+            run(&args, &simulator(args.scenario), &Stop::default(), &mut out).unwrap();
+            for bytes in [out, std::fs::read(&file).unwrap()] {
+                let text = String::from_utf8(bytes).unwrap();
+                let found = (text.contains("until"), text.contains("slowest wave"));
+                assert_eq!(found, (has_time, has_waves), "{text}");
+            }
+        }
     }
 
     #[test]

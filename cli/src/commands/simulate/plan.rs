@@ -1,7 +1,7 @@
 //! Turns the arguments into the setup and seeds of the runs, and into the command that repeats
 //! them.
 
-use convoke_core::sim::report::{Scenario, Setup};
+use convoke_core::sim::report::{Operation, Scenario, Setup};
 
 use super::set;
 use crate::args::{NetArg, ProtocolArg, SimulateArgs, word};
@@ -15,6 +15,8 @@ const LOSS_DEFAULT: f64 = 0.1;
 pub(super) struct Plan {
     /// The same for every run.
     pub(super) setup: Setup,
+    /// What runs in place of the setup's scenario.
+    pub(super) operation: Option<Operation>,
     /// The names as on the command line.
     pub(super) scenario: String,
     pub(super) protocol: String,
@@ -86,6 +88,7 @@ impl Plan {
                 config: overrides.config,
                 params: overrides.params,
             },
+            operation: args.scenario.operation(),
             common: common(args, &scenario),
             scenario,
             protocol,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke_core::sim::report::{Contender, Run, Scenario};
+use convoke_core::sim::report::{Contender, Operation, Run, Scenario};
 use serde::Serialize;
 
 use super::figures::{Figures, Report};
@@ -46,10 +46,14 @@ pub(super) struct SeriesReport {
 }
 
 impl Headline {
-    pub(super) fn of(scenario: Scenario) -> Self {
+    pub(super) fn of(plan: &Plan) -> Self {
         use Scenario::*;
+        let scenario = plan.setup.scenario;
         let (time, samples): (_, fn(&Run) -> &[Duration]) = match scenario {
             Leave => ("until all nodes know", |run| &run.known_by_all),
+            JoinStorm if plan.operation != Some(Operation::RollingRestart) => {
+                ("until all member lists agree", |run| &run.known_by_all)
+            }
             JoinStorm => ("until all member lists agree, in the slowest wave", |run| {
                 &run.known_by_all
             }),
@@ -102,7 +106,7 @@ impl Point {
     pub(super) fn add(&mut self, (run, sides): &Simulated) {
         self.figures.add(run);
         self.figures.sides.add(sides);
-        let headline = Headline::of(self.plan.setup.scenario);
+        let headline = Headline::of(&self.plan);
         // A partition that does not heal has still been detected.
         let is_complete = run.missed == 0 || self.plan.setup.scenario == Scenario::Partition;
         let longest = (headline.samples)(run).iter().max().filter(|_| is_complete);
@@ -168,9 +172,16 @@ pub(super) fn lines(points: &[Point]) -> impl Iterator<Item = (Contender, Vec<&P
     lines.into_iter().filter(|(_, points)| !points.is_empty())
 }
 
+/// Whether the runs had anything to time. A steady cluster has not.
+pub(super) fn has_time(points: &[Point]) -> bool {
+    points
+        .iter()
+        .any(|it| !it.times.is_empty() || it.timeouts() > 0)
+}
+
 /// The text report. `points` is not empty.
 pub(super) fn table(command: &str, points: &[Point]) -> String {
-    let (plan, headline) = (&points[0].plan, Headline::of(points[0].plan.setup.scenario));
+    let (plan, headline) = (&points[0].plan, Headline::of(&points[0].plan));
     let line = |[protocol, nodes, runs, time, range, traffic, false_failures]: [String; 7]| {
         format!(
             "{protocol:<10}{nodes:>8}{runs:>6}{time:>11}{range:>22}{traffic:>18}{false_failures:>16}\n"
@@ -186,11 +197,15 @@ pub(super) fn table(command: &str, points: &[Point]) -> String {
         "FALSE FAILURES",
     ];
     let rows = lines(points).flat_map(|(_, points)| points);
+    let note = if has_time(points) {
+        format!("Times are {}. Time and traffic are medians", headline.time)
+    } else {
+        "Traffic is the median".to_owned()
+    };
     format!(
-        "{}\n\n{}{}\nTimes are {}. Time and traffic are medians over the runs.\nreproduce with: {command}\n",
+        "{}\n\n{}{}\n{note} over the runs.\nreproduce with: {command}\n",
         super::table::titles(plan),
         line(head.map(str::to_owned)),
         String::from_iter(rows.map(|it| line(it.row(headline)))),
-        headline.time,
     )
 }

@@ -177,7 +177,11 @@ fn unused_warning(key: &str, scenario: Scenario) -> Option<String> {
     if listen.is_empty() || listen.contains(&scenario) {
         return None;
     }
-    let listen: Vec<String> = listen.iter().map(|scenario| word(*scenario)).collect();
+    let all = <crate::args::ScenarioArg as clap::ValueEnum>::value_variants().iter();
+    let listen: Vec<String> = all
+        .filter(|arg| listen.contains(&arg.scenario()))
+        .map(|arg| crate::args::word(arg).0)
+        .collect();
     Some(format!(
         "--set {key} has no effect here: it applies to {}",
         listen.join(", ")
@@ -219,15 +223,18 @@ fn possible(key: &str, params: &Params, scenario: Scenario) -> Result<(), String
     }
 }
 
-/// A warning if `share` would crash every node.
+/// A warning if `share` would stop every node at once.
 fn capped(params: &Params, args: &SimulateArgs) -> Option<String> {
-    let share = params
-        .share
-        .filter(|_| args.scenario.scenario() == Scenario::MassCrash)?;
+    let fate = match (args.scenario.scenario(), args.scenario.operation()) {
+        (Scenario::MassCrash, _) => "crash",
+        (_, Some(_)) => "stop at once",
+        _ => return None,
+    };
+    let share = params.share?;
     let all = (args.size() as f64 * share).round() as usize >= args.size();
     all.then(|| {
         format!(
-            "--set share: {} of the {} nodes will crash; one must survive as an observer",
+            "--set share: {} of the {} nodes will {fate}; one must survive as an observer",
             args.size() - 1,
             args.size()
         )
@@ -516,6 +523,11 @@ mod tests {
         let expected =
             "--set share: 99 of the 100 nodes will crash; one must survive as an observer";
         assert_eq!(warnings("0.999"), [expected]);
+        let scale_in = overrides(&args(ScenarioArg::ScaleIn, &[("share", "1")])).unwrap();
+        assert_eq!(
+            scale_in.warnings,
+            [expected.replace("crash", "stop at once")]
+        );
     }
 
     #[test]

@@ -47,7 +47,6 @@ pub(super) fn scale_in<P: Protocol>(stage: &mut Stage<'_, P>) {
     let (nodes, count) = begin(stage);
     let (leaving, staying) = nodes.split_at(count);
     stage.mark(format!("{count} of {} leave", stage.nodes));
-    stage.run.living = staying.len();
     let known = stop(stage, leaving, staying).or_else(|| {
         let later = stage.until(LIMIT, |world| world.agree(staying));
         later.map(|time| time + SHUTDOWN_MAX)

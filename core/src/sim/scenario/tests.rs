@@ -156,6 +156,10 @@ fn operations_converge_under_every_protocol_at_every_share() {
                 [(Operation::RollingRestart, waves), (Operation::ScaleIn, 1)]
             {
                 let run = run_operation(&setup, operation, 1, &mut |_| {});
+                assert_eq!(
+                    run.living, nodes,
+                    "the traffic includes that of the nodes that stop"
+                );
                 let found = (run.converged, run.known_by_all.len(), &run.violations[..]);
                 assert_eq!(
                     found,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use convoke_core::sim::report::Contender;
 use plotters::prelude::*;
 
-use super::super::series::{Headline, Point, Spread, lines};
+use super::super::series::{Headline, Point, Spread, has_time, lines};
 use super::super::table::{name, percent};
 use super::super::words::{count, counted, human_duration};
 use super::theme::{
@@ -46,7 +46,7 @@ struct Panel<'a> {
 /// # Errors
 /// If the drawing library fails.
 pub(in super::super) fn svg(command: &str, points: &[Point]) -> anyhow::Result<String> {
-    let headline = Headline::of(points[0].plan.setup.scenario);
+    let headline = Headline::of(&points[0].plan);
     let timeouts: u64 = points.iter().map(Point::timeouts).sum();
     let time = Panel {
         title: "Time",
@@ -72,8 +72,12 @@ pub(in super::super) fn svg(command: &str, points: &[Point]) -> anyhow::Result<S
         let (panels, foot) = rest.split_vertically(PANELS);
         let (left, right) = panels.split_horizontally(WIDTH / 2 - MARGIN);
         header(&head, points)?;
-        time.draw(&left, points)?;
-        traffic.draw(&right, points)?;
+        if has_time(points) {
+            time.draw(&left, points)?;
+            traffic.draw(&right, points)?;
+        } else {
+            traffic.draw(&panels, points)?;
+        }
         let command = fitted(command, SMALL, (WIDTH - 2 * MARGIN) as i32);
         foot.draw_text(&command, &regular(SMALL, FAINT), (0, 14))?;
         root.present()?;
@@ -151,9 +155,12 @@ fn round(text: &str) -> String {
 
 impl Panel<'_> {
     fn draw(&self, area: &Area<'_>, points: &[Point]) -> anyhow::Result<()> {
-        theme::heading(area, LEFT, self.title, &self.words)?;
         let all = Vec::from_iter(points.iter().flat_map(self.values).copied());
-        let Some(scale) = Spread::of(&all).map(Scale::of) else {
+        let scale = Spread::of(&all).map(Scale::of);
+        let is_logarithmic = scale.as_ref().is_some_and(|it| it.is_logarithmic);
+        let axis = if is_logarithmic { " (logarithmic)" } else { "" };
+        theme::heading(area, LEFT, &format!("{}{axis}", self.title), &self.words)?;
+        let Some(scale) = scale else {
             return theme::nothing(area, "No run has this figure.");
         };
         let (width, height) = area.dim_in_pixel();
