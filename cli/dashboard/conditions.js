@@ -9,7 +9,7 @@ import { icon, printable } from "./format.js";
 /** The member state that lends its symbol and color. @type {Record<string, State>} */
 const SEVERITIES = { critical: "failed", warning: "suspect", info: "left" };
 /** One dead host raises all of these, so they share a card. The cause precedes its effects. */
-const SHORTFALL = ["members_failed", "members_missing", "no_margin"];
+export const SHORTFALL = ["members_failed", "members_missing", "no_margin"];
 
 /**
  * @param {Condition[]} conditions
@@ -27,10 +27,12 @@ export function conditionCards(conditions, extra) {
 
 /** @param {Condition[]} related The first gives the title. @param {Child} extra */
 function card(related, extra) {
-  const [{ severity, title, message, remedy }, ...effects] = related;
+  const [{ severity, title, message, remedy, details = [] }, ...effects] = related;
   const state = SEVERITIES[severity] ?? "suspect";
   const ids = related.map(({ id }) => id);
-  const details = new Set(related.flatMap((condition) => condition.details ?? []));
+  // The effects name the same members again, so only their titles are in view.
+  const further = new Set(effects.flatMap((effect) => effect.details ?? []));
+  for (const line of details) further.delete(line);
   return html(
     "div",
     { class: "alert", "data-condition": ids.join(" "), "data-severity": severity },
@@ -42,15 +44,18 @@ function card(related, extra) {
       html("span", { class: "muted" }, printable(`${severity} · ${ids.join(", ")}`)),
     ),
     html("p", {}, printable(message)),
-    ...effects.map((effect) => labelled(effect.title, printable(effect.message))),
-    ...Array.from(details, (line) => html("p", {}, printable(line))),
+    ...details.map((line) => html("p", {}, printable(line))),
+    ...effects.map((effect) => html("p", {}, html("b", {}, printable(effect.title)))),
     labelled("Remedy", ...withCode(remedy)),
     effects.length > 0 &&
       html(
         "details",
         {},
-        html("summary", {}, "Further remedies"),
-        ...effects.map((effect) => labelled(effect.title, ...withCode(effect.remedy))),
+        html("summary", {}, "Details and further remedies"),
+        ...effects.map((effect) =>
+          labelled(effect.title, `${printable(effect.message)}. `, ...withCode(effect.remedy)),
+        ),
+        ...Array.from(further, (line) => html("p", {}, printable(line))),
       ),
     extra,
   );

@@ -1,12 +1,15 @@
 // What a member says about itself when it is asked: its maintenance, checks and conditions.
 
-import { conditionCards } from "./conditions.js";
+import { SHORTFALL, conditionCards } from "./conditions.js";
 import { html } from "./dom.js";
 import { clock, icon, printable } from "./format.js";
 import { checkLine } from "./summary.js";
 
 /** @import { Report, Why } from "./api.js" */
 /** @import { Child } from "./dom.js" */
+
+/** Conditions about other members. The top of the page usually has them too, so they are folded. */
+const OF_CLUSTER = [...SHORTFALL, "partition", "members_unready", "still_voting"];
 
 /** @param {Why} why @returns {Child[]} */
 export function memberReport({ report, report_error }) {
@@ -20,10 +23,19 @@ export function memberReport({ report, report_error }) {
 function reported({ conditions, checks, maintenance }) {
   // The line about the maintenance says what its condition would.
   const others = conditions.filter(({ id }) => !(maintenance && id === "maintenance"));
+  const shared = others.filter(({ id }) => OF_CLUSTER.includes(id));
   return [
     maintenance && maintenanceLine(maintenance),
-    ...checks.map(checkLine),
-    ...conditionCards(others),
+    ...checks.filter(({ state }) => state !== "passing").map(checkLine),
+    ...conditionCards(others.filter((condition) => !shared.includes(condition))),
+    shared.length > 0 &&
+      html(
+        "details",
+        {},
+        html("summary", {}, `About the cluster: ${shared.map(({ id }) => id).join(", ")}`),
+        ...conditionCards(shared),
+      ),
+    ...checks.filter(({ state }) => state === "passing").map(checkLine),
     others.length > 0
       ? html("p", { class: "muted" }, "The remedies are for that member's host.")
       : html("p", { class: "muted" }, maintenance ? "No other conditions." : "No conditions."),

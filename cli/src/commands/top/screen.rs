@@ -223,9 +223,10 @@ fn draw_members(frame: &mut Frame<'_>, area: Rect, state: &mut State, now: Times
 }
 
 fn row(member: &Member, wide: bool, now: Timestamp) -> Row<'static> {
-    let (symbol, color) = match shown_state(member) {
-        state if state == member.state => appearance(state),
-        _ => NOT_SERVING,
+    let ((symbol, color), time) = match shown_state(member) {
+        state if state == member.state => (appearance(state), age(&member.since, now)),
+        // A member does not announce since when it has not been serving.
+        _ => (NOT_SERVING, "-".to_owned()),
     };
     let rtt = member
         .rtt_ms
@@ -233,7 +234,7 @@ fn row(member: &Member, wide: bool, now: Timestamp) -> Row<'static> {
     let mut cells = vec![
         text(member.name.as_str()),
         text(&format!("{symbol} {}", shown_state(member))).fg(color),
-        format!("{:>4}", age(&member.since, now)).into(),
+        format!("{time:>4}").into(),
         format!("{rtt:>7}").into(),
     ];
     if wide {

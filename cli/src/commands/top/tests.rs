@@ -152,7 +152,7 @@ fn a_member_that_is_not_serving_is_counted_and_listed_before_those_that_serve() 
     status.members[76].not_serving = Some("check-failing".into());
     let mut state = State::new(status);
     assert_shows(&mut state, "◌ 1 not serving quorum");
-    assert_shows(&mut state, "> n77@h ◌ check-failing");
+    assert_shows(&mut state, "> n77@h ◌ check-failing - 77.00");
     press(&mut state, "/check-f");
     assert_shows(&mut state, "Members 1-1 of 1");
 }

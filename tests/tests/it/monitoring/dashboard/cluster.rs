@@ -79,7 +79,7 @@ fn the_page_shows_a_check_and_a_maintenance_as_text() {
     let checks = "{web = {command = 'echo <s>fine</s>', timeout = '1m', tags = ['role=web']}}";
     let node = network.launch(1).env("CONVOKE_NODE_CHECKS", checks).start();
     let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
-    page.sees("#checks", "web passing");
+    page.sees("#alerts ~ #checks", "web passing");
     page.sees("#checks", "[role=web] <s>fine</s>");
     let enabled = node.convoke(&["maintenance", "enable", "--reason", "<s>disk</s>"]);
     enabled.expect_code(0);

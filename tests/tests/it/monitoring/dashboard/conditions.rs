@@ -3,7 +3,7 @@
 use convoke_tests::{Network, Node};
 use serde_json::{Value, json};
 
-use super::browser::{BANNERS, Browser};
+use super::browser::{BANNERS, Browser, tile};
 use crate::monitoring::conditions::{examples, text};
 
 #[test]
@@ -42,8 +42,19 @@ fn a_dead_host_has_one_card() {
     page.sees(BANNERS, "members_failed, members_missing, no_margin");
     page.sees(BANNERS, &nodes[2].name);
     page.lacks(&format!("{BANNERS} >> nth=1"));
+    // Only the message and the remedy name it.
+    let name = &nodes[2].name;
+    page.lacks(&format!("#alerts p:visible:has-text('{name}') >> nth=2"));
     page.click("#alerts summary");
     page.sees("#alerts details p", "Fewer members than expected");
+
+    // A member's report does not repeat the card until it is asked to.
+    let repeated = "#report [data-condition~=members_failed]";
+    page.click(&tile(&nodes[0].name));
+    page.sees("#report > details > summary", "members_failed");
+    page.lacks(repeated);
+    page.click("#report > details > summary");
+    page.sees(repeated, name);
     page.audit();
 }
 
