@@ -23,13 +23,17 @@ use list_check::ListCheck;
 
 /// In a cluster of up to this size, the detector is quick enough.
 const UNCALLED_MAX: usize = 64;
+/// A side of up to this share of the members, or this number, must stop quickly. A node that has
+/// heard more members than that saves the handshakes with the voters.
+const RACK_PERCENT: usize = 3;
+const RACK_MIN: usize = 4;
 /// The number of voters in each round, and how many eighths of them end the roll call by answering.
 const ROUNDS: [(usize, usize); 3] = [(16, 3), (40, 2), (VOTERS_MAX, 2)];
 /// A node that some neighbors answer is probably among many crashes, not on a small side. With this many
 /// answers it first asks a few voters, which saves most of the handshakes.
 const PROMISING: usize = 2;
 /// The number of answers, with those of the neighbors, that end the roll call in that round.
-const CONVINCING: usize = 5;
+const CONVINCING: usize = 6;
 /// Up to this many voters are asked all at once, and only a quorum of them ends the roll call.
 const UNSAMPLED_MAX: usize = 32;
 /// The number of voters that an outnumbered node asks at a time.
@@ -48,7 +52,8 @@ struct Call {
     is_outnumbered: bool,
     /// The voters, in random order.
     voters: Vec<NodeId>,
-    /// The members whose answers decide the current round.
+    /// The members whose answers decide the current round. Other answers are no fair sample,
+    /// because a scan finds a few members on any side.
     asked: Vec<NodeId>,
     answered: BTreeSet<NodeId>,
 }
@@ -130,6 +135,16 @@ fn may_ask(cx: &Context<'_>, voting: &VotingState) -> bool {
     voting.has_voters() && !cx.overload.is_slowed() && !cx.local.is_leaving()
 }
 
+/// Up to nine members to which the node has connections. Suspicions do not change them, so they are a
+/// fair sample. Six would be too few: half of them answer one node in 2,000 on a side of 3%.
+fn neighbors(cx: &mut Context<'_>) -> Vec<NodeId> {
+    let rings = cx.rings();
+    let mut all = [rings.successors(), rings.predecessors(), rings.nearest()].concat();
+    all.sort_unstable();
+    all.dedup();
+    all
+}
+
 impl Call {
     fn start(cx: &mut Context<'_>, voting: &VotingState, is_outnumbered: bool) -> Box<Self> {
         let mut call = Box::new(Self {
@@ -137,7 +152,7 @@ impl Call {
             stage: Stage::Neighbors,
             is_outnumbered,
             voters: voting.voter_ids().collect(),
-            asked: cx.rings().adjacent().to_vec(),
+            asked: neighbors(cx),
             answered: BTreeSet::from([cx.me]),
         });
         call.ask(cx);
@@ -149,9 +164,11 @@ impl Call {
         let has_answered = |id| self.answered.contains(&id);
         let count = self.asked.iter().filter(|&&id| has_answered(id)).count();
         let is_sample = self.voters.len() > UNSAMPLED_MAX;
+        let rack = RACK_MIN.max(cx.roster.present() * RACK_PERCENT / 100);
         let is_enough = match self.stage {
+            Stage::Neighbors | Stage::FewVoters if self.answered.len() > rack => true,
             Stage::Neighbors => count * 2 >= self.asked.len(),
-            Stage::FewVoters => self.answered.len() > CONVINCING,
+            Stage::FewVoters => count >= CONVINCING,
             Stage::Voters(round) => is_sample && count * 8 >= self.asked.len() * ROUNDS[round].1,
             Stage::Waiting(_) => is_sample && count * 2 > RETRIED,
             Stage::Isolated => return false,
@@ -174,10 +191,13 @@ impl Call {
             }
             Stage::Neighbors => {
                 cx.rng.shuffle(&mut self.voters);
-                let answers = self.answered.len() - 1;
+                self.asked.retain(|id| self.answered.contains(id));
+                let answers = self.asked.len();
                 if answers >= PROMISING && self.voters.len() > UNSAMPLED_MAX {
                     let count = 2 * CONVINCING.saturating_sub(answers) + 1;
-                    (self.stage, self.asked) = (Stage::FewVoters, self.voters[..count].to_vec());
+                    let unheard = self.voters.iter().filter(|id| !self.answered.contains(id));
+                    self.asked.extend(unheard.take(count));
+                    self.stage = Stage::FewVoters;
                 } else {
                     self.sample(0);
                 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use convoke_core::sim::Machine;
 use convoke_core::sim::report::Net;
-use convoke_core::{Config, Event, Uncertainty};
+use convoke_core::{Config, Event, Uncertainty, observers};
 
 use super::{World, ms, s, seeded};
 
@@ -32,6 +32,8 @@ struct Case {
     fault: Fault,
     /// Which nodes may vote.
     voters: fn(usize) -> bool,
+    /// The number of ring neighbors that are cut off together with the first node of the side.
+    neighbors: usize,
 }
 
 /// A fleet that has just been cut in two.
@@ -70,6 +72,7 @@ impl Case {
             side,
             fault,
             voters,
+            neighbors: 0,
         }
     }
 
@@ -82,6 +85,10 @@ impl Case {
         world.keeps_events = false;
         let mut minority = world.running();
         seeded::rng(seed).shuffle(&mut minority);
+        let id = |node: usize| world.nodes[node].name.id();
+        let mut near = observers(id(minority[0]), minority.iter().map(|&it| id(it)));
+        near.drain(..near.len() - self.neighbors);
+        minority[1..].sort_by_key(|&it| !near.contains(&id(it)));
         let mut majority = minority.split_off(self.side);
         match self.fault {
             Fault::Deaf => (world.network).cut_into_one_way(&[minority.clone(), majority.clone()]),
@@ -176,6 +183,22 @@ fn a_rack_among_two_thousand_stops_within_ten_seconds() {
         last.quorum.max(last.wrong_answer) <= RACK_STOPS_WITHIN,
         "{last:?}"
     );
+}
+
+/// The larger a rack is, the more likely it is to have such a node.
+#[test]
+fn a_node_that_is_cut_off_with_three_of_its_neighbors_stops_in_time() {
+    let case = Case {
+        neighbors: 3,
+        ..Case::new(200, 6)
+    };
+    for seed in seeded::first(8) {
+        let last = case.cut(seed).watch(s(11));
+        assert!(
+            last.quorum.max(last.wrong_answer) <= RACK_STOPS_WITHIN,
+            "seed {seed}: {last:?}"
+        );
+    }
 }
 
 #[test]
