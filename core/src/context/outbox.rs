@@ -35,7 +35,15 @@ impl Outbox {
     }
 
     /// Takes the queued outputs in order, then one [`Output::Changed`] per changed member.
+    #[inline]
     pub(crate) fn pop(&mut self) -> Option<Output> {
+        let is_idle = self.queue.is_empty()
+            && self.changed.is_empty()
+            && self.queue.capacity() <= CAPACITY_IDLE;
+        if is_idle { None } else { self.take_next() }
+    }
+
+    fn take_next(&mut self) -> Option<Output> {
         if let Some(output) = self.queue.pop_front() {
             return Some(output);
         }
