@@ -17,7 +17,7 @@ declare -A packages=(
     [chromium]=chromium [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux [dpkg-shlibdeps]=dpkg-dev
     [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
-    [gunicorn]=gunicorn [kill]=procps [memberlist]=golang-github-hashicorp-memberlist-dev
+    [gunicorn]=gunicorn [kill]=procps [dbus]=dbus [memberlist]=golang-github-hashicorp-memberlist-dev
 )
 
 probe() {
@@ -29,6 +29,7 @@ probe() {
         # The tests boot it in a cgroup of their own.
         systemd) [ -x /lib/systemd/systemd ] && [ -x /bin/kill ] && unshare --mount --cgroup sh -ec \
             'mount -t cgroup2 none "$0"; rmdir "$(mktemp -d -p "$0")"' "$scratch" ;;
+        dbus) [ -e /lib/systemd/system/dbus.service ] && command -v dbus-daemon ;;
         kill) [ -x /bin/kill ] ;;
         release-*) tests/released-binary --check "${1#release-}" ;;
         libfaketime) compgen -G '/usr/lib/*/faketime/libfaketime.so.1' ;;

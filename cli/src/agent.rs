@@ -5,6 +5,7 @@ pub(crate) mod credentials;
 mod expected_size;
 mod file_access;
 pub(crate) mod preflight;
+mod renaming;
 mod reread;
 mod service_state;
 mod start;
@@ -138,7 +139,7 @@ impl Agent {
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
         let unused_directories =
             UnusedDirectories::follow(&settings.node.name, &settings.cluster.name.0, &data_dir);
-        service_state::refuse_second_secret(&places, settings, &data_dir)?;
+        service_state::refuse_second_secret(&places, effective, &data_dir)?;
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
             Some(address) => Some(borrowed_port::retry(|| dns::Sockets::bind(address)).await?),

@@ -67,6 +67,7 @@ struct Entry {
     /// A guard without tags, which tells the other members of the failure while `held` is an error.
     blocked: Option<HeldTags>,
     is_active: bool,
+    opened: Instant,
     has_crashed: bool,
     /// `None` for a configured check.
     client: Option<Recorded>,
@@ -176,7 +177,7 @@ impl Holders {
         let entry = entries.get_mut(id)?;
         entry.updated.notify_one();
         if update.crashed && !std::mem::replace(&mut entry.has_crashed, true) {
-            self.on_crash(entry.tags.clone());
+            self.on_crash(entry.opened, entry.tags.clone());
         }
         if entry.held.is_err() {
             entry.held = self.node.reserve_tags(entry.tags.clone());
@@ -235,8 +236,8 @@ impl Holders {
         checks
     }
 
-    fn on_crash(&self, tags: Tags) {
-        let is_repeated = lock(&self.crashes).record(Instant::now(), tags);
+    fn on_crash(&self, opened: Instant, tags: Tags) {
+        let is_repeated = lock(&self.crashes).record(Instant::now(), opened, tags);
         let guard = is_repeated.then(|| self.node.reserve_tags(Tags::new()));
         let Some(Ok(guard)) = guard else { return };
         guard.set_failing();
@@ -264,6 +265,7 @@ impl Holders {
             inherited: None,
             blocked: None,
             is_active: false,
+            opened: Instant::now(),
             has_crashed: false,
             client,
             reports: Vec::new(),

@@ -1,7 +1,6 @@
 //! The default locations of data, secrets and sockets on this host.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use convoke_core::NodeName;
@@ -60,25 +59,29 @@ impl Places {
         is_system.then_some(Path::new("/var/lib/private/convoke"))
     }
 
-    /// Whether the service is stopped, and its next start gives it every file in [`Places::data_root`].
-    /// The units of earlier releases do not.
-    pub(crate) fn awaits_handover(&self) -> bool {
-        let unit = UNIT_FILES.iter().find_map(|it| fs::read_to_string(it).ok());
-        self.private_data_root().is_some_and(Path::exists)
-            && unit.is_some_and(|it| it.contains("\nExecStartPre=-+/bin/chown "))
-            && !fs::metadata(SYSTEM_RUN_DIR).is_ok_and(|it| it.uid() != 0)
+    /// Whether the service's next start or reload makes it the owner of `path`. The units of earlier
+    /// releases do not do that, and none follows a link out of the state directory.
+    pub(crate) fn awaits_handover(&self, path: &Path) -> bool {
+        let contains = |root: &Path| {
+            Some(
+                path.canonicalize()
+                    .ok()?
+                    .starts_with(root.canonicalize().ok()?),
+            )
+        };
+        let unit = || UNIT_FILES.iter().find_map(|it| fs::read_to_string(it).ok());
+        self.private_data_root().and_then(contains) == Some(true)
+            && unit().is_some_and(|it| it.contains("\nExecStartPre=-+/bin/chown "))
     }
 
-    /// The command with which this user starts a node on this host.
-    pub(crate) fn start_command(&self) -> &'static str {
+    /// Whether this is root on a host that has the supplied unit.
+    pub(crate) fn has_service(&self) -> bool {
         let is_installed = || {
             UNIT_FILES.iter().any(|it| Path::new(it).exists())
                 && Path::new("/run/systemd/system").exists()
         };
-        match self.private_data_root() {
-            Some(private) if private.exists() || is_installed() => "systemctl start convoke",
-            _ => "convoke start",
-        }
+        self.private_data_root()
+            .is_some_and(|it| it.exists() || is_installed())
     }
 
     /// The default data directory of a node.

@@ -106,12 +106,10 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
             )
         })
     };
-    let awaits_handover = places.awaits_handover();
-    let is_handed_over = |path: &Path| awaits_handover && path.starts_with(&root);
     let mut files = files(effective, data_dir, is_agent);
-    files.retain(|it| !is_handed_over(it));
+    files.retain(|it| !places.awaits_handover(it));
     let is_closed =
-        !is_agent && !is_handed_over(data_dir) && is_denied(&agent, data_dir, WRITE, true);
+        !is_agent && !places.awaits_handover(data_dir) && is_denied(&agent, data_dir, WRITE, true);
     let closed = is_closed.then(|| {
         let (uid, gid, dir) = (agent.uid(), agent.gid(), data_dir.display());
         format!(

@@ -14,7 +14,7 @@ use convoke::{Options, SecretError, StoreError};
 use rustix::fs::{Access, access};
 
 use super::credentials::is_pipe;
-use super::{file_access, service_state};
+use super::{file_access, renaming, service_state};
 use crate::api::tls::{FileError, Tls};
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, Origin, Problem};
@@ -88,7 +88,13 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
             paths.into_iter().flatten().all(|it| is_readable(it)),
         );
     }
-    if let Some(warning) = service_state::left_behind(&Places::of_process()) {
+    let places = Places::of_process();
+    let of_host = [
+        service_state::left_behind(&places),
+        service_state::check_without_bus(&places, effective),
+        renaming::warning(effective, &data_dir),
+    ];
+    for warning in of_host.into_iter().flatten() {
         findings.add(warning, false);
     }
     findings.is_agent = file_access::is_agent(effective, &data_dir);

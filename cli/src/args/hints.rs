@@ -76,7 +76,7 @@ pub(crate) fn print_usage_error(mut error: Error) {
         _ => None,
     });
     let replacements: Vec<_> = unsafe_values.collect();
-    if replacements.is_empty() {
+    if replacements.is_empty() && !logging::is_journal() {
         // If stderr is closed, the write error cannot be reported anywhere.
         return drop(error.print());
     }
@@ -85,7 +85,7 @@ pub(crate) fn print_usage_error(mut error: Error) {
     }
     // Remove clap's tips, which repeat the argument unescaped.
     error.remove(ContextKind::Suggested);
-    logging::print_error(&error.render().to_string());
+    logging::print_failure(&error.render().to_string());
 }
 
 #[cfg(test)]

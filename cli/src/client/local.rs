@@ -8,7 +8,7 @@ use anyhow::ensure;
 use convoke_core::NodeName;
 
 use super::Channel;
-use crate::config::{self, Sources};
+use crate::config::{self, Settings, Sources};
 use crate::environment::Environment;
 use crate::exit::{Code, Exit};
 use crate::paths::{Places, SYSTEM_RUN_DIR, control_socket};
@@ -42,7 +42,8 @@ fn is_missing(socket: &Path) -> bool {
 async fn choose(wanted: Option<&str>, places: &Places) -> anyhow::Result<Channel> {
     let mut running = running_in(places.run_dirs()).await;
     if running.is_empty() {
-        running = running_in(places.fallback_run_dirs(configured_data_dir().as_deref())).await;
+        let data_dir = configured().and_then(|it| it.node.data_dir);
+        running = running_in(places.fallback_run_dirs(data_dir.as_deref())).await;
     }
     let chosen = match wanted {
         Some(wanted) => named(wanted, &running, places).await,
@@ -88,13 +89,26 @@ async fn running_in(mut run_dirs: Vec<PathBuf>) -> Vec<Entry> {
     running
 }
 
-/// `node.data_dir` from the environment or the default file. `None` if the configuration is invalid.
-fn configured_data_dir() -> Option<PathBuf> {
+/// The settings from the environment or the default file. `None` if the configuration is invalid.
+fn configured() -> Option<Settings> {
     let sources = Sources {
         environment: Environment::of_process(),
         ..Sources::default()
     };
-    config::load(&sources).ok()?.settings.node.data_dir
+    Some(config::load(&sources).ok()?.settings)
+}
+
+/// The command that starts this node, or else the configured one. A name may have been given without
+/// its host.
+fn start_command(name: Option<&NodeName>, places: &Places) -> String {
+    let is_other = |name: &&NodeName| {
+        configured().is_some_and(|it| it.node.name.local_part() != name.local_part())
+    };
+    match name.filter(is_other) {
+        Some(name) => format!("convoke start --node-name {name}"),
+        None if places.has_service() => "systemctl start convoke".into(),
+        None => "convoke start".into(),
+    }
 }
 
 fn only(running: &[Entry], places: &Places) -> anyhow::Result<Channel> {
@@ -103,7 +117,7 @@ fn only(running: &[Entry], places: &Places) -> anyhow::Result<Channel> {
             Code::NoNode,
             format!(
                 "no node is running on this host: start one with `{}`",
-                places.start_command()
+                start_command(None, places)
             ),
         )),
         [one] => Ok(channel(one)),
@@ -158,7 +172,7 @@ fn channel(entry: &Entry) -> Channel {
 
 fn not_running(name: &NodeName, running: &[Entry], places: &Places) -> anyhow::Error {
     let hint = match running {
-        [] => format!("start it with `{}`", places.start_command()),
+        [] => format!("start it with `{}`", start_command(Some(name), places)),
         others => format!("running nodes: {}", names(others)),
     };
     Exit::error(

@@ -44,7 +44,7 @@ impl Exec {
     pub(super) fn handle(&self, event: EventObject) {
         if event.event.ends_with("missed") {
             let line = super::monitor::human(&event);
-            return logging::print_error(&format!("convoke: {line}\n"));
+            return logging::print_warning(&format!("convoke: {line}\n"));
         }
         if event.event != QUERY {
             return self.dispatcher.notify(event);
@@ -70,7 +70,7 @@ impl Exec {
             };
             let url = Url::new("/v1/replies", &[&id.to_string()]).with("failed", [failed]);
             if let Err(error) = client.post_bytes(&url, body, Duration::ZERO).await {
-                logging::print_error(&format!("convoke: cannot reply: {error:#}\n"));
+                logging::print_warning(&format!("convoke: cannot reply: {error:#}\n"));
             }
         });
     }
@@ -91,7 +91,7 @@ fn report(_: &Handler, event: &EventObject, result: Result<&[u8], &str>) {
         }
         Err(reason) => {
             let kind = &event.event;
-            logging::print_error(&format!(
+            logging::print_warning(&format!(
                 "convoke: the handler failed on {kind}: {reason}\n"
             ));
         }

@@ -171,6 +171,11 @@ fn report(message: &str) {
     crate::logging::print_error(&format!("convoke: {}\n", escape::line(message)));
 }
 
+/// Like [`report`], with the priority of a warning in the journal.
+fn report_problem(message: &str) {
+    crate::logging::print_warning(&format!("convoke: {}\n", escape::line(message)));
+}
+
 /// Whether the node has answered with an error that waiting does not cure.
 fn is_refusal(error: &anyhow::Error) -> bool {
     problem(error).is_some_and(|it| !["draining", "leaving", "stopped", "not-leader"].contains(&it))

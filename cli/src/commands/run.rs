@@ -15,14 +15,14 @@ use tokio::time::{sleep, timeout};
 
 use super::hold::Hold;
 use super::job::{Job, Order, Outcome, Received, Signals, Stage, status_after};
-use super::{Wanted, is_refusal, report};
+use super::{Wanted, is_refusal, report, report_problem};
 use crate::args::RunArgs;
 use crate::checks::{Group, verify_ca_files};
 use crate::config::checks::{Check, add_tags};
 use crate::config::show_duration;
 use crate::exit::{Code, Exit, Status};
+use crate::logging;
 use crate::model::holds::{CheckReport, CheckState};
-use crate::{escape, logging};
 
 /// Time between the stop signal and SIGKILL for processes that outlive the command's own process,
 /// such as a server that a shell script has started.
@@ -72,7 +72,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
         Interruption::Ended(outcome) => outcome,
         Interruption::Signal(signal) => command.stop(signal, &mut hold, args.stop_delay).await,
         Interruption::Done if stale_token.is_some() => {
-            report("the node keeps refusing the token, so the command is stopped");
+            report_problem("the node keeps refusing the token, so the command is stopped");
             let signal = args.stop.stop_signal;
             command.stop(signal, &mut hold, args.stop_delay).await
         }
@@ -136,10 +136,9 @@ async fn hold_while_running(
 }
 
 fn report_check(check: &CheckReport) {
-    let line = format!("convoke: {}\n", escape::line(&check.to_string()));
     match check.state {
-        CheckState::Starting | CheckState::Passing => logging::print_error(&line),
-        _ => logging::print_warning(&line),
+        CheckState::Starting | CheckState::Passing => report(&check.to_string()),
+        _ => report_problem(&check.to_string()),
     }
 }
 
@@ -200,12 +199,15 @@ impl Supervised<'_> {
             if signal == Signal::INT {
                 return drop(timeout(HURRIED_WITHDRAWAL_WAIT, hold.end()).await);
             }
-            let done = match timeout(WITHDRAWAL_WAIT, hold.end()).await {
-                Ok(()) => "withdrew the tags",
-                Err(_) => "the node has not confirmed that the tags are withdrawn",
+            let (tell, done): (fn(&str), _) = match timeout(WITHDRAWAL_WAIT, hold.end()).await {
+                Ok(()) => (report, "withdrew the tags"),
+                Err(_) => (
+                    report_problem,
+                    "the node has not confirmed that the tags are withdrawn",
+                ),
             };
             let time = show_duration(delay);
-            report(&format!("{done}; stopping the command in {time}"));
+            tell(&format!("{done}; stopping the command in {time}"));
             sleep(delay).await;
         };
         let signal = match self.until_stop(prepare).await {

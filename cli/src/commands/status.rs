@@ -39,7 +39,17 @@ pub(super) async fn run(
         return print_json(out, &status);
     }
     let details: Details = node.get("/v1/node").await?;
-    print(out, &status, &details)
+    print(out, &status, &details)?;
+    // Typed as they are printed, they would act on this host's node, which may be on another side.
+    let mut conditions = status.conditions.iter().flatten();
+    if matches!(node, Channel::Remote(_)) && conditions.any(|it| it.remedy.contains("`convoke ")) {
+        let name = &status.local;
+        writeln!(
+            out,
+            "The remedies are for {name}: run them on its host, or with the same --url."
+        )?;
+    }
+    Ok(())
 }
 
 /// The `Cluster status:` line that the `cluster` commands print. Scripts depend on its format.

@@ -31,10 +31,14 @@ struct Series {
 }
 
 impl Crashes {
-    /// Returns whether the service keeps crashing.
-    pub(super) fn record(&mut self, now: Instant, tags: Tags) -> bool {
+    /// Returns whether the service keeps crashing. Workers that end together are one failure, so a
+    /// second crash counts only if its holder was `opened` after the first.
+    pub(super) fn record(&mut self, now: Instant, opened: Instant, tags: Tags) -> bool {
         self.0.retain(|it| now < it.last + LIFETIME);
         let earlier = self.0.iter().position(|it| it.tags == tags);
+        if earlier.is_some_and(|index| self.0[index].count == 1 && opened < self.0[index].last) {
+            return false;
+        }
         let earlier = earlier.and_then(|index| self.0.remove(index));
         let (count, first) = earlier.map_or((1, SystemTime::now()), |it| (it.count + 1, it.first));
         if count == 2 {
@@ -72,19 +76,30 @@ mod tests {
     use super::*;
 
     #[test]
+    fn workers_that_crash_together_are_one_failure() {
+        let (mut crashes, opened) = (Crashes::default(), Instant::now());
+        let [first, restart, second] = [1, 2, 3].map(|it| opened + Duration::from_secs(it));
+        for _ in 0..3 {
+            assert!(!crashes.record(first, opened, Tags::new()));
+        }
+        assert_eq!(crashes.checks(first), []);
+        assert!(crashes.record(second, restart, Tags::new()));
+    }
+
+    #[test]
     fn only_repeated_crashes_of_one_service_fail_and_only_for_a_while() {
         let (mut crashes, start) = (Crashes::default(), Instant::now());
         let tags = |value: usize| Tags::from([("a".into(), value.to_string())]);
         for (at, value) in [(start, 1), (start, 2), (start + LIFETIME, 1)] {
-            crashes.record(at, tags(value));
+            crashes.record(at, at, tags(value));
             assert_eq!(crashes.checks(at), []);
         }
         let last = start + LIFETIME * 3 / 2;
-        crashes.record(last, tags(1));
+        crashes.record(last, last, tags(1));
         assert_eq!(crashes.checks(last + LIFETIME / 2)[0].tags, tags(1));
         assert_eq!(crashes.checks(last + LIFETIME), []);
         for value in 0..SERVICES_MAX * 4 {
-            crashes.record(last, tags(value / 2));
+            crashes.record(last, last, tags(value / 2));
         }
         assert_eq!(crashes.checks(last).len(), SERVICES_MAX);
     }

@@ -15,9 +15,13 @@ static IS_JOURNAL: LazyLock<bool> = LazyLock::new(|| {
     std::env::var("JOURNAL_STREAM").is_ok_and(|named| Ok(named) == stream)
 });
 
+pub(crate) fn is_journal() -> bool {
+    *IS_JOURNAL
+}
+
 /// `text` as it is written to stderr at this level.
 pub(super) fn with_priority(level: Level, text: &str) -> Cow<'_, str> {
-    if !*IS_JOURNAL {
+    if !is_journal() {
         return text.into();
     }
     let prefix = match level {

@@ -122,7 +122,7 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
         .is_ok();
     if let Some(reason) = failure.filter(|_| !is_reported) {
         let program = &job.words[0];
-        logging::print_error(&format!(
+        logging::print_warning(&format!(
             "convoke: the handler {program} failed: {reason}\n"
         ));
     }

@@ -28,7 +28,7 @@ pub(super) use self::signals::{Received, Signals};
 use self::supervisor::ARGUMENT;
 use self::system::Timer;
 pub(super) use self::system::now;
-use super::report;
+use super::report_problem;
 use crate::supervision::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
@@ -125,7 +125,7 @@ impl Job {
                     }
                     Some(Report::Exited) => _ = self.stage.send_replace(Stage::Ended),
                     Some(Report::Crashed) => _ = self.stage.send_replace(Stage::Crashed),
-                    Some(Report::LeftProcesses) => super::report(LEFT_PROCESSES),
+                    Some(Report::LeftProcesses) => report_problem(LEFT_PROCESSES),
                     Some(Report::Extended(deadline)) => self.deadline = Some(deadline),
                     Some(Report::Finished(outcome)) => return Ok(outcome),
                     None => break,
@@ -167,7 +167,7 @@ impl Job {
 
 fn report_survivors(descendants: &Descendants) {
     for id in descendants.survivors() {
-        report(&format!(
+        report_problem(&format!(
             "no permission to end process {id} of the command: waiting for it, and it overlaps with \
              the next leader if the lease is lost. Run `convoke lead` as that process's user or as root"
         ));

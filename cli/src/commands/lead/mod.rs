@@ -19,7 +19,7 @@ use rustix::process::Signal;
 use self::campaign::{Grant, Update};
 use self::candidate::Candidate;
 use super::job::{self, Job, Order, Outcome, Received, Signals, status_after};
-use super::{Wanted, report};
+use super::{Wanted, report, report_problem};
 use crate::args::LeadArgs;
 use crate::checks::Reports;
 use crate::exit::{Code, Status};
@@ -85,7 +85,7 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
 fn give_up(args: &LeadArgs, has_led: bool, reason: &str) -> u8 {
     let name = &args.name;
     if has_led {
-        report(&format!(
+        report_problem(&format!(
             "the command was interrupted, and is not run again: gave up leading {name}: {reason}"
         ));
         return Code::Refused as u8;
@@ -153,6 +153,7 @@ async fn lead(
             (status_after(Signal::KILL), reason)
         }
     };
-    report(&format!("no longer leading {}: {reason}", args.name));
+    let tell = if is_exiting { report } else { report_problem };
+    tell(&format!("no longer leading {}: {reason}", args.name));
     Ok(is_exiting.then_some(code))
 }

@@ -16,6 +16,8 @@ use serde_json::Value;
 use self::site::{MONITOR, MONITOR_PLACE, Program, Site};
 use super::read;
 
+const POSTINST: &str = include_str!("../../../../cli/deploy/debian/postinst");
+
 #[test]
 fn the_production_page_runs_as_printed() {
     for program in ["curl", "dig", "prometheus"] {
@@ -43,6 +45,7 @@ fn the_production_page_runs_as_printed() {
     site.wait_for_prometheus("rules", "ConvokeMembersMissing", 1);
     site.wait_for_prometheus("targets", "scrapeUrl", 3);
 
+    site.reboot_without_alert();
     site.replace_host3();
     site.perform(&site.procedures.blocks("Upgrade the package"), &[], &[]);
     for machine in site.member_hosts() {
@@ -95,7 +98,7 @@ impl Site {
         let request = format!("curl -fsS 'http://127.0.0.1:9090/api/v1/{path}'");
         eventually(path, || {
             let run = self.host(MONITOR).shell(&request);
-            (run.stdout.matches(text).count() == times)
+            (run.code == Some(0) && run.stdout.matches(text).count() == times)
                 .then_some(())
                 .ok_or(run.stderr + &run.stdout)
         });
@@ -108,12 +111,63 @@ impl Site {
         machine.expect("systemctl enable --now web");
     }
 
-    /// The new host has the same address.
+    /// While host3 is down, the rules are evaluated without their waits.
+    fn reboot_without_alert(&self) {
+        let blocks = self.procedures.blocks("Reboot hosts in turn");
+        let [block, after_boot] = blocks.try_into().expect("two blocks");
+        let seconds = |text: &str, before: &str| -> u32 {
+            let (_, rest) = text.split_once(before).expect(before);
+            rest.split([' ', 's'])
+                .next()
+                .and_then(|it| it.parse().ok())
+                .expect(rest)
+        };
+        let monitor = self.host(MONITOR);
+        let config = read(&monitor.path("etc/prometheus/prometheus.yml"));
+        assert!(seconds(&block.script, "sleep ") > seconds(&config, "scrape_interval: "));
+        let wait_for_series = |query: &str, count: usize| {
+            let encoded = Vec::from_iter(query.bytes().map(|it| format!("%{it:02X}"))).concat();
+            self.wait_for_prometheus(&format!("query?query={encoded}"), "\"value\"", count);
+        };
+        wait_for_series(r#"up{instance="10.0.0.3:18083"} == 1"#, 1);
+        self.host(3).expect(&block.script);
+        wait_for_series(
+            "last_over_time(convoke_maintenance[30m]) == 1 unless convoke_maintenance",
+            1,
+        );
+        wait_for_series(r#"convoke_condition{id="members_missing"} == 1"#, 2);
+        let rules = monitor.expect("curl -fsS http://127.0.0.1:9090/api/v1/rules");
+        let rules: Value = rules.parse().expect("JSON");
+        let rules = rules["data"]["groups"][0]["rules"]
+            .as_array()
+            .expect("rules");
+        for name in [
+            "MembersMissing",
+            "NoMargin",
+            "MembersFailed",
+            "QuorumAtRisk",
+            "TargetDown",
+        ] {
+            let name = format!("Convoke{name}");
+            let rule = rules.iter().find(|it| it["name"] == name).expect(&name);
+            wait_for_series(rule["query"].as_str().expect("an expression"), 0);
+        }
+        self.host(3).boot();
+        self.host(3).expect(&after_boot.script);
+    }
+
+    /// The new host has the same address. The Debian package's script has made its state directory, and
+    /// its service was started too early.
     fn replace_host3(&mut self) {
         // The page's reader loses the host long after the last write.
         (self.host(3)).expect("convoke health --safe-to-stop --wait 2m");
         self.lose(&[3]);
         self.install(3);
+        self.host(3).write("root/postinst", POSTINST);
+        self.host(3).expect(
+            "install -m 644 /dev/null /etc/convoke/convoke.toml; rmdir /var/lib/convoke
+             sh postinst configure; test -d /var/lib/convoke; systemctl start convoke",
+        );
         self.start_web_server(3);
         self.perform(&self.procedures.blocks("Add a host")[1..], &[3], &[]);
         self.members.push(3);

@@ -1,6 +1,6 @@
 //! Each remedy for a lack of quorum, followed as it is printed until quorum returns.
 
-use convoke_tests::{Fleet, Launch, Node, eventually};
+use convoke_tests::{Fleet, Launch, Node, eventually, run};
 
 use super::conditions::text;
 
@@ -171,4 +171,18 @@ fn a_new_node_gains_quorum_from_its_seeds_or_a_join_under_each_rule() {
         follow(&manual, &remedy.replace("NODE", &first.name));
         wait_for_quorum(&manual);
     }
+}
+
+#[test]
+fn the_status_of_a_remote_node_says_where_to_run_its_remedies() {
+    let fleet = Fleet::new();
+    let node = fleet.launch(1).start();
+    node.convoke(&["maintenance", "enable"]).expect_code(0);
+    let note = format!("The remedies are for {}", node.name);
+    assert!(!node.convoke(&["cluster", "status"]).stdout.contains(&note));
+    let url = node.http_address().to_string();
+    let remote = run(&mut fleet
+        .launch(2)
+        .command(&["--url", &url, "cluster", "status"]));
+    assert!(remote.stdout.contains(&note), "{remote:?}");
 }

@@ -14,9 +14,10 @@ const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/manual/produc
 /// Where a machine sees the disks of all machines.
 const MACHINES: &str = "/var/lib/machines";
 
-const GROUPS: &str = "root:x:0:\nwww-data:x:33:\nprometheus:x:900:\n";
+const GROUPS: &str = "root:x:0:\nwww-data:x:33:\nmessagebus:x:101:\nprometheus:x:900:\n";
 const USERS: &str = "root:x:0:0::/root:/bin/sh
 www-data:x:33:33::/:/bin/false
+messagebus:x:101:101::/:/bin/false
 prometheus:x:900:900::/:/bin/false
 ";
 
@@ -89,6 +90,22 @@ impl Machine {
         self.write(&format!("etc/systemd/system/{name}.service"), &unit);
     }
 
+    /// From now on, services log to a journal instead of `/var/lib/NAME.log`.
+    pub(super) fn start_journal(&self) {
+        let settings = "[Journal]\nStorage=volatile\nReadKMsg=no\nAudit=\n";
+        self.write("etc/systemd/journald.conf", settings);
+        self.expect("rm /run/units/service.d/records.conf");
+        self.start_system_unit("systemd-journald");
+    }
+
+    /// Starts a service of the distribution, with its socket.
+    pub(super) fn start_system_unit(&self, name: &str) {
+        self.expect(&format!(
+            "install -m 644 /lib/systemd/system/{name}.{{service,socket}} /etc/systemd/system/
+             systemctl daemon-reload; systemctl start {name}"
+        ));
+    }
+
     /// Drops all of its packets, so that the others get no sign of its end.
     pub(super) fn unplug(&self) {
         self.host.firewall(UNPLUGGED);
@@ -153,7 +170,8 @@ impl Drop for Machine {
     #[expect(clippy::print_stderr, reason = "explains a failed test")]
     fn drop(&mut self) {
         if std::thread::panicking() && self.systemd.get_mut().is_some() {
-            let logs = self.shell("tail --verbose --lines 80 /var/lib/*.log");
+            let logs =
+                self.shell("tail --verbose --lines 80 /var/lib/*.log || journalctl --lines 80");
             eprintln!("on {}:\n{}", self.address, logs.stdout);
         }
         self.systemd.take();

@@ -1,5 +1,9 @@
 //! One step beside the manual's path, root does not strand a host.
 
+use convoke_tests::{eventually, require};
+use serde_json::Value;
+
+use super::POSTINST;
 use super::machine::Machine;
 use super::site::{Program, Site};
 
@@ -20,6 +24,7 @@ const START: &str = "systemctl start convoke && convoke health --wait 1m";
 fn site() -> Site {
     let mut site = Site::of(Program::Linked, &[]);
     site.install(1);
+    site.host(1).start_journal();
     site.host(1).expect(CONFIGURE);
     site.host(1).expect(GENERATE);
     site
@@ -36,8 +41,12 @@ fn the_service_survives_late_credentials_and_roots_own_start() {
     let host = site.host(1);
     let members = host.shell("convoke members");
     members.expect_complaint(&["`systemctl start convoke`"]);
+    let other = host.shell("convoke --node n1 members");
+    other.expect_complaint(&["`convoke start --node-name n1@127.0.0.1`"]);
     host.shell("systemctl start convoke");
     host.expect(&format!("systemctl stop convoke\n{COPY}\n{START}"));
+    host.expect("install -m 600 convoke-read.token /var/lib/convoke/");
+    host.expect("convoke config check; systemctl reload convoke");
     host.expect("convoke kv put a b; systemctl stop convoke");
 
     let words = ["second secret", "security.secret_file="];
@@ -56,6 +65,91 @@ fn the_service_survives_late_credentials_and_roots_own_start() {
         "convoke start --config /dev/null --node-name n1@127.0.0.1 &
          convoke --node n1@127.0.0.1 health --wait 1m; convoke --node n1@127.0.0.1 stop; wait",
     );
+
+    // That has given root a secret of its own.
+    let own =
+        "systemctl stop convoke; convoke start & convoke health --wait 1m; convoke stop; wait";
+    expect_complaint(host, own, 0, &["the service uses /var/lib/convoke/secret"]);
+    host.expect(START);
+}
+
+#[test]
+fn a_stopped_host_is_told_of_its_new_name_and_root_can_read_the_keys_of_the_old_one() {
+    let site = site();
+    let host = site.host(1);
+    host.expect(&format!(
+        "{COPY}\n{START}\nconvoke kv put a b; echo web >/etc/hostname"
+    ));
+    let check = "convoke config check /etc/convoke/convoke.toml";
+    assert_eq!(host.shell(check).stderr, "");
+    let renamed = "convoke@web would start again as convoke@web.example.test";
+    host.expect("systemctl stop convoke; echo web.example.test >/etc/hostname");
+    expect_complaint(host, check, 0, &["after a reboot", renamed]);
+    host.expect("hostname web.example.test");
+    expect_complaint(host, check, 0, &[renamed]);
+
+    let status = host.expect(&format!("{START}\nconvoke cluster status"));
+    let remedy = status
+        .split('`')
+        .find(|it| it.starts_with("convoke start "));
+    let keys = host.expect(&format!(
+        "{} >&2 &
+         export CONVOKE_NODE_NAME=convoke@web
+         convoke health --wait 1m >&2; convoke kv get a; convoke stop >&2; wait",
+        remedy.expect(&status)
+    ));
+    assert_eq!(keys, "b");
+}
+
+#[test]
+fn a_check_that_runs_systemctl_passes_after_the_printed_remedy() {
+    require("dbus");
+    let site = site();
+    let host = site.host(1);
+    host.start_system_unit("dbus");
+    let line = "node.checks.bus = {command = 'systemctl is-active dbus', interval = '300ms'}";
+    host.expect(&format!(
+        "echo \"{line}\" >>/etc/convoke/convoke.toml\n{COPY}\n{START}"
+    ));
+    host.expect(
+        "convoke kv put a b; until convoke cluster status | grep check_failing; do sleep 0.2; done",
+    );
+    let warning = host.shell("convoke config check").stderr;
+    let remedy = warning.split('`').nth(1).expect(&warning);
+    assert!(include_str!("../../../../../cli/docs/deployment.md").contains(remedy));
+    host.expect(&format!("systemctl stop convoke\n{remedy}\n{START}"));
+    host.expect("convoke health --serving --wait 1m; convoke kv get a");
+    assert_eq!(host.shell("convoke config check").stderr, "");
+}
+
+#[test]
+fn the_journal_selects_the_problems_of_the_agent_and_of_run() {
+    let site = site();
+    let host = site.host(1);
+    let add = |line: &str| format!("echo '{line}' >>/etc/convoke/convoke.toml");
+    host.expect(&format!(
+        "{}\n{COPY}\n{START}",
+        add(r#"log.format = "json""#)
+    ));
+    host.expect(
+        "systemd-run convoke run --misspelled
+         systemd-run convoke run --tag role=web -- sh -c 'sleep 1000 &'",
+    );
+    let line = |priority: &str, words: &str| {
+        eventually(words, || {
+            let lines = host.expect(&format!("journalctl -o cat -p {priority}..{priority}"));
+            let found = lines.lines().find(|it| it.contains(words));
+            found.map(str::to_owned).ok_or(lines)
+        })
+    };
+    line("err", "unexpected argument '--misspelled'");
+    line("warning", "run a server in the foreground");
+    host.expect("systemctl reload convoke");
+    line("info", "configuration reloaded");
+    host.expect(&add("bogus = 1"));
+    host.shell("systemctl reload convoke").expect_code(1);
+    let refusal: Value = line("err", "reload failed, keeping").parse().unwrap();
+    assert_eq!(refusal["level"], "ERROR");
 }
 
 #[test]
@@ -71,6 +165,8 @@ fn a_half_erased_host_and_a_renamed_one_are_reported_before_their_start() {
     host.expect("systemctl stop convoke; rm -rf /var/lib/convoke");
     let check = "convoke config check /etc/convoke/convoke.toml";
     expect_complaint(host, check, 0, &["would start with them"]);
+    host.write("root/postinst", POSTINST);
+    expect_complaint(host, "sh postinst configure", 0, &["earlier installation"]);
     let install = site.production.blocks("Install").remove(0).script;
     host.expect(&format!("{install}{COPY}"));
     let remedy = "rm -r /var/lib/private/convoke";
@@ -98,8 +194,7 @@ fn the_remedy_for_an_unreadable_file_does_not_take_nobody_for_the_agent() {
 fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
     let site = site();
     let host = site.host(1);
-    let script = include_str!("../../../../../cli/deploy/debian/postinst");
-    host.write("root/postinst", script);
+    host.write("root/postinst", POSTINST);
     // A container image forbids packages to restart services.
     host.expect("test ! -e /usr/sbin/policy-rc.d || mount --bind /bin/true /usr/sbin/policy-rc.d");
     host.expect(&format!(
@@ -112,5 +207,18 @@ fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
     assert_eq!(run(), first);
     host.expect(&format!("sed -i /bogus/d /etc/convoke/*.toml\n{upgrade}"));
     assert_ne!(run(), first);
-    host.expect("convoke health --wait 1m; test -L /run/systemd/units/invocation:convoke.service");
+
+    // The service's own file decides.
+    let drop_in = "[Service]\nEnvironment=CONVOKE_CONFIG=/etc/convoke/own.toml\n";
+    host.write("etc/systemd/system/convoke.service.d/own.conf", drop_in);
+    host.expect(
+        "cd /etc/convoke; cp -p convoke.toml own.toml; systemctl daemon-reload
+         systemctl restart convoke; echo 'bogus = 1' >>own.toml",
+    );
+    let second = run();
+    expect_complaint(host, upgrade, 0, &["own.toml", "previous version"]);
+    assert_eq!(run(), second);
+    host.expect("cd /etc/convoke; cp own.toml convoke.toml; sed -i /bogus/d own.toml");
+    host.expect(&format!("{upgrade}\nconvoke health --wait 1m"));
+    assert_ne!(run(), second);
 }

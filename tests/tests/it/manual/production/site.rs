@@ -97,6 +97,7 @@ impl Site {
     }
 
     /// Runs a block of the production page on each of its hosts in turn, and returns the output.
+    /// The last host runs it again, as after a lost connection.
     pub(super) fn run(&mut self, block: &Block) -> String {
         self.done.insert(block.clone());
         let number = |name: &str| match name.strip_prefix("host") {
@@ -104,8 +105,11 @@ impl Site {
             None if name == "monitor" => MONITOR,
             None => panic!("unknown host {name:?}"),
         };
-        let hosts = block.hosts().split(", ").map(number);
-        hosts.map(|n| self.host(n).expect(&block.script)).collect()
+        let hosts = Vec::from_iter(block.hosts().split(", ").map(number));
+        let run = |&n: &u8| self.host(n).expect(&block.script);
+        let output = hosts.iter().map(run).collect();
+        run(hosts.last().expect("a host"));
+        output
     }
 
     /// Runs a section of the production page.
