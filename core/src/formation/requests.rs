@@ -202,13 +202,9 @@ impl Formation {
     /// Expires old entries. If `may_ask`, it also repeats the requests that a new node waits for.
     pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, may_ask: bool) {
         let requests = &mut self.requests;
-        // In a long list of silent seeds, the few that run must not wait for every request to time out.
-        let is_searching = cx.roster.present() == 1 && requests.seeds.has_backlog();
-        let timeout = match is_searching {
-            true => (cx.overload.stretch(cx.config.cold_patience())).min(cx.config.join_timeout),
-            false => cx.config.join_timeout,
-        };
-        let is_pending = |it: &Proposal| cx.now.since(it.sent) < timeout;
+        // A request keeps its place until its dial has failed. Further ones would only queue in the
+        // transport, and their seeds would count as silent before they were dialed.
+        let is_pending = |it: &Proposal| cx.now.since(it.sent) < cx.config.join_timeout;
         requests.proposals.retain(|_, it| is_pending(it));
         requests.invited.retain(|_, until| cx.now < *until);
         requests.faults.sweep(cx);

@@ -2,7 +2,6 @@
 
 use convoke_core::message::Refusal;
 use convoke_core::output::{Change, JoinError};
-use convoke_core::voting::Bootstrap;
 use convoke_core::{ClusterId, Signal, Target};
 
 use super::{World, group, ms, partitions_detected, s, seeded};
@@ -403,26 +402,4 @@ fn a_join_response_stays_within_the_wire_limit() {
     world.settle_cluster(convoke_core::codec::GRANTED_MEMBERS_MAX + 10);
     let joiner = world.add();
     assert_eq!(world.join(joiner, 0), Ok(()));
-}
-
-#[test]
-fn a_new_node_finds_three_members_among_a_thousand_silent_seeds() {
-    for seed in seeded::first(6) {
-        let mut world = seeded::cluster(seed, 3);
-        let new = world.add_down();
-        super::voting::start_discovering(&mut world, new, Bootstrap::JoinOnly);
-        let silent = (0..1000_u16).map(|n| ([9, 1, (n / 250) as u8, (n % 250) as u8], 4370).into());
-        let mut seeds = Vec::from_iter(silent.chain((0..3).map(|n| world.nodes[n].address)));
-        let mut rng = seeded::rng(seed);
-        let has_joined = (0..8).any(|_| {
-            rng.shuffle(&mut seeds);
-            for &address in &seeds {
-                world.tell(new, |engine, now| {
-                    engine.propose(now, Target::Address(address));
-                });
-            }
-            world.run_until(s(5), World::is_converged).is_some()
-        });
-        assert!(has_joined, "seed {seed}");
-    }
 }

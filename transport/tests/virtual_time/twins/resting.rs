@@ -1,4 +1,4 @@
-//! Only 32 members of a settled cluster keep asking their discovery source.
+//! Discovery in a large fleet: only 32 members keep asking the source, and its list may be long.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -51,6 +51,7 @@ async fn lookouts(sources: &[Arc<Counted>]) -> Vec<usize> {
 #[tokio::test(start_paused = true)]
 async fn the_32_lowest_members_look_out_and_others_take_their_places() {
     let cluster = Cluster::new(SIZE);
+    cluster.configure(|options| options.engine.autoclean = Some(secs(5)));
     cluster.set_seeds([0]);
     cluster[0].set_seeds(Vec::new());
     let mut sources = vec![start(&cluster[0], Bootstrap::Founder).await];
@@ -72,4 +73,40 @@ async fn the_32_lowest_members_look_out_and_others_take_their_places() {
     by_id.retain(|n| !lost.contains(n));
     sleep(secs(6)).await;
     assert_eq!(lookouts(&sources).await, lowest(&by_id));
+
+    // A side that is cut off has lookouts of its own, and returns although it was reaped.
+    let last = *by_id.last().unwrap();
+    cluster.cut_off([last]);
+    sleep(secs(10)).await;
+    assert!(lookouts(&sources).await.contains(&last));
+    let view = cluster[0].node().view();
+    assert!(view.member(&cluster[last].name()).is_none());
+    cluster.heal();
+    cluster.converged(secs(10)).await.unwrap();
+}
+
+/// The simulator cannot show this, because it does not limit the number of concurrent dials.
+#[tokio::test(start_paused = true)]
+async fn a_new_node_finds_the_only_member_among_a_thousand_silent_seeds_and_forms_no_cluster() {
+    let cluster = Cluster::new(4);
+    cluster[0].set_seeds(Vec::new());
+    start(&cluster[0], Bootstrap::Founder).await;
+    cluster.converged(secs(30)).await.unwrap();
+    let mut seeds = vec![Seed::Address(cluster[0].node().gossip_address())];
+    for n in 0..1000_u16 {
+        let address = ([127, 1, (n / 250) as u8, (n % 250) as u8], 4370).into();
+        cluster.faults().silence(address);
+        seeds.push(Seed::Address(address));
+    }
+    for host in &cluster.hosts()[1..] {
+        host.set_seeds(seeds.clone());
+        start(host, Bootstrap::Expect(1)).await;
+    }
+    let has_joined = |node: &Node| {
+        let view = node.view();
+        let has_joined = view.member(&cluster[0].name()).is_some();
+        assert!(has_joined || !view.quorum(), "a second cluster");
+        has_joined
+    };
+    cluster.wait_for(secs(85), has_joined).await.unwrap();
 }
