@@ -1,12 +1,13 @@
 //! The registered nodes: listed once, then kept current by a watch.
 //!
-//! The cached list is used only while a watch is open, with one exception: a watch is parked when it
-//! reports a change, and the next read still uses the cache. A new watch would need a new login. If a watch breaks, the list is discarded,
-//! because etcd may come back with a different history.
+//! The cached list is used only while a watch is open. A watch that has reported a change is parked,
+//! because a new one would need a new login. If a watch breaks, the list is discarded, because etcd may
+//! come back with a different history.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use futures_util::FutureExt;
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::debug;
@@ -23,6 +24,9 @@ use crate::{Seed, backoff};
 const NODES_MAX: usize = 65_536;
 /// Keys per range request.
 const PAGE: i64 = 256;
+/// Keys per request once this many have been read, so that a long list from a distant server ends
+/// within the time limit of a pass.
+const LONG_PAGE: usize = 4096;
 
 pub(super) struct Listing {
     client: Arc<Client>,
@@ -48,8 +52,6 @@ struct Cache {
     /// Incremented for each new list. A watch may update only the list that it started from.
     generation: u64,
     watched: bool,
-    /// The watch has reported a change, which has not been read yet.
-    unread: bool,
     /// The open watch, between two calls of `changed`.
     parked: Option<BidiStream<WatchRequest>>,
     /// The caller has discarded the list, and nothing is watched until the next one.
@@ -120,9 +122,29 @@ impl Listing {
 
     fn cached(&self) -> Option<Snapshot> {
         let mut cache = self.cache();
-        let current = std::mem::take(&mut cache.unread) || cache.watched;
+        self.catch_up(&mut cache);
+        let current = cache.parked.is_some() || cache.watched;
         let nodes = cache.nodes.as_ref().filter(|_| current)?;
         Some(self.snapshot(nodes, cache.revision))
+    }
+
+    /// Applies all that the parked watch has received, so that a burst of changes takes one pass.
+    fn catch_up(&self, cache: &mut Cache) {
+        let Some(mut stream) = cache.parked.take() else {
+            return;
+        };
+        while let Some(received) = stream.responses.message().now_or_never() {
+            match received {
+                Ok(Some(response)) if !response.canceled && response.compact_revision == 0 => {
+                    self.apply(cache, &response.events);
+                }
+                _ => {
+                    cache.nodes = None;
+                    return;
+                }
+            }
+        }
+        cache.parked = Some(stream);
     }
 
     fn snapshot(&self, nodes: &Nodes, revision: i64) -> Snapshot {
@@ -161,6 +183,9 @@ impl Listing {
                     .iter()
                     .filter_map(|kv| Some((kv.key.clone(), self.seed(kv)?))),
             );
+            if nodes.len() >= LONG_PAGE {
+                request.limit = LONG_PAGE as i64;
+            }
             match page.kvs.last().filter(|_| page.more) {
                 _ if nodes.len() > NODES_MAX => return Err(crowded()),
                 None => return Ok((nodes, request.revision)),
@@ -218,9 +243,13 @@ impl Listing {
                 break;
             }
             *failures = 0;
-            if self.apply(&response.events, generation) {
-                let mut cache = self.cache();
-                cache.parked = (cache.generation == generation).then_some(stream);
+            let mut cache = self.cache();
+            if cache.generation != generation {
+                continue;
+            }
+            cache.watched = true;
+            if self.apply(&mut cache, &response.events) {
+                cache.parked = Some(stream);
                 return true;
             }
         }
@@ -242,11 +271,7 @@ impl Listing {
 
     /// Applies watch events to the cache. Returns whether any event was something other than a
     /// write of the local node's own key.
-    fn apply(&self, events: &[Event], generation: u64) -> bool {
-        let mut cache = self.cache();
-        if cache.generation != generation {
-            return false;
-        }
+    fn apply(&self, cache: &mut Cache, events: &[Event]) -> bool {
         let mut changed = false;
         for event in events {
             let Some(kv) = &event.kv else { continue };
@@ -261,8 +286,6 @@ impl Listing {
             }
         }
         cache.nodes.take_if(|nodes| nodes.len() > NODES_MAX);
-        cache.watched = true;
-        cache.unread = changed;
         changed
     }
 

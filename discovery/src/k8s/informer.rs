@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::WatchEvent;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use tracing::{debug, warn};
 
 use super::api::{Events, SliceApi, WATCH_DURATION};
@@ -18,6 +18,9 @@ use crate::backoff;
 const WATCH_GRACE: Duration = Duration::from_secs(15);
 /// A watch that ends in less than this time counts as failed.
 const WATCH_MIN: Duration = Duration::from_secs(1);
+/// Changes within this time of the first are reported with it. With a pass for each, the list would fall
+/// ever further behind during a rollout.
+const BATCH_TIME: Duration = Duration::from_millis(50);
 
 #[derive(Default)]
 pub(super) struct Informer {
@@ -127,14 +130,17 @@ impl Informer {
     }
 
     async fn read(&self, mut events: Events, generation: u64) -> Outcome {
-        let began = Instant::now();
-        loop {
-            let event = match timeout(WATCH_DURATION + WATCH_GRACE, events.next()).await {
+        let (began, mut report_at) = (Instant::now(), None::<Instant>);
+        while report_at.is_none_or(|at| Instant::now() < at) {
+            let deadline = report_at.unwrap_or(Instant::now() + WATCH_DURATION + WATCH_GRACE);
+            let event = match timeout_at(deadline, events.next()).await {
                 Ok(Some(Ok(event))) => event,
                 Ok(Some(Err(error))) => {
                     debug!(%error, "EndpointSlice watch interrupted");
                     return Outcome::Failed;
                 }
+                Err(_) if report_at.is_some() => break,
+                Ok(None) if report_at.is_some() => return Outcome::Changed,
                 Ok(None) if began.elapsed() >= WATCH_MIN => return Outcome::Ended,
                 Ok(None) | Err(_) => return Outcome::Failed,
             };
@@ -142,11 +148,17 @@ impl Informer {
             if state.generation != generation {
                 return Outcome::Ended;
             }
-            if let Some(outcome) = state.apply(event) {
-                state.parked = matches!(outcome, Outcome::Changed).then_some(events);
-                return outcome;
+            match state.apply(event) {
+                Some(Outcome::Changed) => {
+                    report_at.get_or_insert(Instant::now() + BATCH_TIME);
+                }
+                Some(outcome) => return outcome,
+                None => {}
             }
         }
+        let mut state = self.state();
+        state.parked = (state.generation == generation).then_some(events);
+        Outcome::Changed
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

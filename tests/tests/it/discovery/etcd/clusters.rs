@@ -221,3 +221,20 @@ fn tls_and_a_user_work_as_configured_and_errors_are_reported() {
         "the password is in the log"
     );
 }
+
+#[test]
+fn a_node_joins_among_five_thousand_registrations() {
+    let fleet = Fleet::new();
+    let etcd = Etcd::start(&fleet);
+    let mut nodes = start_at_once(launches(&etcd, &fleet, 1..=2));
+    // They all have the address of a member, so that every seed runs.
+    let value = serde_json::json!({"address": nodes[0].view().members[0].address}).to_string();
+    for batch in 0..40 {
+        let put = |n| format!("put {} {value:?}\n", key(&format!("n{n}@127.1.{batch}.1")));
+        etcd.transaction(&(0..125).map(put).collect::<String>());
+    }
+    start_another(&mut nodes, by(&etcd, fleet.launch(3)));
+    for node in &nodes {
+        node.wait_for_status_line(&["etcd, 3 seeds found"]);
+    }
+}

@@ -16,6 +16,7 @@ fn listing_watching_errors_and_proxies() {
     let mut api = Kubernetes::start(fleet.address(251), None);
     pods_are_named_as_configured_ready_or_not(&api);
     pods_without_hostnames_are_reported_and_still_watched(&api);
+    a_burst_of_changes_needs_no_pass_each(&api);
     all_pages_are_read(&api);
     only_an_explicit_run_lists_beside_the_watch(&api);
     errors_name_their_cause(&api);
@@ -66,6 +67,18 @@ fn pods_without_hostnames_are_reported_and_still_watched(api: &Kubernetes) {
     expect_error(&watch, &["serviceName", "K8sOptions::address_type"]);
     api.set_slices("nameless", &[vec![nameless, pod(2)]]);
     expect_seeds(&watch, &["app@pod-2"]);
+}
+
+fn a_burst_of_changes_needs_no_pass_each(api: &Kubernetes) {
+    let (strategy, mut passes) = (K8s::new(options(api.kubeconfig(), "burst")), 0);
+    assert_eq!(count(&strategy), 0);
+    api.set_slices("burst", &Vec::from_iter((1..=30).map(|n| vec![pod(n)])));
+    while passes == 0 || count(&strategy) < 30 {
+        let changed = tokio::time::timeout(convoke_tests::TIMEOUT, strategy.changed());
+        Handle::current().block_on(changed).expect("a change");
+        passes += 1;
+    }
+    assert!(passes < 20, "{passes} passes");
 }
 
 fn all_pages_are_read(api: &Kubernetes) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use convoke_discovery::etcd::EtcdOptions;
 use convoke_discovery::{Seed, Strategy, Watch, WatchOptions, watch};
 use convoke_tests::server::{Etcd, Relay};
-use convoke_tests::{Fleet, eventually};
+use convoke_tests::{Fleet, TIMEOUT, eventually};
 
 use super::{Found, at, me, options, seed};
 
@@ -137,4 +137,24 @@ async fn an_arrival_needs_no_login_and_no_list_after_the_token_has_expired() {
     // A new watch would need a login, which now fails.
     etcd.set_password("convoke", "another");
     (3..=5).for_each(arrive);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_that_arrive_between_two_passes_need_no_pass_each() {
+    let fleet = Fleet::new();
+    let etcd = Etcd::start(&fleet);
+    let strategy = at(&etcd, 1);
+    let count = async || strategy.discover().await.expect("etcd answers").len();
+    let changed = || tokio::time::timeout(TIMEOUT, strategy.changed());
+    let arrive = |n: u8| drop(etcd.ctl(&["put", &format!("{FOLDER}/n{n}@10.1.0.1"), ""]));
+    assert_eq!(count().await, 0);
+    arrive(1);
+    changed().await.expect("a change");
+    (2..=20).for_each(arrive);
+    let mut passes = 1;
+    while count().await < 20 {
+        changed().await.expect("a change");
+        passes += 1;
+    }
+    assert!(passes < 10, "{passes} passes");
 }
