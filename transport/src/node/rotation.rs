@@ -76,7 +76,8 @@ impl Node {
     ///
     /// With `force`, members that are down, unreachable, too old or unable to store the secret are
     /// skipped, which locks them out. `force` also waives the quorum check. A member that drops out
-    /// during [`Stage::Retire`] is an error even then, unless it leaves gracefully.
+    /// during [`Stage::Retire`] is an error even then, unless it leaves gracefully. A warning then
+    /// names it.
     ///
     /// Cancel safe: the cluster keeps working at every point, and a later call on any member
     /// completes the rotation.
@@ -195,11 +196,21 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
         let survey = self
             .stage(Stage::Switch, &Step::Switch(new.clone()), survey)
             .await?;
+        let switched = Vec::from_iter(survey.iter().map(|(member, _)| member.name.clone()));
         let survey = self
             .stage(Stage::Retire, &Step::Retire(new.clone()), survey)
             .await?;
         let mut warnings = Vec::from_iter(self.has_overflow.then(overflow_warning));
         warnings.extend(self.has_old_members.then(|| OLD_MEMBERS_WARNING.to_owned()));
+        // These have the new secret, so they are not locked out.
+        for name in switched {
+            if self.skipped.remove(&name).is_some() {
+                warnings.push(format!(
+                    "{name} left during the last stage, and may still accept the old secret: \
+                     rotate again if it returns"
+                ));
+            }
+        }
         for reaped in self.reaped {
             self.skipped.entry(reaped.node.clone()).or_insert(reaped);
         }

@@ -284,6 +284,23 @@ async fn concurrent_and_abandoned_rotations_never_split_the_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_forced_rotation_warns_of_a_member_that_leaves_in_the_last_stage() {
+    let directory = tempfile::tempdir().unwrap();
+    let (cluster, nodes) = fleet_with_files(3, directory.path()).await;
+    let (reached, mut stages) = tokio::sync::mpsc::unbounded_channel();
+    let mut rotation = Box::pin(nodes[0].rotate_secret(true, |it| reached.send(it).unwrap()));
+    tokio::select! {
+        ended = &mut rotation => panic!("{ended:?}"),
+        () = async { while stages.recv().await.unwrap().stage != Stage::Retire {} } => {}
+    }
+    cluster[2].stop().await;
+    let rotated = rotation.await.unwrap();
+    assert_eq!((rotated.members, rotated.skipped.len()), (2, 0));
+    let warning = "n2@127.0.0.3 left during the last stage, and may still accept the old secret";
+    assert!(rotated.warnings.concat().contains(warning), "{rotated:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_member_without_a_writable_file_is_named_before_anything_changes() {
     let directory = tempfile::tempdir().unwrap();
     let (_cluster, nodes) = fleet_with_files(2, directory.path()).await;
