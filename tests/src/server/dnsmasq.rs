@@ -60,6 +60,11 @@ impl Dnsmasq {
         self.address
     }
 
+    /// What it has logged since it last started.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.folder.path().join("log")).expect("the folder is readable")
+    }
+
     /// Kills the server.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
@@ -108,8 +113,7 @@ impl Dnsmasq {
     /// Waits for its startup log line, because the test cannot query a server on another host.
     fn wait_until_started(&mut self) {
         eventually("dnsmasq starts", || {
-            let log = std::fs::read_to_string(self.folder.path().join("log"));
-            let log = log.expect("the folder is readable");
+            let log = self.log();
             log.contains("started, version").then_some(()).ok_or(log)
         });
     }

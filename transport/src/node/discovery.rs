@@ -299,6 +299,8 @@ impl Discovery {
     /// The seeds that could not be resolved, each with the reason.
     pub fn unresolved(&self) -> Vec<(Seed, String)> {
         let found = self.watch.status().last.and_then(|pass| pass.outcome.ok());
+        // The last pass of a resting node may be hours old, so its failures expire.
+        let found = found.filter(|_| !self.watch.is_resting());
         let listed: Option<BTreeSet<_>> = found.as_ref().map(|it| it.seeds.iter().collect());
         self.seeds.failures(|seed, is_unlisted| match seed {
             Target::Peer(Peer::Name(name)) => Some(Seed::Name(name.clone()))

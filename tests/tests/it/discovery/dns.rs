@@ -319,6 +319,21 @@ mod answers {
     }
 
     #[tokio::test]
+    async fn a_dangling_target_causes_no_early_pass_and_is_found_by_a_regular_one() {
+        let (fleet, mut lines) = (Fleet::new(), zone());
+        lines.push("local-ttl=300".to_owned());
+        let mut server = Dnsmasq::start(fleet.address(251), PORT, &lines);
+        let asked = dns("_half._udp.fleet.test", DnsRecord::Srv, server.address());
+        assert_eq!(asked.discover().await.unwrap().len(), 1);
+        // An answer that has expired causes a pass after five seconds.
+        let changed = tokio::time::timeout(Duration::from_secs(7), asked.changed());
+        changed.await.expect_err("the records have not expired");
+        lines.push("host-record=nobody.fleet.test,10.0.0.9".to_owned());
+        server.restart(&lines);
+        assert_eq!(asked.discover().await.unwrap().len(), 2);
+    }
+
+    #[tokio::test]
     async fn an_answer_is_cached_for_its_ttl() {
         let fleet = Fleet::new();
         let mut lines = vec!["local-ttl=7".to_owned(), "local=/fleet.test/".to_owned()];

@@ -7,6 +7,7 @@ use convoke_tests::server::Etcd;
 use convoke_tests::{Fleet, Node, curl, eventually};
 
 use super::{read, repository};
+use crate::upgrades::rolling::released_binary;
 
 /// Starts these hosts with one of the page's two files.
 fn start(fleet: &Fleet, etcd: &Etcd, block: usize, hosts: impl Iterator<Item = u8>) -> Vec<Node> {
@@ -120,4 +121,25 @@ fn the_voters_stay_ready_when_more_workers_than_voters_are_killed() {
         "{removed:?}"
     );
     assert_eq!(voters[0].view().members.len(), 3);
+}
+
+#[test]
+fn workers_vote_only_while_a_voter_is_rolled_back() {
+    let (released, fleet) = (released_binary(), Fleet::new());
+    let etcd = Etcd::start(&fleet);
+    let mut nodes = start(&fleet, &etcd, 0, 1..=3);
+    nodes.extend(start(&fleet, &etcd, 1, 4..=5));
+    wait_until_ready(&nodes);
+    for (binary, voters) in [(Some(&*released), 5), (None, 3)] {
+        nodes[0].terminate();
+        nodes[0].restart_as(|launch| launch.binary(binary));
+        for node in &nodes {
+            node.wait_for_metric("convoke_voters", voters..=voters);
+        }
+        wait_until_ready(&nodes);
+        if binary.is_some() {
+            let cause = format!("{} runs 0.1.5", nodes[0].name);
+            nodes[4].wait_for_status_line(&["still_voting", &cause]);
+        }
+    }
 }
