@@ -47,8 +47,12 @@ impl Engine {
             && !self.quorum.is_resigning()
         {
             self.vote(now, VotingState::resign);
-            let deadline = now + self.quorum.hand_over();
-            return self.shared.timers.set(Timer::Join, deadline);
+        }
+        let due = self.quorum.voting().and_then(VotingState::move_due);
+        if let Some(due) = due.filter(|&due| now < due && self.lifecycle.is_preparing_join()) {
+            // The limit changes with what the node waits for.
+            let next = due.min(now + self.config().gossip_interval);
+            return self.shared.timers.set(Timer::Join, next);
         }
         match self.lifecycle.on_prepared() {
             Some(Prepared::SwitchCluster(grant)) => self.switch_cluster(now, &grant),

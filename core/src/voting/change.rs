@@ -1,5 +1,6 @@
 //! Whether this node wants another voter set, who votes on it, and when they have decided.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::bootstrap::Bootstrap;
@@ -15,6 +16,7 @@ use super::voters::{Seats, VOTERS_MAX, Version, Voter, VoterSet};
 use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
+use crate::time::Instant;
 
 /// The first vote stops waiting for silent members after this multiple of `suspicion_max`.
 const SILENT_TIMEOUTS: u32 = 3;
@@ -30,6 +32,8 @@ pub(super) struct Change<'a> {
     pub(super) rival: Option<Version>,
     /// The node is about to join another cluster.
     pub(super) resigning: bool,
+    /// The other members that are about to do so.
+    pub(super) movers: &'a BTreeMap<NodeId, Instant>,
     /// The node may propose a first set.
     pub(super) may_found: bool,
     /// Members that keep restarting, and so never get to vote on a first set.
@@ -114,7 +118,15 @@ impl Change<'_> {
 
     /// Whether this node wants a member voted out whatever its state.
     pub(super) fn dismisses(&self, id: NodeId) -> bool {
-        (self.resigning && id == self.fleet.me()) || self.removals.contains(id)
+        (self.resigning && (id == self.fleet.me() || self.takes_along(id)))
+            || self.removals.contains(id)
+    }
+
+    /// Voters that move together are voted out together. One keeps its seat for another vote, because
+    /// there may be nobody else to hold the set.
+    fn takes_along(&self, id: NodeId) -> bool {
+        let is_seated = |id| self.record.set().is_some_and(|set| set.seat(id).is_some());
+        self.movers.contains_key(&id) && self.movers.range(..id).any(|(&other, _)| is_seated(other))
     }
 
     /// Whether a member is healthy and can store a vote.

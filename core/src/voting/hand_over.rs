@@ -30,7 +30,9 @@ pub(super) struct Facts {
     pub(super) is_in_next_set: Option<bool>,
     /// Number of voters that have left.
     pub(super) voters_left: usize,
-    /// The node is leaving, and a neighbor has yet to say whether it is voting.
+    /// The node is the only voter, and is changing clusters together with other members.
+    pub(super) is_last_of_movers: bool,
+    /// A neighbor has yet to say whether it is voting.
     pub(super) awaits_neighbors: bool,
     /// The node is changing clusters, and no other member is known to have its voter set.
     pub(super) holds_only_copy: bool,
@@ -58,6 +60,8 @@ pub(super) enum Reason {
     ConcurrentLeaves,
     /// The vote that takes its seat away.
     Unseating,
+    /// The departure of the others, which may have admitted a node that needs the seat.
+    OtherMovers,
     /// The answers of its neighbors.
     Neighbors,
     /// Another member's confirmation that it has the voter set.
@@ -73,6 +77,7 @@ pub(super) fn decide(facts: &Facts) -> HandOver {
         _ if facts.is_needed && facts.is_in_next_set.is_some() => Reason::Successor,
         _ if facts.voters_left > CONCURRENT_LEAVES_MAX => Reason::ConcurrentLeaves,
         _ if facts.is_in_next_set == Some(false) => Reason::Unseating,
+        _ if facts.is_last_of_movers => Reason::OtherMovers,
         _ if facts.awaits_neighbors => Reason::Neighbors,
         _ if facts.holds_only_copy => Reason::SetSpreading,
         _ => return HandOver::Done,
@@ -85,9 +90,12 @@ impl HandOver {
         match self {
             Self::Done => Duration::ZERO,
             Self::Wait(Reason::Joiner | Reason::Neighbors) => config.leave_linger,
-            Self::Wait(Reason::ConcurrentLeaves | Reason::Unseating | Reason::SetSpreading) => {
-                config.leave_linger.saturating_mul(2)
-            }
+            Self::Wait(
+                Reason::ConcurrentLeaves
+                | Reason::Unseating
+                | Reason::OtherMovers
+                | Reason::SetSpreading,
+            ) => config.leave_linger.saturating_mul(2),
             Self::Wait(Reason::PendingVote | Reason::RestartedVoter | Reason::Successor) => {
                 config.leave_max()
             }
@@ -106,8 +114,9 @@ mod tests {
     fn each_situation_has_its_wait() {
         type Row = (&'static str, fn(&mut Facts), HandOver);
         #[rustfmt::skip]
-        let table: [Row; 13] = [
+        let table: [Row; 14] = [
             ("an ordinary leave", |_| (), Done),
+            ("the last voter of a cluster that moves", |it| it.is_last_of_movers = true, Wait(OtherMovers)),
             ("the last member", |it| (it.is_alone, it.is_vote_pending) = (true, true), Done),
             ("the last member has admitted a node", |it| (it.is_alone, it.expects_joiner) = (true, true), Wait(Joiner)),
             ("a vote is under way", |it| (it.is_vote_pending, it.awaits_neighbors) = (true, true), Wait(PendingVote)),

@@ -4,6 +4,9 @@
 //! voter may be under way, and other voters may be leaving too. So it queries its neighbors. One that
 //! is also leaving sends its leave message before it answers. The answer tells whether the neighbor
 //! has accepted a successor set.
+//!
+//! A node that is about to join another cluster asks in the same way. It is still listed as alive, so
+//! the nonce of its query tells the neighbors not to seat it again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,6 +18,13 @@ use crate::time::Instant;
 
 /// Time between two queries to a neighbor that is silent or voting.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// The upper half of the nonces of a node that is about to join another cluster. Since 0.1.6.
+const MOVING: u64 = 0xffff_fffe;
+
+/// Whether the sender of this message is about to join another cluster.
+pub(super) fn announces_move(body: &Body) -> bool {
+    matches!(body, Body::Query(nonce) if nonce >> 32 == MOVING)
+}
 
 #[derive(Debug)]
 pub(super) struct Leaving {
@@ -34,6 +44,14 @@ impl Leaving {
             answers: BTreeMap::new(),
             retry_at: now,
         }
+    }
+
+    pub(super) fn for_move(now: Instant) -> Self {
+        Self::new(now, MOVING << 32)
+    }
+
+    pub(super) fn query(&self) -> Body {
+        Body::Query(self.nonce)
     }
 
     pub(super) fn retry_at(&self) -> Instant {
@@ -64,7 +82,7 @@ impl Leaving {
         self.answers.retain(|id, _| neighbors.contains(id));
         let mut targets = neighbors.to_vec();
         targets.retain(|id| self.answers.get(id) != Some(&false));
-        (Body::Query(self.nonce), targets)
+        (self.query(), targets)
     }
 
     /// Handles a message from a node with the same voter set.

@@ -140,7 +140,7 @@ fn members(change: &Change<'_>, set: &VoterSet, fits: &dyn Fn(NodeId) -> bool) -
     let working = || {
         let members = fleet.roster.by_id();
         members
-            .filter(|&(id, _)| change.works(id) && fits(id))
+            .filter(|&(id, _)| change.works(id) && fits(id) && !change.movers.contains_key(&id))
             .map(|(_, member)| member)
     };
     let age_decides = fleet.age_decides(set);

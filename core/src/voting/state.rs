@@ -9,7 +9,7 @@ mod messages;
 mod outcome;
 mod paxos;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::bootstrap::Bootstrap;
@@ -85,7 +85,10 @@ struct PerCluster {
     answered: Option<BTreeSet<NodeId>>,
     removals: Removals,
     leaving: Option<Leaving>,
-    resigning: bool,
+    /// Since when the node is about to join another cluster.
+    resigning: Option<Instant>,
+    /// The live members that have said the same of themselves, and when they last did.
+    movers: BTreeMap<NodeId, Instant>,
 }
 
 impl VotingState {
@@ -320,6 +323,7 @@ impl VotingState {
             return;
         }
         self.per_cluster.non_voting.remove(&id);
+        self.forget_movers(fleet);
         let seated = self.record.set().and_then(|set| Some((set, set.seat(id)?)));
         if let Some((set, seat)) = seated {
             self.tally.count(fleet, seat, &set.voters[seat]);
@@ -433,6 +437,7 @@ impl VotingState {
             self.query(fleet, targets);
         }
         self.repeat_demand(fleet);
+        self.forget_movers(fleet);
         if !self.has_voters()
             || self.per_set.renewal.is_overdue()
             || (self.outcome.confirmed && self.outcome.missing() > 0)
@@ -490,7 +495,7 @@ impl VotingState {
         self.on_grantors_changed(fleet, self.outbox.revision());
         self.review_soon(
             fleet,
-            leaving || self.per_cluster.resigning || !self.per_cluster.removals.is_empty(),
+            leaving || self.is_resigning() || !self.per_cluster.removals.is_empty(),
         );
     }
 
@@ -503,7 +508,8 @@ impl VotingState {
             disks: &self.disks,
             removals: &self.per_cluster.removals,
             rival: self.per_cluster.rival,
-            resigning: self.per_cluster.resigning,
+            resigning: self.is_resigning(),
+            movers: &self.per_cluster.movers,
             may_found: fleet.founding == Founding::Propose && !self.abstains(fleet),
             restarting: &self.restarting,
             clocks: &self.clocks,

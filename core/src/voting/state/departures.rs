@@ -4,6 +4,8 @@ use super::VotingState;
 use crate::member::{Life, State};
 use crate::members::Roster;
 use crate::name::NodeId;
+use crate::services::is_at_least;
+use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::hand_over::{self, Facts, HandOver};
 use crate::voting::leaving::Leaving;
@@ -33,17 +35,34 @@ impl VotingState {
 
     /// Proposes a set without this node, which is about to join another cluster.
     pub(crate) fn resign(&mut self, fleet: Fleet<'_>) {
-        self.per_cluster.resigning = true;
+        self.per_cluster.resigning = Some(fleet.now);
+        // An earlier release would use the time that the questions take to seat the node again.
+        let mut live = fleet.roster.members().filter(|(_, it)| it.is_present());
+        if live.all(|(_, it)| is_at_least(&it.profile.version, (0, 1, 6))) {
+            let leaving = Leaving::for_move(fleet.now);
+            // Any voter may propose the next set, although only the neighbors have to answer.
+            if self.seated_at(fleet.me()).is_some() {
+                let is_peer = |&id: &NodeId| id != fleet.me() && fleet.is_healthy(id);
+                let voters = Vec::from_iter(self.voter_ids().filter(is_peer));
+                self.send(fleet, voters, &leaving.query());
+            }
+            self.per_cluster.leaving = Some(leaving);
+        }
         self.review_soon(fleet, true);
     }
 
     pub(crate) fn is_resigning(&self) -> bool {
-        self.per_cluster.resigning
+        self.per_cluster.resigning.is_some()
+    }
+
+    /// Until when a node that has resigned stays at most, for what it is waiting for at present.
+    pub(crate) fn move_due(&self) -> Option<Instant> {
+        Some(self.per_cluster.resigning? + self.outcome.hand_over)
     }
 
     /// What the node still stays for, if it is leaving or resigning.
     pub(super) fn hand_over(&self, fleet: Fleet<'_>) -> HandOver {
-        match self.per_cluster.leaving.is_some() || self.per_cluster.resigning {
+        match self.per_cluster.leaving.is_some() || self.is_resigning() {
             true => hand_over::decide(&self.hand_over_facts(fleet)),
             false => HandOver::Done,
         }
@@ -61,7 +80,7 @@ impl VotingState {
                 || !self.per_cluster.removals.is_empty()
                 || leaving.is_some_and(Leaving::sees_vote),
             awaits_neighbors: leaving.is_some_and(|it| !it.is_answered(fleet)),
-            holds_only_copy: leaving.is_none() && self.outcome.confirmed && !self.outcome.shared,
+            holds_only_copy: self.is_resigning() && self.outcome.confirmed && !self.outcome.shared,
             ..Facts::default()
         };
         let Some(set) = self
@@ -80,6 +99,9 @@ impl VotingState {
             is_needed: !set.serves(healthy, config),
             needs_restarted_voter: !set.serves(healthy.without(set.seats(is_unheard)), config),
             is_in_next_set: change.wanted(0).map(|next| next.seat(me).is_some()),
+            is_last_of_movers: self.is_resigning()
+                && set.voters.len() == 1
+                && !self.per_cluster.movers.is_empty(),
             voters_left: set.seats(has_left).len(),
             ..facts
         }
@@ -89,6 +111,28 @@ impl VotingState {
     pub(crate) fn is_handing_over(&self, fleet: Fleet<'_>, id: NodeId) -> bool {
         let is_voting = self.per_cluster.leaving.is_some() || self.record.promised().round > 0;
         is_voting && self.seated_at(id).is_some() && fleet.may_answer(id)
+    }
+
+    // ---- other members that change clusters ----
+
+    /// A member is about to join another cluster, and must not be given a seat.
+    pub(super) fn on_move_announced(&mut self, fleet: Fleet<'_>, id: NodeId) {
+        if fleet.roster.is_present(id) {
+            self.per_cluster.movers.insert(id, fleet.now);
+        }
+    }
+
+    /// Forgets those that have gone, and those that are overdue because they have restarted instead.
+    pub(super) fn forget_movers(&mut self, fleet: Fleet<'_>) {
+        let (movers, config) = (&mut self.per_cluster.movers, fleet.config);
+        let before = movers.len();
+        movers.retain(|&id, &mut since| {
+            fleet.roster.is_present(id)
+                && fleet.now.since(since) <= config.leave_max() + config.leave_linger
+        });
+        if movers.len() < before {
+            self.review_soon(fleet, false);
+        }
     }
 
     // ---- force-leave ----

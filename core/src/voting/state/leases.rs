@@ -292,7 +292,7 @@ impl VotingState {
         let is_alone = self.has_voters() && self.record.version().epoch == 0;
         match (old, self.known_leases(fleet.me())) {
             (Some(member), _) => Some(WaitReason::OldMember(member.profile.name.clone())),
-            _ if self.per_cluster.leaving.is_some() || self.per_cluster.resigning => {
+            _ if self.per_cluster.leaving.is_some() || self.is_resigning() => {
                 Some(WaitReason::Leaving)
             }
             _ if is_alone && !self.leases.may_stand_alone => Some(WaitReason::Alone),

@@ -8,6 +8,7 @@ use crate::voting::confirm::Inquiry;
 use crate::voting::disputes::Rules;
 use crate::voting::fleet::Fleet;
 use crate::voting::introduction::{self, Introduction};
+use crate::voting::leaving::announces_move;
 use crate::voting::message::{Body, Sender, Vote, VotePacket};
 use crate::voting::voters::Voter;
 
@@ -26,6 +27,13 @@ impl VotingState {
             return;
         }
         let (Vote { sender, body }, before) = (packet.vote, self.record.version());
+        if announces_move(&body) {
+            // The answer is a promise not to seat the sender, so that has to be listed first.
+            if fleet.state(from.id()).is_none() {
+                return;
+            }
+            self.on_move_announced(fleet, from.id());
+        }
         if let Some(rules) = packet.rules {
             self.disputes.on_rules(fleet, from.id(), rules);
         }

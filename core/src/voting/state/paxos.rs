@@ -98,7 +98,7 @@ impl VotingState {
     /// Whether the next vote must not be delayed, because quorum or an operator's command depends on it.
     pub(super) fn is_vote_urgent(&self) -> bool {
         self.per_set.renewal != Renewal::Unneeded
-            || self.per_cluster.resigning
+            || self.is_resigning()
             || self.is_commanded()
             || self.per_cluster.rival.is_some()
     }
@@ -146,7 +146,7 @@ impl VotingState {
             is_unshared_lone_voter: set.is_some_and(|set| set.voters.len() == 1) && !outcome.shared,
             is_unconfirmed: set.is_some_and(|set| set.version.epoch > 0) && !outcome.confirmed,
             is_commanded: self.is_commanded(),
-            has_own_need: self.per_cluster.resigning || self.needs_tokens_alone(),
+            has_own_need: self.is_resigning() || self.needs_tokens_alone(),
             has_rival: self.per_cluster.rival.is_some(),
             is_first_vote: !self.record.has_set(),
             is_need_hidden: self.is_bootstrapping() || self.needs_tokens(fleet),

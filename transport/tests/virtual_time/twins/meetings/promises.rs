@@ -114,13 +114,18 @@ pub(super) fn broken_between(
 }
 
 /// The promise that is broken if two bound sides have mixed their keys through a third. A founder that
-/// lists both takes them for parts of its own cluster.
+/// lists both takes them for parts of its own cluster. A founder is also not bound against the cluster
+/// that one of its seeds has entered.
 pub(super) fn broken_across(
     this: Party<'_>,
     other: Party<'_>,
     third: Party<'_>,
 ) -> Vec<&'static str> {
-    let are_bound = this.is_bound_against(other) && other.is_bound_against(this);
+    let is_bound = |a: Party<'_>, b| {
+        let follows_seed = a.0.past.is_founder() && a.lists(third) && third.has_merged_with(b);
+        a.is_bound_against(b) && !follows_seed
+    };
+    let are_bound = is_bound(this, other) && is_bound(other, this);
     let has_mixed = this.0.past.has_key() && this.has_key_of(other);
     let are_spanned = third.0.past.is_founder() && third.lists(this) && third.lists(other);
     select([(BOUND_KEEPS_APART, are_bound && has_mixed && !are_spanned)])

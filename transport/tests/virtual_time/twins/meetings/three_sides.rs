@@ -16,21 +16,42 @@ fn draw(rng: &mut Rng, place: usize) -> Side {
         .filter(|_| rng.u8(..3) > 0)
         .map(|it| it * HOSTS)
         .collect();
+    side(past, place, lists, rng.bool())
+}
+
+fn side(past: Past, place: usize, lists: Vec<usize>, has_low_id: bool) -> Side {
     Side {
         past,
         hosts: (place * HOSTS..).take(past.size()).collect(),
         lists,
-        has_low_id: rng.bool(),
+        has_low_id,
         key: ["a", "b", "c"][place],
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn random_meetings_keep_the_promises() {
+    check(MEETINGS, |rng| [0, 1, 2].map(|place| draw(rng, place))).await;
+}
+
+/// The host has no discovery, so it cannot follow.
+#[tokio::test(start_paused = true)]
+async fn a_cluster_that_draws_a_host_in_and_moves_on_leaves_it_ready() {
+    let sides = |_: &mut Rng| {
+        [
+            side(Past::Unlisted, 0, Vec::new(), false),
+            side(Past::Keyed, 1, Vec::new(), false),
+            side(Past::Couple, 2, vec![0, HOSTS], false),
+        ]
+    };
+    check(4, sides).await;
+}
+
+async fn check(meetings: u64, sides: impl Fn(&mut Rng) -> [Side; 3]) {
     let mut wrong = Vec::new();
-    for seed in history_seeds(MEETINGS) {
+    for seed in history_seeds(meetings) {
         let mut rng = Rng::with_seed(seed);
-        let sides = [0, 1, 2].map(|place| draw(&mut rng, place));
+        let sides = sides(&mut rng);
         let testbed = Testbed::new(3 * HOSTS, |_| ());
         prepare(&testbed, &sides).await;
         testbed.heal();
