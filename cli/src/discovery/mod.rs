@@ -118,8 +118,8 @@ impl Discovery {
         let view = self.node.view();
         let has_other_members = view.quorum() && view.size() > self.seed_count()?.max(1);
         (has_other_members && self.may_any_found.load(Relaxed)).then(|| {
-            "set cluster.founder = \"none\" on the seeds, so that they cannot form a second cluster \
-             if they are replaced together"
+            "set cluster.founder = \"none\" on all nodes, so that the seeds cannot form a second \
+             cluster if they are replaced together"
                 .to_owned()
         })
     }

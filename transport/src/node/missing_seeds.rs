@@ -64,7 +64,7 @@ pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds:
             offset,
         }) = round.flatten()
         else {
-            probed.clear();
+            (probed, names) = Default::default();
             tokio::select! {
                 () = changed => sleep(PAUSE).await,
                 () = listed => {}
