@@ -56,7 +56,9 @@ impl Node {
     /// # async fn example(options: convoke::Options) -> Result<(), Box<dyn std::error::Error>> {
     /// let seeds = vec!["app@10.0.0.1".parse()?, "app@10.0.0.2".parse()?, "app@10.0.0.3".parse()?];
     /// let node = Node::start_discovering(options, Bootstrap::Expect(3), |_| Static::new(seeds)).await?;
-    /// node.ready().await;
+    /// if !node.ready().await {
+    ///     return Err("the node stopped before it was ready".into());
+    /// }
     /// # Ok(())
     /// # }
     /// ```
