@@ -95,11 +95,29 @@ impl Joining {
         from: &Contact,
         request: &JoinRequest,
     ) -> bool {
-        let mutual = match &self.target {
+        self.is_mutual(from, request) && request.cluster < cx.local.cluster()
+    }
+
+    /// A node that admits its own target stays. The target may have granted this join before it began its
+    /// own, and with both grants the two would swap their clusters.
+    pub(super) fn on_admitting(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: &Contact,
+        request: &JoinRequest,
+    ) {
+        let is_moving = request.intent == Intent::Explicit && request.cluster != cx.local.cluster();
+        if is_moving && self.is_mutual(from, request) {
+            cx.requests.close(self.seq);
+            self.awaited = Some(from.id());
+        }
+    }
+
+    fn is_mutual(&self, from: &Contact, request: &JoinRequest) -> bool {
+        match &self.target {
             Target::Node(contact) => contact.id() == from.id(),
             Target::Address(address) => *address == request.profile.address,
-        };
-        mutual && request.cluster < cx.local.cluster()
+        }
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) -> Result<(), JoinError> {

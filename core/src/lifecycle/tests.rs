@@ -40,21 +40,39 @@ fn request(n: u8) -> JoinRequest {
     }
 }
 
+fn granted(seq: SeqNo) -> JoinGranted {
+    JoinGranted {
+        seq,
+        cluster: ClusterId(9),
+        admission: Admission(1),
+        floor: Incarnation(0),
+        size: 1,
+        quorum: true,
+        members: vec![profile(1)],
+    }
+}
+
+#[test]
+fn a_node_that_has_admitted_its_target_ignores_the_grant_of_that_target() {
+    let (mut node, mut lifecycle, seq) = joining();
+    let request = JoinRequest {
+        cluster: ClusterId(9),
+        ..request(1)
+    };
+    let cx = &mut node.cx();
+    let applicant = lifecycle.on_join_request(cx, &mut formation(), &contact(1), request, false);
+    let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted(seq));
+    assert!(applicant.is_some() && grant.is_none());
+    lifecycle.on_member_added(cx, id(1));
+    assert_eq!(node.take().signals, [Signal::JoinEnded(Ok(()))]);
+}
+
 #[test]
 fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
     let (mut node, mut lifecycle, seq) = joining();
     for (seq, prepares) in [(SeqNo(seq.0 + 1), false), (seq, true)] {
-        let granted = JoinGranted {
-            seq,
-            cluster: ClusterId(9),
-            admission: Admission(1),
-            floor: Incarnation(0),
-            size: 1,
-            quorum: true,
-            members: vec![profile(1)],
-        };
         let cx = &mut node.cx();
-        let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted);
+        let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted(seq));
         let own = grant.and_then(|it| lifecycle.on_verdict(cx, it, Verdict::Unrelated));
         assert!(own.is_none());
         assert_eq!(lifecycle.is_preparing_join(), prepares);

@@ -94,6 +94,9 @@ impl Lifecycle {
                 closed,
             },
         ) else {
+            if let Phase::Joining(joining) = &mut self.phase {
+                joining.on_admitting(cx, contact, request);
+            }
             return Some(applicant);
         };
         let joins_instead =
