@@ -21,8 +21,9 @@ use crate::view::{MemberState, View};
 const REACH_WAIT: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Joins the cluster of `peer`, leaving the current cluster if there is one. The two clusters
-    /// are not merged. Returns when this node has the peer's member list, or after
+    /// Joins the cluster of `peer`, leaving the current cluster if there is one. Other members
+    /// follow only if they have discovery, or both clusters have one ID.
+    /// Returns when this node has the peer's member list, or after
     /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
     ///
     /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that
