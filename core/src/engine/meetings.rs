@@ -148,8 +148,9 @@ impl Engine {
 
     fn situation(&self, other: NodeId) -> Situation {
         let voting = self.quorum.voting();
+        let is_here = |id| id == self.shared.local.id() || self.shared.roster.is_healthy(id);
         let needs_only_other = self.config().quorum == QuorumRule::Majority
-            && voting.is_some_and(|it| it.is_pair(self.shared.local.id(), other));
+            && voting.is_some_and(|it| it.lacks_only(other, is_here));
         let is_confirmed = voting.and_then(VotingState::outcome).map(|it| it.confirmed);
         Situation {
             has_quorum: (self.has_quorum() && self.downed().is_none()) || needs_only_other,

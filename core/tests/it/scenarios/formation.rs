@@ -93,6 +93,32 @@ fn each_checker_rejects_a_node_that_does_not_wait() {
     }
 }
 
+/// The first node finds an empty source, and runs alone. The other empty ones meet a survivor first.
+#[test]
+fn a_cluster_recovers_from_an_outage_that_erased_most_disks() {
+    for size in [2, 3, 5, 13] {
+        let mut world = seeded::new(1);
+        let nodes = start_new(&mut world, size, &Bootstrap::Alone);
+        keep_listing(&mut world, &nodes, &[0], 3);
+        assert_eq!(with_quorum(&world), nodes);
+        nodes.iter().for_each(|&node| world.kill(node));
+        for node in (0..size).step_by(2) {
+            world.forget(node, ClusterId::from_name("convoke"));
+        }
+        start_discovering(&mut world, 0, Bootstrap::Alone);
+        keep_listing(&mut world, &[0], &[], 1);
+        assert_eq!(with_quorum(&world), [0]);
+        (1..size).step_by(2).for_each(|node| world.start(node));
+        for node in (2..size).step_by(2) {
+            start_discovering(&mut world, node, Bootstrap::JoinOnly);
+        }
+        keep_listing(&mut world, &nodes[1..], &[1], 1);
+        keep_listing(&mut world, &nodes, &nodes, 3);
+        assert!(world.is_converged(), "{}", world.describe());
+        assert_eq!(with_quorum(&world), nodes);
+    }
+}
+
 #[test]
 fn a_change_of_the_awaited_seeds_is_reported() {
     let mut world = seeded::new(1);
