@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use convoke::CallError;
 use convoke_core::NodeName;
+use tokio::time::{Instant, sleep};
 
 use super::report;
 use super::service::Service;
@@ -16,6 +17,8 @@ const HANDLER: &str = "convoke:report";
 const WITH_OUTPUT: &str = "output";
 /// Longer than the status may wait for the member's engine.
 const TIMEOUT: Duration = Duration::from_secs(2);
+/// Longer than the node remembers a failed dial.
+const REDIAL_WITHIN: Duration = Duration::from_millis(300);
 
 /// Answers until the node stops.
 pub(super) fn serve(service: &Service) {
@@ -44,7 +47,15 @@ pub(super) async fn fetch(
         return Ok(Report::of(report::status(service, false).await, true));
     }
     let payload = if with_output { WITH_OUTPUT } else { "" };
-    match service.node.call(member, HANDLER, payload, TIMEOUT).await {
+    let retry_at = Instant::now() + REDIAL_WITHIN;
+    let call = |timeout| service.node.call(member, HANDLER, payload, timeout);
+    let mut answer = call(TIMEOUT).await;
+    // So quick a failure may be that of an earlier dial, from before the member recovered.
+    if matches!(answer, Err(CallError::Unreachable(_))) && Instant::now() < retry_at {
+        sleep(REDIAL_WITHIN).await;
+        answer = call(TIMEOUT - REDIAL_WITHIN * 2).await;
+    }
+    match answer {
         Ok(json) => serde_json::from_slice(&json).map_err(|it| format!("it is malformed: {it}")),
         Err(CallError::NotRunning(_)) => Err("it is not running".into()),
         Err(CallError::Draining(_)) => Err("it is stopping".into()),
