@@ -15,11 +15,12 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 6] = [
+const OTHER_MODULES: [(&str, &str); 7] = [
     ("benches/tests/it", "convergence"),
     ("benches/tests/it", "peers"),
     ("cli/tests/it", "simulate"),
     ("core/src", "voting::model"),
+    ("core/tests/it", "scenarios::large_fleets"),
     ("core/tests/it", "scenarios::voting"),
     ("discovery/tests/it", "watch"),
 ];
