@@ -489,29 +489,22 @@ impl Roster {
         if self.tombstones.cover(id, standing.life.admission) {
             return Transition::Stale;
         }
-        let Some(member) = self.table.get(id) else {
+        let Some(before) = self.table.offer_profile(id, profile) else {
             return self.admit(now, id, profile, standing, age);
         };
-        let (retagged, restarted) = (
-            profile.tags != member.profile.tags,
-            profile.instance != member.profile.instance,
-        );
-        let (was, was_suspected) = (member.standing, member.suspected);
-        if profile.supersedes(&member.profile) {
-            self.table.set_profile(id, profile.clone());
-        }
-        if standing <= was {
+        if standing <= before.standing {
             return Transition::Stale;
         }
-        if standing.is_present() && was.is_present() {
+        if standing.is_present() && before.is_present() {
             self.change(id, |roster| roster.table.set_standing(now, id, standing));
+            let restarted = profile.instance != before.profile.instance;
             if restarted {
                 self.table.mark_restarted(now, id);
             }
             return Transition::Renewed {
-                was_suspected,
+                was_suspected: before.suspected,
                 restarted,
-                retagged,
+                retagged: profile.tags != before.profile.tags,
             };
         }
         self.apply_standing(now, id, standing)

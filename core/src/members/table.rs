@@ -96,12 +96,16 @@ impl MemberTable {
         self.count_in(id, standing);
     }
 
-    pub(super) fn set_profile(&mut self, id: NodeId, profile: Arc<Profile>) {
-        if let Some(member) = self.members.get_mut(&id) {
+    /// Stores a profile if it supersedes the member's. Returns the member as it was before.
+    pub(super) fn offer_profile(&mut self, id: NodeId, profile: &Arc<Profile>) -> Option<Member> {
+        let member = self.members.get_mut(&id)?;
+        let before = member.clone();
+        if profile.supersedes(&member.profile) {
             self.nonvoters -= counts_as_nonvoter(member);
-            member.profile = profile;
+            member.profile = profile.clone();
             self.nonvoters += counts_as_nonvoter(member);
         }
+        Some(before)
     }
 
     pub(super) fn set_standing(&mut self, now: Instant, id: NodeId, standing: Standing) {
@@ -110,9 +114,11 @@ impl MemberTable {
             .get_mut(&id)
             .expect("member is known: looked up by the caller");
         let (was, was_suspected) = (member.standing, member.suspected);
-        self.nonvoters -= counts_as_nonvoter(member);
+        if was.is_present() != standing.is_present() && is_nonvoter(&member.profile.version) {
+            self.nonvoters -= usize::from(was.is_present());
+            self.nonvoters += usize::from(standing.is_present());
+        }
         member.standing = standing;
-        self.nonvoters += counts_as_nonvoter(member);
         member.suspected = false;
         (member.refused, member.heard, member.held) = (false, false, false);
         if was.state != standing.state || was_suspected {

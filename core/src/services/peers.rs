@@ -75,7 +75,9 @@ pub fn announced_version(release: &str, holds_keys: bool) -> String {
 
 /// The release in an [announced version](announced_version): the text before its build metadata.
 pub fn release_of(version: &str) -> &str {
-    version.split_once('+').map_or(version, |it| it.0)
+    // For a few bytes, a scan is much cheaper than a pattern search.
+    let end = version.bytes().position(|byte| byte == b'+');
+    &version[..end.unwrap_or(version.len())]
 }
 
 /// A running member, as the services see it.
