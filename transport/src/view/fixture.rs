@@ -48,7 +48,7 @@ impl History {
     pub(crate) fn step(&mut self) -> View {
         let name = name(self.rng.u8(..MEMBERS));
         match self.rng.u8(..10) {
-            0 => self.view.members.remove(name.id()),
+            0 => drop(self.view.members.remove(name.id())),
             _ => {
                 let member = self.member(name);
                 self.view.members.insert(member);

@@ -7,7 +7,7 @@ use std::hash::BuildHasherDefault;
 use std::sync::{Arc, OnceLock};
 
 use convoke_core::services::may_hold_keys;
-use convoke_core::{IdHasher, NodeId, NodeName};
+use convoke_core::{IdHasher, NodeId, NodeName, Profile};
 use rpds::HashTrieMapSync;
 
 use crate::view::{MemberState, MemberView};
@@ -40,10 +40,6 @@ impl Members {
 
     pub(crate) fn count(&self, state: MemberState) -> usize {
         self.counts[state as usize]
-    }
-
-    pub(crate) fn running(&self) -> usize {
-        self.count(MemberState::Alive) + self.count(MemberState::Suspect)
     }
 
     pub(crate) fn has_holder(&self) -> bool {
@@ -82,9 +78,12 @@ impl Members {
         named.iter().map(|&(_, id)| id).collect()
     }
 
-    pub(crate) fn insert(&mut self, member: MemberView) {
+    /// Returns the member's previous profile, if it was running.
+    pub(crate) fn insert(&mut self, member: MemberView) -> Option<Arc<Profile>> {
         let id = member.name.id();
-        match self.by_id.get(&id) {
+        let previous = self.by_id.get(&id);
+        let profile = previous.and_then(running_profile).cloned();
+        match previous {
             Some(previous) => {
                 self.counts[previous.state as usize] -= 1;
                 // Parsing a version is costly, and few changes affect it.
@@ -100,15 +99,18 @@ impl Members {
         }
         self.counts[member.state as usize] += 1;
         self.by_id.insert_mut(id, member);
+        profile
     }
 
-    pub(crate) fn remove(&mut self, id: NodeId) {
-        if let Some(previous) = self.by_id.get(&id) {
-            self.counts[previous.state as usize] -= 1;
-            self.holders -= usize::from(is_holder(previous));
-            self.by_id.remove_mut(&id);
-            self.order = Arc::default();
-        }
+    /// Returns the member's profile, if it was running.
+    pub(crate) fn remove(&mut self, id: NodeId) -> Option<Arc<Profile>> {
+        let previous = self.by_id.get(&id)?;
+        let profile = running_profile(previous).cloned();
+        self.counts[previous.state as usize] -= 1;
+        self.holders -= usize::from(is_holder(previous));
+        self.by_id.remove_mut(&id);
+        self.order = Arc::default();
+        profile
     }
 }
 
@@ -117,7 +119,11 @@ fn is_holder(member: &MemberView) -> bool {
 }
 
 fn running_version(member: &MemberView) -> Option<&str> {
-    (member.state.is_running()).then_some(&member.profile.version)
+    running_profile(member).map(|profile| &*profile.version)
+}
+
+fn running_profile(member: &MemberView) -> Option<&Arc<Profile>> {
+    member.state.is_running().then_some(&member.profile)
 }
 
 #[cfg(test)]
@@ -173,7 +179,9 @@ mod tests {
     #[test]
     fn members_are_listed_once_and_sorted_by_name() {
         let mut members = members(500);
-        (0..500).for_each(|n| members.insert(member(n, Standing::failed)));
+        for n in 0..500 {
+            members.insert(member(n, Standing::failed));
+        }
         let names: Vec<_> = members.iter().map(|member| member.name.clone()).collect();
         assert!(names.is_sorted_by(|one, next| one < next));
         assert_eq!(names.len(), 500);
@@ -192,13 +200,16 @@ mod tests {
         for _ in 0..2000 {
             let mut member = member(rng.u32(..3), standings[rng.usize(..2)]);
             Arc::make_mut(&mut member.profile).version = versions[rng.usize(..3)].into();
-            match rng.u8(..5) {
+            let previous = members.get(&member.name).filter(|it| it.state.is_running());
+            let previous = previous.map(|it| it.profile.clone());
+            let returned = match rng.u8(..5) {
                 0 => members.remove(member.name.id()),
                 _ => members.insert(member),
-            }
+            };
+            assert_eq!(returned, previous);
             let running = || members.unordered().filter(|it| it.state.is_running());
             let holders = running().filter(|it| it.profile.version.ends_with("+keys"));
-            assert_eq!(members.running(), running().count());
+            assert_eq!(members.count(MemberState::Alive), running().count());
             assert_eq!(members.holders, holders.count());
         }
     }

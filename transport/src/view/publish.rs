@@ -74,6 +74,8 @@ pub(crate) struct Publisher {
     /// Shared between views until it changes, because it can list half of the members.
     partition: Option<Arc<Partition>>,
     changed: bool,
+    /// Whether the published view has no uncertainty.
+    is_certain: bool,
     is_admitted: bool,
     manual_joins: u32,
     events: Vec<Event>,
@@ -133,6 +135,7 @@ impl Publisher {
             declared_failed: 0,
             partition: None,
             changed: true,
+            is_certain: engine.uncertainty().is_none(),
             is_admitted: engine.membership().admitted,
             manual_joins: 0,
             events: Vec::new(),
@@ -158,15 +161,13 @@ impl Publisher {
         self.changed = true;
         let member = engine.member(id);
         let view = member.and_then(|member| MemberView::new(member, self.clock.wall(member.since)));
-        let running = self.members.running();
-        let before = self.members.by_id(id).filter(|it| it.state.is_running());
-        let after = member.filter(|it| it.is_present()).map(|it| &it.profile);
-        self.changes.note(before.map(|it| &it.profile), after);
-        match view {
+        let before = match view {
             Some(member) => self.members.insert(member),
             None => self.members.remove(id),
-        }
-        if self.members.running() != running {
+        };
+        let after = member.filter(|it| it.is_present()).map(|it| &it.profile);
+        self.changes.note(before.as_ref(), after);
+        if before.is_some() != after.is_some() {
             self.flipped.push(id);
         }
         if id == self.local.id() {
@@ -221,8 +222,9 @@ impl Publisher {
             self.refresh_members(engine);
         }
         if std::mem::take(&mut self.changed) {
-            let was_certain = self.published.view.load().uncertainty.is_none();
-            self.changes.upsets += u64::from(was_certain != engine.uncertainty().is_none());
+            let is_certain = engine.uncertainty().is_none();
+            let was_certain = std::mem::replace(&mut self.is_certain, is_certain);
+            self.changes.upsets += u64::from(was_certain != is_certain);
             let before = self.published.view.swap(Arc::new(self.view(engine)));
             log_hazards(&before, engine);
             self.published
