@@ -246,11 +246,11 @@ fn the_declarations_of_a_side_with_inbound_loss_rarely_fail_anybody() {
 fn halves_behind_a_rejecting_firewall_rarely_fail_their_own_members() {
     let share = limit(
         "share of runs with a false failure",
-        0.17,
-        With(0.05),
-        Without(0.31),
+        0.09,
+        With(0.033),
+        Without(0.2),
     );
-    assert_means(100, [share], |seed| {
+    assert_means(130, [share], |seed| {
         let mut world = cluster_on(seed, 16, |world| world.network.cuts_reject = true);
         isolate(&mut world, 0..8);
         world.run_for(random_ms(seed, 700..1500));

@@ -129,7 +129,7 @@ fn join_storm(seed: u64, size: usize, machine: Machine) -> (World, f64) {
 
 #[test]
 fn no_joiner_of_a_storm_waits_for_anti_entropy() {
-    let time = limit("seconds", 0.204, With(0.185), Without(0.223));
+    let time = limit("seconds", 0.182, With(0.162), Without(0.203));
     assert_means(40, [time], |seed| {
         [join_storm(seed, 64, Machine::default()).1]
     });
