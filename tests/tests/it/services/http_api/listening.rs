@@ -1,10 +1,11 @@
 //! Binding the listeners, and recreating the control socket.
 
 use std::fs;
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 
 use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
+use socket2::{Domain, Socket, Type};
 
 use super::contract::Api;
 use super::wait_for;
@@ -34,6 +35,24 @@ fn a_taken_default_port_gives_way_to_a_free_one() {
     wait_for(&true, || {
         nodes[1].log().contains(&format!("http://{}", api.address))
     });
+}
+
+/// Only the kernel's TCP table, which is slow to read, would show that the holder is a client.
+#[test]
+fn the_holder_of_a_default_port_outside_the_ephemeral_range_is_not_looked_up() {
+    let fleet = Fleet::new();
+    let server = TcpListener::bind((fleet.address(1), 0)).unwrap();
+    let default = SocketAddr::from(([127, 0, 0, 1], 18957));
+    let client = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    client.set_linger(Some(std::time::Duration::ZERO)).unwrap();
+    client.bind(&default.into()).unwrap();
+    client
+        .connect(&server.local_addr().unwrap().into())
+        .unwrap();
+    let name = format!("n874@{}", fleet.address(1));
+    let node = fleet.launch_named(&name).start();
+    node.wait_for_log(&["cannot use HTTP port 18957", "instead"]);
+    assert!(!node.log().contains("waiting up to"), "{}", node.log());
 }
 
 #[test]
