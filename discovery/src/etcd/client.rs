@@ -18,6 +18,9 @@ use crate::backoff;
 /// Maximum number of extra rounds over all servers.
 const ROUNDS_MAX: u32 = 10;
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
+/// A call returns to a stalled server until it has timed out this often, which fits in one
+/// discovery pass.
+const TIMEOUTS_MAX: u32 = 3;
 
 /// How many extra rounds over all servers a call makes because of this fault.
 fn extra_rounds(fault: &ServerFault) -> u32 {
@@ -144,22 +147,23 @@ impl Client {
     async fn next(&self, tries: &mut Tries) -> Result<(usize, Arc<Connection>), Refusal> {
         loop {
             if tries.faults.len() >= self.servers.len() {
-                let mut faults = std::mem::take(&mut tries.faults);
-                if !faults
-                    .iter()
-                    .any(|(_, fault)| tries.rounds < extra_rounds(fault))
-                {
+                if tries.begin_round() {
+                    sleep(ROUND_PAUSE).await;
+                } else if let Some(server) = tries.take_stalled() {
+                    self.return_to(server);
+                } else {
+                    let mut faults: Vec<_> = (tries.faults.drain(..))
+                        .map(|(server, fault)| (self.servers[server].clone(), fault))
+                        .collect();
                     self.explain_rejections(&mut faults).await;
                     return Err(Refusal::Error(EtcdError::NoServer(faults)));
                 }
-                tries.rounds += 1;
-                sleep(ROUND_PAUSE).await;
             }
             match self.connection().await {
                 Ok(used) => return Ok(used),
                 Err(Failed::Here(server, fault)) => {
                     self.fail_over(server, None);
-                    tries.faults.push((self.servers[server].clone(), fault));
+                    tries.record(server, fault);
                 }
                 Err(Failed::Everywhere(error)) => return Err(Refusal::Error(error)),
             }
@@ -200,7 +204,7 @@ impl Client {
             }
             ErrorClass::Server(fault) => {
                 self.fail_over(server, Some(connection));
-                tries.faults.push((self.servers[server].clone(), fault));
+                tries.record(server, fault);
                 Ok(())
             }
             class => Err(self.refusal(class)),
@@ -315,6 +319,14 @@ impl Client {
         }
     }
 
+    /// Makes the next call use this server, unless a concurrent call has connected to one.
+    fn return_to(&self, server: usize) {
+        let mut current = self.current();
+        if current.connection.is_none() {
+            current.server = server;
+        }
+    }
+
     fn current(&self) -> MutexGuard<'_, Current> {
         // Each update is a single assignment, so the value is consistent even after a panic.
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
@@ -324,12 +336,40 @@ impl Client {
 /// The failed attempts of one call.
 #[derive(Default)]
 struct Tries {
-    /// The fault of each server that was tried in this round.
-    faults: Vec<(Server, ServerFault)>,
+    /// The index and the fault of each server that was tried in this round.
+    faults: Vec<(usize, ServerFault)>,
+    /// Attempts that timed out, in all rounds.
+    timeouts: u32,
     /// Completed rounds.
     rounds: u32,
     /// Whether the token was renewed.
     renewed: bool,
+}
+
+impl Tries {
+    fn record(&mut self, server: usize, fault: ServerFault) {
+        let timed_out = matches!(fault, ServerFault::Timeout(_) | ServerFault::Stalled(_));
+        self.timeouts += u32::from(timed_out);
+        self.faults.push((server, fault));
+    }
+
+    /// Begins another round, if a fault of this one calls for it.
+    fn begin_round(&mut self) -> bool {
+        let is_due = (self.faults.iter()).any(|(_, fault)| self.rounds < extra_rounds(fault));
+        if is_due {
+            self.faults.clear();
+            self.rounds += 1;
+        }
+        is_due
+    }
+
+    /// A stalled server to try again, if time remains. During an election, etcd holds reads without
+    /// an answer, and never answers a write that it forwarded to the lost leader.
+    fn take_stalled(&mut self) -> Option<usize> {
+        let is_stalled = |(_, fault): &(_, _)| matches!(fault, ServerFault::Stalled(_));
+        let first = self.faults.iter().position(is_stalled)?;
+        (self.timeouts < TIMEOUTS_MAX).then(|| self.faults.remove(first).0)
+    }
 }
 
 fn classify_call(error: &CallError) -> ErrorClass {

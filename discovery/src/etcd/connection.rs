@@ -138,7 +138,7 @@ impl Connection {
         };
         match answered {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Err(_) => Err(CallError::Server(ServerFault::Timeout(CALL_TIMEOUT))),
+            Err(_) => Err(CallError::Server(self.http2.timeout_fault())),
             Ok(Err(status)) if is_etcds(&status) => Err(CallError::Status(status)),
             Ok(Err(status)) => Err(match self.http2.fault().await {
                 Some(fault) => CallError::Server(fault),

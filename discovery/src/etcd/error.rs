@@ -67,6 +67,9 @@ pub(super) enum ServerFault {
     Connect(String),
     #[error("no response within {0:?}")]
     Timeout(Duration),
+    /// The call timed out on a connection on which the server has sent data.
+    #[error("no response within {0:?}: check that etcd has a leader and is not overloaded")]
+    Stalled(Duration),
     #[error("cannot read {}: {reason}", file.display())]
     File { file: PathBuf, reason: String },
     #[error("the server certificate is not signed by a CA in {CA}: {0}")]

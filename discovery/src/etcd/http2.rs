@@ -41,6 +41,7 @@ pub(super) struct Http2 {
     /// Closed when the byte stream is dropped. That can be later than `end` is set, because a server
     /// that has sent GOAWAY still answers earlier requests.
     open: watch::Receiver<()>,
+    reads: Arc<Reads>,
 }
 
 impl Http2 {
@@ -75,11 +76,26 @@ impl Http2 {
             .await
             .map_err(|error| end_fault(&error))?;
         let (ended, end) = watch::channel(None);
+        let observed = reads.clone();
         tokio::spawn(async move {
-            let fault = reads.fault(driver.await.err().as_ref());
+            let fault = observed.fault(driver.await.err().as_ref());
             ended.send_replace(Some(fault));
         });
-        Ok(Self { send, end, open })
+        Ok(Self {
+            send,
+            end,
+            open,
+            reads,
+        })
+    }
+
+    /// The fault for a call that has timed out. A running server sends its HTTP/2 settings even if
+    /// it cannot answer calls.
+    pub(super) fn timeout_fault(&self) -> ServerFault {
+        match self.reads.anything.load(Ordering::Relaxed) {
+            true => ServerFault::Stalled(CALL_TIMEOUT),
+            false => ServerFault::Timeout(CALL_TIMEOUT),
+        }
     }
 
     /// Waits until the byte stream has ended and any last responses have been delivered. Returns

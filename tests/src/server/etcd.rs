@@ -100,6 +100,18 @@ impl Etcd {
         self.tls.as_ref().expect("it was started with TLS")
     }
 
+    /// The number of the member that leads. All members must be running.
+    pub fn leader(&self) -> usize {
+        eventually("etcd has a leader", || {
+            let shown = self.ctl(&["endpoint", "status", "-w", "json"]);
+            let members: Vec<serde_json::Value> =
+                serde_json::from_str(&shown).expect("etcdctl prints JSON");
+            (members.iter().map(|member| &member["Status"]))
+                .position(|status| status["leader"] == status["header"]["member_id"])
+                .ok_or(shown)
+        })
+    }
+
     /// Kills member `n`.
     pub fn kill(&mut self, n: usize) {
         let mut child = self.members[n].child.take().expect("it runs");
@@ -253,6 +265,9 @@ impl Etcd {
                 "new",
             ]);
         command.arg("--bcrypt-cost=4");
+        // The default since etcd 3.5. Without it, a member that lags can restart an election any
+        // number of times.
+        command.arg("--pre-vote");
         if let Some(tls) = &self.tls {
             command.args([
                 "--cert-file",

@@ -1,6 +1,7 @@
 //! The strategy without a node: registration, listing, watching and errors.
 
 mod certificates;
+mod elections;
 mod watched;
 
 use std::io::Write;
