@@ -149,9 +149,7 @@ impl Client {
             if tries.faults.len() >= self.servers.len() {
                 if tries.begin_round() {
                     sleep(ROUND_PAUSE).await;
-                } else if let Some(server) = tries.take_stalled() {
-                    self.return_to(server);
-                } else {
+                } else if !tries.retry_stalled() {
                     let mut faults: Vec<_> = (tries.faults.drain(..))
                         .map(|(server, fault)| (self.servers[server].clone(), fault))
                         .collect();
@@ -159,7 +157,7 @@ impl Client {
                     return Err(Refusal::Error(EtcdError::NoServer(faults)));
                 }
             }
-            match self.connection().await {
+            match self.connection(tries).await {
                 Ok(used) => return Ok(used),
                 Err(Failed::Here(server, fault)) => {
                     self.fail_over(server, None);
@@ -211,14 +209,20 @@ impl Client {
         }
     }
 
-    /// The current connection, or a new one to the next server.
-    async fn connection(&self) -> Result<(usize, Arc<Connection>), Failed> {
+    /// The current connection, or a new one to the next server. Skips the servers that have failed
+    /// in this round, to which a concurrent call may have returned.
+    async fn connection(&self, tries: &Tries) -> Result<(usize, Arc<Connection>), Failed> {
         let server = {
             let current = self.current();
-            if let Some(connection) = &current.connection {
+            if let Some(connection) = &current.connection
+                && !tries.has_failed(current.server)
+            {
                 return Ok((current.server, connection.clone()));
             }
-            current.server
+            (current.server..self.servers.len())
+                .chain(0..current.server)
+                .find(|&server| !tries.has_failed(server))
+                .unwrap_or(current.server)
         };
         let opened = Connection::open(&self.servers[server], self.files.as_ref()).await;
         let opened = opened.map_err(|fault| Failed::Here(server, fault))?;
@@ -319,14 +323,6 @@ impl Client {
         }
     }
 
-    /// Makes the next call use this server, unless a concurrent call has connected to one.
-    fn return_to(&self, server: usize) {
-        let mut current = self.current();
-        if current.connection.is_none() {
-            current.server = server;
-        }
-    }
-
     fn current(&self) -> MutexGuard<'_, Current> {
         // Each update is a single assignment, so the value is consistent even after a panic.
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
@@ -363,12 +359,21 @@ impl Tries {
         is_due
     }
 
-    /// A stalled server to try again, if time remains. During an election, etcd holds reads without
-    /// an answer, and never answers a write that it forwarded to the lost leader.
-    fn take_stalled(&mut self) -> Option<usize> {
+    /// Lets the call try one stalled server again, if time remains. During an election, etcd holds
+    /// reads without an answer, and never answers a write that it forwarded to the lost leader.
+    fn retry_stalled(&mut self) -> bool {
         let is_stalled = |(_, fault): &(_, _)| matches!(fault, ServerFault::Stalled(_));
-        let first = self.faults.iter().position(is_stalled)?;
-        (self.timeouts < TIMEOUTS_MAX).then(|| self.faults.remove(first).0)
+        match self.faults.iter().position(is_stalled) {
+            Some(first) if self.timeouts < TIMEOUTS_MAX => {
+                self.faults.remove(first);
+                true
+            }
+            _ => false,
+        }
+    }
+
+    fn has_failed(&self, server: usize) -> bool {
+        self.faults.iter().any(|(failed, _)| *failed == server)
     }
 }
 

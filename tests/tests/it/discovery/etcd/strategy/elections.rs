@@ -21,14 +21,22 @@ async fn a_write_that_is_lost_with_the_leader_is_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_read_waits_for_a_leader_and_names_each_fault_within_the_pass() {
+async fn concurrent_reads_wait_for_a_leader_and_name_each_fault_within_the_pass() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start_three(&fleet);
     let one = at(&etcd, 1);
     etcd.kill(0);
     etcd.kill(1);
+    let later = async {
+        sleep(Duration::from_millis(500)).await;
+        expect_no_leader(&etcd, &one).await;
+    };
+    tokio::join!(expect_no_leader(&etcd, &one), later);
+}
+
+async fn expect_no_leader(etcd: &Etcd, strategy: &Found) {
     let began = Instant::now();
-    let outcome = timeout(WatchOptions::default().timeout, one.discover()).await;
+    let outcome = timeout(WatchOptions::default().timeout, strategy.discover()).await;
     let error = (outcome.expect("the call ends within the pass"))
         .expect_err("etcd has no quorum")
         .to_string();
