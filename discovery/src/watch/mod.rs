@@ -6,6 +6,7 @@
 
 mod clock;
 mod poller;
+mod requests;
 mod rest;
 
 use std::net::SocketAddr;
@@ -15,7 +16,8 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::{mpsc, oneshot, watch as cell};
 
 use self::clock::Clock;
-use self::poller::{Poller, Request};
+use self::poller::Poller;
+use self::requests::{Request, Requests};
 use self::rest::{Rest, RestHandle};
 use crate::backoff;
 use crate::seed::Seed;
@@ -162,7 +164,7 @@ where
         resting,
     );
     let (counters, clock) = (poller.counters.subscribe(), poller.clock);
-    let task = tokio::spawn(poller.run(requests_rx));
+    let task = tokio::spawn(poller.run(Requests::new(requests_rx)));
     Watch {
         enabled,
         requests,
@@ -211,7 +213,7 @@ impl Watch {
     }
 
     /// Runs a pass now, even if the loop is disabled, bypassing any cache. Returns the seeds once
-    /// they have been proposed.
+    /// they have been proposed. Calls that wait for a pass to begin may share it.
     ///
     /// # Errors
     /// If the strategy fails, times out or panics, or the loop has ended.

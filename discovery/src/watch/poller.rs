@@ -1,14 +1,14 @@
 //! The discovery task: schedules passes, proposes their seeds and records the results.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::{mpsc, oneshot, watch as cell};
+use tokio::sync::watch as cell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
+use super::requests::{Request, Requests};
 use super::rest::Rest;
 use super::{Clock, Counters, Found, Pass, Registration, SEEDS_MAX, Status, WatchOptions};
 use crate::backoff;
@@ -20,16 +20,6 @@ const PROPOSALS_AT_ONCE: usize = 32;
 /// A change triggers a pass no sooner than this after the previous pass, so a source that changes
 /// constantly is queried at most five times a second.
 const CHANGE_GAP: Duration = Duration::from_millis(200);
-
-/// A request from the [`Watch`](super::Watch) handle to its task.
-pub(super) enum Request {
-    /// Run a pass now.
-    Pass(oneshot::Sender<Result<Found, DiscoverError>>),
-    /// Register a new local address.
-    SetAddress(SocketAddr),
-    /// Withdraw the registration and stop.
-    End(oneshot::Sender<()>),
-}
 
 pub(super) type Propose = Box<dyn Fn(Seed) -> BoxFuture<'static, ()> + Send + Sync>;
 
@@ -74,7 +64,7 @@ impl Poller {
         }
     }
 
-    pub(super) async fn run(mut self, mut requests: mpsc::Receiver<Request>) {
+    pub(super) async fn run(mut self, mut requests: Requests) {
         let mut last_pass = Instant::now();
         let mut next = Some(last_pass);
         let mut was_enabled = true;
@@ -118,8 +108,12 @@ impl Poller {
                 },
                 request = requests.recv() => match request {
                     Some(Request::Pass(reply)) => {
-                        // The pass counts even if the caller has stopped waiting.
-                        let _ = reply.send(self.pass(true).await);
+                        let others = requests.take_passes();
+                        let outcome = self.pass(true).await;
+                        for reply in others.into_iter().chain([reply]) {
+                            // The pass counts even if the caller has stopped waiting.
+                            let _ = reply.send(outcome.clone());
+                        }
                         last_pass = Instant::now();
                         next = self.wait().map(|wait| last_pass + wait);
                     }

@@ -203,6 +203,27 @@ async fn a_slow_strategy_is_given_up_and_a_panicking_one_does_not_end_the_loop()
 }
 
 #[tokio::test(start_paused = true)]
+async fn waiting_requests_share_a_pass_and_a_shutdown_keeps_its_place() {
+    let running = Running::start(&[hangs, one], every(60));
+    let watch = &running.watch;
+    let (first, second, (), late) = tokio::join!(
+        biased;
+        watch.run_once(),
+        watch.run_once(),
+        watch.shutdown(),
+        watch.run_once()
+    );
+    for found in [first, second] {
+        assert_eq!(
+            found.expect("the second pass succeeds").seeds,
+            [seed("convoke1@10.0.0.1")]
+        );
+    }
+    assert!(matches!(late, Err(DiscoverError::Ended)), "{late:?}");
+    assert_eq!(watch.counters().runs, 2);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_disabled_loop_asks_only_when_told_and_an_enabled_one_at_once() {
     let mut running = Running::start(
         &[one],
