@@ -7,6 +7,7 @@ mod strategy;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 
 use convoke::discovery::SeedList;
 use convoke::{Bootstrap, BootstrapSeed, Node, View};
@@ -19,6 +20,10 @@ use crate::model::{DiscoveryState, SeedState, Trouble};
 pub(crate) use strategy::etcd_tls;
 
 const RESTING: &str = "resting, while 32 other members look for new nodes";
+
+/// How long a stop waits for a pass in progress and the deregistration. It covers an etcd election,
+/// in which a request can time out on two servers.
+const STOP_WAIT: Duration = Duration::from_secs(6);
 
 pub(crate) struct Discovery {
     node: Node,
@@ -248,7 +253,13 @@ impl Discovery {
     /// Stops polling, and deregisters this node from the source.
     pub(crate) async fn end(&self) {
         self.stopping.cancel();
-        self.attached.watch().shutdown().await;
+        let ended = tokio::time::timeout(STOP_WAIT, self.attached.watch().shutdown());
+        if ended.await.is_err() {
+            tracing::warn!(
+                strategy = %self.strategy,
+                "the discovery source did not respond within {STOP_WAIT:?} of the stop; any registration of this node remains until it expires"
+            );
+        }
     }
 
     fn configured(&self) -> Result<(), String> {

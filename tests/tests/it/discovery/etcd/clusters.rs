@@ -92,6 +92,19 @@ fn losing_one_of_three_servers_affects_neither_members_nor_a_joiner() {
 }
 
 #[test]
+fn a_stop_does_not_wait_out_the_retries_while_etcd_has_no_quorum() {
+    let fleet = Fleet::new();
+    let mut etcd = Etcd::start_three(&fleet);
+    etcd.kill(0);
+    etcd.kill(1);
+    let mut node = by(&etcd, fleet.launch(1)).start();
+    assert_eq!(node.terminate().0, Some(0));
+    node.wait_for_log(&["did not respond within 6s", "remains until it expires"]);
+    let log = node.log();
+    assert!(!log.contains("graceful leave timed out"), "{log}");
+}
+
+#[test]
 fn after_a_total_outage_all_find_each_other_again() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start(&fleet);
