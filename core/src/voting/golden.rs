@@ -2,6 +2,7 @@
 //!
 //! Other releases read both. Add fixtures to `golden/`, but never change an existing one.
 
+mod nonces;
 mod stored;
 mod trailers;
 

@@ -1,4 +1,6 @@
-//! Pins the words in a profile's version to release 0.1.5.
+//! Pins the words in a profile's version to releases 0.1.5 and 0.1.6.
+
+use convoke_core::services::is_nonvoter;
 
 use super::serving::{Announcement, KeyState, NotServing};
 use crate::compatibility::golden::golden;
@@ -23,6 +25,33 @@ fn announced_versions_match_the_release() {
             is_nonvoter: false,
         };
         let expected = released.replace("0.1.5", env!("CARGO_PKG_VERSION"));
+        assert_eq!(announcement.version(), expected);
+    }
+}
+
+#[test]
+fn the_versions_of_workers_match_the_release() {
+    for (name, withdrawal, holds_keys) in [
+        ("version.nonvoter", None, false),
+        ("version.nonvoter.keys", None, true),
+        (
+            "version.maintenance.nonvoter.keys",
+            Some(NotServing::Maintenance),
+            true,
+        ),
+    ] {
+        let released = String::from_utf8(golden(name)).unwrap();
+        assert!(is_nonvoter(&released), "{name}");
+        assert_eq!(NotServing::in_version(&released), withdrawal, "{name}");
+        let announcement = Announcement {
+            keys: KeyState {
+                holds_keys,
+                is_unready: false,
+            },
+            withdrawal,
+            is_nonvoter: true,
+        };
+        let expected = released.replace("0.1.6", env!("CARGO_PKG_VERSION"));
         assert_eq!(announcement.version(), expected);
     }
 }

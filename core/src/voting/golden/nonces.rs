@@ -1,0 +1,33 @@
+//! Pins the nonces to which release 0.1.6 gives a meaning.
+
+use super::{confirmed, packet};
+use crate::message::ClusterTag;
+use crate::time::Instant;
+use crate::voting::leaving::{Leaving, announces_move};
+use crate::voting::message::{Body, VotePacket};
+use crate::voting::voters::Version;
+
+#[test]
+fn the_highest_nonce_asks_for_an_introduction() {
+    let request = VotePacket::introduction_request(ClusterTag(1)).vote;
+    assert_eq!(request.body, Body::Query(u64::MAX));
+    assert_eq!(request.sender.version, Version::default());
+    for (nonce, is_reserved) in [(u64::MAX, true), (u64::MAX - 1, false)] {
+        let query = packet(confirmed(), Body::Query(nonce));
+        assert_eq!(query.is_introduction_request(), is_reserved);
+        let answer = packet(confirmed(), Body::Status(Some(nonce)));
+        assert_eq!(answer.background().is_some(), is_reserved);
+    }
+}
+
+#[test]
+fn the_upper_half_of_a_nonce_announces_a_move() {
+    let (first, last) = (0xffff_fffe_0000_0000, 0xffff_fffe_ffff_ffff);
+    assert_eq!(
+        Leaving::for_move(Instant::ORIGIN).query(),
+        Body::Query(first)
+    );
+    let nonces = [first - 1, first, last, last + 1];
+    let moves = nonces.map(|nonce| announces_move(&Body::Query(nonce)));
+    assert_eq!(moves, [false, true, true, false]);
+}
