@@ -112,6 +112,10 @@ const COMMANDS: &[&str] = &[
     // Since 0.1.5.
     "health --serving",
     "health --serving --wait 5s --tag a=1 --tag b=2",
+    // Since 0.1.6.
+    "cluster force-leave b@192.0.2.2 c@192.0.2.3 d",
+    "simulate --nodes 8 rolling-restart|scale-in",
+    "simulate crash --nodes 8,16 --protocol convoke,lifeguard --json --plot growth.svg",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {

@@ -117,6 +117,13 @@ fn reports_and_failed_probes_keep_their_fields() {
 }
 
 #[test]
+fn the_rates_of_dialing_keep_their_names() {
+    use convoke::Redial::{Never, Often, Rarely};
+    let words = [Often, Rarely, Never].map(convoke::Redial::as_str);
+    assert_eq!(words, ["often", "rarely", "never"]);
+}
+
+#[test]
 fn uncertainties_keep_their_names() {
     for (uncertainty, word) in [
         (Uncertainty::NotReached, "not_reached"),

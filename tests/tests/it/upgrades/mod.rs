@@ -1,6 +1,6 @@
 //! What the releases have promised, comparisons with them, and rolling upgrades from them.
 
-mod compatibility;
+pub(crate) mod compatibility;
 mod generated;
 pub(crate) mod rolling;
 mod serving;

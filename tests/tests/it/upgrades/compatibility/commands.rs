@@ -37,6 +37,16 @@ fn simulate_keeps_its_json_fields() {
 }
 
 #[test]
+fn simulate_keeps_the_json_fields_of_lists_operations_and_sides() {
+    let released: Vec<(String, serde_json::Value)> =
+        serde_json::from_str(include_str!("0.1.6/simulate.json")).unwrap();
+    for (line, fields) in released {
+        let printed = convoke(&Fleet::new(), &line).expect_code(0).stdout.parse();
+        assert_eq!(shape::check(&printed.unwrap(), &fields), Ok(()), "{line}");
+    }
+}
+
+#[test]
 fn simulate_accepts_the_released_parameters() {
     let fleet = Fleet::new();
     for scenario in [

@@ -35,7 +35,7 @@ const CHOICES: &[(&str, &str)] = &[
 #[test]
 fn every_released_key_is_read_from_every_source() {
     assert_keys_are_read(FILE);
-    for release in ["0.1.1", "0.1.2", "0.1.3", "0.1.4"] {
+    for release in ["0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.6"] {
         assert_keys_are_read(&FILE.replace("compatibility/", &format!("compatibility/{release}/")));
     }
 }
@@ -158,7 +158,7 @@ fn show(command: &mut Command) -> BTreeMap<String, Value> {
 }
 
 /// The values of a TOML document by dotted key.
-pub(in crate::upgrades) fn parse(text: &str) -> BTreeMap<String, Value> {
+pub(crate) fn parse(text: &str) -> BTreeMap<String, Value> {
     let mut pending = Vec::from_iter(text.parse::<Table>().expect("valid TOML"));
     let mut values = BTreeMap::new();
     while let Some((path, value)) = pending.pop() {

@@ -10,6 +10,7 @@
 //! had led an election, and was stopped in maintenance while a client had a hold.
 //! `0.1.5/stored` has that of a node with `cluster.expect = 1` that had led an election, and was stopped
 //! while two clients held different tags for one service.
+//! `0.1.6/stored` has that of a sole voter that had led an election, and had reaped a killed worker.
 
 use std::fs;
 use std::process::Command;
@@ -259,9 +260,26 @@ fn the_released_holds_of_two_instances_are_awaited_and_tokens_rise() {
     let line = "run --tag web=on --tag http_port=80 -- sleep 600";
     let _holder = Process::start(&mut node.command(&Vec::from_iter(line.split(' '))));
     wait_until_awaited("admin=on");
-    wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
+    assert_key_is_kept_and_token_exceeds(&node, TOKEN);
+}
+
+#[test]
+fn the_released_record_of_a_reaped_worker_is_listed_and_tokens_rise() {
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.6").env("CONVOKE_CLUSTER_EXPECT", "1");
+    let node = launch.args(&["--secret-file", "secret"]).start();
+    let printed = |file| fs::read_to_string(fleet.folder().join(file)).expect(file);
+    let released: Value = printed("forgotten.json").parse().unwrap();
+    eventually("the worker is listed as by the release", || {
+        shape::check(&node.api().json("/v1/members?forgotten=true")?, &released)
+    });
+    assert_key_is_kept_and_token_exceeds(&node, printed("fencing-token").trim().parse().unwrap());
+}
+
+fn assert_key_is_kept_and_token_exceeds(node: &Node, released: u64) {
+    wait_for_keys(node, "", &json!([{"key": "k", "value": "v"}]));
     let led = node.convoke(&["lead", "job", "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
-    let token: u64 = led.expect_code(0).stdout.trim().parse().unwrap();
-    assert!(token > TOKEN, "{token}");
-    assert_nothing_is_set_aside(&node);
+    let token: u64 = led.expect_code(0).stdout.trim().parse().expect("a token");
+    assert!(token > released, "{token}");
+    assert_nothing_is_set_aside(node);
 }
