@@ -30,6 +30,8 @@ use crate::model::rfc3339;
 
 /// How long after its start the node's readiness waits for the first results of its checks.
 const FIRST_RESULTS_WAIT: Duration = Duration::from_secs(60);
+/// While a service keeps crashing, how often the node tests whether it has recovered.
+const RECOVERY_INTERVAL: Duration = Duration::from_millis(250);
 
 type Tags = BTreeMap<String, String>;
 
@@ -67,6 +69,8 @@ struct Entry {
     /// A guard without tags, which tells the other members of the failure while `held` is an error.
     blocked: Option<HeldTags>,
     is_active: bool,
+    /// Since when it has been published as active without a break.
+    active_since: Option<Instant>,
     opened: Instant,
     has_crashed: bool,
     /// `None` for a configured check.
@@ -177,7 +181,7 @@ impl Holders {
         let entry = entries.get_mut(id)?;
         entry.updated.notify_one();
         if update.crashed && !std::mem::replace(&mut entry.has_crashed, true) {
-            self.on_crash(entry.opened, entry.tags.clone());
+            self.on_crash(entry);
         }
         if entry.held.is_err() {
             entry.held = self.node.reserve_tags(entry.tags.clone());
@@ -236,18 +240,34 @@ impl Holders {
         checks
     }
 
-    fn on_crash(&self, opened: Instant, tags: Tags) {
-        let is_repeated = lock(&self.crashes).record(Instant::now(), opened, tags);
+    fn on_crash(&self, entry: &Entry) {
+        let now = Instant::now();
+        let uptime = now - entry.active_since.unwrap_or(now);
+        let is_repeated = lock(&self.crashes).record(now, entry.opened, uptime, entry.tags.clone());
         let guard = is_repeated.then(|| self.node.reserve_tags(Tags::new()));
         let Some(Ok(guard)) = guard else { return };
         guard.set_failing();
+        let holders = self.clone();
         let marking = tokio::spawn(async move {
-            sleep(crashes::LIFETIME).await;
+            while holders.review_crashes(Instant::now()) {
+                sleep(RECOVERY_INTERVAL).await;
+            }
             drop(guard);
         });
         if let Some(earlier) = lock(&self.crash_mark).replace(marking.abort_handle()) {
             earlier.abort();
         }
+    }
+
+    /// Notes which services have recovered, and returns whether any keeps crashing.
+    fn review_crashes(&self, now: Instant) -> bool {
+        let (entries, mut crashes) = (self.lock(), lock(&self.crashes));
+        for entry in entries.values() {
+            if let Some(since) = entry.active_since {
+                crashes.on_active(now, since, &entry.tags);
+            }
+        }
+        crashes.is_failing(now)
     }
 
     fn insert(
@@ -265,6 +285,7 @@ impl Holders {
             inherited: None,
             blocked: None,
             is_active: false,
+            active_since: None,
             opened: Instant::now(),
             has_crashed: false,
             client,
@@ -382,6 +403,8 @@ impl Entry {
 
     /// Gives the guard its state.
     fn publish(&mut self, node: &Node) {
+        let since = self.active_since.unwrap_or_else(Instant::now);
+        self.active_since = self.is_active.then_some(since);
         let blocked = self.blocked.take().filter(|_| self.held.is_err());
         match &self.held {
             Ok(held) if !self.is_active && self.checks.iter().any(CheckStatus::fails) => {

@@ -39,8 +39,8 @@ pub(crate) struct HoldUpdate {
     /// The client's own checks, at most 32, for the status and the metrics. Only `probe_failed` affects the tags.
     #[serde(default)]
     pub(crate) checks: Option<Vec<CheckReport>>,
-    /// The client's service has ended with an error. If that repeats for the same tags within 30 s, the
-    /// node's check `restarts` fails. Releases up to 0.1.5 refuse this field.
+    /// The client's service has ended with an error. After three of those for the same tags, at most 30 s
+    /// apart, the node's check `restarts` fails. Releases up to 0.1.5 refuse this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) crashed: bool,
 }

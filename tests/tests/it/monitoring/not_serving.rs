@@ -7,6 +7,7 @@ use convoke_tests::{Fleet, Launch, Network, Node, eventually};
 use serde_json::{Value, json};
 
 use super::conditions::wait_for_warnings;
+use crate::services::elections::Process;
 use crate::upgrades::rolling::{is_at_least, released_binary};
 
 const OUTPUT: &str = "the pool is empty";
@@ -157,13 +158,32 @@ fn a_command_that_keeps_crashing_is_shown_until_that_has_stopped() {
         member.convoke(&["health", "--serving"])
     };
     (member.convoke(&["health", "--serving", "--wait", "3m"])).expect_code(0);
-    for code in [0, 143, 1, 0] {
+    // A job that fails twice does not take the node out of service.
+    for code in [0, 143, 1, 0, 1] {
         run(code).expect_code(0);
     }
     run(1).expect_complaint(&["the check restarts is failing"]);
     wait_for_word(peer, member, Some("check-failing"));
     wait_for_word(peer, member, None);
     member.convoke(&["health", "--serving"]).expect_code(0);
+}
+
+#[test]
+fn a_recovered_server_is_serving_while_its_crashes_are_still_remembered() {
+    let nodes = Fleet::new().start_cluster(2);
+    let (peer, member) = (&nodes[0], &nodes[1]);
+    let run = |script| ["run", "--tag", "role=web", "--", "sh", "-c", script];
+    let serving = || member.convoke(&["health", "--serving", "--tag", "role=web"]);
+    for _ in 0..3 {
+        member.convoke(&run("exit 1")).expect_code(1);
+    }
+    wait_for_word(peer, member, Some("check-failing"));
+    let _server = Process::start(&mut member.command(&run("exec sleep 600")));
+    wait_for_word(peer, member, None);
+    serving().expect_code(0);
+    // Had the check ended only by expiry, this would be a first crash.
+    member.convoke(&run("exit 1")).expect_code(1);
+    serving().expect_complaint(&["the check restarts is failing"]);
 }
 
 #[test]
