@@ -76,6 +76,12 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
         true => "a dynamic user".to_owned(),
         false => format!("user {}", agent.uid()),
     };
+    // A file keeps its group, which may share it with another user. A mapped mount knows only one group.
+    let owner = if is_mapped {
+        format!("{}:{}", agent.uid(), agent.gid())
+    } else {
+        agent.uid().to_string()
+    };
     let may_own = |path: &Path| {
         !is_mapped
             || path.starts_with(&root)
@@ -94,7 +100,7 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
         let shown = path.display();
         let fix = match bit {
             SEARCH => format!("run `chmod o+x {shown}`"),
-            _ if may_own(path) => format!("run `chown {}:{} {shown}`", agent.uid(), agent.gid()),
+            _ if may_own(path) => format!("run `chown {owner} {shown}`"),
             _ if path == Path::new(SYSTEM_FILE) => format!("run `chmod o+r {shown}`"),
             _ => format!("move it into {}, and name it there", root.display()),
         };
@@ -111,10 +117,8 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
     let is_closed =
         !is_agent && !places.awaits_handover(data_dir) && is_denied(&agent, data_dir, WRITE, true);
     let closed = is_closed.then(|| {
-        let (uid, gid, dir) = (agent.uid(), agent.gid(), data_dir.display());
-        format!(
-            "the agent runs as {user}, who cannot write to {dir}: run `chown -R {uid}:{gid} {dir}`"
-        )
+        let dir = data_dir.display();
+        format!("the agent runs as {user}, who cannot write to {dir}: run `chown -R {owner} {dir}`")
     });
     closed
         .into_iter()

@@ -19,6 +19,9 @@ const GENERATE: &str = "convoke secret generate --out secret
 convoke secret generate --token --out convoke-read.token";
 const COPY: &str = "cp secret convoke-read.token /var/lib/convoke/";
 const START: &str = "systemctl start convoke && convoke health --wait 1m";
+/// A container image forbids packages to restart services.
+const ALLOW_RESTARTS: &str =
+    "test ! -e /usr/sbin/policy-rc.d || mount --bind /bin/true /usr/sbin/policy-rc.d";
 
 /// A host with the release, a configuration and, in root's home directory, the credentials.
 fn site() -> Site {
@@ -71,6 +74,41 @@ fn the_service_survives_late_credentials_and_roots_own_start() {
         "systemctl stop convoke; convoke start & convoke health --wait 1m; convoke stop; wait";
     expect_complaint(host, own, 0, &["the service uses /var/lib/convoke/secret"]);
     host.expect(START);
+}
+
+#[test]
+fn a_token_stays_shared_through_a_reload_a_restart_and_a_package_upgrade() {
+    let site = site();
+    let host = site.host(1);
+    let drop_in = "[Service]\nDynamicUser=no\nUser=convoke\nStateDirectoryMode=0711\n";
+    host.write("etc/systemd/system/convoke.service.d/user.conf", drop_in);
+    host.write("root/postinst", POSTINST);
+    host.expect("systemd-sysusers --inline 'u convoke' 'u monitor'; systemctl daemon-reload");
+    host.expect(&format!("{ALLOW_RESTARTS}\n{COPY}\n{START}"));
+    let token = "/var/lib/convoke/convoke-read.token";
+    for (given, kept) in [
+        ("convoke:monitor", "convoke:monitor"),
+        ("root:monitor", "convoke:monitor"),
+        ("monitor:convoke", "monitor:convoke"),
+        ("root:root", "convoke:convoke"),
+    ] {
+        for step in [
+            "systemctl reload convoke",
+            "systemctl restart convoke",
+            "sh postinst configure 0.1.6",
+        ] {
+            let found = host.expect(&format!(
+                "chown {given} {token}; chmod 640 {token}; {step} >&2; stat -c %U:%G {token}"
+            ));
+            assert_eq!(found.trim(), kept, "{given} after {step}");
+        }
+    }
+    // The target of a link is not the service's.
+    host.expect("ln -s /etc/convoke/convoke.toml /var/lib/convoke/link; systemctl reload convoke");
+    assert_eq!(
+        host.expect("stat -Lc %U:%G /var/lib/convoke/link"),
+        "root:root\n"
+    );
 }
 
 #[test]
@@ -195,8 +233,7 @@ fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
     let site = site();
     let host = site.host(1);
     host.write("root/postinst", POSTINST);
-    // A container image forbids packages to restart services.
-    host.expect("test ! -e /usr/sbin/policy-rc.d || mount --bind /bin/true /usr/sbin/policy-rc.d");
+    host.expect(ALLOW_RESTARTS);
     host.expect(&format!(
         "rmdir /var/lib/convoke; sh postinst configure\n{COPY}\n{START}"
     ));
