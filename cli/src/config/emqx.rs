@@ -23,6 +23,11 @@ pub(super) fn is_clustering(path: &str) -> bool {
     matches!(path.split('.').next(), Some("node" | "cluster"))
 }
 
+/// Whether a key makes the node a `core` or a `replicant`.
+pub(super) fn is_role(path: &str) -> bool {
+    matches!(path, "node.role" | "node.db_role")
+}
+
 /// Advice on what to use instead of an EMQX key that has no direct equivalent.
 pub(super) fn advice(path: &str) -> Option<&'static str> {
     Some(match path {
@@ -35,9 +40,10 @@ pub(super) fn advice(path: &str) -> Option<&'static str> {
         }
         "node.dist_net_ticktime" => "tune failure detection with detector.detect_within",
         "node.dist_bind_address" | "node.dist_use_interface" => "set node.listen instead",
-        "node.role" | "node.db_role" | "cluster.core_nodes" => {
-            "all nodes have the same role: use node.tags to label them"
+        _ if is_role(path) => {
+            "set cluster.voter = false on a replicant, and nothing on a core node"
         }
+        "cluster.core_nodes" => "workers find the voters through cluster.discovery",
         _ => return None,
     })
 }

@@ -100,6 +100,10 @@ impl Conversion {
         let Setting {
             path, raw, origin, ..
         } = setting;
+        if emqx::is_role(path) && translate(path, raw).text() == Some("replicant") {
+            let voter = key::find("cluster.voter").expect("a key of the configuration");
+            return self.assign(voter, &Raw::Boolean(false), origin);
+        }
         let key = setting.key.ok_or(match emqx::advice(path) {
             Some(advice) => advice,
             None if has_placeholder(raw) => "the value has a placeholder, which is not evaluated",
@@ -261,6 +265,7 @@ fn target(setting: &Setting) -> &str {
 /// enclosing key that was set to a single value.
 fn overrides(later: &Setting, earlier: &Setting) -> bool {
     is_within(&earlier.path, &later.path)
+        || (emqx::is_role(&earlier.path) && emqx::is_role(&later.path))
         || (earlier.key.is_some() && is_within(target(later), target(earlier)))
 }
 

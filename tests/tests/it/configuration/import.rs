@@ -42,6 +42,24 @@ fn an_emqx_4_file_is_converted() {
 }
 
 #[test]
+fn a_replicant_becomes_a_worker() {
+    for (fields, is_worker) in [
+        ("role = replicant", true),
+        ("db_role = \"replicant\"", true),
+        ("db_role = core, role = replicant", true),
+        ("db_role = replicant, role = core", false),
+        ("role = core", false),
+        ("role = \"${ROLE}\"", false),
+    ] {
+        let imported = import(&format!("node {{ name = \"a@192.0.2.1\", {fields} }}"));
+        let voter = converted(&imported)["cluster"].get("voter").cloned();
+        assert_eq!(voter, is_worker.then_some(false.into()), "{fields}");
+        let has_advice = imported.stderr.contains("cluster.voter");
+        assert_eq!(has_advice, !is_worker, "{imported:?}");
+    }
+}
+
+#[test]
 fn an_emqx_5_file_is_converted() {
     let imported = import(include_str!("emqx5.conf"));
     let expected = toml! {
