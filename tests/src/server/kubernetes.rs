@@ -109,11 +109,11 @@ impl Kubernetes {
         });
     }
 
-    /// Deletes the manifest's objects, and starts the controllers that a StatefulSet needs.
+    /// Deletes the manifest's objects, and starts the controllers that StatefulSets and Deployments need.
     pub fn start_controllers(&self) -> Process {
         self.kubectl("delete -f manifest.yaml");
         let flags = "--kubeconfig=admin.kubeconfig --leader-elect=false --secure-port=0 \
-                     --controllers=statefulset,endpointslice,serviceaccount";
+                     --controllers=statefulset,deployment,replicaset,endpointslice,serviceaccount";
         crate::require("kube-controller-manager");
         self.spawn("kube-controller-manager", flags)
     }

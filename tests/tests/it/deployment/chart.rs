@@ -6,6 +6,7 @@ mod kubelet;
 mod pod;
 mod rollout;
 mod upgrade;
+mod workers;
 
 use std::collections::BTreeMap;
 use std::fs;

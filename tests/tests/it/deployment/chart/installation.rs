@@ -18,6 +18,8 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
         // Also submit a pod, because the server validates a pod more strictly than a pod template.
         api.create(&[pod(find(&objects, "StatefulSet"))], "--dry-run=server");
     }
+    let workers = super::workers::deployment();
+    api.create(&[pod(&workers), workers], "--dry-run=server");
 
     let secret = |release| api.kubectl(&format!("get secret {release}-convoke -o json"));
     let data = |release| serde_json::from_str::<Value>(&secret(release)).unwrap()["data"].take();

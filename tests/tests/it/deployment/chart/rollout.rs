@@ -1,4 +1,4 @@
-//! The chart's pods under the real StatefulSet and EndpointSlice controllers.
+//! The chart's pods under the real StatefulSet, Deployment and EndpointSlice controllers.
 
 use convoke_tests::server::Kubernetes;
 use convoke_tests::{Network, curl, eventually};
@@ -12,11 +12,7 @@ const SET: &str = "/apis/apps/v1/namespaces/fleet/statefulsets/convoke";
 #[test]
 #[ignore = "takes minutes: tests/run --long"]
 fn the_chart_installs_scales_up_and_rolls_without_losing_quorum_or_keys() {
-    let network = Network::new(12);
-    let api = Kubernetes::start(
-        Network::address(CONTROL_PLANE),
-        Some(network.host(CONTROL_PLANE)),
-    );
+    let (network, api) = start_api_server();
     let _controllers = api.start_controllers();
     let mut kubelet = Kubelet::new(&api, &network);
     // Imitates the chart's defaults on a Kubernetes version that ignores `minReadySeconds`.
@@ -56,6 +52,68 @@ fn the_chart_installs_scales_up_and_rolls_without_losing_quorum_or_keys() {
             5
         );
     }
+}
+
+#[test]
+#[ignore = "takes a minute: tests/run --long"]
+fn a_deployment_of_workers_joins_the_chart_and_is_replaced_at_once() {
+    let (network, api) = start_api_server();
+    let _controllers = api.start_controllers();
+    let mut kubelet = Kubelet::new(&api, &network);
+    upgrade(&api, "convoke", &json!({}));
+    api.create(&[super::workers::deployment()], "");
+    wait_for_workers(&mut kubelet);
+    let on_worker = |kubelet: &Kubelet<'_>, line: &str| {
+        let worker = kubelet
+            .pods
+            .iter()
+            .find(|(name, _)| name.contains("worker"));
+        worker.expect("a worker runs").1.container.exec(line)
+    };
+    on_worker(&kubelet, "kv put kept 1").expect_code(0);
+    assert_eq!(
+        on_worker(&kubelet, "config check").expect_code(0).stderr,
+        ""
+    );
+    eventually("a worker has no warning", || {
+        let status = on_worker(&kubelet, "cluster status --json").stdout;
+        let is_calm = status.parse::<Value>().unwrap_or_default()["conditions"] == json!([]);
+        is_calm.then_some(()).ok_or(status)
+    });
+    let seeds = api.kubectl("get endpointslices -o jsonpath={..targetRef.name}");
+    assert!(
+        seeds.contains("convoke-0") && !seeds.contains("worker"),
+        "{seeds}"
+    );
+
+    // Four of the seven members are killed.
+    kubelet.pods.retain(|name, _| !name.contains("worker"));
+    api.kubectl("delete pods --force --wait=false -l app.kubernetes.io/name=convoke-worker");
+    wait_for_workers(&mut kubelet);
+    assert_eq!(
+        on_worker(&kubelet, "kv get kept").expect_code(0).stdout,
+        "1"
+    );
+}
+
+fn start_api_server() -> (Network, Kubernetes) {
+    let network = Network::new(12);
+    let host = network.host(CONTROL_PLANE);
+    let api = Kubernetes::start(Network::address(CONTROL_PLANE), Some(host));
+    (network, api)
+}
+
+fn wait_for_workers(kubelet: &mut Kubelet<'_>) {
+    eventually("three voters and four workers are ready", || {
+        kubelet.sync(|_| ())?;
+        let first = kubelet.pods.get("convoke-0").ok_or("no voter runs")?;
+        let status = first.container.exec("cluster status --json").stdout;
+        let size = status.parse::<Value>().unwrap_or_default()["cluster"]["size"].take();
+        if kubelet.pods.len() != 7 || size != 7 {
+            return Err(status);
+        }
+        all_vote(kubelet, 3)
+    });
 }
 
 /// Runs the kubelet until the StatefulSet is up to date. Panics if the controller stops a pod while
