@@ -1,4 +1,4 @@
-//! The page "Large fleets", with 48 processes and a real etcd.
+//! The page "Large fleets", with 48 processes and a real etcd. `production::fleet` runs its commands.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use convoke_tests::server::Etcd;
 use convoke_tests::{Fleet, Node, curl, eventually};
 
 use super::{read, repository};
-use crate::upgrades::rolling::released_binary;
+use crate::upgrades::rolling::{is_at_least, released_binary};
 
 /// Starts these hosts with one of the page's two files.
 fn start(fleet: &Fleet, etcd: &Etcd, block: usize, hosts: impl Iterator<Item = u8>) -> Vec<Node> {
@@ -17,6 +17,7 @@ fn start(fleet: &Fleet, etcd: &Etcd, block: usize, hosts: impl Iterator<Item = u
         .expect("a block");
     let file = fleet.folder().join(format!("{block}.toml"));
     let text = text.replace("http://etcd.example.org:2379", &etcd.urls()[0]);
+    let text = text.replace("@voter1", &format!("@{}", fleet.address(1)));
     fs::write(&file, text).expect("a writable folder");
     // All hosts have one host name here, so each gets its name from its launch.
     let launch = |n| fleet.launch_named(&format!("convoke@{}", fleet.address(n)));
@@ -60,7 +61,7 @@ fn five_voters_carry_a_fleet_of_workers() {
     wait_for_watchers(&etcd, LOOKOUTS);
     nodes[0].wait_for_metric("convoke_voters", 5..=5);
 
-    let key = format!("convokecl/convoke/nodes/{}", resting[0]);
+    let key = format!("convokecl/shop/nodes/{}", resting[0]);
     let entry: serde_json::Value =
         serde_json::from_str(&etcd.ctl(&["get", &key, "-w", "json"])).expect("JSON");
     let lease = entry["kvs"][0]["lease"].as_i64().expect("a lease");
@@ -124,20 +125,30 @@ fn the_voters_stay_ready_when_more_workers_than_voters_are_killed() {
 }
 
 #[test]
-fn workers_vote_only_while_a_voter_is_rolled_back() {
+fn workers_vote_only_while_a_voter_runs_a_release_without_workers() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let etcd = Etcd::start(&fleet);
     let mut nodes = start(&fleet, &etcd, 0, 1..=3);
     nodes.extend(start(&fleet, &etcd, 1, 4..=5));
     wait_until_ready(&nodes);
-    for (binary, voters) in [(Some(&*released), 5), (None, 3)] {
-        nodes[0].terminate();
-        nodes[0].restart_as(|launch| launch.binary(binary));
+    // A release without workers refuses their file, so only a voter returns to it.
+    let knows_workers = is_at_least(&released, [0, 1, 6]);
+    let (changed, seats) = if knows_workers {
+        (&[0, 3][..], 3)
+    } else {
+        (&[0][..], 5)
+    };
+    for (binary, voters) in [(Some(&*released), seats), (None, 3)] {
+        for &n in changed {
+            nodes[n].terminate();
+            nodes[n].restart_as(|launch| launch.binary(binary));
+        }
+        Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
         for node in &nodes {
             node.wait_for_metric("convoke_voters", voters..=voters);
         }
         wait_until_ready(&nodes);
-        if binary.is_some() {
+        if voters == 5 {
             let cause = format!("{} runs 0.1.5", nodes[0].name);
             nodes[4].wait_for_status_line(&["still_voting", &cause]);
         }

@@ -3,6 +3,7 @@
 //! Every `sh` block runs unchanged. The hosts run real systemd, but no SSH server, so `scp` is the
 //! stand-in in `production/programs`. The test does what the page asks for in prose.
 
+mod fleet;
 mod machine;
 mod mistakes;
 mod page;
