@@ -1,4 +1,4 @@
-//! The address that a node takes on hosts with several, in this version and in the last two releases.
+//! The address that a node takes on hosts with several, in this version and in the releases since 0.1.4.
 
 use convoke_tests::{Fleet, Host, Launch};
 
@@ -14,7 +14,7 @@ struct Layout {
     /// The address of the host's name.
     named: &'static str,
     seed: Option<&'static str>,
-    /// The choice of 0.1.4, that of 0.1.5, and the right one.
+    /// The choice of 0.1.4, that of 0.1.5, and the right one, which 0.1.6 makes.
     choices: [&'static str; 3],
 }
 
@@ -202,7 +202,8 @@ fn advertised(launch: Launch) -> String {
 #[test]
 fn a_host_takes_its_own_address_at_a_first_start_and_after_an_upgrade() {
     let released = released_binary();
-    let column = usize::from(is_at_least(&released, [0, 1, 5]));
+    let since = |version| usize::from(is_at_least(&released, version));
+    let column = since([0, 1, 5]) + since([0, 1, 6]);
     let mut wrong = Vec::new();
     for layout in LAYOUTS {
         let (host, new, upgraded) = (layout.host(), Fleet::new(), Fleet::new());
