@@ -23,10 +23,12 @@
 //! | Convoke: whom to probe | `schedule`, `paths`, `peers`, `scan`, and the neighbors in `targets` |
 //! | Convoke: quicker evidence | `hints`, `port_check`, `escalation`, `confirm`, `investigations` |
 //! | Convoke: fewer false failures | `expiry`, `flaps`, `history`, `patience` |
+//! | Convoke: diagnosis only | `blocked` |
 //!
 //! `decision`, `observations` and `report` hold the types that they share.
 
 mod awareness;
+mod blocked;
 mod confirm;
 mod decision;
 mod declarations;
@@ -116,6 +118,8 @@ impl Detector {
     /// Expires old entries.
     pub(crate) fn sweep(&mut self, cx: &mut Context<'_>) {
         self.seen.ports.sweep(cx.now);
+        let is_probed = |id| self.prober.is_target(cx, id);
+        self.seen.blocked.sweep(cx, is_probed);
         self.investigations.sweep(cx);
         self.declarations.sweep(cx);
         self.start_queued(cx);
@@ -174,6 +178,11 @@ impl Detector {
             Duration::ZERO => config.cold_patience(),
             known => known.min(config.probe_timeout_max),
         }
+    }
+
+    /// The members that have long answered probes only through others.
+    pub(crate) fn blocked_peers(&self, config: &Config) -> impl Iterator<Item = NodeId> {
+        self.seen.blocked.peers(config)
     }
 
     /// Whether most recent probes failed.
@@ -290,6 +299,7 @@ impl Detector {
 
     /// Records a sign of life that is not a refutation. Returns whether `id` is a suspect.
     pub(crate) fn on_heard(&mut self, id: NodeId, now: Instant) -> bool {
+        self.seen.blocked.on_heard(id);
         self.investigations.on_heard(id, now)
     }
 
@@ -630,6 +640,7 @@ impl Detector {
             .chain(self.declarations.limits(members_max))
             .chain(self.seen.history.limits(members_max))
             .chain(self.seen.paths.limits())
+            .chain([self.seen.blocked.limit()])
             .chain([self.seen.ports.limit(), self.hints.limit(members_max)])
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::awareness::Awareness;
+use super::blocked::BlockedLinks;
 use super::history::History;
 use super::paths::Paths;
 use super::peers::failure_quorum;
@@ -20,6 +21,7 @@ const UNCONFIRMED_WAIT: u32 = 2;
 pub(super) struct Observations {
     pub(super) awareness: Awareness,
     pub(super) paths: Paths,
+    pub(super) blocked: BlockedLinks,
     pub(super) history: History,
     pub(super) ports: PortChecks,
     /// Whether votes decide the node's quorum, and a few more failures would not end it.
@@ -50,6 +52,7 @@ impl Observations {
         Self {
             awareness: Awareness::new(config, now),
             paths: Paths::default(),
+            blocked: BlockedLinks::default(),
             history: History::default(),
             ports: PortChecks::default(),
             has_ample_quorum: false,
@@ -62,7 +65,7 @@ impl Observations {
 
     /// Forgets other members. Local health and rate limits remain.
     pub(super) fn reset(&mut self) {
-        (self.paths, self.history) = Default::default();
+        (self.paths, self.blocked, self.history) = Default::default();
         self.ports.clear();
         self.lacked_witnesses = None;
     }

@@ -106,6 +106,10 @@ impl Schedule {
         u16::try_from(units).unwrap_or(u16::MAX).max(1)
     }
 
+    pub(super) fn contains(&self, id: NodeId) -> bool {
+        self.0.contains_key(&id)
+    }
+
     /// The slots occupied by neighbors other than `asked`.
     pub(super) fn taken(&self, asked: NodeId, interval: Duration, now: Instant) -> SlotMask {
         let slot = (interval * SLOT_PERCENT / 100).as_micros().max(1);

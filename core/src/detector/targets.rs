@@ -42,6 +42,10 @@ impl Targets {
         self.round.retain(|&other| other != id);
     }
 
+    pub(super) fn is_scheduled(&self, id: NodeId) -> bool {
+        self.schedule.contains(id)
+    }
+
     /// Takes the members to probe now.
     pub(super) fn take_due(&mut self, cx: &mut Context<'_>) -> Vec<NodeId> {
         let mut targets = match cx.config.probe_targets {

@@ -6,7 +6,7 @@ use super::Engine;
 use crate::detector::Decision;
 use crate::member::{Life, Profile};
 use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
-use crate::name::NodeId;
+use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, MemberEvent};
 use crate::partition::is_deaf;
 use crate::services::is_since_0_1_2;
@@ -17,6 +17,19 @@ impl Engine {
     pub fn handle_refused(&mut self, now: Instant, at: &Contact) {
         let decision = self.detector.on_port_closed(&mut self.shared.at(now), at);
         self.apply(now, decision);
+    }
+
+    /// The running members that have long answered this node's probes only through other members,
+    /// sorted. A firewall is the likely cause. No output announces a change.
+    pub fn blocked_peers(&self) -> Vec<NodeName> {
+        let peers = self.detector.blocked_peers(&self.shared.config);
+        let mut names: Vec<_> = peers
+            .filter_map(|id| self.member(id))
+            .filter(|member| member.is_present())
+            .map(|member| member.profile.name.clone())
+            .collect();
+        names.sort_unstable();
+        names
     }
 
     /// The members to hold an idle TCP connection to: those of which this node is a primary
