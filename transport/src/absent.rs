@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
-use convoke_core::{Admission, Incarnation, NodeId, NodeName, Redial};
+use convoke_core::{Admission, Incarnation, Life, NodeId, NodeName, Redial};
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of reaped members in a node's record.
@@ -39,6 +39,18 @@ pub(crate) struct Absentee {
     pub(crate) listed: u64,
 }
 
+impl Absentee {
+    /// A member that is known to have been listed when its process started.
+    pub(crate) fn of(name: NodeName, life: Life) -> Self {
+        Self {
+            name,
+            admission: life.admission,
+            // An incarnation begins as the start time in milliseconds.
+            listed: life.incarnation.0 / 1000,
+        }
+    }
+}
+
 /// A set of absent members, in id order. Stored and sent by RPC.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Absentees {
@@ -52,6 +64,17 @@ pub(crate) struct Absentees {
 impl Absentees {
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Absentee> {
         self.members.values()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    /// The names, sorted.
+    pub(crate) fn names(&self) -> Vec<NodeName> {
+        let mut names: Vec<_> = self.iter().map(|it| it.name.clone()).collect();
+        names.sort();
+        names
     }
 
     pub(crate) fn get(&self, id: NodeId) -> Option<&Absentee> {

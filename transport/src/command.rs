@@ -70,6 +70,8 @@ pub(crate) enum Command {
     Redial(Target),
     /// List the members that are not running.
     ListAbsent(Reply<Absentees>),
+    /// The same without workers.
+    ListAbsentVoters(Reply<Absentees>),
     ListReaped(Reply<Vec<ReapedMember>>),
     /// Record the absent members that other nodes of this cluster reported, and reply with the full
     /// list.

@@ -16,6 +16,7 @@ mod commands;
 mod outputs;
 mod removals;
 mod replies;
+mod roles;
 mod routing;
 
 use std::panic::AssertUnwindSafe;

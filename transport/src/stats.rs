@@ -62,6 +62,8 @@ pub struct NodeStats {
     pub bytes_received: u64,
     /// Events by kind.
     pub events: EventCounts,
+    /// The joins among those events whose member [may vote](crate::MemberView::may_vote).
+    pub voter_joins: u64,
     /// Inputs that are currently waiting for the engine.
     pub inputs_queued: u64,
     /// Membership updates that are currently being gossiped.

@@ -46,6 +46,7 @@ pub struct View {
     pub(crate) quorum_status: QuorumStatus,
     pub(crate) uncertainty: Option<Uncertainty>,
     pub(crate) hazards: Vec<Hazard>,
+    pub(crate) blocked_peers: Arc<[NodeName]>,
     pub(crate) partition: Option<Arc<Partition>>,
     pub(crate) down: Option<Down>,
     pub(crate) size: usize,
@@ -172,6 +173,13 @@ impl View {
     /// The conditions that need an operator. Each is logged when it begins.
     pub fn hazards(&self) -> &[Hazard] {
         &self.hazards
+    }
+
+    /// The running members that have long answered this node's probes only through other members,
+    /// sorted. A firewall is the likely cause. The list covers only the members that this node probes
+    /// regularly, and may lag by a few seconds.
+    pub fn blocked_peers(&self) -> &[NodeName] {
+        &self.blocked_peers
     }
 
     /// The partition that is in progress, if the node has detected one.

@@ -8,6 +8,7 @@ use convoke_core::output::MemberEvent;
 use convoke_core::voting::{Removal, Seed};
 use convoke_core::{Acquaintance, ClusterId, Engine, Member, NodeId};
 
+use super::roles::Roles;
 use crate::absent::{Absentee, Absentees, RECORDED_MAX, ReapedMember};
 use crate::quic::node_state::Shared;
 use crate::storage::absent::{AbsentWriter, StoredAbsentees};
@@ -17,6 +18,7 @@ pub(crate) struct AbsentRecord {
     shared: Arc<Shared>,
     cluster: ClusterId,
     reaped: Absentees,
+    roles: Roles,
     has_changed: bool,
     /// `None` without a data directory.
     writer: Option<AbsentWriter>,
@@ -30,12 +32,13 @@ impl AbsentRecord {
         writer: Option<AbsentWriter>,
     ) -> Self {
         let cluster = engine.membership().cluster;
-        let reaped = stored.of(cluster);
+        let (reaped, voters) = stored.of(cluster);
         let mut record = Self {
             shared,
             cluster,
-            has_changed: reaped.iter().count() > RECORDED_MAX,
+            has_changed: reaped.len() > RECORDED_MAX,
             reaped,
+            roles: Roles::new(voters),
             writer,
         };
         record.restore_ages(engine);
@@ -84,6 +87,17 @@ impl AbsentRecord {
         self.list_with(engine, Absentees::default())
     }
 
+    /// Those of them that may vote. Beside workers, a member whose role is unknown counts as one more worker.
+    pub(super) fn list_voters(&self, engine: &Engine) -> Absentees {
+        let Some(mut voters) = self.roles.voters().cloned() else {
+            return self.list(engine);
+        };
+        let local = self.shared.name().id();
+        voters.retain(|id| id != local && !is_running(engine, id));
+        voters.apply_removals(&engine.tombstones());
+        voters
+    }
+
     /// Records what other members of `cluster` have listed, and returns the union.
     pub(super) fn learn(
         &mut self,
@@ -112,8 +126,9 @@ impl AbsentRecord {
         self.has_changed = true;
     }
 
-    /// Drops the entry of a member that has returned or was removed.
+    /// Records a member's role, and drops its entry if it has returned or was removed.
     pub(super) fn on_changed(&mut self, engine: &Engine, id: NodeId) {
+        self.has_changed |= self.roles.on_changed(engine, id);
         let Some(entry) = self.reaped.get(id) else {
             return;
         };
@@ -124,9 +139,13 @@ impl AbsentRecord {
         }
     }
 
-    pub(super) fn on_cluster(&mut self, cluster: ClusterId) {
+    pub(super) fn on_cluster(&mut self, engine: &Engine, cluster: ClusterId) {
         if std::mem::replace(&mut self.cluster, cluster) != cluster {
             self.has_changed |= std::mem::take(&mut self.reaped) != Absentees::default();
+            self.has_changed |= std::mem::take(&mut self.roles).voters().is_some();
+            for (id, _) in engine.members() {
+                self.has_changed |= self.roles.on_changed(engine, id);
+            }
         }
     }
 
@@ -149,7 +168,8 @@ impl AbsentRecord {
             }
         }
         if let Some(writer) = &self.writer {
-            writer.write(self.cluster, self.reaped.clone());
+            let voters = self.roles.voters().cloned();
+            writer.write(self.cluster, self.reaped.clone(), voters);
         }
     }
 
@@ -158,13 +178,7 @@ impl AbsentRecord {
         all.merge(theirs);
         for known in engine.acquaintances() {
             if !is_running(engine, known.name.id()) {
-                let life = known.standing.life;
-                all.insert(Absentee {
-                    name: known.name,
-                    admission: life.admission,
-                    // An incarnation begins as the start time in milliseconds.
-                    listed: life.incarnation.0 / 1000,
-                });
+                all.insert(Absentee::of(known.name, known.standing.life));
             }
         }
         let local = self.shared.name().id();

@@ -110,6 +110,9 @@ impl Driver {
             Command::Redial(target) => self.dials.restart(&target),
             Command::ListReaped(reply) => answer(reply, self.absent.list_reaped(&self.engine)),
             Command::ListAbsent(reply) => answer(reply, self.absent.list(&self.engine)),
+            Command::ListAbsentVoters(reply) => {
+                answer(reply, self.absent.list_voters(&self.engine));
+            }
             Command::LearnAbsent(cluster, theirs, reply) => {
                 answer(reply, self.absent.learn(&self.engine, cluster, theirs));
             }

@@ -174,7 +174,7 @@ impl Driver {
                     tracing::warn!(%node, "the cluster that this node had joined has no other member left, so it starts again as a new node");
                 }
                 self.checkpointer.on_membership(&self.engine, &membership);
-                self.absent.on_cluster(membership.cluster);
+                self.absent.on_cluster(&self.engine, membership.cluster);
                 let is_joining = self.replies.is_joining();
                 self.publisher.on_membership(&membership, is_joining);
                 self.publisher.on_whole_changed();

@@ -113,6 +113,11 @@ fn membership(view: &View, stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Resu
     out.gauges("members", "Members, including this node", "state", &members)?;
     let events: Vec<_> = stats.events.iter().collect();
     out.counters("events", "Membership events", "kind", &events)?;
+    out.counter(
+        "voter_joins",
+        "Joins and returns of members that may vote",
+        stats.voter_joins,
+    )?;
     // Keep the top 53 bits, which is as many as a sample's 64-bit float holds exactly.
     let fingerprint = view.fingerprint().0 >> 11;
     out.gauge(

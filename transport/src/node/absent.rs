@@ -39,9 +39,15 @@ impl Node {
     /// a [`View`], this includes reaped members. Empty once the node has stopped. Cancel safe.
     pub async fn absent_members(&self) -> Vec<NodeName> {
         let absent = self.command(Command::ListAbsent).await.unwrap_or_default();
-        let mut names: Vec<_> = absent.iter().map(|it| it.name.clone()).collect();
-        names.sort();
-        names
+        absent.names()
+    }
+
+    /// As [`Node::absent_members`]. But once this node has seen a worker, it lists only the members that
+    /// it last saw with [`Options::voter`](crate::Options::voter) set.
+    #[doc(hidden)]
+    pub async fn absent_voters(&self) -> Vec<NodeName> {
+        let absent = self.command(Command::ListAbsentVoters).await;
+        absent.unwrap_or_default().names()
     }
 
     /// The members that this node has reaped, and that have neither returned nor been removed, sorted by

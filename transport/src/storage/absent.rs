@@ -27,6 +27,9 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 pub(crate) struct StoredAbsentees {
     cluster_id: String,
     absent: Absentees,
+    /// The members that may vote, in a cluster with workers. Releases before 0.1.7 ignore and erase it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    voters: Option<Absentees>,
 }
 
 impl StoredAbsentees {
@@ -45,11 +48,11 @@ impl StoredAbsentees {
         }
     }
 
-    /// The record, unless it is that of another cluster.
-    pub(crate) fn of(self, cluster: ClusterId) -> Absentees {
+    /// The reaped members and those that may vote, unless they belong to another cluster.
+    pub(crate) fn of(self, cluster: ClusterId) -> (Absentees, Option<Absentees>) {
         match self.cluster_id == cluster.to_string() {
-            true => self.absent,
-            false => Absentees::default(),
+            true => (self.absent, self.voters),
+            false => Default::default(),
         }
     }
 }
@@ -64,10 +67,13 @@ impl AbsentWriter {
         Self(newest)
     }
 
-    pub(crate) fn write(&self, cluster: ClusterId, absent: Absentees) {
+    pub(crate) fn write(&self, cluster: ClusterId, absent: Absentees, voters: Option<Absentees>) {
         let cluster_id = cluster.to_string();
-        self.0
-            .send_replace(Arc::new(StoredAbsentees { cluster_id, absent }));
+        self.0.send_replace(Arc::new(StoredAbsentees {
+            cluster_id,
+            absent,
+            voters,
+        }));
     }
 }
 

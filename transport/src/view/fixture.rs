@@ -28,6 +28,7 @@ impl History {
             quorum_status: Default::default(),
             uncertainty: None,
             hazards: Vec::new(),
+            blocked_peers: Default::default(),
             partition: None,
             down: None,
             size: 0,

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
+use convoke_core::services::is_nonvoter;
 use convoke_core::{Engine, Event, Instant, Membership, NodeId, NodeName};
 use dashmap::DashMap;
 use tokio::sync::Notify;
@@ -73,6 +74,7 @@ pub(crate) struct Publisher {
     declared_failed: u64,
     /// Shared between views until it changes, because it can list half of the members.
     partition: Option<Arc<Partition>>,
+    blocked_peers: Arc<[NodeName]>,
     changed: bool,
     /// Whether the published view has no uncertainty.
     is_certain: bool,
@@ -82,6 +84,7 @@ pub(crate) struct Publisher {
     /// The members that have begun or ceased to run since the last publication.
     flipped: Vec<NodeId>,
     counts: EventCounts,
+    voter_joins: u64,
     seq: u64,
     stats_at: Instant,
     /// The engine's total number of findings when they were last published.
@@ -107,6 +110,7 @@ impl Publisher {
             uncertainty: engine.uncertainty(),
             hazards: engine.hazards().to_vec(),
             partition: None,
+            blocked_peers: Arc::default(),
             down: None,
             size: engine.size(),
             members: Members::new(),
@@ -134,6 +138,7 @@ impl Publisher {
             changes: Changes::default(),
             declared_failed: 0,
             partition: None,
+            blocked_peers: Arc::default(),
             changed: true,
             is_certain: engine.uncertainty().is_none(),
             is_admitted: engine.membership().admitted,
@@ -141,6 +146,7 @@ impl Publisher {
             events: Vec::new(),
             flipped: Vec::new(),
             counts: EventCounts::default(),
+            voter_joins: 0,
             seq: 0,
             stats_at: Instant::ORIGIN,
             found: 0,
@@ -154,6 +160,17 @@ impl Publisher {
         for (id, _) in engine.members() {
             self.on_changed(engine, id);
         }
+    }
+
+    fn refresh_blocked_peers(&mut self, engine: &Engine) {
+        let peers = engine.blocked_peers();
+        if *self.blocked_peers == *peers {
+            return;
+        }
+        if let ([], [member, ..]) = (&*self.blocked_peers, &*peers) {
+            tracing::warn!(node = %self.local, %member, "a member is running, but does not answer this node. A firewall may be dropping packets");
+        }
+        (self.blocked_peers, self.changed) = (peers.into(), true);
     }
 
     /// Copies a changed member from the engine into the next view.
@@ -211,6 +228,9 @@ impl Publisher {
         self.changed = true;
         log(&self.local, &event);
         self.counts.add(&event);
+        if let Event::MemberJoined(member) = &event {
+            self.voter_joins += u64::from(!is_nonvoter(&member.version));
+        }
         self.events.push(event);
     }
 
@@ -220,6 +240,9 @@ impl Publisher {
         let is_due = now - self.stats_at >= STATS_INTERVAL;
         if is_due && self.clock.follow(now, self.network.wall_clock()) {
             self.refresh_members(engine);
+        }
+        if is_due {
+            self.refresh_blocked_peers(engine);
         }
         if std::mem::take(&mut self.changed) {
             let is_certain = engine.uncertainty().is_none();
@@ -265,6 +288,7 @@ impl Publisher {
                 slowdown: engine.slowdown(),
                 timer_lateness: engine.timer_lateness(),
                 events: self.counts.clone(),
+                voter_joins: self.voter_joins,
                 rumors_queued: engine.load().0 as u64,
                 ..NodeStats::default()
             }));
@@ -318,6 +342,7 @@ impl Publisher {
             uncertainty: engine.uncertainty(),
             hazards: engine.hazards().to_vec(),
             partition: self.partition.clone(),
+            blocked_peers: self.blocked_peers.clone(),
             down: self.down(engine),
             size: engine.size(),
             members: self.members.clone(),
@@ -348,7 +373,7 @@ fn log_hazards(before: &View, engine: &Engine) {
 fn log_slowdown(node: &NodeName, before: u32, slowdown: u32) {
     match (before > 1, slowdown > 1) {
         (false, true) => {
-            tracing::warn!(%node, slowdown, "overload detected: replies or timers are late, so failure detection and gossip slow down. Check CPU and network saturation");
+            tracing::warn!(%node, slowdown, "overload detected: replies are late or lost, or timers are late, so failure detection and gossip slow down. Check CPU and network saturation, and firewalls");
         }
         (true, false) => tracing::info!(%node, "overload ended"),
         _ => {}

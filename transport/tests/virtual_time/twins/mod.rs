@@ -22,3 +22,4 @@ mod splits;
 mod testbed;
 mod views;
 mod voting;
+mod workers;
