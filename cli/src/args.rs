@@ -242,8 +242,11 @@ pub(crate) struct MembersArgs {
     /// List only members with this tag (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
+    /// List only the members of the voter set
+    #[arg(long)]
+    pub(crate) voters: bool,
     /// List the members that were reaped from the member list, and how often each is still dialed
-    #[arg(long, conflicts_with_all = ["state", "tags"])]
+    #[arg(long, conflicts_with_all = ["state", "tags", "voters"])]
     pub(crate) forgotten: bool,
     /// Print JSON
     #[arg(long)]
@@ -575,6 +578,7 @@ mod tests {
             "convoke members --state dead",
             "convoke members --tag zone",
             "convoke members --forgotten --state failed",
+            "convoke members --forgotten --voters",
             "convoke demo --nodes 3",
             "convoke demo --nodes 129",
             "convoke start --set node.name",

@@ -5,12 +5,13 @@
 //! only show it, and the alert rules follow that metric.
 //!
 //! `kind` is the catalogue. `cluster`, `size` and `node` decide which conditions hold, and `remedy`
-//! what to do about those with several causes.
+//! what to do about those with several causes. `losses` weighs lost members by their roles.
 
 mod cluster;
 #[cfg(test)]
 pub(crate) mod examples;
 mod kind;
+mod losses;
 mod next_start;
 mod node;
 mod outgrown;
@@ -48,8 +49,8 @@ pub(crate) struct Facts {
     pub(crate) expected: Expected,
     /// Whether the cluster has grown beyond `cluster.expect` since that got its value.
     pub(crate) is_outgrown: bool,
-    /// The members that are not running and were never removed, including reaped ones. Needed only
-    /// if [`needs_absent_members`].
+    /// The members that are not running and were never removed, without workers. Includes reaped ones
+    /// only if [`needs_absent_members`].
     pub(crate) absent: Vec<NodeName>,
     /// The static seeds that are neither running nor removed.
     pub(crate) missing_seeds: Vec<BootstrapSeed>,
@@ -69,6 +70,12 @@ pub(crate) struct Facts {
     pub(crate) still_voting: Vec<NodeName>,
     /// A member whose release does not know that setting.
     pub(crate) old_member: Option<NodeName>,
+    /// The failed members that are workers, sorted.
+    pub(crate) failed_workers: Vec<NodeName>,
+    /// Without quorum: the running members that may vote, but are not in the voter set.
+    pub(crate) standbys: Vec<NodeName>,
+    /// The running members that answer this node only through others.
+    pub(crate) blocked_peers: Vec<NodeName>,
     pub(crate) is_autoheal_off: bool,
     pub(crate) quorum_rule: Option<QuorumRule>,
     /// Why the configuration would keep the node from starting again.

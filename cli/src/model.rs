@@ -15,6 +15,7 @@ pub(crate) mod measure;
 mod operations;
 pub(crate) mod problem;
 pub(crate) mod report;
+pub(crate) mod role;
 pub(crate) mod services;
 mod status;
 pub(crate) mod voting;
@@ -30,7 +31,7 @@ pub(crate) use self::operations::{
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
     SeedStanding, SeedState, UNCONFIRMED,
 };
-pub(crate) use self::status::{Cluster, Forgotten, Member, Status};
+pub(crate) use self::status::{Cluster, Forgotten, Member, Partition, Status};
 
 /// Formats a time in UTC, with milliseconds.
 pub(crate) fn rfc3339(at: SystemTime) -> String {

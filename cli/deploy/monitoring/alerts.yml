@@ -24,17 +24,19 @@ groups:
             See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokenoquorum
 
-      # A few silent hosts in a large fleet with quorum are left to ConvokeMembersFailed.
+      # An agent omits the condition for a few silent workers. A few silent hosts in a large fleet with
+      # quorum do not count either, unless they include two of its few voters.
       - alert: ConvokePartition
         expr: |
           count by (job) (
-            (convoke_condition{id="partition"} == 1 or on (job, instance) convoke_partition == 1)
+            (convoke_condition{id="partition"} or on (job, instance) convoke_partition) == 1
             unless on (job, instance) (
               convoke_members{state="alive"} > 32
               and on (job, instance) convoke_quorum == 1
               and on (job, instance) (
                 convoke_partition_unreachable_members * 50 < on (job, instance) convoke_members{state="alive"}
               )
+              unless on (job, instance) (convoke_voters_unreachable > 1 and convoke_voters <= 32)
             )
           )
         for: 15s
@@ -109,6 +111,7 @@ groups:
             and 2 * (convoke_voters_unreachable + 1) >= convoke_voters
             unless convoke_voters_unreachable <= on (job) group_left count by (job) (
               up{job=~"convoke.*"} == 0 and on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
+              unless on (job, instance) last_over_time(convoke_role{role="worker"}[30m]) == 1
             )
             or convoke_quorum == 1 and convoke_voters_unwritable > 0 and convoke_quorum_margin == 0
           )
@@ -124,13 +127,21 @@ groups:
       # A join restarts the wait of the next two alerts, so a rolling restart fires neither. They also wait
       # while every node that has recently disappeared was in maintenance. Both exceptions end once the
       # condition has held for 30 minutes without a break: the joins may be a crash loop.
+      # Workers count for neither exception, and nor do the joins that a worker sees when it starts.
       - alert: ConvokeNoMargin
         expr: |
           count by (job) (convoke_condition{id="no_margin"} == 1)
           unless on (job) (
             (
-              irate(convoke_events_total{kind="member_joined"}[5m]) > 0
-              or min by (job) (last_over_time(convoke_maintenance[35m]) unless convoke_maintenance) == 1
+              (
+                irate(convoke_voter_joins_total[5m])
+                or on (job, instance) irate(convoke_events_total{kind="member_joined"}[5m])
+              ) > 0
+              unless on (job, instance) last_over_time(convoke_role{role="worker"}[5m]) == 1
+              or min by (job) (
+                last_over_time(convoke_maintenance[35m]) unless convoke_maintenance
+                unless on (job, instance) last_over_time(convoke_role{role="worker"}[35m]) == 1
+              ) == 1
             )
             unless on (job) (
               min_over_time(convoke_condition{id="no_margin"}[30m]) == 1 and convoke_condition offset 30m == 1
@@ -150,8 +161,15 @@ groups:
           count by (job) (convoke_condition{id="members_missing"} == 1)
           unless on (job) (
             (
-              irate(convoke_events_total{kind="member_joined"}[5m]) > 0
-              or min by (job) (last_over_time(convoke_maintenance[35m]) unless convoke_maintenance) == 1
+              (
+                irate(convoke_voter_joins_total[5m])
+                or on (job, instance) irate(convoke_events_total{kind="member_joined"}[5m])
+              ) > 0
+              unless on (job, instance) last_over_time(convoke_role{role="worker"}[5m]) == 1
+              or min by (job) (
+                last_over_time(convoke_maintenance[35m]) unless convoke_maintenance
+                unless on (job, instance) last_over_time(convoke_role{role="worker"}[35m]) == 1
+              ) == 1
             )
             unless on (job) (
               min_over_time(convoke_condition{id="members_missing"}[30m]) == 1 and convoke_condition offset 30m == 1
@@ -166,9 +184,16 @@ groups:
             See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokemembersmissing
 
+      # In a large fleet, some worker has always just vanished. So failed workers count from 2%.
       - alert: ConvokeMembersFailed
         expr: |
-          max by (job) (convoke_condition{id="members_failed"} == 1 or convoke_members{state="failed"} > 0)
+          max by (job) (
+            (convoke_condition{id="members_failed"} == 1 or convoke_members{state="failed"} > 0)
+            unless on (job, instance) (
+              convoke_workers_failed >= on (job, instance) convoke_members{state="failed"}
+              and convoke_workers_failed * 50 < on (job, instance) convoke_members{state="alive"}
+            )
+          )
           unless max by (job) (convoke_members{state="failed"}) <= count by (job) (
             up{job=~"convoke.*"} == 0 and on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
           )
@@ -197,6 +222,17 @@ groups:
           summary: '{{ or $labels.member "A member" }} of {{ $labels.job }} lacks the keys and stays unready'
           runbook: cli/docs/runbook.md#convokememberunready
 
+      - alert: ConvokeLinksBlocked
+        expr: count by (job) (convoke_condition{id="links_blocked"} == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $value }} node(s) of {{ $labels.job }} get no answer from members that are running.
+            {{- range printf "topk(1, convoke_condition{job=%q, id='links_blocked'} == 1)" $labels.job | query }}
+            See the status of {{ .Labels.instance }}.{{ end }}
+          runbook: cli/docs/runbook.md#convokelinksblocked
+
       # The second clause finds a list that stays the same while most others change. It adds one for those.
       - alert: ConvokeViewsDiverged
         expr: |
@@ -219,9 +255,11 @@ groups:
             {{ .Labels.instance }} holds one.{{ end }}
           runbook: cli/docs/runbook.md#convokeviewsdiverged
 
+      # A worker that has vanished is reaped within ten minutes, and is then no target.
       - alert: ConvokeTargetDown
         expr: |
           up{job=~"convoke.*"} == 0 unless on (job, instance) last_over_time(convoke_maintenance[30m]) == 1
+          unless on (job, instance) last_over_time(convoke_role{role="worker"}[10m]) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -422,7 +460,7 @@ groups:
             unless convoke_condition{id=~"no_quorum|partition|downed|two_histories|discovery_failing|engine_stalled|timers_late"}
             unless convoke_condition{id=~"storage_failing|keys_out_of_sync|certificate_expiring|certificate_invalid|crl_ineffective|crl_outdated"}
             unless convoke_condition{id=~"credentials_not_reloading|members_failed|members_unready|check_failing|no_margin|members_missing"}
-            unless convoke_condition{id=~"foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"}
+            unless convoke_condition{id=~"links_blocked|foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"}
           )
         for: 15m
         annotations:

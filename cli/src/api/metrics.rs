@@ -1,11 +1,11 @@
-//! The body of `GET /metrics`: the library's metrics, and those of the conditions, discovery,
-//! HTTPS, DNS, checks, logging and the process.
+//! The body of `GET /metrics`: the library's metrics, and those of the conditions, members,
+//! discovery, HTTPS, DNS, checks, logging and the process.
 
+mod members;
 mod process;
 
 pub(crate) use convoke::metrics::CONTENT_TYPE;
 use convoke::metrics::NodeCollector;
-use convoke::{NotServing, View};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
@@ -19,8 +19,6 @@ use crate::discovery::Discovery;
 use crate::logging;
 use crate::model::conditions::Condition;
 use crate::model::holds::CheckStatus;
-
-const NAMED_MEMBERS_MAX: i64 = 32;
 
 /// A stalled node can still be scraped.
 pub(crate) async fn render(service: &Service) -> String {
@@ -44,7 +42,7 @@ pub(crate) async fn render(service: &Service) -> String {
         dns.register(registry.sub_registry_with_prefix("convoke_dns"));
     }
     register_checks(&mut registry, service);
-    register_not_serving(&mut registry, &service.node.view());
+    members::register(&mut registry, &service.node.view());
     process::register(&mut registry);
     convoke::metrics::encode(&registry).expect("the agent's metrics always encode")
 }
@@ -59,31 +57,6 @@ pub(crate) fn register_conditions(registry: &mut Registry, conditions: &[Conditi
     }
     let help = "1 while the node reports this condition";
     registry.register("convoke_condition", help, family);
-}
-
-/// Every node reports the same members, so only the first few of each reason get a series.
-fn register_not_serving(registry: &mut Registry, view: &View) {
-    let counts = Family::<[(&str, &str); 1], Gauge>::default();
-    let named = Family::<[(&str, String); 2], Gauge>::default();
-    for reason in NotServing::ALL {
-        counts.get_or_create(&[("reason", reason.as_str())]).set(0);
-    }
-    for member in view.members() {
-        let Some(reason) = member.not_serving() else {
-            continue;
-        };
-        if counts.get_or_create(&[("reason", reason.as_str())]).inc() < NAMED_MEMBERS_MAX {
-            let labels = [
-                ("member", member.name.to_string()),
-                ("reason", reason.to_string()),
-            ];
-            named.get_or_create(&labels).set(1);
-        }
-    }
-    let help = "Running members that say that they are not serving";
-    registry.register("convoke_members_not_serving", help, counts);
-    let help = "1 for a member that is not serving; at most 32 members per reason";
-    registry.register("convoke_member_not_serving", help, named);
 }
 
 /// Checks with the same name share a series, which passes if all of them do.

@@ -11,6 +11,7 @@ use super::service::Service;
 use crate::conditions::{self, Expected, Facts};
 use crate::logging;
 use crate::model::health::Health;
+use crate::model::role::{Role, Seats};
 use crate::model::{Details, Status, voting};
 
 /// How long the engine may take to list the absent members.
@@ -30,12 +31,18 @@ pub(super) async fn status(service: &Service, with_members: bool) -> Status {
         facts.missing_seeds = missing.unwrap_or_default();
     }
     if conditions::needs_absent_members(&status.cluster, &facts) {
-        let absent = timeout(ABSENT_WAIT, service.node.absent_members()).await;
+        let absent = timeout(ABSENT_WAIT, service.node.absent_voters()).await;
         facts.absent = absent.unwrap_or_default();
-        // A member may have stopped since the view was taken, and must not count twice.
-        let runs = |name: &NodeName| view.member(name).is_some_and(|it| it.state.is_running());
-        facts.absent.retain(|name| !runs(name));
     }
+    // The voters that still have their seats come first.
+    let seated = view.quorum_status().unreachable();
+    facts
+        .absent
+        .retain(|name| seated.binary_search(name).is_err());
+    facts.absent.splice(..0, seated);
+    // A member may have stopped since the view was taken, and must not count twice.
+    let runs = |name: &NodeName| view.member(name).is_some_and(|it| it.state.is_running());
+    facts.absent.retain(|name| !runs(name));
     status.conditions = Some(conditions::list(&status, &facts));
     if with_members {
         status.add_members(&service.node, &view);
@@ -64,28 +71,40 @@ fn facts(service: &Service, view: &View) -> Facts {
     let (node, tls) = (&service.node, service.tls.as_ref());
     let concerns = node.credential_concerns().into_iter();
     let stated = *service.expected.borrow();
-    let is_unready = |it: &&MemberView| {
-        it.not_serving() == Some(NotServing::Unready) && it.name != *view.local()
-    };
+    let is_unready =
+        |it: &MemberView| it.not_serving() == Some(NotServing::Unready) && it.name != *view.local();
     let is_nonvoter = |it: &&MemberView| it.state.is_running() && !it.may_vote();
     let is_seated = |name: &&NodeName| view.member(name).is_some_and(|it| is_nonvoter(&it));
-    let is_old = |it: &&MemberView| it.state != MemberState::Left && !knows_nonvoters(&it.version);
+    let old_member = view.members().find(|it| is_old(it.state, &it.version));
+    let (seats, nonvoters) = (Seats::of(view), view.members().filter(is_nonvoter).count());
+    let is_standby = |it: &MemberView| seats.role(it) == Some(Role::Standby);
+    // Beside workers, a member that has no seat and is known only from before a restart counts as one.
+    let is_worker = |it: &MemberView| {
+        seats
+            .role(it)
+            .map_or(nonvoters > 0, |role| role == Role::Worker)
+    };
     Facts {
-        nonvoters: view.members().filter(is_nonvoter).count(),
+        nonvoters,
+        failed_workers: names(view, |it| it.state == MemberState::Failed && is_worker(it)),
+        standbys: names(view, |it| {
+            !view.quorum() && it.state.is_running() && is_standby(it)
+        }),
+        blocked_peers: view.blocked_peers().to_vec(),
         still_voting: Vec::from_iter(view.quorum_status().voters().filter(is_seated).cloned()),
-        old_member: view.members().find(is_old).map(|it| it.name.clone()),
+        old_member: old_member.map(|it| it.name.clone()),
         expected: match stated {
             Some(nodes) => Expected::Stated(nodes as usize),
             None => (service.discovery.seed_count()).map_or(Expected::Unknown, Expected::Seeds),
         },
         is_outgrown: service.outgrown.is(stated),
-        absent: Vec::new(),
+        absent: names(view, |it| !it.state.is_running() && is_standby(it)),
         missing_seeds: Vec::new(),
         seeds: service.discovery.other_seeds(view),
         mismatched_seeds: service.discovery.mismatched_seeds(),
         wait: voting::wait(view).cloned(),
         hazards: view.hazards().to_vec(),
-        unready: Vec::from_iter(view.members().filter(is_unready).map(|it| it.name.clone())),
+        unready: names(view, is_unready),
         is_autoheal_off: service.is_autoheal_off,
         quorum_rule: service.quorum_rule,
         start_failure: service.next_start.failure(),
@@ -102,5 +121,29 @@ fn facts(service: &Service, view: &View) -> Facts {
         epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
         unused_directories: service.unused_directories.current(),
         warnings: service.warnings.current(node),
+    }
+}
+
+/// The names of the members that fit, sorted.
+fn names(view: &View, fits: impl Fn(&MemberView) -> bool) -> Vec<NodeName> {
+    let members = view.members().filter(|member| fits(member));
+    members.map(|member| member.name.clone()).collect()
+}
+
+/// Whether a member's release gives votes to workers. An empty version is unknown, not old.
+fn is_old(state: MemberState, version: &str) -> bool {
+    state != MemberState::Left && !version.is_empty() && !knows_nonvoters(version)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_known_release_is_blamed_for_the_votes_of_workers() {
+        for state in MemberState::ALL {
+            assert_eq!(is_old(state, "0.1.5"), state != MemberState::Left);
+            assert!(!is_old(state, "0.1.6") && !is_old(state, ""));
+        }
     }
 }

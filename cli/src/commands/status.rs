@@ -83,6 +83,10 @@ pub(super) fn print(out: &mut dyn Write, status: &Status, details: &Details) -> 
         "This node:   {}, gossip {}, rpc {} (udp)",
         status.local, details.gossip, details.rpc
     )?;
+    let local = status.members.iter().find(|it| it.name == status.local);
+    if let Some(role) = local.and_then(|member| member.role.as_ref()) {
+        writeln!(out, "Role:        {}", escape::line(role))?;
+    }
     if let Some(lifecycle) = &status.lifecycle {
         let is_faulty = |it: &Health| it.reason.is_some() || it.storage.is_some();
         let is_held_back = !cluster.quorum
@@ -99,7 +103,7 @@ pub(super) fn print(out: &mut dyn Write, status: &Status, details: &Details) -> 
     }
     write_discovery(&details.discovery, out)?;
     if let Some(voting) = &cluster.voting {
-        write_voting(voting, out)?;
+        write_voting(voting, &status.members, out)?;
     }
     for Leader {
         name,
@@ -153,13 +157,22 @@ pub(super) fn write_state(
     Ok(())
 }
 
-fn write_voting(voting: &Voting, out: &mut dyn Write) -> io::Result<()> {
+fn write_voting(voting: &Voting, members: &[Member], out: &mut dyn Write) -> io::Result<()> {
     if let Some(epoch) = voting.epoch {
         write!(out, "Voters:      {} (epoch {epoch})", voting.voters)?;
         match voting.unreachable.as_slice() {
             [] => writeln!(out)?,
             names => writeln!(out, ", unreachable: [{}]", join(names))?,
         }
+    }
+    let voters = members.iter().filter(|member| member.is_voter());
+    let mut names: Vec<_> = voters.map(|member| &member.name).collect();
+    if !names.is_empty() {
+        // A voter that has not been seen since a restart is not in the member list.
+        names.extend(&voting.unreachable);
+        names.sort_unstable();
+        names.dedup();
+        writeln!(out, "             {}", conditions::name_some(&names))?;
     }
     if let Some(margin) = voting.margin {
         write!(out, "Margin:      {margin} more may be lost")?;

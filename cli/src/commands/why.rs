@@ -180,6 +180,7 @@ mod tests {
             version: "0.1.0".into(),
             tags: Default::default(),
             not_serving: None,
+            role: None,
         };
         let mut account = Account {
             node: "x@h".parse().unwrap(),

@@ -1,7 +1,9 @@
 //! Conditions of the node's place in its cluster: quorum, partitions, other members and hazards.
 
+use convoke::NoQuorum;
 use convoke_core::remedy::{of_hazard, of_wait};
 
+use super::losses::{self, voters_first};
 use super::{Facts, Kind, name_some, remedy};
 use crate::model::Status;
 use crate::model::conditions::Condition;
@@ -17,7 +19,7 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         );
         Kind::Downed.advising(message, remedy::of_down(status, facts))
     }));
-    all.extend(cluster.partition.as_ref().map(|partition| {
+    all.extend(losses::partition(status, facts).map(|partition| {
         let meaning = match partition.kind.as_str() {
             "one-way" => "packets pass in only one direction",
             "isolated" => "this node receives nothing",
@@ -28,18 +30,26 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
             partition.share * 100.0,
             partition.since,
             partition.kind,
-            name_some(&partition.unreachable)
+            name_some(&voters_first(&partition.unreachable, status, facts))
         );
         Kind::Partition.advising(message, remedy::of_partition(status, facts))
     }));
     if !status.stopped_nodes.is_empty() {
-        let message = format!("declared failed: {}", name_some(&status.stopped_nodes));
-        all.push(Kind::MembersFailed.advising(message, remedy::of_failed(status)));
+        let failed = voters_first(&status.stopped_nodes, status, facts);
+        let message = format!("declared failed: {}", name_some(&failed));
+        all.push(Kind::MembersFailed.advising(message, remedy::of_failed(&failed, status, facts)));
     }
     if !facts.unready.is_empty() {
         let names = name_some(&facts.unready);
         let message = format!("without the cluster's keys for 30 s or more: {names}");
         all.push(Kind::MembersUnready.advising(message, remedy::of_unready(&facts.unready)));
+    }
+    if !facts.blocked_peers.is_empty() {
+        all.push(Kind::LinksBlocked.with(format!(
+            "these members are running, but do not answer this node: {}. A firewall may be \
+             dropping packets",
+            name_some(&facts.blocked_peers)
+        )));
     }
     all.extend(hazards(status, facts));
     // A node that has left its cluster is its own voter.
@@ -74,6 +84,11 @@ fn waiting(status: &Status, facts: &Facts) -> Option<Condition> {
         None => kind.with(reason),
     };
     condition.details = voting.into_iter().flat_map(Voting::seed_lines).collect();
+    if matches!(facts.wait, Some(NoQuorum::VotersUnreachable(_))) && !facts.standbys.is_empty() {
+        let names = name_some(&facts.standbys);
+        let detail = format!("running, but not voters, so they cannot restore quorum: {names}");
+        condition.details.push(detail);
+    }
     Some(condition)
 }
 

@@ -91,6 +91,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         }
         Kind::MembersFailed => status.stopped_nodes.push(peer),
         Kind::MembersUnready => facts.unready.push(peer),
+        Kind::LinksBlocked => facts.blocked_peers.push(peer),
         Kind::ReloadRefused => {
             facts.start_failure = Some("convoke.toml:3:1: intervall: unknown key".into());
         }

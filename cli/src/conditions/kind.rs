@@ -31,6 +31,7 @@ pub(crate) enum Kind {
     MembersMissing,
     MembersFailed,
     MembersUnready,
+    LinksBlocked,
     ForeignSeed,
     NameInUse,
     RulesDiffer,
@@ -82,6 +83,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::MembersMissing, "members_missing", Severity::Warning, "Fewer members than expected"),
     (Kind::MembersFailed, "members_failed", Severity::Warning, "Members have failed"),
     (Kind::MembersUnready, "members_unready", Severity::Warning, "Members do not become ready"),
+    (Kind::LinksBlocked, "links_blocked", Severity::Warning, "Running members do not answer this node"),
     (Kind::ForeignSeed, "foreign_seed", Severity::Warning, "The seeds are in two clusters"),
     (Kind::NameInUse, "name_in_use", Severity::Warning, "This node's name is in use"),
     (Kind::RulesDiffer, "rules_differ", Severity::Warning, "Quorum rules differ"),
@@ -209,10 +211,14 @@ impl Kind {
                 "Start the missing members. If the cluster is meant to be smaller, set \
                  cluster.expect to its size and reload"
             }
+            Self::LinksBlocked => {
+                "Test the paths with `convoke diagnose --all`, and open the ports between all \
+                 members, including workers"
+            }
             Self::StillVoting => "Start or add members that may vote",
             Self::Overloaded => {
-                "Free CPU or bandwidth. The node recovers by itself, and a restart only adds \
-                 work"
+                "Free CPU or bandwidth. If neither is short, look for a firewall with `convoke \
+                 diagnose --all`. The node recovers by itself, and a restart only adds work"
             }
             Self::TimersLate => {
                 "Give the agent more CPU, or a limit that it does not share with an application"

@@ -42,8 +42,10 @@ fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
         (health.storage.as_ref()).map(|it| Kind::StorageFailing.with(it)),
         (health.keys.as_ref()).map(|it| Kind::KeysOutOfSync.ending_with(it, KEYS_ADVICE)),
         facts.is_overloaded.then(|| {
-            Kind::Overloaded
-                .with("replies or timers are late, so failure detection and gossip slow down")
+            Kind::Overloaded.with(
+                "replies are late or lost, or timers are late, so failure detection and gossip \
+                 slow down",
+            )
         }),
         (late >= LATENESS_HIGH_MS).then(|| {
             Kind::TimersLate.with(format!(

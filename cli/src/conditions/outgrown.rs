@@ -60,8 +60,8 @@ impl Outgrown {
             let limit = stated.map_or(usize::MAX, |nodes| nodes as usize);
             // An uncertain view may list only this node.
             let has_grown = |view: &View| {
-                view.uncertainty().is_none()
-                    && view.size() > replace(&mut size, view.size()).max(limit)
+                let running = running_voters(view);
+                view.uncertainty().is_none() && running > replace(&mut size, running).max(limit)
             };
             tokio::select! {
                 biased;
@@ -89,4 +89,15 @@ impl Outgrown {
             warn!("cannot write {FILE}, so no_margin may be wrong after a restart: {error}");
         }
     }
+}
+
+/// Workers do not count towards `cluster.expect`.
+fn running_voters(view: &View) -> usize {
+    let voters = view
+        .quorum_status()
+        .voters()
+        .filter_map(|name| view.member(name));
+    voters
+        .filter(|voter| voter.state.is_running() && voter.may_vote())
+        .count()
 }

@@ -10,8 +10,8 @@ use convoke_core::remedy::{
     Circumstances, Discovery, diagnose, first, last_resort, lower_static_quorum, of_mismatched_seed,
 };
 
-use super::Facts;
 use super::size::SIZE_WITH_MARGIN_MIN;
+use super::{Facts, losses};
 use crate::model::{DiscoveryState, Status};
 
 pub(super) fn circumstances<'a>(status: &'a Status, facts: &'a Facts) -> Circumstances<'a> {
@@ -35,7 +35,7 @@ pub(super) fn circumstances<'a>(status: &'a Status, facts: &'a Facts) -> Circums
 pub(super) fn of_partition(status: &Status, facts: &Facts) -> String {
     format!(
         "Check that those hosts run, and test the path with {}. {}",
-        diagnose(unreachable(status).first()),
+        diagnose(unreachable(status, facts).first()),
         merge(status, facts)
     )
 }
@@ -50,18 +50,21 @@ pub(super) fn of_down(status: &Status, facts: &Facts) -> String {
     format!(
         "Route no traffic to this node until the partition heals. {}. {}{quorum}",
         merge(status, facts),
-        last_resort(unreachable(status))
+        last_resort(&unreachable(status, facts))
     )
 }
 
-pub(super) fn of_failed(status: &Status) -> String {
-    if status.cluster.partition.is_some() {
+pub(super) fn of_failed(failed: &[NodeName], status: &Status, facts: &Facts) -> String {
+    if losses::partition(status, facts).is_some() {
         return "See the partition first: these members may be running".into();
     }
-    let (name, likewise) = (
-        first(&status.stopped_nodes),
-        likewise(&status.stopped_nodes),
-    );
+    let (name, likewise) = (first(failed), likewise(failed));
+    if status.cluster.partition.is_some() {
+        return format!(
+            "Some workers went silent together. If their hosts still run, test the paths with \
+             `convoke diagnose --all`. Otherwise see `convoke why {name}`{likewise}"
+        );
+    }
     format!(
         "See `convoke why {name}`. Restart it, or remove it with `convoke cluster force-leave \
          {name}`{likewise}"
@@ -131,9 +134,10 @@ fn merge(status: &Status, facts: &Facts) -> String {
     match (facts.is_autoheal_off, status.cluster.quorum) {
         (false, _) => "The sides merge by themselves, so restart nothing that runs".into(),
         (true, has_quorum) => {
+            let lost = unreachable(status, facts);
             let (target, place) = match has_quorum {
                 true => (status.local.as_str(), "a node of the other side"),
-                false => (first(unreachable(status)), "this node"),
+                false => (first(&lost), "this node"),
             };
             format!(
                 "With cluster.autoheal off, the sides stay apart: once the network works, run \
@@ -143,9 +147,10 @@ fn merge(status: &Status, facts: &Facts) -> String {
     }
 }
 
-fn unreachable(status: &Status) -> &[NodeName] {
+fn unreachable(status: &Status, facts: &Facts) -> Vec<NodeName> {
     let partition = status.cluster.partition.as_ref();
-    partition.map_or(&status.stopped_nodes, |it| &it.unreachable)
+    let lost = partition.map_or(&status.stopped_nodes, |it| &it.unreachable);
+    losses::voters_first(lost, status, facts)
 }
 
 fn likewise<T>(all: &[T]) -> &'static str {

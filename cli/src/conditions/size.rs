@@ -3,8 +3,10 @@
 //! The member list cannot tell: a graceful stop and autoclean both shrink it. The evidence that
 //! lasts is the configuration, and the record of members that went away without being removed.
 //!
-//! Added hosts do not make up for a static seed. Every member counts until it is removed. Only a value of `cluster.expect` that the cluster has
+//! Added hosts do not make up for a static seed. Every member that may vote counts until it is removed. Only a value of `cluster.expect` that the cluster has
 //! not outgrown since it was set overrides that.
+
+use convoke_core::config::QuorumRule;
 
 use super::{Facts, Kind, name_some, remedy};
 use crate::model::conditions::Condition;
@@ -12,7 +14,7 @@ use crate::model::{Cluster, Status};
 
 /// A smaller cluster never has a margin, so its lack of one is no problem.
 pub(super) const SIZE_WITH_MARGIN_MIN: usize = 3;
-/// In a larger cluster, absent members are not named, because listing them takes the engine's time.
+/// If more members may vote, reaped ones are not named, because listing them takes the engine's time.
 const SIZE_WITH_NAMES_MAX: usize = 128;
 
 /// The number of members that the configuration implies.
@@ -40,14 +42,20 @@ pub(crate) fn needs_absent_members(cluster: &Cluster, facts: &Facts) -> bool {
     let is_short =
         counted(cluster, facts) < facts.expected.count() || !facts.missing_seeds.is_empty();
     let margin = cluster.voting.as_ref().and_then(|voting| voting.margin);
-    cluster.quorum && cluster.size <= SIZE_WITH_NAMES_MAX && (margin == Some(0) || is_short)
+    cluster.quorum
+        && may_vote(cluster, facts) <= SIZE_WITH_NAMES_MAX
+        && (margin == Some(0) || is_short)
+}
+
+fn may_vote(cluster: &Cluster, facts: &Facts) -> usize {
+    cluster.size.saturating_sub(facts.nonvoters)
 }
 
 /// The running members, without those that may not vote. Static seeds count either way.
 fn counted(cluster: &Cluster, facts: &Facts) -> usize {
     match facts.expected {
         Expected::Seeds(_) => cluster.size,
-        Expected::Stated(_) | Expected::Unknown => cluster.size.saturating_sub(facts.nonvoters),
+        Expected::Stated(_) | Expected::Unknown => may_vote(cluster, facts),
     }
 }
 
@@ -62,9 +70,16 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         return Vec::new();
     };
     let running = counted(cluster, facts);
+    // Workers add no margin, except to a static quorum.
+    let is_static = matches!(facts.quorum_rule, Some(QuorumRule::Static(_)));
+    let weighed = if is_static {
+        running
+    } else {
+        may_vote(cluster, facts)
+    };
     let meant = match facts.expected {
         Expected::Stated(nodes) if nodes >= running && !facts.is_outgrown => nodes,
-        expected => expected.count().max(running + facts.absent.len()),
+        expected => expected.count().max(weighed + facts.absent.len()),
     };
     let details = [
         // Members cannot tell `cluster leave` from a stop.

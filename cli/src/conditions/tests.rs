@@ -189,3 +189,85 @@ fn a_stated_size_that_the_cluster_has_outgrown_excuses_no_absent_member() {
         assert_eq!(list(&status, &facts), []);
     }
 }
+
+/// A side with quorum that misses these many workers, and the `others`.
+fn cut_off(workers: usize, others: &[&str]) -> (Status, Facts) {
+    let (mut status, mut facts) = cause(Kind::Partition);
+    facts.failed_workers = (0..workers)
+        .map(|n| format!("b{n:03}@h").parse().unwrap())
+        .collect();
+    let mut lost = facts.failed_workers.clone();
+    lost.extend(others.iter().map(|name| name.parse::<NodeName>().unwrap()));
+    status.stopped_nodes.clone_from(&lost);
+    status.cluster.partition.as_mut().unwrap().unreachable = lost;
+    (status, facts)
+}
+
+#[test]
+fn a_few_silent_workers_are_no_partition_but_a_rack_or_a_member_that_may_vote_is() {
+    // None of the others has a seat any more.
+    for (running, workers, others, is_partition) in [
+        (5, 2, &[][..], false),
+        (20, 4, &[], false),
+        (20, 5, &[], true),
+        (2000, 39, &[], false),
+        (2000, 40, &[], true),
+        (2000, 1, &["c@h"], true),
+        (5, 0, &["c@h", "d@h"], true),
+    ] {
+        let (mut status, facts) = cut_off(workers, others);
+        status.cluster.size = running;
+        let wanted = &["partition", "members_failed"][usize::from(!is_partition)..];
+        assert_eq!(ids(&status, &facts), wanted, "{workers} beside {running}");
+        assert!(!format!("{:?}", list(&status, &facts)).contains("force-leave"));
+        status.cluster.quorum = false;
+        assert_eq!(ids(&status, &facts)[1], "partition");
+    }
+}
+
+#[test]
+fn lost_voters_are_named_before_other_members() {
+    convoke::setting_names::use_agent_keys();
+    let (mut status, facts) = cut_off(20, &["c@h", "d@h"]);
+    status.cluster.voting.as_mut().unwrap().unreachable = vec!["d@h".parse().unwrap()];
+    let conditions = list(&status, &facts);
+    for condition in &conditions {
+        assert!(
+            condition.message.contains(": d@h, c@h, b000@h"),
+            "{condition:?}"
+        );
+    }
+    assert!(conditions[0].remedy.contains("`convoke diagnose d@h`"));
+}
+
+#[test]
+fn a_lost_quorum_names_the_voters_to_start_and_the_members_that_cannot_help() {
+    convoke::setting_names::use_agent_keys();
+    let (mut status, mut facts) = cause(Kind::NoQuorum);
+    status.stopped_nodes = ["b@h", "c@h"].map(|name| name.parse().unwrap()).into();
+    status.cluster.voting.as_mut().unwrap().unreachable = status.stopped_nodes[1..].to_vec();
+    facts.standbys.push(status.local.clone());
+    let conditions = list(&status, &facts);
+    assert!(conditions[0].details[0].ends_with("cannot restore quorum: a@h"));
+    for condition in conditions {
+        assert!(
+            condition.remedy.contains("force-leave c@h"),
+            "{condition:?}"
+        );
+    }
+}
+
+#[test]
+fn workers_neither_hide_a_lost_voter_nor_ask_for_a_margin() {
+    for expected in [Expected::Unknown, Expected::Seeds(2)] {
+        let (mut status, mut facts) = cause(Kind::NoMargin);
+        (status.cluster.size, facts.nonvoters, facts.expected) = (5002, 5000, expected);
+        assert!(needs_absent_members(&status.cluster, &facts));
+        assert_eq!(
+            list(&status, &facts)[0].details,
+            ["stopped, failed or left: c@h"]
+        );
+        facts.absent.clear();
+        assert_eq!(list(&status, &facts), []);
+    }
+}

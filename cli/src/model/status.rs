@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use convoke::{MemberState, MemberView, Node, PartitionKind, SplitBrain, View};
 use convoke_core::NodeName;
@@ -15,6 +14,7 @@ use super::health::Health;
 use super::holds::CheckStatus;
 use super::lifecycle::Lifecycle;
 use super::maintenance::Maintenance;
+use super::role::{Role, Seats};
 use super::voting::{Hazard, SeedFailure, Voting};
 use super::{hundredths, rfc3339};
 
@@ -106,6 +106,10 @@ pub(crate) struct Member {
     /// serves, and if it or this node runs a release before 0.1.5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_serving: Option<String>,
+    /// `voter`, `standby` (it may vote, but is not in the voter set) or `worker`. Absent if this node does
+    /// not know it, or runs a release before 0.1.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) role: Option<String>,
 }
 
 /// A member that the local node has reaped.
@@ -210,13 +214,18 @@ impl Down {
 impl Member {
     /// Every member of a view.
     pub(crate) fn all(node: &Node, view: &View) -> Vec<Self> {
+        let seats = Seats::of(view);
         view.members()
-            .map(|member| Self::of(member, node.rtt(&member.name)))
+            .map(|member| Self::of(node, &seats, member))
             .collect()
     }
 
-    /// `rtt` is the round-trip time to the member, if it is known.
-    pub(crate) fn of(member: &MemberView, rtt: Option<Duration>) -> Self {
+    pub(crate) fn is_voter(&self) -> bool {
+        self.role.as_deref() == Some(Role::Voter.as_str())
+    }
+
+    pub(crate) fn of(node: &Node, seats: &Seats, member: &MemberView) -> Self {
+        let rtt = node.rtt(&member.name);
         Self {
             name: member.name.clone(),
             address: member.address,
@@ -227,6 +236,7 @@ impl Member {
             version: member.version.to_string(),
             tags: member.tags().clone(),
             not_serving: member.not_serving().map(|it| it.to_string()),
+            role: seats.role(member).map(|role| role.as_str().into()),
         }
     }
 }

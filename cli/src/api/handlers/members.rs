@@ -16,6 +16,7 @@ use crate::api::access::{Caller, Role};
 use crate::api::peer_reports;
 use crate::api::service::Service;
 use crate::model::problem::Problem;
+use crate::model::role::Seats;
 use crate::model::why::Account;
 use crate::model::{Forgotten, Member};
 
@@ -73,7 +74,8 @@ pub(in crate::api) async fn members(
     let mut members: Vec<_> = view.members().collect();
     members.retain(|m| query.filter.matches(&m.name, m.state.as_str(), m.tags()));
     let headers = query.paginate(&uri, &mut members, |member| &member.name);
-    let members = members.iter().map(|member| describe(&service.node, member));
+    let (node, seats) = (&service.node, Seats::of(&view));
+    let members = members.iter().map(|it| Member::of(node, &seats, it));
     Ok((headers, Json(Array(members.map(ListedMember::Current)))).into_response())
 }
 
@@ -118,11 +120,8 @@ pub(in crate::api) async fn why(
 }
 
 pub(super) fn find(node: &Node, name: &NodeName) -> Option<Member> {
-    Some(describe(node, node.view().member(name)?))
-}
-
-fn describe(node: &Node, member: &MemberView) -> Member {
-    Member::of(member, node.rtt(&member.name))
+    let view = node.view();
+    Some(Member::of(node, &Seats::of(&view), view.member(name)?))
 }
 
 fn not_a_member(node: &Node, name: &NodeName) -> Problem {

@@ -466,6 +466,143 @@ tests:
       - {series: 'convoke_condition{job="convoke", instance="a", id="members_unready", severity="warning"}', values: '1x7 0x2'}
     promql_expr_test:
       - {<<: *ever, eval_time: 10m}
+  # Voters are lost while workers keep joining. A worker that starts sees the voters join.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{job="convoke", instance="a", id="no_margin", severity="warning"}', values: '1x10'}
+      - {series: 'convoke_condition{job="convoke", instance="a", id="members_missing", severity="warning"}', values: '1x10'}
+      - {series: 'convoke_events_total{job="convoke", instance="a", kind="member_joined"}', values: '6+1x10'}
+      - {series: 'convoke_voter_joins_total{job="convoke", instance="a"}', values: '4x10'}
+      - {series: 'convoke_role{job="convoke", instance="w", role="worker"}', values: '1x10'}
+      - {series: 'convoke_voter_joins_total{job="convoke", instance="w"}', values: '0x2 1x7'}
+    promql_expr_test:
+      - <<: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="ConvokeNoMargin"}', value: 1}
+          - {labels: '{alertname="ConvokeMembersMissing"}', value: 1}
+  # No alert: the voters restart in turn.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{job="convoke", instance="a", id="no_margin", severity="warning"}', values: '1x10'}
+      - {series: 'convoke_condition{job="convoke", instance="a", id="members_missing", severity="warning"}', values: '1x10'}
+      - {series: 'convoke_voter_joins_total{job="convoke", instance="a"}', values: '4x3 5x3 6x3'}
+    promql_expr_test:
+      - {<<: *ever, eval_time: 10m}
+  # No alert: a worker vanishes while a voter is away for maintenance.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{job="convoke", instance="a", id="no_margin", severity="warning"}', values: '1x10'}
+      - {series: 'convoke_condition{job="convoke", instance="a", id="members_missing", severity="warning"}', values: '1x10'}
+      - {series: 'convoke_maintenance{job="convoke", instance="b"}', values: '1 stale'}
+      - {series: 'convoke_maintenance{job="convoke", instance="w"}', values: '0 stale'}
+      - {series: 'convoke_role{job="convoke", instance="w", role="worker"}', values: '1 stale'}
+    promql_expr_test:
+      - {<<: *ever, eval_time: 8m}
+  # A worker that is down for maintenance excuses no lost voter.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{job="convoke", instance="a", id="no_margin", severity="warning"}', values: '1x10'}
+      - {series: 'convoke_quorum{job="convoke", instance="a"}', values: '1x10'}
+      - {series: 'convoke_voters{job="convoke", instance="a"}', values: '3x10'}
+      - {series: 'convoke_voters_unreachable{job="convoke", instance="a"}', values: '1x10'}
+      - {series: 'up{job="convoke", instance="w"}', values: '1 0x9'}
+      - {series: 'convoke_maintenance{job="convoke", instance="w"}', values: '1 stale'}
+      - {series: 'convoke_role{job="convoke", instance="w", role="worker"}', values: '1 stale'}
+    promql_expr_test:
+      - <<: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="ConvokeNoMargin"}', value: 1}
+          - {labels: '{alertname="ConvokeQuorumAtRisk"}', value: 1}
+  # Two silent workers of twenty members page nobody.
+  - interval: 1m
+    input_series:
+      - *up
+      - *cut
+      - *quorum
+      - {series: 'convoke_condition{id="partition", severity="critical"}', values: '0x5'}
+      - {series: 'convoke_members{state="alive"}', values: '18x5'}
+      - {series: 'convoke_members{state="failed"}', values: '2x5'}
+      - {series: 'convoke_workers_failed', values: '2x5'}
+      - {series: 'convoke_partition_unreachable_members', values: '2x5'}
+    promql_expr_test:
+      - <<: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="ConvokeMembersFailed"}', value: 1}
+  # A rack of workers does.
+  - interval: 1m
+    input_series:
+      - *up
+      - *cut
+      - *quorum
+      - *thousands
+      - {series: 'convoke_condition{id="partition", severity="critical"}', values: '1x5'}
+      - {series: 'convoke_members{state="failed"}', values: '40x5'}
+      - {series: 'convoke_workers_failed', values: '40x5'}
+      - {series: 'convoke_partition_unreachable_members', values: '40x5'}
+    promql_expr_test:
+      - <<: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="ConvokePartition"}', value: 1}
+          - {labels: '{alertname="ConvokeMembersFailed"}', value: 1}
+  # So do two of seven voters among thousands of workers.
+  - interval: 1m
+    input_series:
+      - *up
+      - *cut
+      - *quorum
+      - *thousands
+      - {series: 'convoke_partition_unreachable_members', values: '2x5'}
+      - {series: 'convoke_voters', values: '7x5'}
+      - {series: 'convoke_voters_unreachable', values: '2x5'}
+    promql_expr_test:
+      - <<: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="ConvokePartition"}', value: 1}
+  # Workers vanish all the time. Then a member that may vote fails, and loses its seat at once.
+  - interval: 1m
+    input_series:
+      - *up
+      - *thousands
+      - {series: 'convoke_workers_failed', values: '20x10'}
+      - {series: 'convoke_members{state="failed"}', values: '20x4 21x5'}
+      - {series: 'convoke_voters_unreachable', values: '0x10'}
+    promql_expr_test:
+      - {<<: *ever, eval_time: 4m}
+      - <<: *firing
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="ConvokeMembersFailed"}', value: 1}
+  # A worker that cannot be scraped counts once it should have been reaped.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'up{job="convoke", instance="w"}', values: '1 0x14'}
+      - {series: 'convoke_role{job="convoke", instance="w", role="worker"}', values: '1 stale'}
+    promql_expr_test:
+      - {<<: *ever, eval_time: 10m}
+      - <<: *firing
+        eval_time: 14m
+        exp_samples:
+          - {labels: '{alertname="ConvokeTargetDown"}', value: 1}
+  # A firewall separates two members.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_condition{job="convoke", instance="a", id="links_blocked", severity="warning"}', values: '1x10'}
+    promql_expr_test:
+      - <<: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="ConvokeLinksBlocked"}', value: 1}
   # Each cluster-wide alert names a node that reports it, not a healthy one. The job is that of the
   # Helm chart's test, which runs these cases too.
   - interval: 1m

@@ -72,11 +72,12 @@ fn a_member_is_missed_after_autoclean_until_it_returns_or_the_operator_gives_it_
     both_report(SIZE, &["no_margin"]);
     configured.wait_for_status_line(&["stopped, failed or left:", &third.name]);
 
-    // The alerts rely on this counter to recognize a rolling restart.
+    // The alerts rely on these counters to recognize a rolling restart.
     let joins = r#"convoke_events_total{kind="member_joined"}"#;
     let before = configured.metric(joins).unwrap();
     third.restart();
     both_report(&[], &[]);
+    configured.wait_for_metric("convoke_voter_joins_total", before + 1..);
     configured.wait_for_metric(joins, before + 1..);
 
     third.kill();

@@ -8,6 +8,7 @@ mod measure;
 mod not_serving;
 mod prometheus;
 mod remedies;
+mod roles;
 pub(crate) mod top;
 mod why;
 

@@ -1,0 +1,40 @@
+//! Weighs lost members by their roles: quorum depends on voters, while workers come and go.
+//!
+//! A member that may vote never counts as a worker, even after it has lost its seat.
+
+use convoke_core::NodeName;
+
+use super::Facts;
+use crate::model::{Partition, Status};
+
+/// From this number, workers that go silent together may be a rack.
+const RACK_MIN: usize = 5;
+/// A rack also has at least one worker for this many running members, as in the alert rules.
+const RUNNING_PER_LOST_MAX: usize = 50;
+
+/// The node's partition, unless the node serves and misses only a few workers. Hosts that a cloud
+/// reclaims together look like that.
+pub(super) fn partition<'a>(status: &'a Status, facts: &Facts) -> Option<&'a Partition> {
+    let cluster = &status.cluster;
+    let partition = cluster.partition.as_ref()?;
+    let lost = &partition.unreachable;
+    let are_few = lost.len() < RACK_MIN || lost.len() * RUNNING_PER_LOST_MAX < cluster.size;
+    let are_workers = !lost.is_empty() && lost.iter().all(|name| is_worker(name, facts));
+    let serves = cluster.quorum && cluster.down.is_none();
+    let is_turnover = serves && partition.kind == "cut" && are_few && are_workers;
+    (!is_turnover).then_some(partition)
+}
+
+/// Puts voters first and workers last, because a message names only the first few.
+pub(super) fn voters_first(lost: &[NodeName], status: &Status, facts: &Facts) -> Vec<NodeName> {
+    let voting = status.cluster.voting.as_ref();
+    let is_voter =
+        |name: &NodeName| voting.is_some_and(|it| it.unreachable.binary_search(name).is_ok());
+    let mut lost = lost.to_vec();
+    lost.sort_by_cached_key(|name| (!is_voter(name), is_worker(name, facts)));
+    lost
+}
+
+fn is_worker(name: &NodeName, facts: &Facts) -> bool {
+    facts.failed_workers.binary_search(name).is_ok()
+}
