@@ -10,6 +10,7 @@
  * @property {string} address
  * @property {State} state
  * @property {string} [not_serving] Why a running member is not serving. Later releases may add words.
+ * @property {string} [role] `voter`, `standby` or `worker`, if the node knows it.
  * @property {number} incarnation
  * @property {string} since
  * @property {number | null} rtt_ms

@@ -64,7 +64,7 @@ function renderView() {
   renderCounts(status, fleet, view.state);
   renderNotServing(fleet.notServing, view.state);
   renderGroupings();
-  map.show(group(matches, grouping.value), status.local, view.member);
+  map.show(group(matches, grouping.value), status.local, view.member, fleet.hasWorkers);
   detail.show(view.member);
 }
 
@@ -72,6 +72,7 @@ function renderGroupings() {
   const options = new Map([
     ["none", "No grouping"],
     ["state", "By state"],
+    ["role", "By role"],
     ["version", "By version"],
   ]);
   for (const key of live.fleet.tagKeys) options.set(`tag:${key}`, `By tag: ${printable(key)}`);

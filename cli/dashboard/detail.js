@@ -119,6 +119,7 @@ function attributes(member) {
     ...(member.not_serving && {
       "Not serving": [icon(reasonMark(member)), html("b", {}, ` ${printable(member.not_serving)}`)],
     }),
+    ...(member.role && { Role: [printable(member.role)] }),
     Address: [member.address],
     Version: [printable(member.version) || "unknown"],
     Incarnation: [String(member.incarnation)],

@@ -16,6 +16,12 @@ const GROUPS_MAX = 48;
 const TAG_KEYS_MAX = 64;
 /** Tag keys to group by initially, in order of preference. */
 const LOCATION_KEYS = ["zone", "az", "dc", "region", "rack", "role"];
+/** @type {Map<string | undefined, string>} */
+const ROLE_TITLES = new Map([
+  ["voter", "Voters"],
+  ["standby", "Standbys"],
+  ["worker", "Workers"],
+]);
 
 /** An index of one status response, so that a keystroke costs a single pass over the members. */
 export class Fleet {
@@ -29,9 +35,10 @@ export class Fleet {
     this.notServing = this.members
       .filter((member) => member.not_serving)
       .sort((a, b) => Number(isInMaintenance(a)) - Number(isInMaintenance(b)));
+    this.hasWorkers = members.some((member) => member.role === "worker");
     this.tagKeys = commonTagKeys(members);
     this.#searchTexts = this.members.map((member) =>
-      [member.name, member.address, describe(member), member.version, ...tags(member)]
+      [member.name, member.address, describe(member), member.role, member.version, ...tags(member)]
         .join(" ")
         .toLowerCase(),
     );
@@ -52,7 +59,8 @@ export class Fleet {
 
   defaultGrouping() {
     const key = LOCATION_KEYS.find((candidate) => this.tagKeys.includes(candidate));
-    return key ? `tag:${key}` : "none";
+    if (key) return `tag:${key}`;
+    return this.hasWorkers ? "role" : "none";
   }
 }
 
@@ -90,7 +98,7 @@ function countStates(members) {
 
 /**
  * @param {Member[]} members
- * @param {string} grouping `none`, `state`, `version` or `tag:KEY`.
+ * @param {string} grouping `none`, `state`, `role`, `version` or `tag:KEY`.
  * @returns {Group[]}
  */
 export function group(members, grouping) {
@@ -106,6 +114,7 @@ export function group(members, grouping) {
 /** @param {string} grouping @returns {(member: Member) => string} */
 function groupTitle(grouping) {
   if (grouping === "state") return describe;
+  if (grouping === "role") return (member) => ROLE_TITLES.get(member.role) ?? "Unknown role";
   if (grouping === "version") return (member) => member.version || "unknown";
   if (!grouping.startsWith("tag:")) return () => "All members";
   const key = grouping.slice("tag:".length);

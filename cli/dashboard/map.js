@@ -26,6 +26,7 @@ export class MemberMap {
   #local = "";
   #selected = "";
   #cursor = "";
+  #marksVoters = false;
   #width = 0;
   #columns = 1;
   #cell = PIXELS.largeCell;
@@ -48,12 +49,13 @@ export class MemberMap {
     hint();
   }
 
-  /** @param {Group[]} groups @param {string} local @param {string} selected */
-  show(groups, local, selected) {
+  /** @param {Group[]} groups @param {string} local @param {string} selected @param {boolean} marksVoters */
+  show(groups, local, selected, marksVoters) {
     if (selected && selected !== this.#selected) this.#cursor = selected;
     this.#groups = groups;
     this.#members = groups.flatMap((group) => group.members);
     this.#local = local;
+    this.#marksVoters = marksVoters;
     this.#selected = selected;
     this.#width ||= this.#element.clientWidth;
     if (!this.#members.some(({ name }) => name === this.#cursor))
@@ -111,6 +113,11 @@ export class MemberMap {
   }
 
   /** @param {Member} member */
+  #isMarkedVoter(member) {
+    return this.#marksVoters && member.role === "voter";
+  }
+
+  /** @param {Member} member */
   #tile(member) {
     const { name, state, rtt_ms, not_serving } = member;
     const [short, host] = name.split("@");
@@ -133,6 +140,7 @@ export class MemberMap {
         html("span", { class: "muted" }, `@${host}`),
       ),
       html("div", { class: "muted truncated" }, icon(state), ` ${state}`, note && ` · ${note}`),
+      this.#isMarkedVoter(member) && html("span", { class: "voter" }, "voter"),
       not_serving &&
         html("div", { class: "reason" }, icon(reasonMark(member)), ` ${printable(not_serving)}`),
     );
@@ -145,12 +153,14 @@ export class MemberMap {
     const symbols = members.map(markOf);
     /** @type {Element[]} */
     const outlines = [];
+    let rings = "";
     let run = 0;
     members.forEach((member, index) => {
       const [x, y] = [(index % columns) * size, Math.floor(index / columns) * size];
       if (member.name === this.#cursor || member.name === this.#selected) {
         outlines.push(svg("rect", { x, y, width: size, height: size, ...this.#option(member) }));
       }
+      if (this.#isMarkedVoter(member)) rings += ring(x, y, size);
       // Adjacent members with the same symbol share one rectangle.
       run += size;
       if ((index + 1) % columns !== 0 && symbols[index + 1] === symbols[index]) return;
@@ -162,6 +172,7 @@ export class MemberMap {
       "svg",
       { class: "cells", role: "none", width: columns * size, height, "data-group": group },
       ...MARKS.map((mark) => svg("path", { d: paths[mark], fill: `url(#${mark}-cells)` })),
+      svg("path", { class: "voters", d: rings }),
       ...outlines,
     );
   }
@@ -227,6 +238,11 @@ function heading(title, members) {
   return html("div", { class: "group-title", "aria-hidden": "true" }, name, ...totals);
 }
 
+/** The path of a circle inside a cell. @param {number} x @param {number} y @param {number} size */
+function ring(x, y, size) {
+  return `M${x + 0.5} ${y + size / 2}a1 1 0 0 0 ${size - 1} 0a1 1 0 0 0 ${1 - size} 0`;
+}
+
 /** @param {Mark} mark @param {number} size */
 function pattern(mark, size) {
   const box = { width: size, height: size };
@@ -241,7 +257,7 @@ function optionId(name) {
 
 /** @param {Member} member */
 function label(member) {
-  return `${member.name}, ${printable(describe(member))}`;
+  return printable([member.name, describe(member), member.role].filter(Boolean).join(", "));
 }
 
 /** Names the member under the pointer or cursor. @param {Member} [member] */

@@ -6,6 +6,7 @@ mod commands;
 mod conditions;
 mod demo;
 mod not_serving;
+mod roles;
 
 use std::time::Duration;
 
