@@ -76,7 +76,7 @@ fn two_silent_workers_are_critical_only_on_their_own_side() {
 }
 
 #[test]
-#[ignore = "long: twin is a_worker_without_a_path_to_the_voters_names_them_until_it_has_one"]
+#[ignore = "long: twin is twins::workers::workers_that_reach_only_voters_name_each_other"]
 fn a_firewall_between_a_worker_and_the_voters_is_reported_on_both_sides() {
     const BLOCKED: &[&str] = &["links_blocked"];
     let network = Network::new(5);
