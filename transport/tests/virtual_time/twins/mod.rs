@@ -1,7 +1,7 @@
 //! Twins of the slow tests of real processes in `tests/tests/it`.
 //!
 //! A twin has the name, the cluster size, the fault and the settings of its original, and adds a time
-//! limit to each step. Hosts count from 0 here, and from 1 there. `meetings` uses the same testbed for more
+//! limit to each step. Hosts count from 0 here, and from 1 there. `meetings` and `outages` use the same testbed for more
 //! cases than real processes could run.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
@@ -14,6 +14,7 @@ mod links;
 mod loss;
 mod meetings;
 mod one_way;
+mod outages;
 mod replacement;
 mod resting;
 mod settings;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use convoke::{NodeName, PartitionKind, View};
+use convoke::{Node, NodeName, PartitionKind, Phase, Uncertainty, View};
 
 pub(super) fn is_down(view: &View) -> bool {
     view.down().is_some()
@@ -44,4 +44,19 @@ pub(super) fn describe(view: &View) -> String {
         view.down(),
         view.hazards(),
     )
+}
+
+/// The condition of the agent's `/readyz`.
+pub(super) fn is_ready(node: &Node) -> bool {
+    let view = node.view();
+    node.lifecycle().phase == Phase::Ready
+        && view.quorum()
+        && view.uncertainty() != Some(Uncertainty::NotReached)
+}
+
+/// Whether the node is ready, or says why it is not.
+pub(super) fn is_explained(node: &Node) -> bool {
+    let view = node.view();
+    let status = view.quorum_status();
+    is_ready(node) || status.reason().or(status.awaited()).is_some()
 }

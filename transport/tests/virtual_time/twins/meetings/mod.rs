@@ -12,12 +12,13 @@ mod three_sides;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use convoke::Node;
 use convoke::engine::ClusterId;
-use convoke::{Node, Phase, Uncertainty};
 use tokio::time::{Instant, sleep};
 
 use self::pasts::Past;
 use super::testbed::Testbed;
+use super::views::{is_explained, is_ready};
 use crate::common::{ms, secs};
 
 const STEP: Duration = ms(100);
@@ -73,14 +74,6 @@ impl Side {
     fn is_ready(&self, testbed: &Testbed) -> bool {
         self.nodes(testbed).iter().all(is_ready)
     }
-}
-
-/// The condition of the agent's `/readyz`.
-fn is_ready(node: &Node) -> bool {
-    let view = node.view();
-    node.lifecycle().phase == Phase::Ready
-        && view.quorum()
-        && view.uncertainty() != Some(Uncertainty::NotReached)
 }
 
 /// Brings the sides into their states, apart from each other. A side may use the lost hosts of an
@@ -148,8 +141,7 @@ async fn conclude(
         outcome
             .hazards
             .extend(view.hazards().iter().map(|it| it.kind()));
-        let status = view.quorum_status();
-        outcome.is_explained &= is_ready(&node) || status.reason().or(status.awaited()).is_some();
+        outcome.is_explained &= is_explained(&node);
         let has = async |key| node.kv().stale().get(key).await.unwrap().is_some();
         outcome.has_own_key &= has(side.key).await;
         for other in sides.iter().filter(|other| other.key != side.key) {

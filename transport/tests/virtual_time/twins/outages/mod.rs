@@ -1,0 +1,144 @@
+//! Every outage of a cluster of one, two or three nodes.
+//!
+//! The files in `outcomes` record how each case ends, with this version and with earlier releases. A row
+//! gives the discovery, the order of the stops and the erased disks, and a column gives the order of the
+//! boots. A cell has the [letters](Outcome::letter) of five runs, from best to worst.
+//!
+//! `UPDATE_EXAMPLES=1` rewrites `outcomes/current`. `OUTAGES=TEXT` runs only the rows whose labels contain the text.
+//! To record a release, copy this folder and `views.rs` into its checkout, and do the same there.
+
+mod case;
+mod oracle;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use self::case::{Boot, Outage};
+use self::oracle::Outcome;
+
+const RUNS: usize = 5;
+const RELEASES: [&str; 2] = ["0.1.5", "0.1.6"];
+
+/// The outcomes of one case, from best to worst.
+type Cell = Vec<Outcome>;
+
+fn path(version: &str, size: usize) -> String {
+    let root = env!("CARGO_MANIFEST_DIR");
+    format!("{root}/tests/virtual_time/twins/outages/outcomes/{version}/{size}.txt")
+}
+
+/// The recorded cells by the label of their row.
+fn read(version: &str, size: usize) -> BTreeMap<String, Vec<Cell>> {
+    let text = std::fs::read_to_string(path(version, size)).unwrap();
+    let row = |line: &str| {
+        let mut words = line.split_whitespace();
+        let label = words.next().unwrap().to_owned();
+        let cells = words.map(|cell| cell.chars().map(Outcome::of).collect());
+        (label, cells.collect())
+    };
+    text.lines().skip(1).map(row).collect()
+}
+
+fn letters(cell: &[Outcome]) -> String {
+    cell.iter().copied().map(Outcome::letter).collect()
+}
+
+async fn play_cell(outage: &Outage, boot: &Boot) -> Cell {
+    let mut cell = Cell::new();
+    for _ in 0..RUNS {
+        cell.push(outage.play(boot).await);
+    }
+    cell.sort();
+    cell
+}
+
+/// Some cases are races, so one bad run proves nothing. A case is worse if most of its runs end worse than
+/// every earlier one, or all of them worse than most earlier ones.
+fn is_worse(now: &[Outcome], before: &[Outcome]) -> bool {
+    now[RUNS / 2] > before[RUNS - 1] || now[0] > before[RUNS / 2]
+}
+
+async fn record(size: usize) {
+    let boots = Boot::all(size);
+    let header: Vec<_> = boots
+        .iter()
+        .map(|it| format!("{:RUNS$}", it.label()))
+        .collect();
+    let mut text = format!("{:30} {}\n", "boot", header.join(" ").trim_end());
+    for outage in Outage::all(size) {
+        write!(text, "{:30}", outage.label()).unwrap();
+        for boot in &boots {
+            write!(text, " {}", letters(&play_cell(&outage, boot).await)).unwrap();
+        }
+        text.push('\n');
+        std::fs::write(path("current", size), &text).unwrap();
+    }
+}
+
+async fn check(size: usize) {
+    let only = std::env::var("OUTAGES").unwrap_or_default();
+    if only.is_empty() && std::env::var_os("UPDATE_EXAMPLES").is_some() {
+        return record(size).await;
+    }
+    let (recorded, mut worse) = (read("current", size), String::new());
+    let mut outages = Outage::all(size);
+    outages.retain(|outage| outage.label().contains(&only));
+    assert!(!outages.is_empty(), "no label contains {only}");
+    for outage in outages {
+        let label = outage.label();
+        for (boot, before) in Boot::all(size).iter().zip(&recorded[&label]) {
+            if std::env::var_os("SHOW").is_some() {
+                println!(
+                    "{label} {} {}",
+                    boot.label(),
+                    letters(&play_cell(&outage, boot).await)
+                );
+                continue;
+            }
+            if outage.play(boot).await <= before[RUNS / 2] {
+                continue;
+            }
+            let now = play_cell(&outage, boot).await;
+            if is_worse(&now, before) {
+                let (boot, now, before) = (boot.label(), letters(&now), letters(before));
+                writeln!(worse, "{label}, boot {boot}: {now} instead of {before}").unwrap();
+            }
+        }
+    }
+    assert!(worse.is_empty(), "these end worse than recorded:\n{worse}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_one_node() {
+    check(1).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_two_nodes() {
+    check(2).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "long: twin is of_two_nodes"]
+async fn of_three_nodes() {
+    check(3).await;
+}
+
+#[test]
+fn no_recorded_outcome_is_worse_than_with_a_release() {
+    for (size, cases) in [(1, 12), (2, 192), (3, 1792)] {
+        let current = read("current", size);
+        assert_eq!(current.values().flatten().count(), cases);
+        for release in RELEASES {
+            let released = read(release, size);
+            for (label, cells) in &current {
+                for (now, before) in cells.iter().zip(&released[label]) {
+                    assert!(
+                        !is_worse(now, before),
+                        "{label}: {now:?}, and {before:?} with {release}"
+                    );
+                }
+            }
+        }
+    }
+}
