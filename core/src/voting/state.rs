@@ -195,11 +195,10 @@ impl VotingState {
         self.per_cluster.answered.as_ref()
     }
 
-    /// Whether `other` is one of several voters, and `is_here` holds for all the rest. With it they are a
+    /// Whether `other` is a voter, and `is_here` holds for all the rest. With it they are a
     /// quorum, however many have lost their records.
     pub(crate) fn lacks_only(&self, other: NodeId, is_here: impl Fn(NodeId) -> bool) -> bool {
-        let set = self.record.set().filter(|set| set.voters.len() > 1);
-        set.is_some_and(|set| {
+        self.record.set().is_some_and(|set| {
             let mut voters = set.voters.iter().map(Voter::id);
             set.seat(other).is_some() && voters.all(|id| id == other || is_here(id))
         })
