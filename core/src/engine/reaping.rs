@@ -55,7 +55,7 @@ impl Engine {
         let roster = &self.shared.roster;
         roster.reaped().map(
             move |(entry, may_return)| match may_return && self.config().autoheal {
-                true => (entry, Redial::of(roster, entry, now)),
+                true => (entry, Redial::of(self.config(), roster, entry, now)),
                 false => (entry, Redial::Never),
             },
         )

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::context::{Context, Purpose, Timer};
 use crate::member::{Instance, Standing, State};
 use crate::members::{Acquaintance, Roster};
@@ -36,12 +37,12 @@ impl FailedContacts {
         Self::schedule(cx);
         let roster = cx.roster;
         self.intervals += 1;
-        let (intervals, now) = (self.intervals, cx.now);
+        let (intervals, config, now) = (self.intervals, cx.config, cx.now);
         let fits = |entry: &Acquaintance| {
             // Nodes that stopped together have stored each other as left, so a node that has just
             // started also tries members that left.
             let may_restart_too = !entry.forgotten && intervals < DEPARTED_EVERY;
-            Redial::of(roster, entry, now) == Redial::Often
+            Redial::of(config, roster, entry, now) == Redial::Often
                 || may_restart_too
                 || intervals.is_multiple_of(DEPARTED_EVERY)
         };
@@ -76,17 +77,18 @@ impl FailedContacts {
 pub enum Redial {
     /// As often as a failed member, because it may be behind a partition.
     Often,
-    /// 64 times less often: its process has ended, or it was reaped over two days ago. It makes contact
-    /// itself if it restarts.
+    /// 64 times less often: its process has ended, or it was reaped over two days ago under a rule that lets
+    /// only one side of a partition reap. It makes contact itself if it runs.
     Rarely,
     /// It is in another cluster, or autoheal is off.
     Never,
 }
 
 impl Redial {
-    pub(crate) fn of(roster: &Roster, entry: &Acquaintance, now: Instant) -> Self {
+    pub(crate) fn of(config: &Config, roster: &Roster, entry: &Acquaintance, now: Instant) -> Self {
         let has_ended = entry.standing.state == State::Left || (entry.forgotten && entry.crashed);
-        match has_ended || roster.is_long_gone(entry.name.id(), now) {
+        match has_ended || (reaps_on_one_side(config) && roster.is_long_gone(entry.name.id(), now))
+        {
             true => Self::Rarely,
             false => Self::Often,
         }
@@ -99,6 +101,15 @@ impl Redial {
             Self::Rarely => "rarely",
             Self::Never => "never",
         }
+    }
+}
+
+/// Whether at most one side of a partition can reap. The other sides then keep dialing their failed members.
+/// A static quorum may hold on several sides.
+fn reaps_on_one_side(config: &Config) -> bool {
+    match config.split_brain {
+        SplitBrain::KeepMajority | SplitBrain::KeepOldest | SplitBrain::DownAll => true,
+        SplitBrain::Off | SplitBrain::StaticQuorum(_) => config.quorum == QuorumRule::Majority,
     }
 }
 

@@ -3,6 +3,7 @@
 use super::limits::{With, Without, assert_means, limit};
 use super::{World, group, ms, s, seeded};
 use convoke_core::Config;
+use convoke_core::config::{QuorumRule, SplitBrain};
 use convoke_core::sim::Health;
 
 fn cleaning_after_30_s(seed: u64, size: usize) -> World {
@@ -161,4 +162,37 @@ fn idle_traffic_returns_to_normal_after_workers_came_and_went() {
         world.run_for(s(60));
         [bytes_in(&mut world, s(600)) as f64 / before as f64]
     });
+}
+
+#[test]
+fn a_partition_of_three_days_heals_in_seconds_under_every_rule() {
+    let settings = [
+        (QuorumRule::Majority, SplitBrain::Off),
+        (QuorumRule::None, SplitBrain::Off),
+        (QuorumRule::Static(2), SplitBrain::Off),
+        (QuorumRule::Static(2), SplitBrain::StaticQuorum(2)),
+        (QuorumRule::None, SplitBrain::KeepMajority),
+        (QuorumRule::None, SplitBrain::KeepOldest),
+        (QuorumRule::None, SplitBrain::DownAll),
+    ];
+    for (seed, setting) in (0..).zip(settings) {
+        let mut world = seeded::new(seed);
+        (world.config.quorum, world.config.split_brain) = setting;
+        world.config.autoclean = Some(s(30));
+        world.grow(5);
+        world.network.cut_into(&[group(0, 3), group(3, 5)]);
+        world.run_for(s(90));
+        for node in 0..5 {
+            world.tell(node, |engine, now| {
+                let reaped: Vec<_> = engine.reaped(now).map(|(it, _)| it.name.id()).collect();
+                for id in reaped {
+                    engine.set_reaped_ago(now, id, s(3 * 86_400));
+                }
+            });
+        }
+        world.run_for(s(40));
+        world.network.mend();
+        let healed = world.run_until(s(15), World::is_converged);
+        assert!(healed.is_some(), "{setting:?}: {}", world.describe());
+    }
 }
