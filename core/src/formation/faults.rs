@@ -13,7 +13,7 @@ use crate::time::Instant;
 /// A foreign seed is reported only if it is still foreign after this time, because seeds also look
 /// foreign while two clusters merge.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
-/// The most that the time between two discovery passes counts towards [`LISTED_FOR`].
+/// The seeds of one discovery pass are named within this time.
 const PASS_MAX: Duration = Duration::from_secs(10);
 /// Maximum number of foreign seeds that are remembered.
 const FOREIGN_MAX: usize = 64;
@@ -21,7 +21,7 @@ const FOREIGN_MAX: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct SeedFaults {
     /// For how long discovery has named only other nodes since it named a member of the local cluster.
-    /// This does not grow while discovery rests or fails.
+    /// Time in which discovery rests or fails counts only between two passes that name no such member.
     own_unlisted_for: Option<Duration>,
     /// When discovery last named any seed.
     listed: Instant,
@@ -37,8 +37,12 @@ impl SeedFaults {
     }
 
     pub(super) fn on_other_seed(&mut self, now: Instant) {
-        let pass = now.since(std::mem::replace(&mut self.listed, now));
-        let unlisted_for = self.own_unlisted_for.map(|it| it + pass.min(PASS_MAX));
+        let gap = now.since(std::mem::replace(&mut self.listed, now));
+        let unlisted_for = self.own_unlisted_for.map(|time| {
+            // The previous seed may belong to the pass that named a member.
+            let gap_max = if time < PASS_MAX { PASS_MAX } else { gap };
+            time + gap.min(gap_max)
+        });
         self.own_unlisted_for = unlisted_for.filter(|it| *it < LISTED_FOR);
     }
 
@@ -94,5 +98,33 @@ mod tests {
         }
         faults.on_other_seed(at(3650));
         assert!(!faults.has_own_seed());
+    }
+
+    #[test]
+    fn new_seeds_take_a_minute_and_two_passes_at_any_interval() {
+        for (interval, expected) in [(1, 60), (5, 12), (30, 3), (60, 2), (3600, 2)] {
+            let at = |pass: u64| Instant::ORIGIN + Duration::from_secs(pass * interval);
+            let mut faults = SeedFaults::default();
+            faults.on_own_seed(at(0));
+            let passes = (1..100).find(|&pass| {
+                faults.on_other_seed(at(pass));
+                faults.on_other_seed(at(pass));
+                !faults.has_own_seed()
+            });
+            assert_eq!(passes, Some(expected), "every {interval} s");
+        }
+    }
+
+    #[test]
+    fn a_slow_pass_that_names_an_own_seed_among_others_frees_nobody() {
+        let at = |seconds| Instant::ORIGIN + Duration::from_secs(seconds);
+        let mut faults = SeedFaults::default();
+        for hour in (0..5).map(|hour| hour * 3600) {
+            faults.on_own_seed(at(hour + 4));
+            for second in [8, 3600, 3603] {
+                faults.on_other_seed(at(hour + second));
+                assert!(faults.has_own_seed());
+            }
+        }
     }
 }
