@@ -40,12 +40,14 @@ fn lowest(fleet: Fleet<'_>, fits: impl Fn(NodeId) -> bool) -> Vec<Voter> {
 }
 
 /// Whether nonvoters are chosen like any other member. They are beside an earlier release, because
-/// that would seat them again after every vote that leaves them out.
+/// that would seat them again after every vote that leaves them out. A failed member that is known only
+/// from storage has no version, and proposes nothing until it returns with one.
 pub(super) fn seats_nonvoters(roster: &Roster) -> bool {
-    let mut staying = roster
-        .members()
-        .filter(|(_, it)| it.standing.state != State::Left);
-    staying.any(|(_, member)| !knows_nonvoters(&member.profile.version))
+    roster.members().any(|(_, member)| {
+        let version = &member.profile.version;
+        let is_remembered = member.is_failed() && version.is_empty();
+        member.standing.state != State::Left && !is_remembered && !knows_nonvoters(version)
+    })
 }
 
 /// The successor of `set`. `seat` builds a `VoterSet` from a list of voters.

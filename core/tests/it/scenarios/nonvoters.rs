@@ -203,3 +203,31 @@ fn a_node_that_is_joined_by_hand_to_a_new_worker_becomes_the_voter() {
         (vec![2], group(0, 3))
     );
 }
+
+#[test]
+fn a_restart_of_all_without_one_worker_gives_the_others_no_seats() {
+    for stop in [World::crash, World::kill, World::shut_down] {
+        let mut world = mixed(8);
+        (0..7).for_each(|node| stop(&mut world, node));
+        (0..6).for_each(|node| world.start(node));
+        world.run_for(s(40));
+        assert_eq!(voters(&world), [0, 1, 2]);
+        (3..6).for_each(|worker| world.kill(worker));
+        world.run_for(s(30));
+        assert_eq!(with_quorum(&world), [0, 1, 2]);
+    }
+}
+
+#[test]
+fn a_voter_that_remembers_a_reaped_worker_starts_no_votes() {
+    let mut world = mixed(9);
+    world.kill(0);
+    world.kill(6);
+    world.run_for(s(330));
+    world.start(0);
+    world.run_for(s(5));
+    let epoch = |world: &World| world.nodes[0].engine().quorum_status().epoch();
+    let settled = epoch(&world);
+    world.run_for(s(60));
+    assert_eq!((voters(&world), epoch(&world)), (vec![0, 1, 2], settled));
+}

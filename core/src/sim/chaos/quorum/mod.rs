@@ -6,7 +6,7 @@
 //!   [`Config::quorum_overlap_max`], and never both stay up for longer than that plus `stable_after`.
 //!   When the network heals, every node regains quorum.
 //! - Availability ([`replacements`]): a connected cluster that replaces a minority at a time keeps
-//!   quorum.
+//!   quorum, and a restart of all nodes gives no worker a seat.
 //! - Liveness ([`operations`]): no routine operation takes quorum from a node that keeps running,
 //!   and every node of a connected cluster gains it. This trial also checks the safety bound.
 //! - Formation ([`formation`]): new nodes form no second cluster, and none trusts its member list
@@ -19,6 +19,7 @@ mod operations;
 mod overlap;
 mod partition;
 mod replacement;
+mod workers;
 
 use std::fmt::{Display, Write};
 use std::time::Duration;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::{Report, Rule, Trial};
-use crate::config::SplitBrain;
+use super::{Report, Rule, Trial, workers};
+use crate::config::{Config, SplitBrain};
 use crate::output::Event;
 use crate::sim::Burden;
 use crate::voting::NoQuorum;
@@ -16,7 +16,24 @@ pub fn replacements(seed: u64, rule: Rule) -> Report {
     let mut trial = Trial::new(seed, rule);
     trial.burden(seed);
     let result = (0..ROUNDS).try_for_each(|_| replace_some(&mut trial));
+    let result = result.and_then(|()| outpace_autoclean(&mut trial));
     trial.finish(result)
+}
+
+/// Continues with the default autoclean time, so that lost members stay listed.
+fn outpace_autoclean(trial: &mut Trial) -> Result<(), String> {
+    let world = &mut trial.world;
+    // An overloaded node may withhold quorum, and the other policies count missing members.
+    let policy = world.config.split_brain;
+    if !world.burdens.is_empty() || !matches!(policy, SplitBrain::Off | SplitBrain::KeepMajority) {
+        return Ok(());
+    }
+    let autoclean = Config::lan().autoclean;
+    world.config.autoclean = autoclean;
+    for node in world.running() {
+        world.tell(node, |engine, now| engine.set_autoclean(now, autoclean));
+    }
+    workers::restart_without_some(trial)
 }
 
 /// Advances time. Returns the nodes that rightly withheld quorum: stalls as long as a probe timeout
