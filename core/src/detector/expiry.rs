@@ -75,7 +75,13 @@ pub(super) fn decide(facts: &Facts, config: &Config) -> Verdict {
     if !facts.is_connected {
         Verdict::Wait(Reason::Disconnected)
     } else if facts.awaits_confirmation(config) {
-        Verdict::Wait(Reason::Unconfirmed)
+        // Nobody else suspects the members that a small side could not reach, so only this node can
+        // ask them to refute.
+        if facts.has_reconnected_since_probe(Duration::ZERO) && !facts.is_saturated {
+            Verdict::Recheck
+        } else {
+            Verdict::Wait(Reason::Unconfirmed)
+        }
     } else if facts.is_saturated || facts.is_deadline_ahead {
         Verdict::Wait(Reason::Overloaded)
     } else if facts.is_host_busy && !facts.is_refused {
@@ -123,10 +129,15 @@ impl Facts {
             true => config.suspicion_min,
             false => recent,
         };
-        let reconnected = self.since_regained_witnesses;
-        let reconnected = reconnected.filter(|_| !self.is_refused && !self.lacks_witnesses);
-        let is_stale = |age| age > age_max || reconnected.is_some_and(|ago| ago <= age + recent);
+        let is_stale = |age| age > age_max || self.has_reconnected_since_probe(recent);
         self.since_failed_probe.is_none_or(is_stale)
+    }
+
+    /// Whether witnesses returned after the last failed probe, or at most `slack` before it.
+    fn has_reconnected_since_probe(&self, slack: Duration) -> bool {
+        let reconnected = self.since_regained_witnesses.zip(self.since_failed_probe);
+        let reconnected = reconnected.filter(|_| !self.is_refused && !self.lacks_witnesses);
+        reconnected.is_some_and(|(ago, age)| ago <= age + slack)
     }
 }
 
@@ -145,13 +156,15 @@ mod tests {
     fn each_situation_has_its_verdict() {
         type Row = (&'static str, fn(&mut Facts), Verdict);
         #[rustfmt::skip]
-        let table: [Row; 17] = [
+        let table: [Row; 19] = [
             ("an ordinary crash", |_| (), Declare),
             ("nobody answers", |it| it.is_connected = false, Wait(Disconnected)),
             ("too few reporters", |it| it.reporters = 2, Wait(Unconfirmed)),
             ("the same in a small cluster", |it| (it.reporters, it.members) = (2, 12), Declare),
             ("the same after the wait", |it| (it.reporters, it.age) = (2, secs(24)), Declare),
             ("the same without a probe", |it| (it.reporters, it.since_failed_probe) = (2, None), Recheck),
+            ("the same after a reconnection", |it| (it.reporters, it.since_regained_witnesses) = (2, Some(secs(1))), Recheck),
+            ("the same once that probe has failed", |it| (it.reporters, it.since_regained_witnesses) = (2, Some(secs(3))), Wait(Unconfirmed)),
             ("a lossy link", |it| (it.reporters, it.age, it.since_refutation) = (1, secs(24), Some(secs(90))), Wait(Unconfirmed)),
             ("a small side", |it| it.lacks_witnesses = true, Wait(Unconfirmed)),
             ("a small side and a closed port", |it| (it.lacks_witnesses, it.is_refused) = (true, true), Declare),

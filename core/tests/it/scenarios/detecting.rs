@@ -379,7 +379,7 @@ fn a_host_with_inbound_loss_in_alternate_periods_of_20_s_harms_nobody_else() {
     assert!(world.is_converged(), "{}", world.describe());
 }
 
-/// Three nodes that hear only each other are enough to declare a failure. The others must verify
+/// A few nodes that hear only each other are enough to declare a failure. The others must verify
 /// those declarations, even if they arrive as records of a member list.
 #[test]
 fn three_nodes_that_hear_only_each_other_fail_no_healthy_member() {
@@ -403,11 +403,13 @@ fn three_nodes_that_hear_only_each_other_fail_no_healthy_member() {
 }
 
 /// Three nodes that hear only each other form a side, and may declare others failed. No other node
-/// may accept that, and the three must stop declaring failures as soon as they hear the others again.
+/// may accept that, and the few must stop declaring failures as soon as they hear the others again.
 #[test]
-fn three_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
-    let deaf = [3, 10, 17];
-    for seed in 0..8 {
+fn a_few_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
+    let runs = [(1, 2), (2, 8), (3, 8), (4, 2)]
+        .map(|(side, seeds)| (0..seeds).map(move |seed| (side, seed)));
+    for (side, seed) in runs.into_iter().flatten() {
+        let deaf = &[3, 10, 17, 24][..side];
         let mut world = seeded::cluster(seed, 64);
         for _ in 0..2 {
             let since = world.now;
@@ -424,7 +426,7 @@ fn three_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
                 .filter(|at| !deaf.contains(&at.about))
                 .filter(|at| !deaf.contains(&at.by) || at.at >= mended)
                 .collect();
-            assert!(healthy.is_empty(), "{seed}: {healthy:?}");
+            assert!(healthy.is_empty(), "{side} nodes, seed {seed}: {healthy:?}");
         }
         assert!(world.is_converged(), "{seed}: {}", world.describe());
     }

@@ -112,7 +112,7 @@ fn a_suspect_that_missed_its_notification_refutes_in_time() {
 
 #[test]
 fn a_few_disconnected_nodes_do_not_fail_the_rest_within_twenty_seconds() {
-    for side in [2, 3] {
+    for side in 1..=3 {
         let failed = limit(
             "failure events on the small side",
             20.0,
@@ -125,6 +125,22 @@ fn a_few_disconnected_nodes_do_not_fail_the_rest_within_twenty_seconds() {
             world.run_for(s(20));
             [failures(&world, |by, _| by < side)]
         });
+    }
+}
+
+#[test]
+fn a_small_side_keeps_no_suspicion_after_a_heal() {
+    for (side, seeds) in [(1, 2), (2, 8), (3, 2), (4, 2)] {
+        for seed in 0..seeds {
+            let mut world = cluster(seed, 100);
+            isolate(&mut world, 0..side);
+            world.run_for(s(18));
+            world.network.mend();
+            world.run_for(s(15));
+            let pairs = (0..side).flat_map(|node| (0..100).map(move |other| (node, other)));
+            let doubts = pairs.filter(|&(node, other)| world.health(node, other) != Health::Alive);
+            assert_eq!(doubts.count(), 0, "{side} nodes, seed {seed}");
+        }
     }
 }
 
@@ -158,14 +174,16 @@ fn after_several_members_refuted_any_may_pause_for_longer() {
 
 #[test]
 fn the_member_list_of_a_side_with_inbound_loss_fails_nobody() {
-    for seed in 0..2 {
+    for (side, seed) in (1..=4).flat_map(|side| [(side, 0), (side, 1)]) {
         let mut world = cluster(seed, 32);
-        world.network.cut_into_one_way(&[group(0, 3), group(3, 32)]);
+        world
+            .network
+            .cut_into_one_way(&[group(0, side), group(side, 32)]);
         world.run_for(s(40));
         world.network.mend();
         world.run_for(s(5));
-        let failed = failures(&world, |by, about| by >= 3 && about >= 3);
-        assert_eq!(failed, 0.0, "seed {seed}");
+        let failed = failures(&world, |by, about| by >= side && about >= side);
+        assert_eq!(failed, 0.0, "{side} nodes, seed {seed}");
     }
 }
 
