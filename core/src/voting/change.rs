@@ -13,6 +13,7 @@ use super::round::{Answers, Round};
 use super::selection;
 use super::tally::Tally;
 use super::voters::{Seats, VOTERS_MAX, Version, Voter, VoterSet};
+use super::yielding;
 use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
@@ -97,12 +98,20 @@ impl Change<'_> {
     }
 
     /// Whether the change to `wanted` only admits new voters, and nothing else calls for a vote.
-    /// A few failed voters do not, since a large fleet always has some.
+    /// A few failed voters do not, since a large fleet always has some. Nor do those that yield their
+    /// seats, while waiting costs at most a quarter of the margin.
     pub(super) fn is_growth(&self, wanted: &VoterSet) -> bool {
         let (fleet, policy) = (self.fleet, self.fleet.config.split_brain);
+        let may_yield_later = self.record.set().is_some_and(|set| {
+            let margins = || self.margin(set).zip(self.margin(wanted));
+            fleet.roster.failed() > 0
+                && yielding::applies(fleet, set)
+                && margins().is_some_and(|(now, next)| now * 4 >= next * 3)
+        });
         let is_sound = |voter: &Voter| match fleet.state(voter.id()) {
             _ if fleet.is_removed(voter) || self.dismisses(voter.id()) => false,
             Some(State::Alive) => !fleet.age_decides(wanted) || fleet.restarted(voter).is_none(),
+            Some(State::Failed) if may_yield_later => true,
             Some(State::Left | State::Failed) => wanted.seat(voter.id()).is_some(),
             _ => false,
         };

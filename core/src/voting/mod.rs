@@ -55,6 +55,7 @@ mod state;
 mod status;
 mod tally;
 mod voters;
+mod yielding;
 
 pub use bootstrap::{Bootstrap, Seed};
 pub(crate) use fleet::{Fleet, Founding};

@@ -7,6 +7,7 @@ use super::fleet::Fleet;
 use super::record::VoteRecord;
 use super::tally::Tally;
 use super::voters::{VOTERS_MAX, Voter, VoterSet};
+use super::yielding;
 use crate::config::SplitBrain;
 use crate::member::State;
 use crate::members::Roster;
@@ -145,6 +146,8 @@ fn members(change: &Change<'_>, set: &VoterSet, fits: &dyn Fn(NodeId) -> bool) -
             .filter(|&(id, _)| change.works(id) && fits(id) && !change.movers.contains_key(&id))
             .map(|(_, member)| member)
     };
+    let unseated = yielding::unseated(fleet, set, &voters, working);
+    voters.retain(|voter| !unseated.contains(&voter.id()));
     let age_decides = fleet.age_decides(set);
     let oldest =
         age_decides.then(|| working().min_by_key(|member| member.profile.instance.started_ms()));

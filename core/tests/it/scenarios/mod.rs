@@ -44,6 +44,7 @@ mod split_brain;
 mod tags;
 mod thousand;
 mod tuning;
+mod turnover;
 mod voting;
 mod wan;
 

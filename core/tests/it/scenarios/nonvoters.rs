@@ -14,7 +14,7 @@ fn mixed(seed: u64) -> World {
 
 /// The voters, on which all running nodes agree.
 #[track_caller]
-fn voters(world: &World) -> Vec<usize> {
+pub(super) fn voters(world: &World) -> Vec<usize> {
     let as_seen_by = |node: usize| {
         let status = world.nodes[node].engine().quorum_status();
         let is_voter = |&it: &usize| status.voters().any(|name| *name == world.nodes[it].name);

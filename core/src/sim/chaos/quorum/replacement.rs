@@ -10,6 +10,8 @@ use crate::sim::Burden;
 use crate::voting::NoQuorum;
 
 const ROUNDS: u32 = 4;
+/// Enough for the failed members to outnumber the running ones in most trials.
+const TURNOVER_ROUNDS: u32 = 10;
 
 /// Runs the availability trial of a seed.
 pub fn replacements(seed: u64, rule: Rule) -> Report {
@@ -33,7 +35,13 @@ fn outpace_autoclean(trial: &mut Trial) -> Result<(), String> {
     for node in world.running() {
         world.tell(node, |engine, now| engine.set_autoclean(now, autoclean));
     }
-    workers::restart_without_some(trial)
+    if trial.rng.bool() {
+        return workers::restart_without_some(trial);
+    }
+    (0..TURNOVER_ROUNDS).try_for_each(|_| {
+        let period = Duration::from_millis(trial.rng.u64(10_000..15_000));
+        replace(trial, 1, period)
+    })
 }
 
 /// Advances time. Returns the nodes that rightly withheld quorum: stalls as long as a probe timeout
@@ -53,14 +61,20 @@ fn pass(trial: &mut Trial, time: Duration) -> BTreeSet<usize> {
 }
 
 fn replace_some(trial: &mut Trial) -> Result<(), String> {
-    let (mut staying, began) = (trial.world.running(), trial.world.now);
-    let config = trial.world.config.clone();
+    let (size, config) = (trial.world.running().len(), &trial.world.config);
     let count = match config.split_brain {
         // Replace only one node, because these policies treat two nodes that vanish together as a
         // side that may still be running.
         SplitBrain::KeepOldest | SplitBrain::DownAll => 1,
-        _ => trial.rng.usize(1..staying.len().div_ceil(2)),
+        _ => trial.rng.usize(1..size.div_ceil(2)),
     };
+    let time = config.suspicion_max * 2 + config.autoclean.unwrap_or_default();
+    replace(trial, count, time)
+}
+
+/// Replaces `count` nodes, and checks the cluster after `time`.
+fn replace(trial: &mut Trial, count: usize, time: Duration) -> Result<(), String> {
+    let (mut staying, began) = (trial.world.running(), trial.world.now);
     trial.rng.shuffle(&mut staying);
     let going = staying.split_off(staying.len() - count);
     let adds_first = trial.rng.bool();
@@ -80,7 +94,6 @@ fn replace_some(trial: &mut Trial) -> Result<(), String> {
         trial.world.run_for(pause);
         going.into_iter().for_each(|old| trial.stop(old));
     }
-    let time = config.suspicion_max * 2 + config.autoclean.unwrap_or_default();
     let overloaded = pass(trial, time);
     for node in trial.world.running() {
         if overloaded.contains(&node) {

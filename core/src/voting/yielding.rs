@@ -1,0 +1,106 @@
+//! Failed voters yield their seats to running members.
+//!
+//! Without this, each crash would count against quorum until autoclean, although its host has long been
+//! replaced. Failed voters lose their seats, the longest failed first:
+//!
+//! 1. One for each running member that gains a seat, beyond the third seat.
+//! 2. One more if the set is even. Each majority of 2k voters contains a majority of any 2k − 1 of them, so
+//!    that costs nothing. It covers a successor that was seated before the failure was declared.
+//! 3. In a sample of [`VOTERS_MAX`], only after as many members have arrived. A sample always has members
+//!    without a seat, and if they took seats during a partition, the voters would gather on one side.
+//!
+//! The price is that an unseated voter that returns cannot restore a lost quorum.
+
+use super::fleet::Fleet;
+use super::voters::{VOTERS_MAX, Voter, VoterSet};
+use crate::config::SplitBrain;
+use crate::member::Member;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// A smaller set survives no failure, so nobody gains if a failed voter leaves a set of this size.
+const SEATS_MIN: usize = 3;
+
+/// Whether failed voters can lose their seats before they are reaped.
+pub(super) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
+    let policy = fleet.config.split_brain;
+    let counts_missing =
+        set.keep_oldest || matches!(policy, SplitBrain::KeepOldest | SplitBrain::DownAll);
+    let trusts_roster = fleet.slowdown == 1 && !fleet.restarting && !fleet.catching_up;
+    fleet.config.autoclean.is_some() && !counts_missing && trusts_roster
+}
+
+/// Those of the `staying` voters of `set` that lose their seats. `working` has the running members that
+/// may be in the next set.
+pub(super) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
+    fleet: Fleet<'_>,
+    set: &VoterSet,
+    staying: &[Voter],
+    working: impl Fn() -> Members,
+) -> Vec<NodeId> {
+    let failure = |voter: &Voter| {
+        let member = fleet.roster.member(voter.id())?;
+        (member.is_failed() && !fleet.lags_behind(voter)).then_some((member.since, voter.id()))
+    };
+    let mut failed: Vec<_> = staying.iter().filter_map(failure).collect();
+    failed.sort_unstable();
+    let Some(&(first_failure, _)) = failed.first().filter(|_| applies(fleet, set)) else {
+        return Vec::new();
+    };
+    if set.voters.len() == VOTERS_MAX && arrivals(fleet, working(), first_failure) < failed.len() {
+        return Vec::new();
+    }
+    let is_new = |member: &&Member| {
+        staying
+            .binary_search_by_key(&member.profile.id(), Voter::id)
+            .is_err()
+    };
+    let new = working().take(VOTERS_MAX).filter(is_new).count();
+    let failed = failed.into_iter().map(|(_, id)| id);
+    failed.take(surplus(staying.len(), new)).collect()
+}
+
+/// How many seats a set can give up when `new` voters join the `staying` ones.
+fn surplus(staying: usize, new: usize) -> usize {
+    let odd_seats = (staying.max(SEATS_MIN) - 1) | 1;
+    (staying + new).saturating_sub(odd_seats)
+}
+
+/// Counts the members that have joined or returned since shortly before a `failure` was declared. Those
+/// that this node found when it started are no arrivals.
+fn arrivals<'a>(
+    fleet: Fleet<'_>,
+    members: impl Iterator<Item = &'a Member>,
+    failure: Instant,
+) -> usize {
+    let (config, local) = (fleet.config, fleet.roster.member(fleet.me()));
+    let settled = local.map_or(fleet.now, |local| local.since) + config.suspicion_min;
+    let has_arrived =
+        |member: &&Member| member.since > settled && member.since + config.suspicion_max >= failure;
+    members.filter(has_arrived).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_set_tolerates_as_many_failures_after_it_has_given_up_seats() {
+        let tolerated = |seats: usize| (seats - 1) / 2;
+        for staying in 1..=VOTERS_MAX {
+            for new in 0..=VOTERS_MAX {
+                let seats = staying + new - surplus(staying, new);
+                assert!(tolerated(seats) >= tolerated(staying), "{staying} + {new}");
+                assert!(seats >= SEATS_MIN.min(staying + new), "{staying} + {new}");
+            }
+        }
+    }
+
+    #[test]
+    fn without_new_voters_only_an_even_set_gives_up_a_seat() {
+        assert_eq!(
+            [1, 2, 3, 4, 5, 6].map(|staying| surplus(staying, 0)),
+            [0, 0, 0, 1, 0, 1]
+        );
+    }
+}

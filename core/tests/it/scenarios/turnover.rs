@@ -1,0 +1,275 @@
+//! Failed voters yield their seats, so a cluster keeps quorum while all of its hosts are replaced.
+
+use std::time::Duration;
+
+use convoke_core::config::SplitBrain;
+use convoke_core::sim::Disk;
+use convoke_core::sim::report::Net;
+use convoke_core::voting::{Bootstrap, LEASE_DEFAULT, NoQuorum};
+use convoke_core::{Config, Event};
+
+use super::large_fleets::fleet;
+use super::nonvoters::voters;
+use super::voting::with_quorum;
+use super::{World, group, ms, s, seeded, settled};
+
+/// When the successors start, relative to the crashes.
+#[derive(Clone, Copy, Debug)]
+enum Order {
+    Before,
+    Together,
+    After,
+}
+
+const ORDERS: [Order; 3] = [Order::Before, Order::Together, Order::After];
+
+fn cluster(seed: u64, size: usize) -> World {
+    fleet(seed, size, Net::Lan, |_| true)
+}
+
+fn add(world: &mut World, by: usize) -> usize {
+    let new = world.add_down();
+    (world.nodes[new].bootstrap, world.nodes[new].disk) =
+        (Bootstrap::JoinOnly, world.nodes[by].disk);
+    world.start(new);
+    world.begin_join(new, by);
+    new
+}
+
+fn epoch(world: &World, node: usize) -> Option<u64> {
+    world.nodes[node].engine().quorum_status().epoch()
+}
+
+/// Crashes and replaces the `count` oldest nodes in every `period`, until all and two more waves are replaced.
+/// Returns whether the nodes that kept running never lost quorum, and all have it in the end.
+fn survives(mut world: World, count: usize, period: Duration, order: Order) -> bool {
+    let began = world.now;
+    for _ in 0..world.running().len() / count + 2 {
+        let running = world.running();
+        let (going, staying) = running.split_at(count);
+        let crash = |world: &mut World| going.iter().for_each(|&node| world.crash(node));
+        let start = |world: &mut World| staying[..count].iter().for_each(|&by| _ = add(world, by));
+        let (first, gap, second): (&dyn Fn(&mut World), _, &dyn Fn(&mut World)) = match order {
+            Order::Before => (&start, period / 4, &crash),
+            Order::Together => (&crash, Duration::ZERO, &start),
+            Order::After => (&crash, period / 2, &start),
+        };
+        first(&mut world);
+        world.run_for(gap);
+        second(&mut world);
+        world.run_for(period - gap);
+    }
+    world.run_for(world.config.suspicion_max);
+    let mut events = world.nodes.iter().flat_map(|node| &node.events);
+    !events.any(|(at, event)| *at > began && *event == Event::QuorumLost)
+        && with_quorum(&world) == world.running()
+}
+
+#[track_caller]
+fn assert_survives(seeds: u64, count: usize, period: Duration, build: impl Fn(u64) -> World) {
+    for (seed, order) in (0..seeds).flat_map(|seed| ORDERS.map(|order| (seed, order))) {
+        let world = build(seed);
+        let size = world.nodes.len();
+        assert!(
+            survives(world, count, period, order),
+            "{size} members, {order:?}, seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn quorum_survives_a_replaced_crash_every_ten_seconds() {
+    for size in [3, 4, 5, 13] {
+        assert_survives(4, 1, s(10), |seed| cluster(seed, size));
+    }
+}
+
+#[test]
+fn thirteen_keep_quorum_when_a_third_are_replaced_every_fifteen_seconds() {
+    assert_survives(4, 4, s(15), |seed| cluster(seed, 13));
+}
+
+#[test]
+#[ignore = "takes a minute; tests/run --long runs it"]
+fn three_hundred_keep_quorum_when_a_third_are_replaced_every_fifteen_seconds() {
+    assert_survives(1, 100, s(15), |seed| cluster(seed, 300));
+}
+
+#[test]
+fn quorum_survives_turnover_with_slow_disks_and_over_a_wan() {
+    for size in [3, 5] {
+        assert_survives(2, 1, s(30), |seed| fleet(seed, size, Net::Wan, |_| true));
+        assert_survives(2, 1, s(15), |seed| {
+            let mut world = cluster(seed, size);
+            (0..size).for_each(|node| world.set_disk(node, Disk::Slow(ms(500))));
+            world
+        });
+    }
+}
+
+#[test]
+fn a_crash_among_three_or_five_voters_takes_no_vote() {
+    let clusters = [
+        cluster(1, 3),
+        cluster(2, 5),
+        fleet(3, 9, Net::Lan, |node| node < 5),
+    ];
+    for mut world in clusters {
+        let before = epoch(&world, 1);
+        world.crash(0);
+        world.run_for(s(60));
+        assert_eq!(epoch(&world, 1), before);
+    }
+}
+
+#[test]
+fn fixed_hosts_that_crash_and_return_have_quorum_whenever_most_of_them_run() {
+    for seed in 0..40 {
+        let (size, mut rng) = (3 + seed as usize % 4, seeded::rng(seed));
+        let mut world = cluster(seed, size);
+        for step in 0..10 {
+            let node = rng.usize(..size);
+            if world.nodes[node].is_running() {
+                world.crash(node);
+            } else {
+                world.start(node);
+            }
+            world.run_for(s(25));
+            if world.running().len() * 2 > size {
+                assert_eq!(
+                    with_quorum(&world),
+                    world.running(),
+                    "seed {seed}, step {step}"
+                );
+            }
+        }
+    }
+}
+
+#[test]
+fn an_unseated_voter_cannot_restore_quorum_and_the_status_names_those_that_can() {
+    let mut world = cluster(1, 3);
+    world.crash(0);
+    world.run_for(s(10));
+    let new = [add(&mut world, 1), add(&mut world, 1)];
+    world.run_for(s(10));
+    new.iter().for_each(|&node| world.crash(node));
+    world.run_for(s(30));
+    world.start(0);
+    world.run_for(s(30));
+    let awaited =
+        NoQuorum::VotersUnreachable(new.map(|node| world.nodes[node].name.clone()).into());
+    for node in 0..3 {
+        assert_eq!(
+            world.nodes[node].engine().quorum_status().reason(),
+            Some(&awaited)
+        );
+    }
+    world.start(new[0]);
+    world.run_for(s(20));
+    assert_eq!(with_quorum(&world), group(0, 4));
+}
+
+#[test]
+fn without_autoclean_a_failed_voter_keeps_its_seat() {
+    let mut world = settled(
+        1,
+        3,
+        Config {
+            autoclean: None,
+            ..Config::lan()
+        },
+    );
+    world.crash(0);
+    add(&mut world, 1);
+    world.run_for(s(60));
+    assert_eq!(voters(&world), group(0, 4));
+}
+
+/// A node without autoclean chooses voters as the earlier releases do.
+#[test]
+fn the_set_settles_beside_a_proposer_that_keeps_failed_voters() {
+    let mut world = cluster(1, 3);
+    world.tell(0, |engine, now| engine.set_autoclean(now, None));
+    world.crash(2);
+    add(&mut world, 1);
+    world.run_for(s(20));
+    let before = epoch(&world, 0);
+    world.run_for(s(60));
+    assert_eq!((voters(&world), epoch(&world, 0)), (vec![0, 1, 3], before));
+}
+
+#[test]
+fn down_all_still_downs_everyone_after_two_crashes() {
+    let mut world = settled(
+        1,
+        6,
+        Config {
+            split_brain: SplitBrain::DownAll,
+            ..Config::lan()
+        },
+    );
+    for node in [0, 1] {
+        world.crash(node);
+        add(&mut world, 5);
+    }
+    world.run_for(s(60));
+    assert!((2..6).all(|node| world.nodes[node].engine().downed().is_some()));
+}
+
+#[test]
+fn unseated_hosts_behind_a_cut_gain_neither_quorum_nor_a_lease() {
+    let (mut world, job) = (cluster(1, 3), "job".parse().expect("a name"));
+    let campaign = |world: &mut World, node| {
+        world
+            .campaign(node, &job, LEASE_DEFAULT)
+            .expect("a campaign")
+    };
+    campaign(&mut world, 0);
+    world.run_for(s(5));
+    for node in [0, 1] {
+        campaign(&mut world, node + 1);
+        world.crash(node);
+        add(&mut world, 2);
+        world.run_for(s(20));
+    }
+    world.network.cut_into(&[group(0, 2), group(2, 5)]);
+    for node in [0, 1] {
+        world.start(node);
+        campaign(&mut world, node);
+    }
+    let changed = world.run_until(s(60), |world| with_quorum(world) != group(2, 5));
+    assert_eq!(changed, None);
+    let leaders: Vec<_> = world.terms.iter().map(|term| term.node).collect();
+    assert_eq!(leaders, [0, 1, 2]);
+    assert!(
+        world
+            .terms
+            .is_sorted_by(|a, b| a.ended <= b.began && a.token < b.token)
+    );
+}
+
+#[test]
+#[ignore = "takes a minute; tests/run --long runs it"]
+fn a_cut_that_moves_between_zones_leaves_quorum_with_the_majority() {
+    let mut world = cluster(1, 300);
+    for zone in [0, 1, 2, 0] {
+        let (cut_off, rest): (Vec<_>, Vec<_>) = (0..300).partition(|node| node % 3 == zone);
+        world.network.mend();
+        world.network.cut_into(&[cut_off, rest.clone()]);
+        world.run_for(s(60));
+        assert_eq!(with_quorum(&world), rest, "zone {zone}");
+    }
+}
+
+#[test]
+fn a_restart_of_a_voter_unseats_nobody_in_a_sample() {
+    let mut world = cluster(1, 150);
+    let seated = voters(&world);
+    seated[..10].iter().for_each(|&node| world.crash(node));
+    world.run_for(s(20));
+    world.shut_down(seated[10]);
+    world.start(seated[10]);
+    world.run_for(s(90));
+    assert_eq!(voters(&world), seated);
+}
