@@ -12,7 +12,7 @@ use crate::config::SplitBrain;
 use crate::member::State;
 use crate::members::Roster;
 use crate::name::NodeId;
-use crate::services::knows_nonvoters;
+use crate::services::{is_nonvoter, knows_nonvoters};
 
 /// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
 /// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
@@ -51,6 +51,17 @@ pub(super) fn seats_nonvoters(roster: &Roster) -> bool {
     })
 }
 
+/// Whether only nonvoters are known to have seats in `set`. Other nonvoters must then be able to succeed them.
+pub(super) fn rests_on_nonvoters(roster: &Roster, set: &VoterSet) -> bool {
+    let members = set
+        .voters
+        .iter()
+        .filter_map(|voter| roster.member(voter.id()));
+    let versions = members.map(|member| &member.profile.version);
+    let mut known = versions.filter(|version| !version.is_empty()).peekable();
+    known.peek().is_some() && known.all(|version| is_nonvoter(version))
+}
+
 /// The successor of `set`. `seat` builds a `VoterSet` from a list of voters.
 pub(super) fn successor(
     change: &Change<'_>,
@@ -68,7 +79,7 @@ pub(super) fn successor(
         return willing;
     }
     let is_out = |voter: &Voter| change.fleet.is_removed(voter) || change.dismisses(voter.id());
-    if set.voters.iter().all(is_out) {
+    if set.voters.iter().all(is_out) || rests_on_nonvoters(roster, set) {
         // No voter will return, and a cluster without voters could not tell its sides apart.
         return of_all;
     }

@@ -411,7 +411,9 @@ fn future_voters(
     set: Option<&VoterSet>,
     successors: &[Arc<VoterSet>],
 ) -> BTreeSet<NodeId> {
-    let seats_all = fleet.roster.nonvoters() == 0 || selection::seats_nonvoters(fleet.roster);
+    let seats_all = fleet.roster.nonvoters() == 0
+        || selection::seats_nonvoters(fleet.roster)
+        || set.is_some_and(|set| selection::rests_on_nonvoters(fleet.roster, set));
     let may_sit = |id| seats_all || !fleet.roster.is_nonvoter(id);
     let members = (fleet.roster.by_id()).filter(|&(id, it)| it.is_healthy() && may_sit(id));
     let proposed = successors.iter().flat_map(|set| &set.voters);

@@ -90,10 +90,15 @@ impl VotingState {
         };
         if self.outcome.confirmed {
             let is_heir = |id| id != me && roster.is_healthy(id) && !self.disks.fails(id);
+            let seats_all = || {
+                selection::seats_nonvoters(roster)
+                    || (self.record.set())
+                        .is_some_and(|set| selection::rests_on_nonvoters(roster, set))
+            };
             let has_heir = roster.present() <= 1
                 || (self.voter_ids().chain(roster.present_ids()))
                     .any(|id| is_heir(id) && !roster.is_nonvoter(id))
-                || (roster.present_ids().any(is_heir) && selection::seats_nonvoters(roster));
+                || (roster.present_ids().any(is_heir) && seats_all());
             status.assess(config, me, has_heir);
         }
         status.awaited = match self.record.basis() {

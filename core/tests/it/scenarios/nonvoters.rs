@@ -109,13 +109,13 @@ fn a_restart_with_the_other_setting_gives_or_takes_a_seat() {
     world.start(0);
     world.run_for(s(10));
     assert_eq!(voters(&world), [1, 2, 5]);
-    // The last voter has nobody to give its seat to.
+    // With only workers left, quorum must not depend on one of them.
     for node in [1, 2, 5] {
         restart(&mut world, node, false);
     }
     assert_eq!(
         (voters(&world), with_quorum(&world)),
-        (vec![5], group(0, 7))
+        (group(0, 7), group(0, 7))
     );
 }
 
@@ -230,4 +230,27 @@ fn a_voter_that_remembers_a_reaped_worker_starts_no_votes() {
     let settled = epoch(&world);
     world.run_for(s(60));
     assert_eq!((voters(&world), epoch(&world)), (vec![0, 1, 2], settled));
+}
+
+#[test]
+fn workers_that_had_to_take_seats_get_successors() {
+    for stop in [World::shut_down, World::crash] {
+        let mut world = mixed(10);
+        (0..3).for_each(|voter| world.crash(voter));
+        world.run_for(s(30));
+        for voter in 0..3 {
+            let name = world.nodes[voter].name.clone();
+            (world.tell(3, |engine, now| engine.force_leave(now, &name))).expect("a member");
+        }
+        world.run_for(s(15));
+        for old in 3..7 {
+            let new = world.add();
+            world.join(new, old).expect("a join");
+            world.run_for(s(5));
+            stop(&mut world, old);
+            world.run_for(s(10));
+            assert_eq!(with_quorum(&world), world.running());
+        }
+        assert!(voters(&world).ends_with(&[7, 8, 9, 10]));
+    }
 }
