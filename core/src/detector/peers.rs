@@ -45,23 +45,24 @@ pub(super) fn observers_to_contact(cx: &Context<'_>, id: NodeId) -> Vec<NodeId> 
 
 /// The relays for an indirect probe: primary observers, which a suspicion would go to next, topped
 /// up with random members. While many members fail, only neighbors are used. Under overload, at
-/// most one neighbor is used.
+/// most one neighbor is used. In every case, the relay that last reached the target comes first.
 pub(super) fn relays(cx: &mut Context<'_>, seen: &Observations, target: NodeId) -> Vec<NodeId> {
     let mut relays = observers_to_contact(cx, target);
+    let last = seen.paths.last_relay(target);
+    let last = last.filter(|&last| cx.roster.is_healthy(last));
     if seen.avoids_dials(cx) {
         let neighbors = cx.neighbors();
         relays.retain(|relay| neighbors.contains(relay));
+        let count = relays.len().max(1);
+        put_first(&mut relays, last);
+        relays.truncate(count);
         if cx.overload.is_slowed() {
             relays.truncate(1);
         }
         return relays;
     }
     cx.rng.shuffle(&mut relays);
-    let last = seen.paths.last_relay(target);
-    if let Some(last) = last.filter(|&last| cx.roster.is_healthy(last)) {
-        relays.retain(|&relay| relay != last);
-        relays.insert(0, last);
-    }
+    put_first(&mut relays, last);
     let count = cx.config.indirect_probes;
     relays.truncate(count);
     let count_min = match count < PRIMARY_OBSERVERS {
@@ -70,6 +71,13 @@ pub(super) fn relays(cx: &mut Context<'_>, seen: &Observations, target: NodeId) 
     };
     top_up(cx, &mut relays, count_min, &[cx.me, target]);
     relays
+}
+
+fn put_first(relays: &mut Vec<NodeId>, first: Option<NodeId>) {
+    if let Some(first) = first {
+        relays.retain(|&relay| relay != first);
+        relays.insert(0, first);
+    }
 }
 
 /// Adds random healthy members, other than the `excluded`, until there are `count`.
