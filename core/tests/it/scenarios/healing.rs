@@ -118,7 +118,7 @@ fn every_node_of_a_side_reports_the_same_partition() {
 fn a_small_side_finds_out_in_seconds_and_comes_back() {
     // Among 64 there is no roll call, which would also bring two members together.
     let pairs = (8..14).map(|seed| (seed, 64, 2));
-    for (seed, size, small) in pairs.chain([(5, 40, 4), (6, 100, 2), (7, 128, 13)]) {
+    for (seed, size, small) in pairs.chain([(4, 40, 3), (5, 40, 4), (6, 100, 2), (7, 128, 13)]) {
         let mut world = seeded::cluster(seed, size);
         cut(&mut world, &[group(0, small), group(small, size)]);
         for number in 0..size {
