@@ -102,6 +102,12 @@ impl Outage {
         format!("{:?}/{stop}/{disks}", self.discovery).to_lowercase()
     }
 
+    /// Whether an outcome meets the oracle.
+    pub(super) fn accepts(&self, outcome: Outcome) -> bool {
+        outcome == Outcome::Right
+            || (outcome == Outcome::Waiting && self.discovery == Discovery::Manual)
+    }
+
     pub(super) async fn play(&self, boot: &Boot) -> Outcome {
         let testbed = self.form().await;
         self.stop(&testbed).await;

@@ -6,6 +6,7 @@
 //!
 //! `UPDATE_EXAMPLES=1` rewrites `outcomes/current`. `OUTAGES=TEXT` runs only the rows whose labels contain the text.
 //! To record a release, copy this folder and `views.rs` into its checkout, and do the same there.
+//! `UPDATE_EXAMPLES=quick` does not repeat a case whose first run meets the oracle. Its one letter stands for five.
 
 mod case;
 mod oracle;
@@ -33,7 +34,7 @@ fn read(version: &str, size: usize) -> BTreeMap<String, Vec<Cell>> {
     let row = |line: &str| {
         let mut words = line.split_whitespace();
         let label = words.next().unwrap().to_owned();
-        let cells = words.map(|cell| cell.chars().map(Outcome::of).collect());
+        let cells = words.map(|cell| cell.chars().cycle().take(RUNS).map(Outcome::of).collect());
         (label, cells.collect())
     };
     text.lines().skip(1).map(row).collect()
@@ -43,10 +44,13 @@ fn letters(cell: &[Outcome]) -> String {
     cell.iter().copied().map(Outcome::letter).collect()
 }
 
-async fn play_cell(outage: &Outage, boot: &Boot) -> Cell {
+async fn play_cell(outage: &Outage, boot: &Boot, is_quick: bool) -> Cell {
     let mut cell = Cell::new();
     for _ in 0..RUNS {
         cell.push(outage.play(boot).await);
+        if is_quick && outage.accepts(cell[0]) {
+            break;
+        }
     }
     cell.sort();
     cell
@@ -58,27 +62,34 @@ fn is_worse(now: &[Outcome], before: &[Outcome]) -> bool {
     now[RUNS / 2] > before[RUNS - 1] || now[0] > before[RUNS / 2]
 }
 
-async fn record(size: usize) {
+async fn record(size: usize, only: &str, is_quick: bool) {
     let boots = Boot::all(size);
     let header: Vec<_> = boots
         .iter()
         .map(|it| format!("{:RUNS$}", it.label()))
         .collect();
     let mut text = format!("{:30} {}\n", "boot", header.join(" ").trim_end());
+    let before = std::fs::read_to_string(path("current", size)).unwrap_or_default();
     for outage in Outage::all(size) {
-        write!(text, "{:30}", outage.label()).unwrap();
-        for boot in &boots {
-            write!(text, " {}", letters(&play_cell(&outage, boot).await)).unwrap();
+        let mut row = format!("{:30}", outage.label());
+        match before.lines().find(|line| line.starts_with(&row)) {
+            Some(line) if !row.contains(only) => row = line.into(),
+            _ => {
+                for boot in &boots {
+                    let cell = play_cell(&outage, boot, is_quick).await;
+                    write!(row, " {:RUNS$}", letters(&cell)).unwrap();
+                }
+            }
         }
-        text.push('\n');
-        std::fs::write(path("current", size), &text).unwrap();
+        writeln!(text, "{}", row.trim_end()).unwrap();
     }
+    std::fs::write(path("current", size), text).unwrap();
 }
 
 async fn check(size: usize) {
     let only = std::env::var("OUTAGES").unwrap_or_default();
-    if only.is_empty() && std::env::var_os("UPDATE_EXAMPLES").is_some() {
-        return record(size).await;
+    if let Some(mode) = std::env::var_os("UPDATE_EXAMPLES") {
+        return record(size, &only, mode == "quick").await;
     }
     let (recorded, mut worse) = (read("current", size), String::new());
     let mut outages = Outage::all(size);
@@ -87,18 +98,10 @@ async fn check(size: usize) {
     for outage in outages {
         let label = outage.label();
         for (boot, before) in Boot::all(size).iter().zip(&recorded[&label]) {
-            if std::env::var_os("SHOW").is_some() {
-                println!(
-                    "{label} {} {}",
-                    boot.label(),
-                    letters(&play_cell(&outage, boot).await)
-                );
-                continue;
-            }
             if outage.play(boot).await <= before[RUNS / 2] {
                 continue;
             }
-            let now = play_cell(&outage, boot).await;
+            let now = play_cell(&outage, boot, false).await;
             if is_worse(&now, before) {
                 let (boot, now, before) = (boot.label(), letters(&now), letters(before));
                 writeln!(worse, "{label}, boot {boot}: {now} instead of {before}").unwrap();
