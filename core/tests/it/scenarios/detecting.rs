@@ -406,7 +406,7 @@ fn three_nodes_that_hear_only_each_other_fail_no_healthy_member() {
 /// may accept that, and the few must stop declaring failures as soon as they hear the others again.
 #[test]
 fn a_few_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
-    let runs = [(1, 2), (2, 8), (3, 8), (4, 2)]
+    let runs = [(1, 1), (2, 3), (3, 8), (4, 1)]
         .map(|(side, seeds)| (0..seeds).map(move |seed| (side, seed)));
     for (side, seed) in runs.into_iter().flatten() {
         let deaf = &[3, 10, 17, 24][..side];

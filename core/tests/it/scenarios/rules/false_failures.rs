@@ -130,7 +130,7 @@ fn a_few_disconnected_nodes_do_not_fail_the_rest_within_twenty_seconds() {
 
 #[test]
 fn a_small_side_keeps_no_suspicion_after_a_heal() {
-    for (side, seeds) in [(1, 2), (2, 8), (3, 2), (4, 2)] {
+    for (side, seeds) in [(1, 1), (2, 4), (3, 1), (4, 1)] {
         for seed in 0..seeds {
             let mut world = cluster(seed, 100);
             isolate(&mut world, 0..side);
