@@ -235,8 +235,8 @@ fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
 #[test]
 fn a_frozen_voter_that_decides_quorum_gets_no_patience() {
     for seed in 0..3 {
-        let mut world = busy_fleet(seed, 32, Config::lan(), 60);
-        (17..32).for_each(|node| world.crash(node));
+        let mut world = busy_fleet(seed, 33, Config::lan(), 60);
+        (17..33).for_each(|node| world.crash(node));
         world.run_for(s(60));
         assert!(have_quorum(&world, 0..17), "seed {seed}");
         world.pause(0);
