@@ -11,6 +11,7 @@
 //! 4. Only the engine changes the roster. Components read it.
 
 mod address_book;
+mod arrivals;
 #[cfg(test)]
 pub(crate) mod fixtures;
 mod range_index;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::address_book::{Acquaintance, AddressBook};
+use super::arrivals::Arrivals;
 use super::range_index::{Entry, RangeIndex};
 use super::table::MemberTable;
 use super::tombstones::Tombstones;
@@ -71,6 +72,7 @@ pub(crate) struct Roster {
     tombstones: Tombstones,
     book: AddressBook,
     index: RangeIndex,
+    arrivals: Arrivals,
     /// Stored members that have not been seen since the local node restarted.
     unseen: BTreeSet<NodeId>,
     /// When absent members were last checked for being too old to compare.
@@ -92,6 +94,7 @@ impl Roster {
             tombstones: Tombstones::new(config.tombstones_max),
             book: AddressBook::new(config.address_book_max),
             index: RangeIndex::new(),
+            arrivals: Arrivals::default(),
             unseen: BTreeSet::new(),
             aged: Instant::ORIGIN,
             oldest_compared: NEVER,
@@ -206,6 +209,11 @@ impl Roster {
 
     pub(crate) fn is_nonvoter(&self, id: NodeId) -> bool {
         (self.member(id)).is_some_and(|member| is_nonvoter(&member.profile.version))
+    }
+
+    /// The latest of the members that were first listed after `time`. They may have gone since.
+    pub(crate) fn arrived_after(&self, time: Instant) -> BTreeSet<NodeId> {
+        self.arrivals.after(time).collect()
     }
 
     /// Number of failed members.
@@ -547,6 +555,7 @@ impl Roster {
         };
         self.change(id, |roster| roster.table.insert(id, member));
         if standing.is_present() {
+            self.arrivals.push(id, now);
             return Transition::Joined { was: None };
         }
         Transition::Learned

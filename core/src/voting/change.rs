@@ -121,6 +121,7 @@ impl Change<'_> {
             && self.record.set().is_some_and(|set| {
                 set.keep_oldest == (policy == SplitBrain::KeepOldest)
                     && set.voters.iter().all(is_sound)
+                    && !yielding::are_successors_due(fleet, set, wanted)
                     && !set.is_near_loss(self.healthy(set), set.all())
             })
     }

@@ -60,14 +60,24 @@ pub(super) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     failed.take(surplus(staying.len(), new)).collect()
 }
 
+/// Whether a fifth of the members have failed, and `wanted` gives over an eighth of its seats to new voters.
+/// That vote must not wait for more joins. The survivors of a wave hold all seats until then, so the next wave
+/// would take more than its share of the voters.
+pub(super) fn are_successors_due(fleet: Fleet<'_>, set: &VoterSet, wanted: &VoterSet) -> bool {
+    let new = || wanted.seats(|voter| set.seat(voter.id()).is_none());
+    fleet.roster.failed() * 4 >= fleet.roster.present()
+        && applies(fleet, set)
+        && new().len() * 8 > wanted.voters.len()
+}
+
 /// How many seats a set can give up when `new` voters join the `staying` ones.
 fn surplus(staying: usize, new: usize) -> usize {
     let odd_seats = (staying.max(SEATS_MIN) - 1) | 1;
     (staying + new).saturating_sub(odd_seats)
 }
 
-/// Counts the members that have joined or returned since shortly before a `failure` was declared. Those
-/// that this node found when it started are no arrivals.
+/// Counts the members that have joined since shortly before a `failure` was declared. Those
+/// that this node found when it started are no arrivals, and neither are those that return from behind a cut.
 fn arrivals<'a>(
     fleet: Fleet<'_>,
     members: impl Iterator<Item = &'a Member>,
@@ -75,9 +85,11 @@ fn arrivals<'a>(
 ) -> usize {
     let (config, local) = (fleet.config, fleet.roster.member(fleet.me()));
     let settled = local.map_or(fleet.now, |local| local.since) + config.suspicion_min;
-    let has_arrived =
-        |member: &&Member| member.since > settled && member.since + config.suspicion_max >= failure;
-    members.filter(has_arrived).count()
+    let since = settled.max(failure.before(config.suspicion_max));
+    let arrived = fleet.roster.arrived_after(since);
+    members
+        .filter(|member| arrived.contains(&member.profile.id()))
+        .count()
 }
 
 #[cfg(test)]

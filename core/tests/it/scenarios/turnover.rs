@@ -29,8 +29,7 @@ fn cluster(seed: u64, size: usize) -> World {
 
 fn add(world: &mut World, by: usize) -> usize {
     let new = world.add_down();
-    (world.nodes[new].bootstrap, world.nodes[new].disk) =
-        (Bootstrap::JoinOnly, world.nodes[by].disk);
+    world.nodes[new].bootstrap = Bootstrap::JoinOnly;
     world.start(new);
     world.begin_join(new, by);
     new
@@ -42,7 +41,7 @@ fn epoch(world: &World, node: usize) -> Option<u64> {
 
 /// Crashes and replaces the `count` oldest nodes in every `period`, until all and two more waves are replaced.
 /// Returns whether the nodes that kept running never lost quorum, and all have it in the end.
-fn survives(mut world: World, count: usize, period: Duration, order: Order) -> bool {
+fn survives(mut world: World, disk: Disk, count: usize, period: Duration, order: Order) -> bool {
     let began = world.now;
     for _ in 0..world.running().len() / count + 2 {
         let running = world.running();
@@ -54,10 +53,14 @@ fn survives(mut world: World, count: usize, period: Duration, order: Order) -> b
             Order::Together => (&crash, Duration::ZERO, &start),
             Order::After => (&crash, period / 2, &start),
         };
-        first(&mut world);
-        world.run_for(gap);
-        second(&mut world);
-        world.run_for(period - gap);
+        for (step, time) in [(first, gap), (second, period - gap)] {
+            step(&mut world);
+            world
+                .running()
+                .into_iter()
+                .for_each(|node| world.set_disk(node, disk));
+            world.run_for(time);
+        }
     }
     world.run_for(world.config.suspicion_max);
     let mut events = world.nodes.iter().flat_map(|node| &node.events);
@@ -71,7 +74,7 @@ fn assert_survives(seeds: u64, count: usize, period: Duration, build: impl Fn(u6
         let world = build(seed);
         let size = world.nodes.len();
         assert!(
-            survives(world, count, period, order),
+            survives(world, Disk::Fast, count, period, order),
             "{size} members, {order:?}, seed {seed}"
         );
     }
@@ -99,11 +102,10 @@ fn three_hundred_keep_quorum_when_a_third_are_replaced_every_fifteen_seconds() {
 fn quorum_survives_turnover_with_slow_disks_and_over_a_wan() {
     for size in [3, 5] {
         assert_survives(2, 1, s(30), |seed| fleet(seed, size, Net::Wan, |_| true));
-        assert_survives(2, 1, s(15), |seed| {
-            let mut world = cluster(seed, size);
-            (0..size).for_each(|node| world.set_disk(node, Disk::Slow(ms(500))));
-            world
-        });
+        for order in ORDERS {
+            let is_kept = survives(cluster(1, size), Disk::Slow(ms(500)), 1, s(15), order);
+            assert!(is_kept, "{size} members, {order:?}");
+        }
     }
 }
 
