@@ -21,6 +21,8 @@ enum Order {
     After,
 }
 
+type Step<'a> = &'a dyn Fn(&mut World);
+
 const ORDERS: [Order; 3] = [Order::Before, Order::Together, Order::After];
 
 fn cluster(seed: u64, size: usize) -> World {
@@ -48,7 +50,7 @@ fn survives(mut world: World, disk: Disk, count: usize, period: Duration, order:
         let (going, staying) = running.split_at(count);
         let crash = |world: &mut World| going.iter().for_each(|&node| world.crash(node));
         let start = |world: &mut World| staying[..count].iter().for_each(|&by| _ = add(world, by));
-        let (first, gap, second): (&dyn Fn(&mut World), _, &dyn Fn(&mut World)) = match order {
+        let (first, gap, second): (Step<'_>, _, Step<'_>) = match order {
             Order::Before => (&start, period / 4, &crash),
             Order::Together => (&crash, Duration::ZERO, &start),
             Order::After => (&crash, period / 2, &start),
@@ -225,7 +227,7 @@ fn unseated_hosts_behind_a_cut_gain_neither_quorum_nor_a_lease() {
     let campaign = |world: &mut World, node| {
         world
             .campaign(node, &job, LEASE_DEFAULT)
-            .expect("a campaign")
+            .expect("a campaign");
     };
     campaign(&mut world, 0);
     world.run_for(s(5));

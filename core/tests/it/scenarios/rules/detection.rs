@@ -127,3 +127,19 @@ fn a_partial_partition_causes_few_suspicions() {
         [world.count("suspected", since) as f64]
     });
 }
+
+/// Refuted suspicions slow these nodes down, and a slowed node uses only one relay.
+#[test]
+fn nodes_that_reach_only_three_members_keep_their_working_relays() {
+    let suspicions = limit("suspicions", 46.0, With(39.0), Without(63.0));
+    assert_means(24, [suspicions], |seed| {
+        let mut world = cluster(seed, 12);
+        for a in 3..12 {
+            (3..a).for_each(|b| world.network.cut_pair(a, b));
+        }
+        world.run_for(s(60));
+        let since = world.now;
+        world.run_for(s(120));
+        [world.count("suspected", since) as f64]
+    });
+}
