@@ -168,7 +168,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.autoclean",
             |s| &mut s.cluster.autoclean,
-            "Time after which a failed or left member is reaped from the member list; \"never\" disables reaping. Only a side with quorum reaps failed members. Use the same value on all nodes.",
+            "Time after which a failed or left member is reaped from the member list; \"never\" disables reaping, and lets failed voters keep their seats. Only a side with quorum reaps failed members. Use the same value on all nodes.",
         )
         .within(SECOND, 365 * DAY),
         key(
