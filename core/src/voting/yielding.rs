@@ -5,7 +5,8 @@
 //!
 //! 1. One for each running member that gains a seat, beyond the third seat.
 //! 2. One more if the set is even. Each majority of 2k voters contains a majority of any 2k − 1 of them, so
-//!    that costs nothing. It covers a successor that was seated before the failure was declared.
+//!    that costs nothing. It covers a successor that was seated before the failure was declared. If the
+//!    oldest voter breaks ties, half of the set can be a quorum, so this waits until a member has arrived.
 //! 3. In a sample of [`VOTERS_MAX`], only after as many members have arrived. A sample always has members
 //!    without a seat, and if they took seats during a partition, the voters would gather on one side.
 //!
@@ -57,7 +58,11 @@ pub(super) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     };
     let new = working().take(VOTERS_MAX).filter(is_new).count();
     let failed = failed.into_iter().map(|(_, id)| id);
-    failed.take(surplus(staying.len(), new)).collect()
+    let mut count = surplus(staying.len(), new);
+    if fleet.age_decides(set) && arrivals(fleet, working(), first_failure) == 0 {
+        count = count.min(new);
+    }
+    failed.take(count).collect()
 }
 
 /// Whether a fifth of the members have failed, and `wanted` gives over an eighth of its seats to new voters.

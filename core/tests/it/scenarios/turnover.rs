@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke_core::config::SplitBrain;
+use convoke_core::config::{QuorumTie, SplitBrain};
 use convoke_core::sim::Disk;
 use convoke_core::sim::report::Net;
 use convoke_core::voting::{Bootstrap, LEASE_DEFAULT, NoQuorum};
@@ -276,4 +276,17 @@ fn a_restart_of_a_voter_unseats_nobody_in_a_sample() {
     world.start(seated[10]);
     world.run_for(s(90));
     assert_eq!(voters(&world), seated);
+}
+
+#[test]
+fn where_the_oldest_breaks_ties_only_a_successor_makes_an_even_set_odd() {
+    let config = Config {
+        quorum_tie: QuorumTie::Oldest,
+        ..Config::lan()
+    };
+    let mut world = settled(1, 4, config.clone());
+    world.crash(3);
+    world.run_for(s(60));
+    assert_eq!(voters(&world), group(0, 4));
+    assert_survives(4, 1, s(10), |seed| settled(seed, 3, config.clone()));
 }
