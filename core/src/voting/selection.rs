@@ -9,10 +9,10 @@ use super::tally::Tally;
 use super::voters::{VOTERS_MAX, Voter, VoterSet};
 use super::yielding;
 use crate::config::SplitBrain;
-use crate::member::State;
+use crate::member::{Member, State};
 use crate::members::Roster;
 use crate::name::NodeId;
-use crate::services::{is_nonvoter, knows_nonvoters};
+use crate::services::{is_at_least, is_nonvoter, knows_nonvoters};
 
 /// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
 /// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
@@ -46,9 +46,23 @@ fn lowest(fleet: Fleet<'_>, fits: impl Fn(NodeId) -> bool) -> Vec<Voter> {
 pub(super) fn seats_nonvoters(roster: &Roster) -> bool {
     roster.members().any(|(_, member)| {
         let version = &member.profile.version;
-        let is_remembered = member.is_failed() && version.is_empty();
-        member.standing.state != State::Left && !is_remembered && !knows_nonvoters(version)
+        member.standing.state != State::Left && !is_remembered(member) && !knows_nonvoters(version)
     })
+}
+
+fn is_remembered(member: &Member) -> bool {
+    member.is_failed() && member.profile.version.is_empty()
+}
+
+/// Whether one of these voters would seat nonvoters again. Release 0.1.6 takes a remembered member for
+/// an earlier release.
+fn would_reseat(roster: &Roster, set: &VoterSet) -> bool {
+    let mut voters = set
+        .voters
+        .iter()
+        .filter_map(|voter| roster.member(voter.id()));
+    voters.any(|voter| voter.is_present() && !is_at_least(&voter.profile.version, (0, 1, 7)))
+        && roster.members().any(|(_, member)| is_remembered(member))
 }
 
 /// Whether only nonvoters are known to have seats in `set`. Other nonvoters must then be able to succeed them.
@@ -75,7 +89,10 @@ pub(super) fn successor(
         return of_all;
     }
     let willing = successor_among(change, set, &seat, &|id| !roster.is_nonvoter(id));
-    if !willing.voters.is_empty() && change.margin(&willing).is_some() {
+    if !willing.voters.is_empty()
+        && change.margin(&willing).is_some()
+        && !would_reseat(roster, &willing)
+    {
         return willing;
     }
     let is_out = |voter: &Voter| change.fleet.is_removed(voter) || change.dismisses(voter.id());
@@ -83,7 +100,7 @@ pub(super) fn successor(
         // No voter will return, and a cluster without voters could not tell its sides apart.
         return of_all;
     }
-    // The others could not serve alone, so the nonvoters that have seats keep them.
+    // The others could not serve alone or would undo the vote, so the nonvoters that have seats keep them.
     let may_sit = |id| set.seat(id).is_some() || !roster.is_nonvoter(id);
     successor_among(change, set, &seat, &may_sit)
 }

@@ -254,3 +254,16 @@ fn workers_that_had_to_take_seats_get_successors() {
         assert!(voters(&world).ends_with(&[7, 8, 9, 10]));
     }
 }
+
+/// Such a voter would seat them again after every vote.
+#[test]
+fn workers_keep_their_seats_while_a_voter_of_0_1_6_lists_a_remembered_member() {
+    let mut world = mixed(11);
+    (0..7).for_each(|node| world.kill(node));
+    (0..6).for_each(|node| world.start(node));
+    for (version, seats) in [("0.1.6", 3), ("0.1.5", 6), ("0.1.6", 6), ("0.1.7", 3)] {
+        world.tell(2, |engine, now| engine.set_version(now, version));
+        world.run_for(s(30));
+        assert_eq!(voters(&world), group(0, seats), "{version}");
+    }
+}
