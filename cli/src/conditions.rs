@@ -70,6 +70,8 @@ pub(crate) struct Facts {
     pub(crate) still_voting: Vec<NodeName>,
     /// A member whose release does not know that setting.
     pub(crate) old_member: Option<NodeName>,
+    /// A voter of 0.1.6, and a failed member without a version, which it takes for such a member.
+    pub(crate) mistaken_voter: Option<(NodeName, NodeName)>,
     /// The failed members that are workers, sorted.
     pub(crate) failed_workers: Vec<NodeName>,
     /// Without quorum: the running members that may vote, but are not in the voter set.

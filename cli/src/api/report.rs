@@ -67,6 +67,19 @@ pub(super) fn details(service: &Service) -> Details {
     details
 }
 
+/// Beside workers, a member that has no seat and is known only from before a restart counts as one.
+pub(super) fn failed_workers(view: &View, seats: &Seats) -> Vec<NodeName> {
+    let has_workers = view
+        .members()
+        .any(|it| it.state.is_running() && !it.may_vote());
+    let is_worker = |it: &MemberView| {
+        seats
+            .role(it)
+            .map_or(has_workers, |role| role == Role::Worker)
+    };
+    names(view, |it| it.state == MemberState::Failed && is_worker(it))
+}
+
 fn facts(service: &Service, view: &View) -> Facts {
     let (node, tls) = (&service.node, service.tls.as_ref());
     let concerns = node.credential_concerns().into_iter();
@@ -78,21 +91,23 @@ fn facts(service: &Service, view: &View) -> Facts {
     let old_member = view.members().find(|it| is_old(it.state, &it.version));
     let (seats, nonvoters) = (Seats::of(view), view.members().filter(is_nonvoter).count());
     let is_standby = |it: &MemberView| seats.role(it) == Some(Role::Standby);
-    // Beside workers, a member that has no seat and is known only from before a restart counts as one.
-    let is_worker = |it: &MemberView| {
-        seats
-            .role(it)
-            .map_or(nonvoters > 0, |role| role == Role::Worker)
+    let is_of_0_1_6 = |it: &&MemberView| {
+        it.state.is_running() && it.may_vote() && it.version.split('+').next() == Some("0.1.6")
     };
+    let remembered = view
+        .members()
+        .find(|it| it.state == MemberState::Failed && it.version.is_empty());
+    let mistaken = remembered.and_then(|member| Some((view.members().find(is_of_0_1_6)?, member)));
     Facts {
         nonvoters,
-        failed_workers: names(view, |it| it.state == MemberState::Failed && is_worker(it)),
+        failed_workers: failed_workers(view, &seats),
         standbys: names(view, |it| {
             !view.quorum() && it.state.is_running() && is_standby(it)
         }),
         blocked_peers: view.blocked_peers().to_vec(),
         still_voting: Vec::from_iter(view.quorum_status().voters().filter(is_seated).cloned()),
         old_member: old_member.map(|it| it.name.clone()),
+        mistaken_voter: mistaken.map(|(voter, member)| (voter.name.clone(), member.name.clone())),
         expected: match stated {
             Some(nodes) => Expected::Stated(nodes as usize),
             None => (service.discovery.seed_count()).map_or(Expected::Unknown, Expected::Seeds),

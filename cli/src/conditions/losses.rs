@@ -35,6 +35,6 @@ pub(super) fn voters_first(lost: &[NodeName], status: &Status, facts: &Facts) ->
     lost
 }
 
-fn is_worker(name: &NodeName, facts: &Facts) -> bool {
+pub(super) fn is_worker(name: &NodeName, facts: &Facts) -> bool {
     facts.failed_workers.binary_search(name).is_ok()
 }

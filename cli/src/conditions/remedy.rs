@@ -59,7 +59,8 @@ pub(super) fn of_failed(failed: &[NodeName], status: &Status, facts: &Facts) -> 
         return "See the partition first: these members may be running".into();
     }
     let (name, likewise) = (first(failed), likewise(failed));
-    if status.cluster.partition.is_some() {
+    let are_workers = failed.iter().all(|name| losses::is_worker(name, facts));
+    if status.cluster.partition.is_some() && are_workers {
         return format!(
             "Some workers went silent together. If their hosts still run, test the paths with \
              `convoke diagnose --all`. Otherwise see `convoke why {name}`{likewise}"

@@ -1,11 +1,12 @@
 //! The metrics of roles, and of members that are not serving.
 
-use convoke::{MemberState, NotServing, View};
+use convoke::{NotServing, View};
 use convoke_core::NodeName;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
+use crate::api::report::failed_workers;
 use crate::model::role::{Role, Seats};
 
 const NAMED_MEMBERS_MAX: i64 = 32;
@@ -30,12 +31,10 @@ fn register_roles(registry: &mut Registry, view: &View) {
         roles.get_or_create(&labels).set((own == Some(role)).into());
     }
     registry.register("convoke_role", "1 for this node's role", roles);
-    let failed = view.members().filter(|it| it.state == MemberState::Failed);
-    let workers = failed.filter(|it| seats.role(it) == Some(Role::Worker));
     registry.register(
         "convoke_workers_failed",
         "Failed members that are workers",
-        ConstGauge::new(workers.count()),
+        ConstGauge::new(failed_workers(view, &seats).len()),
     );
 }
 

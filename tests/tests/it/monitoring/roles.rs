@@ -67,12 +67,14 @@ fn voters_are_named_while_they_run_and_when_they_are_lost() {
 fn two_silent_workers_are_critical_only_on_their_own_side() {
     const PARTITION: &str = r#"convoke_condition{id="partition",severity="critical"}"#;
     let network = Network::new(5);
-    let nodes = start_fleet(&network);
+    let mut nodes = start_fleet(&network);
     network.cut(&Cut::sides(&[1..=3, 4..=5]));
     nodes[0].wait_for_metric("convoke_workers_failed", 2..=2);
     nodes[0].wait_for_status_line(&["workers went silent together"]);
     nodes[0].wait_for_metric(PARTITION, 0..=0);
     nodes[4].wait_for_status_line(&["no_quorum", &nodes[0].name]);
+    nodes[2].kill();
+    nodes[0].wait_for_status_line(&["Restart it", &nodes[2].name]);
 }
 
 #[test]
