@@ -346,6 +346,7 @@ fn status_as_json_has_exactly_the_documented_keys() {
         "rtt_ms",
         "version",
         "tags",
+        "role",
     ];
     assert_eq!(keys(&status["members"][0]), sorted(&member));
     assert_eq!(status["cluster"]["size"], 1);
