@@ -36,7 +36,7 @@ pub struct WatchOptions {
     /// new nodes sooner and puts more load on the source. Default 5 s.
     ///
     /// After failures, the delay instead doubles from 1 s to 60 s, and is reduced at random by up
-    /// to half.
+    /// to half. A failed registration is repeated after that delay plus 5 s, if the interval is longer.
     pub interval: Duration,
     /// The time limit for each call of the strategy, and for proposing the seeds of one pass.
     /// Default 10 s.

@@ -20,6 +20,8 @@ const PROPOSALS_AT_ONCE: usize = 32;
 /// A change triggers a pass no sooner than this after the previous pass, so a source that changes
 /// constantly is queried at most five times a second.
 const CHANGE_GAP: Duration = Duration::from_millis(200);
+/// Shortest delay before a registration is repeated ahead of the interval.
+const REGISTER_GAP: Duration = Duration::from_secs(5);
 
 pub(super) type Propose = Box<dyn Fn(Seed) -> BoxFuture<'static, ()> + Send + Sync>;
 
@@ -35,6 +37,8 @@ pub(super) struct Poller {
     rng: fastrand::Rng,
     /// Whether `register` has been called since the last `withdraw`.
     registered: bool,
+    /// Consecutive failures of `register`.
+    register_failures: u32,
     /// The task that waits for [`Strategy::changed`], between the passes of an enabled loop.
     changes: JoinSet<()>,
     rest: Rest,
@@ -59,6 +63,7 @@ impl Poller {
             counters: cell::Sender::default(),
             clock: Clock::start(),
             registered: false,
+            register_failures: 0,
             changes: JoinSet::new(),
             rest,
         }
@@ -130,8 +135,11 @@ impl Poller {
                     None => return,
                 },
                 Some(changes) = self.changes.join_next() => match changes {
-                    // The next wait for a change begins only after an interval, or it could return at once.
-                    Ok(()) if self.keeps_resting() => self.renew().await,
+                    // The next wait for a change begins only after a delay, or it could return at once.
+                    Ok(()) if self.keeps_resting() => {
+                        self.renew().await;
+                        next = next.into_iter().chain([Instant::now() + self.register_wait()]).min();
+                    }
                     Ok(()) => next = next.into_iter().chain([last_pass + CHANGE_GAP]).min(),
                     Err(error) => {
                         next = next.or(Some(last_pass + self.options.interval));
@@ -341,7 +349,11 @@ impl Poller {
 
     /// Records the outcome of a registration in the status. Logs when failures begin and when they
     /// end.
-    fn record_registration(&self, outcome: Result<(), DiscoverError>) {
+    fn record_registration(&mut self, outcome: Result<(), DiscoverError>) {
+        self.register_failures = match outcome {
+            Ok(()) => 0,
+            Err(_) => self.register_failures.saturating_add(1),
+        };
         let strategy = self.strategy.name();
         self.status.send_modify(|status| {
             let before = status.registration.take();
@@ -370,9 +382,18 @@ impl Poller {
             .map_or(0, |last| last.failures);
         match failures {
             0 if self.strategy.is_settled() && !self.rest.has_begun() => None,
+            0 if self.register_failures > 0 => {
+                let interval = backoff::after_success(self.options.interval, &mut self.rng);
+                Some(interval.min(self.register_wait()))
+            }
             0 => Some(backoff::after_success(self.options.interval, &mut self.rng)),
             _ => Some(backoff::after_failure(failures, &mut self.rng)),
         }
+    }
+
+    /// The longest time until the next registration, after one has failed or may have been lost.
+    fn register_wait(&mut self) -> Duration {
+        REGISTER_GAP + backoff::after_failure(self.register_failures, &mut self.rng)
     }
 
     fn show_next(&self, next: Option<Instant>) {

@@ -521,6 +521,7 @@ struct Restful {
     registrations: AtomicUsize,
     is_failing: AtomicBool,
     is_needed: AtomicBool,
+    is_refusing: AtomicBool,
 }
 
 impl Strategy for Restful {
@@ -538,6 +539,9 @@ impl Strategy for Restful {
 
     fn register(&self) -> BoxFuture<'_, Result<(), DiscoverError>> {
         self.registrations.fetch_add(1, Ordering::Relaxed);
+        if self.is_refusing.load(Ordering::Relaxed) {
+            return Box::pin(async { Err(DiscoverError::source("the directory is full")) });
+        }
         Box::pin(async { Ok(()) })
     }
 
@@ -593,4 +597,25 @@ async fn a_resting_loop_registers_and_runs_a_pass_only_when_it_is_needed() {
         "a failed pass is repeated"
     );
     assert!(!watch.is_resting());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_registration_is_repeated_with_backoff_before_a_long_interval_ends() {
+    for members in [None, Some(100)] {
+        let source = Arc::new(Restful {
+            is_refusing: true.into(),
+            ..Restful::default()
+        });
+        let options = WatchOptions {
+            interval: Duration::from_secs(3600),
+            ..WatchOptions::default()
+        };
+        let (watch, _proposed) = run(source.clone(), options);
+        watch.set_resting(members);
+        let (_, registrations) = source.calls_within(600).await;
+        assert!((14..=22).contains(&registrations), "{registrations}");
+        source.is_refusing.store(false, Ordering::Relaxed);
+        assert_eq!(source.calls_within(66).await.1, 1);
+        assert_eq!(source.calls_within(600).await, (0, 0));
+    }
 }
