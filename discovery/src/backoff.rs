@@ -24,8 +24,17 @@ pub(crate) fn after_success(interval: Duration, rng: &mut fastrand::Rng) -> Dura
 /// The delay after `failures` consecutive failures, counted from 1. It doubles from [`RETRY_MIN`]
 /// to [`RETRY_MAX`], and jitter takes off up to half.
 pub(crate) fn after_failure(failures: u32, rng: &mut fastrand::Rng) -> Duration {
+    after_failure_up_to(RETRY_MAX, failures, rng)
+}
+
+/// Like [`after_failure`], with another limit. A delay that has reached it is still jittered.
+pub(crate) fn after_failure_up_to(
+    max: Duration,
+    failures: u32,
+    rng: &mut fastrand::Rng,
+) -> Duration {
     let doublings = failures.saturating_sub(1).min(16);
-    let wait = RETRY_MIN.saturating_mul(1 << doublings).min(RETRY_MAX);
+    let wait = RETRY_MIN.saturating_mul(1 << doublings).min(max);
     wait.mul_f64(0.5 + 0.5 * rng.f64())
 }
 

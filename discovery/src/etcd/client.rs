@@ -1,60 +1,33 @@
 //! An etcd client that fails over between servers.
 //!
 //! All calls share one connection. When it breaks or its server is unavailable, the call moves to
-//! the next server at once, so callers do not notice the loss of one server.
+//! the next server at once, so callers do not notice the loss of one server. An error inside a
+//! stream has the same effect on later calls.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
+use tracing::debug;
 
-use super::connection::{BidiStream, CallError, Connection};
-use super::error::{ErrorClass, EtcdError, ServerFault, classify, user};
-use super::proto::{AuthenticateRequest, Call, StreamingCall};
+use super::connection::{BidiStream, CALL_TIMEOUT, CallError, Connection, Token};
+use super::error::{ErrorClass, EtcdError, ServerFault, user};
+use super::login::{Credentials, Login};
+use super::probe::Probe;
+use super::proto::{Call, StreamingCall};
 use super::server::Server;
 use super::tls::{self, TlsFiles};
+use super::tries::{TIMEOUTS_MAX, Tries};
 use crate::backoff;
 
-/// Maximum number of extra rounds over all servers.
-const ROUNDS_MAX: u32 = 10;
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
-/// A call returns to a stalled server until it has timed out this often, which fits in one
-/// discovery pass.
-const TIMEOUTS_MAX: u32 = 3;
-
-/// How many extra rounds over all servers a call makes because of this fault.
-fn extra_rounds(fault: &ServerFault) -> u32 {
-    match fault {
-        // This usually means a leader election, which takes a second or two.
-        ServerFault::Unavailable(_) => ROUNDS_MAX,
-        // The server may have restarted since the previous call, and accept a new connection.
-        ServerFault::Lost(_) => 1,
-        _ => 0,
-    }
-}
-
-/// A user name and password for etcd authentication. They travel in clear text unless the server
-/// uses HTTPS.
-#[derive(Clone, PartialEq, Eq)]
-pub struct Credentials {
-    /// The user name. It needs read and write access to `<prefix>/<cluster name>/nodes/`.
-    pub user: String,
-    /// The user's password. Not shown by `Debug`.
-    pub password: String,
-}
-
-impl std::fmt::Debug for Credentials {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Credentials")
-            .field("user", &self.user)
-            .finish_non_exhaustive()
-    }
-}
 
 pub(super) struct Client {
     servers: Vec<Server>,
     files: Option<TlsFiles>,
-    credentials: Option<Credentials>,
+    /// `None` without credentials.
+    login: Option<Login>,
+    probe: Probe,
     /// The cluster's key prefix, for error messages.
     key_prefix: String,
     /// Never held across an await.
@@ -68,6 +41,19 @@ struct Current {
     server: usize,
 }
 
+/// The server, connection and token of one attempt.
+struct Route {
+    server: usize,
+    connection: Arc<Connection>,
+    token: Token,
+}
+
+/// An open stream. Read it with [`Client::receive`] or [`Client::exchange`].
+pub(super) struct Stream<M: StreamingCall> {
+    route: Route,
+    messages: BidiStream<M>,
+}
+
 /// Why a call failed. Callers handle some of these cases themselves.
 #[derive(Debug)]
 pub(super) enum Refusal {
@@ -78,6 +64,18 @@ pub(super) enum Refusal {
     /// The response exceeds the size limit.
     TooLarge,
     Error(EtcdError),
+}
+
+/// For a failure that the caller does not handle itself.
+impl From<Refusal> for EtcdError {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::LeaseGone => Self::LeaseGone,
+            Refusal::LeaseExists => Self::Refused("the lease already exists".into()),
+            Refusal::TooLarge => Self::Refused("the response is too large".into()),
+            Refusal::Error(error) => error,
+        }
+    }
 }
 
 impl Client {
@@ -95,7 +93,8 @@ impl Client {
         Self {
             servers,
             files,
-            credentials,
+            login: credentials.map(Login::new),
+            probe: Probe::new(key_prefix),
             key_prefix: key_prefix.to_owned(),
             current: Mutex::new(Current {
                 connection: None,
@@ -106,41 +105,117 @@ impl Client {
 
     /// Makes a unary call on the first server that works.
     pub(super) async fn call<M: Call>(&self, message: M) -> Result<M::Answer, Refusal> {
-        let mut tries = Tries::default();
-        loop {
-            let (server, connection) = self.next(&mut tries).await?;
-            match connection.call(message.clone()).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => self.on_failure(server, &connection, &error, &mut tries)?,
-            }
-        }
+        let request = |connection: Connection| {
+            let message = message.clone();
+            async move { connection.call(message).await }
+        };
+        Ok(self.retry(request).await?.1)
     }
 
-    /// Opens a bidirectional stream on the first server that works.
+    /// Opens a stream on the first server that answers its first request, and returns that answer.
     pub(super) async fn open_stream<M: StreamingCall>(
         &self,
         first: M,
-    ) -> Result<BidiStream<M>, Refusal> {
-        let mut tries = Tries::default();
-        loop {
-            let (server, connection) = self.next(&mut tries).await?;
-            match connection.open_stream(first.clone()).await {
-                Ok(stream) => return Ok(stream),
-                Err(error) => self.on_failure(server, &connection, &error, &mut tries)?,
-            }
+    ) -> Result<(Stream<M>, M::Answer), Refusal> {
+        let request = |connection: Connection| {
+            let first = first.clone();
+            async move { connection.open_stream(first).await }
+        };
+        let (route, (messages, answer)) = self.retry(request).await?;
+        Ok((Stream { route, messages }, answer))
+    }
+
+    /// The stream's next response, or `None` if the stream has failed. Cancel safe.
+    pub(super) async fn receive<M: StreamingCall>(
+        &self,
+        stream: &mut Stream<M>,
+    ) -> Option<M::Answer> {
+        let received = stream.messages.receive().await.map_err(CallError::Status);
+        received
+            .inspect_err(|error| self.on_stream_failure(&stream.route, error))
+            .ok()
+    }
+
+    /// Sends a request on the stream. Returns its response, or `None` if the stream has failed or
+    /// timed out.
+    pub(super) async fn exchange<M: StreamingCall>(
+        &self,
+        stream: &mut Stream<M>,
+        message: M,
+    ) -> Option<M::Answer> {
+        let Stream { route, messages } = stream;
+        let received = route.connection.exchange(messages, message).await;
+        received
+            .inspect_err(|error| self.on_stream_failure(route, error))
+            .ok()
+    }
+
+    /// Replaces the token if etcd no longer accepts it.
+    pub(super) async fn verify_token(&self) {
+        if self.login.is_some() {
+            // The next pass reports any error.
+            let _ = self.call(self.probe.request()).await;
         }
     }
 
-    /// Makes the next call obtain a new token, if there are credentials.
-    pub(super) fn reauthenticate(&self) {
-        if self.credentials.is_some() {
-            self.current().connection = None;
+    /// Ends the pauses that follow failed logins.
+    pub(super) fn allow_login(&self) {
+        if let Some(login) = &self.login {
+            login.end_pauses();
         }
     }
 
     /// The configured servers.
     pub(super) fn servers(&self) -> impl Iterator<Item = &Server> {
         self.servers.iter()
+    }
+
+    /// Repeats a request until a server answers it, or no further attempt can help.
+    async fn retry<T, F: Future<Output = Result<T, CallError>>>(
+        &self,
+        request: impl Fn(Connection) -> F,
+    ) -> Result<(Route, T), Refusal> {
+        // A call waits for a login as long as for a stalled server.
+        let deadline = Instant::now() + CALL_TIMEOUT * TIMEOUTS_MAX;
+        let mut tries = Tries::default();
+        loop {
+            let (server, connection) = self.next(&mut tries).await?;
+            let mut route = Route {
+                server,
+                connection,
+                token: Token::default(),
+            };
+            match self.attempt(&mut route, deadline, &request).await {
+                Ok(answer) => return Ok((route, answer)),
+                Err(class) => self.on_failure(&route, class, &mut tries)?,
+            }
+        }
+    }
+
+    /// Makes the request once, and records in `route` which token it used.
+    async fn attempt<T, F: Future<Output = Result<T, CallError>>>(
+        &self,
+        route: &mut Route,
+        deadline: Instant,
+        request: &impl Fn(Connection) -> F,
+    ) -> Result<T, ErrorClass> {
+        let Route {
+            server,
+            connection,
+            token,
+        } = route;
+        let Some(login) = &self.login else {
+            let answer = request(Connection::clone(connection)).await;
+            return answer.map_err(|error| error.class());
+        };
+        let deadline = deadline.max(Instant::now() + CALL_TIMEOUT);
+        *token = login
+            .token(*server, connection, &self.probe, deadline)
+            .await?;
+        let call = request(connection.with_token(token));
+        let answer = self.probe.explain_stall(connection, token, call).await?;
+        login.on_accepted(token);
+        Ok(answer)
     }
 
     /// The connection for the next attempt. Fails once all servers have been tried.
@@ -159,11 +234,10 @@ impl Client {
             }
             match self.connection(tries).await {
                 Ok(used) => return Ok(used),
-                Err(Failed::Here(server, fault)) => {
+                Err((server, fault)) => {
                     self.fail_over(server, None);
                     tries.record(server, fault);
                 }
-                Err(Failed::Everywhere(error)) => return Err(Refusal::Error(error)),
             }
         }
     }
@@ -183,35 +257,42 @@ impl Client {
     /// Handles a failed attempt. Returns `Ok` if the call should be retried.
     fn on_failure(
         &self,
-        server: usize,
-        connection: &Arc<Connection>,
-        error: &CallError,
+        route: &Route,
+        class: ErrorClass,
         tries: &mut Tries,
     ) -> Result<(), Refusal> {
-        match classify_call(error) {
-            // Authentication may have been enabled or disabled since the connection was opened.
-            ErrorClass::Token
-            | ErrorClass::Anonymous
-            | ErrorClass::Permission
-            | ErrorClass::NoAuth
-                if self.credentials.is_some() && !tries.renewed =>
-            {
+        // Authentication may have been enabled or disabled since the login. A call without a token
+        // has the permissions of the client certificate.
+        let needs_login = matches!(
+            class,
+            ErrorClass::Token | ErrorClass::Anonymous | ErrorClass::NoAuth
+        ) || (class == ErrorClass::Permission && route.token.is_empty());
+        match (class, &self.login) {
+            (ErrorClass::Server(fault), _) => {
+                self.fail_over(route.server, Some(&route.connection));
+                tries.record(route.server, fault);
+            }
+            (_, Some(login)) if needs_login && !tries.renewed => {
                 tries.renewed = true;
-                self.forget(connection);
-                Ok(())
+                login.discard(&route.token);
             }
-            ErrorClass::Server(fault) => {
-                self.fail_over(server, Some(connection));
-                tries.record(server, fault);
-                Ok(())
-            }
-            class => Err(self.refusal(class)),
+            (class, _) => return Err(self.refusal(class)),
         }
+        Ok(())
+    }
+
+    fn on_stream_failure(&self, route: &Route, error: &CallError) {
+        debug!(server = %self.servers[route.server], ?error, "an etcd stream failed");
+        // The owner opens a new stream, which reports a refusal that lasts.
+        let _ = self.on_failure(route, error.class(), &mut Tries::default());
     }
 
     /// The current connection, or a new one to the next server. Skips the servers that have failed
     /// in this round, to which a concurrent call may have returned.
-    async fn connection(&self, tries: &Tries) -> Result<(usize, Arc<Connection>), Failed> {
+    async fn connection(
+        &self,
+        tries: &Tries,
+    ) -> Result<(usize, Arc<Connection>), (usize, ServerFault)> {
         let server = {
             let current = self.current();
             if let Some(connection) = &current.connection
@@ -225,8 +306,7 @@ impl Client {
                 .unwrap_or(current.server)
         };
         let opened = Connection::open(&self.servers[server], self.files.as_ref()).await;
-        let opened = opened.map_err(|fault| Failed::Here(server, fault))?;
-        let connection = Arc::new(self.authenticated(server, opened).await?);
+        let connection = Arc::new(opened.map_err(|fault| (server, fault))?);
         let mut current = self.current();
         if current.connection.is_none() {
             *current = Current {
@@ -237,43 +317,8 @@ impl Client {
         Ok((server, connection))
     }
 
-    async fn authenticated(
-        &self,
-        server: usize,
-        connection: Connection,
-    ) -> Result<Connection, Failed> {
-        let Some(Credentials { user, password }) = self.credentials.clone() else {
-            return Ok(connection);
-        };
-        let error = match connection
-            .call(AuthenticateRequest {
-                name: user,
-                password,
-            })
-            .await
-        {
-            Ok(answer) => {
-                return connection
-                    .with_token(&answer.token)
-                    .map_err(|fault| Failed::Here(server, fault));
-            }
-            Err(error) => error,
-        };
-        match classify_call(&error) {
-            ErrorClass::NoAuth => Ok(connection),
-            ErrorClass::Server(fault) => Err(Failed::Here(server, fault)),
-            class => match self.refusal(class) {
-                Refusal::Error(error) => Err(Failed::Everywhere(error)),
-                other => Err(Failed::Everywhere(EtcdError::Refused(format!("{other:?}")))),
-            },
-        }
-    }
-
     fn refusal(&self, class: ErrorClass) -> Refusal {
-        let name = self
-            .credentials
-            .as_ref()
-            .map(|credentials| credentials.user.as_str());
+        let name = self.login.as_ref().map(Login::user);
         Refusal::Error(match class {
             ErrorClass::LeaseGone => return Refusal::LeaseGone,
             ErrorClass::LeaseExists => return Refusal::LeaseExists,
@@ -291,20 +336,8 @@ impl Client {
             }
             ErrorClass::NoAuth => EtcdError::Refused("authentication is not enabled".into()),
             ErrorClass::Server(fault) => EtcdError::Refused(fault.to_string()),
-            ErrorClass::Refused(message) => EtcdError::Refused(message),
+            ErrorClass::LoginPending => EtcdError::LoginPending,
         })
-    }
-
-    /// Makes the next call reconnect to the same server.
-    fn forget(&self, connection: &Arc<Connection>) {
-        let mut current = self.current();
-        if current
-            .connection
-            .as_ref()
-            .is_some_and(|used| Arc::ptr_eq(used, connection))
-        {
-            current.connection = None;
-        }
     }
 
     /// Makes the next call use the next server, unless a concurrent call has already moved on.
@@ -327,67 +360,4 @@ impl Client {
         // Each update is a single assignment, so the value is consistent even after a panic.
         self.current.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// The failed attempts of one call.
-#[derive(Default)]
-struct Tries {
-    /// The index and the fault of each server that was tried in this round.
-    faults: Vec<(usize, ServerFault)>,
-    /// Attempts that timed out, in all rounds.
-    timeouts: u32,
-    /// Completed rounds.
-    rounds: u32,
-    /// Whether the token was renewed.
-    renewed: bool,
-}
-
-impl Tries {
-    fn record(&mut self, server: usize, fault: ServerFault) {
-        let timed_out = matches!(fault, ServerFault::Timeout(_) | ServerFault::Stalled(_));
-        self.timeouts += u32::from(timed_out);
-        self.faults.push((server, fault));
-    }
-
-    /// Begins another round, if a fault of this one calls for it.
-    fn begin_round(&mut self) -> bool {
-        let is_due = (self.faults.iter()).any(|(_, fault)| self.rounds < extra_rounds(fault));
-        if is_due {
-            self.faults.clear();
-            self.rounds += 1;
-        }
-        is_due
-    }
-
-    /// Lets the call try one stalled server again, if time remains. During an election, etcd holds
-    /// reads without an answer, and never answers a write that it forwarded to the lost leader.
-    fn retry_stalled(&mut self) -> bool {
-        let is_stalled = |(_, fault): &(_, _)| matches!(fault, ServerFault::Stalled(_));
-        match self.faults.iter().position(is_stalled) {
-            Some(first) if self.timeouts < TIMEOUTS_MAX => {
-                self.faults.remove(first);
-                true
-            }
-            _ => false,
-        }
-    }
-
-    fn has_failed(&self, server: usize) -> bool {
-        self.faults.iter().any(|(failed, _)| *failed == server)
-    }
-}
-
-fn classify_call(error: &CallError) -> ErrorClass {
-    match error {
-        CallError::Server(fault) => ErrorClass::Server(fault.clone()),
-        CallError::Status(status) => classify(status),
-    }
-}
-
-/// Why a connection could not be opened.
-enum Failed {
-    /// This server failed, and the next may work.
-    Here(usize, ServerFault),
-    /// Every server would fail in the same way.
-    Everywhere(EtcdError),
 }

@@ -7,10 +7,10 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use super::error::{ServerFault, is_etcds};
+use super::error::{ErrorClass, ServerFault, classify, is_etcds};
 use super::http2::Http2;
 use super::proto::{Call, StreamingCall};
 use super::server::Server;
@@ -27,14 +27,43 @@ const ANSWER_BYTES_MAX: usize = 4 << 20;
 pub(super) struct Connection {
     http2: Http2,
     origin: hyper::Uri,
-    token: Option<MetadataValue<Ascii>>,
+    token: Token,
+}
+
+/// An auth token. It is empty without credentials, and while etcd's authentication is off.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Token(Option<MetadataValue<Ascii>>);
+
+impl Token {
+    pub(super) fn parse(text: &str) -> Result<Self, ServerFault> {
+        let malformed = |_| ServerFault::NoEtcd("malformed auth token".into());
+        Ok(Self(Some(text.parse().map_err(malformed)?)))
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// Whether it is of etcd's default kind, which has two parts. A JWT has three.
+    pub(super) fn is_simple(&self) -> bool {
+        let text = self.0.as_ref().and_then(|value| value.to_str().ok());
+        text.is_some_and(|text| text.split('.').count() == 2)
+    }
 }
 
 /// An open bidirectional stream.
 pub(super) struct BidiStream<M: StreamingCall> {
     /// Sends further requests. Dropping it ends the stream.
-    pub(super) requests: mpsc::Sender<M>,
-    pub(super) responses: Streaming<M::Answer>,
+    requests: mpsc::Sender<M>,
+    responses: Streaming<M::Answer>,
+}
+
+impl<M: StreamingCall> BidiStream<M> {
+    /// The next response. Cancel safe.
+    pub(super) async fn receive(&mut self) -> Result<M::Answer, Status> {
+        let response = self.responses.message().await?;
+        response.ok_or_else(|| Status::unavailable("the server ended the stream"))
+    }
 }
 
 /// Why a call failed.
@@ -46,6 +75,15 @@ pub(super) enum CallError {
     Status(Status),
 }
 
+impl CallError {
+    pub(super) fn class(&self) -> ErrorClass {
+        match self {
+            Self::Server(fault) => ErrorClass::Server(fault.clone()),
+            Self::Status(status) => classify(status),
+        }
+    }
+}
+
 impl Connection {
     /// Connects without authentication. [`Self::with_token`] adds it.
     pub(super) async fn open(
@@ -55,23 +93,28 @@ impl Connection {
         Ok(Self {
             http2: Http2::connect(server, files).await?,
             origin: server.to_string().parse().expect("a server is a URL"),
-            token: None,
+            token: Token::default(),
         })
     }
 
-    /// Attaches an auth token to all further calls.
-    pub(super) fn with_token(self, token: &str) -> Result<Self, ServerFault> {
-        let token = token
-            .parse()
-            .map_err(|_| ServerFault::NoEtcd("malformed auth token".into()))?;
-        Ok(Self {
-            token: Some(token),
-            ..self
-        })
+    /// A handle to the same connection, whose calls carry `token`.
+    pub(super) fn with_token(&self, token: &Token) -> Self {
+        Self {
+            token: token.clone(),
+            ..self.clone()
+        }
     }
 
-    /// Makes a unary call.
+    /// Makes a unary call, within [`CALL_TIMEOUT`].
     pub(super) async fn call<M: Call>(&self, message: M) -> Result<M::Answer, CallError> {
+        self.call_within(CALL_TIMEOUT, message).await
+    }
+
+    pub(super) async fn call_within<M: Call>(
+        &self,
+        limit: Duration,
+        message: M,
+    ) -> Result<M::Answer, CallError> {
         let mut grpc = self.grpc();
         let codec = ProstCodec::<M, M::Answer>::default();
         let path = M::PATH.parse().expect("it is a path");
@@ -79,14 +122,15 @@ impl Connection {
             ready(&mut grpc).await?;
             grpc.unary(self.request(message), path, codec).await
         };
-        self.outcome(answer).await
+        Ok(self.outcome(limit, answer).await?.into_inner())
     }
 
-    /// Opens a stream with its first request.
+    /// Opens a stream with its first request, and waits for the response. Over TLS, etcd sends the
+    /// headers even of a stream that it refuses.
     pub(super) async fn open_stream<M: StreamingCall>(
         &self,
         first: M,
-    ) -> Result<BidiStream<M>, CallError> {
+    ) -> Result<(BidiStream<M>, M::Answer), CallError> {
         let mut grpc = self.grpc();
         let codec = ProstCodec::<M, M::Answer>::default();
         let path = M::PATH.parse().expect("it is a path");
@@ -102,13 +146,29 @@ impl Connection {
             .insert("hasleader", MetadataValue::from_static("true"));
         let opened = async {
             ready(&mut grpc).await?;
-            grpc.streaming(request, path, codec).await
+            let responses = grpc.streaming(request, path, codec).await?.into_inner();
+            let mut stream = BidiStream {
+                requests,
+                responses,
+            };
+            let answer = stream.receive().await?;
+            Ok((stream, answer))
         };
-        let responses = self.outcome(opened).await?;
-        Ok(BidiStream {
-            requests,
-            responses,
-        })
+        self.outcome(CALL_TIMEOUT, opened).await
+    }
+
+    /// Sends a further request on a stream of this connection, and waits for the response.
+    pub(super) async fn exchange<M: StreamingCall>(
+        &self,
+        stream: &mut BidiStream<M>,
+        message: M,
+    ) -> Result<M::Answer, CallError> {
+        let answer = async {
+            // If the stream has ended, the response has the reason.
+            let _ = stream.requests.send(message).await;
+            stream.receive().await
+        };
+        self.outcome(CALL_TIMEOUT, answer).await
     }
 
     fn grpc(&self) -> Grpc<Http2> {
@@ -118,7 +178,7 @@ impl Connection {
 
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
-        if let Some(token) = &self.token {
+        if let Some(token) = &self.token.0 {
             request.metadata_mut().insert("token", token.clone());
         }
         request
@@ -129,16 +189,17 @@ impl Connection {
     /// ended, the connection's fault is returned in place of the status.
     async fn outcome<T>(
         &self,
-        answer: impl Future<Output = Result<Response<T>, Status>>,
+        limit: Duration,
+        answer: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, CallError> {
         let answered = tokio::select! {
             biased;
-            answered = timeout(CALL_TIMEOUT, answer) => answered,
+            answered = timeout(limit, answer) => answered,
             fault = self.http2.broken() => return Err(CallError::Server(fault)),
         };
         match answered {
-            Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Err(_) => Err(CallError::Server(self.http2.timeout_fault())),
+            Ok(Ok(answer)) => Ok(answer),
+            Err(_) => Err(CallError::Server(self.http2.timeout_fault(limit))),
             Ok(Err(status)) if is_etcds(&status) => Err(CallError::Status(status)),
             Ok(Err(status)) => Err(match self.http2.fault().await {
                 Some(fault) => CallError::Server(fault),

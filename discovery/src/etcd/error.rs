@@ -19,8 +19,8 @@ const PREFIX: Setting = Setting("cluster.etcd.prefix");
 const SERVERS: Setting = Setting("cluster.etcd.server");
 const USER: Setting = Setting("cluster.etcd.username");
 
-/// The prefix of etcd's own error messages.
-const ETCDS_OWN: &str = "etcdserver:";
+/// The prefixes of etcd's own error messages. It passes on some errors of its auth store unchanged.
+const ETCDS_OWN: [&str; 2] = ["etcdserver:", "auth:"];
 
 /// Maximum depth to which an error's sources are followed.
 const DEPTH_MAX: usize = 16;
@@ -55,7 +55,13 @@ pub(super) enum EtcdError {
     /// The lease has expired or was revoked.
     #[error("the etcd lease expired; the next discovery run requests a new one")]
     LeaseGone,
-    /// Any other refusal, with etcd's message.
+    /// No renewal has succeeded for a whole TTL. The node keeps trying.
+    #[error("the etcd lease was not renewed within its TTL: {0}")]
+    Unrenewed(Box<EtcdError>),
+    /// The call has stopped waiting for the login, which continues.
+    #[error("etcd has not answered this node's login yet: check that etcd is not short of CPU")]
+    LoginPending,
+    /// A refusal that every server would repeat.
     #[error("etcd rejected the request: {0}")]
     Refused(String),
 }
@@ -96,6 +102,11 @@ pub(super) enum ServerFault {
     Lost(String),
     #[error("etcd is unavailable: {0}")]
     Unavailable(String),
+    /// An unknown refusal, such as that of a learner.
+    #[error("etcd rejected the request: {0}")]
+    Refused(String),
+    #[error("the last login failed ({cause}), and the next is allowed in {remaining:.0?}")]
+    LoginPaused { cause: String, remaining: Duration },
 }
 
 fn faults(of: &[(Server, ServerFault)]) -> String {
@@ -110,7 +121,7 @@ fn faults(of: &[(Server, ServerFault)]) -> String {
 }
 
 /// The class of a failed call.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum ErrorClass {
     /// This server failed, and another may work.
     Server(ServerFault),
@@ -130,8 +141,8 @@ pub(super) enum ErrorClass {
     NoAuth,
     /// The response exceeds the size limit.
     TooLarge,
-    /// Any other refusal, which every server would repeat.
-    Refused(String),
+    /// The call was not sent, because the login is still in progress.
+    LoginPending,
 }
 
 /// Classifies a status by its message, as etcd's own clients do, and then by its gRPC code.
@@ -143,6 +154,7 @@ pub(super) fn classify(status: &Status) -> ErrorClass {
         _ if says("invalid auth token") || says("revision of auth store is old") => {
             ErrorClass::Token
         }
+        _ if says("revision in header is old") => ErrorClass::Token,
         _ if says("authentication failed") => ErrorClass::Credentials,
         _ if says("authentication is not enabled") => ErrorClass::NoAuth,
         _ if says("user name is empty") => ErrorClass::Anonymous,
@@ -152,13 +164,15 @@ pub(super) fn classify(status: &Status) -> ErrorClass {
         Code::Unavailable | Code::DeadlineExceeded | Code::Unknown | Code::Internal => {
             ErrorClass::Server(ServerFault::Unavailable(message.to_owned()))
         }
-        _ => ErrorClass::Refused(message.to_owned()),
+        _ => ErrorClass::Server(ServerFault::Refused(message.to_owned())),
     }
 }
 
 /// Whether the status comes from etcd, and not from the transport or another kind of server.
 pub(super) fn is_etcds(status: &Status) -> bool {
-    status.message().starts_with(ETCDS_OWN)
+    ETCDS_OWN
+        .iter()
+        .any(|prefix| status.message().starts_with(prefix))
 }
 
 /// Classifies a status from the transport or another kind of server, on a connection that is still
@@ -254,4 +268,33 @@ pub(super) fn user(name: Option<&str>) -> String {
         || "the anonymous user".into(),
         |name| format!("user {name:?}"),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_refusal_of_a_learner_is_a_fault_of_that_server() {
+        // The codes before and since etcd 3.6.
+        for code in [Code::Unavailable, Code::FailedPrecondition] {
+            let class = classify(&Status::new(
+                code,
+                "etcdserver: rpc not supported for learner",
+            ));
+            assert!(matches!(class, ErrorClass::Server(_)), "{class:?}");
+        }
+    }
+
+    #[test]
+    fn each_refusal_of_a_token_causes_a_login() {
+        for status in [
+            Status::unauthenticated("etcdserver: invalid auth token"),
+            Status::invalid_argument("etcdserver: revision of auth store is old"),
+            Status::unknown("auth: invalid auth token"),
+            Status::unknown("auth: revision in header is old"),
+        ] {
+            assert_eq!(classify(&status), ErrorClass::Token, "{status}");
+        }
+    }
 }

@@ -91,10 +91,10 @@ impl Http2 {
 
     /// The fault for a call that has timed out. A running server sends its HTTP/2 settings even if
     /// it cannot answer calls.
-    pub(super) fn timeout_fault(&self) -> ServerFault {
+    pub(super) fn timeout_fault(&self, limit: Duration) -> ServerFault {
         match self.reads.anything.load(Ordering::Relaxed) {
-            true => ServerFault::Stalled(CALL_TIMEOUT),
-            false => ServerFault::Timeout(CALL_TIMEOUT),
+            true => ServerFault::Stalled(limit),
+            false => ServerFault::Timeout(limit),
         }
     }
 

@@ -1,7 +1,7 @@
 //! The registered nodes: listed once, then kept current by a watch.
 //!
 //! The cached list is used only while a watch is open. A watch that has reported a change is parked,
-//! because a new one would need a new login. If a watch breaks, the list is discarded, because etcd may
+//! because a new one may need a new login. If a watch breaks, the list is discarded, because etcd may
 //! come back with a different history.
 
 use std::collections::BTreeMap;
@@ -12,12 +12,11 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 use tracing::debug;
 
-use super::client::{Client, Refusal};
-use super::connection::BidiStream;
+use super::client::{Client, Refusal, Stream};
+use super::entry;
 use super::error::EtcdError;
 use super::keys::Keys;
 use super::proto::{Event, KeyValue, RangeRequest, WatchCreateRequest, WatchRequest};
-use super::{entry, registration};
 use crate::{Seed, backoff};
 
 /// A list fails if it has read this many registrations and more pages remain.
@@ -53,7 +52,7 @@ struct Cache {
     generation: u64,
     watched: bool,
     /// The open watch, between two calls of `changed`.
-    parked: Option<BidiStream<WatchRequest>>,
+    parked: Option<Stream<WatchRequest>>,
     /// The caller has discarded the list, and nothing is watched until the next one.
     is_closed: bool,
 }
@@ -133,9 +132,9 @@ impl Listing {
         let Some(mut stream) = cache.parked.take() else {
             return;
         };
-        while let Some(received) = stream.responses.message().now_or_never() {
+        while let Some(received) = self.client.receive(&mut stream).now_or_never() {
             match received {
-                Ok(Some(response)) if !response.canceled && response.compact_revision == 0 => {
+                Some(response) if !response.canceled && response.compact_revision == 0 => {
                     self.apply(cache, &response.events);
                 }
                 _ => {
@@ -172,7 +171,7 @@ impl Listing {
             let page = match self.client.call(request.clone()).await {
                 Ok(page) => page,
                 Err(Refusal::TooLarge) => return Err(crowded()),
-                Err(refusal) => return Err(registration::error(refusal)),
+                Err(refusal) => return Err(refusal.into()),
             };
             // A header carries the store's newest revision, not the requested one.
             if request.revision == 0 {
@@ -224,34 +223,39 @@ impl Listing {
             cache.watched = cache.parked.is_some();
             cache.parked.take()
         };
-        let mut stream = match parked {
-            Some(stream) => stream,
+        let (mut stream, mut received) = match parked {
+            Some(mut stream) => {
+                let received = self.client.receive(&mut stream).await;
+                (stream, received)
+            }
             None => match self.client.open_stream(request).await {
-                Ok(stream) => stream,
+                Ok((stream, first)) => (stream, Some(first)),
                 Err(_) => return false,
             },
         };
-        while let Ok(Some(response)) = stream.responses.message().await {
+        while let Some(response) = received {
             if response.compact_revision > 0 {
                 self.invalidate();
                 return true;
             }
             if response.canceled {
                 debug!(reason = response.cancel_reason, "etcd canceled the watch");
-                // This is how etcd reports an expired token for a watch.
-                self.client.reauthenticate();
+                self.invalidate();
+                // For a watch, etcd may report an expired token as a lack of permission.
+                self.client.verify_token().await;
                 break;
             }
             *failures = 0;
-            let mut cache = self.cache();
-            if cache.generation != generation {
-                continue;
+            {
+                let mut cache = self.cache();
+                let is_current = cache.generation == generation;
+                cache.watched |= is_current;
+                if is_current && self.apply(&mut cache, &response.events) {
+                    cache.parked = Some(stream);
+                    return true;
+                }
             }
-            cache.watched = true;
-            if self.apply(&mut cache, &response.events) {
-                cache.parked = Some(stream);
-                return true;
-            }
+            received = self.client.receive(&mut stream).await;
         }
         false
     }

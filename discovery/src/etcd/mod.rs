@@ -16,19 +16,23 @@ mod connection;
 mod entry;
 mod error;
 mod http2;
+mod keep_alive;
 mod keys;
 mod listing;
+mod login;
+mod probe;
 mod proto;
 mod registration;
 mod server;
 mod tcp;
 mod tls;
+mod tries;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use self::client::Credentials;
+pub use self::login::Credentials;
 pub use self::server::{Server, ServerError};
 pub use self::tls::{ClientFiles, TlsFiles};
 
@@ -128,6 +132,7 @@ impl Strategy for Etcd {
 
     fn invalidate_cache(&self) {
         self.listing.close();
+        self.client.allow_login();
     }
 
     fn set_local_address(&self, address: SocketAddr) {
@@ -160,7 +165,7 @@ impl Strategy for Etcd {
         Box::pin(async {
             tokio::select! {
                 () = self.listing.changed() => {}
-                () = self.registration.lost() => {}
+                () = self.registration.changed() => {}
             }
         })
     }

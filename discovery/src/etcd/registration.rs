@@ -1,24 +1,22 @@
 //! Keeps the local node's key in etcd while the node runs.
 //!
 //! The key is attached to a lease, which a task keeps alive. The lease expires after a crash and is
-//! revoked on a leave; either deletes the key. If etcd loses the lease, the task triggers a discovery
-//! pass, which requests a new lease. The client chooses the lease id, so it can revoke a lease even
-//! if the request for that lease was interrupted.
+//! revoked on a leave; either deletes the key. If the lease is lost or overdue, the task wakes the
+//! discovery loop, which registers again or reports why it cannot. The client chooses the lease id, so
+//! it can revoke a lease even if the request for that lease was interrupted.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tracing::warn;
 
 use super::client::{Client, Refusal};
-use super::connection::CALL_TIMEOUT;
 use super::error::EtcdError;
-use super::proto::{LeaseGrantRequest, LeaseKeepAliveRequest, LeaseRevokeRequest, PutRequest};
-use crate::backoff;
+use super::keep_alive::{Health, KeepAlive};
+use super::proto::{LeaseGrantRequest, LeaseRevokeRequest, PutRequest};
 
 /// The local node's key and its lease.
 pub(super) struct Registration {
@@ -26,20 +24,18 @@ pub(super) struct Registration {
     key: Vec<u8>,
     value: ArcSwap<Vec<u8>>,
     ttl: Duration,
-    /// Signalled when etcd has lost the lease.
-    lost: Arc<Notify>,
+    /// Signalled when the key is missing, or the lease's health has changed.
+    changed: Arc<Notify>,
     /// Never held across an await.
     lease: Mutex<Option<EtcdLease>>,
 }
 
 struct EtcdLease {
-    id: i64,
-    /// Whether the lease has been lost or given up.
-    gone: Arc<AtomicBool>,
+    keep_alive: Arc<KeepAlive>,
     /// The revision at which the key was written. `None` if it has to be written.
     written: Option<i64>,
     /// The keepalive task, which is aborted when this value is dropped.
-    keep_alive: JoinSet<()>,
+    task: JoinSet<()>,
 }
 
 impl Registration {
@@ -49,22 +45,23 @@ impl Registration {
             key,
             value: ArcSwap::from_pointee(value),
             ttl,
-            lost: Arc::default(),
+            changed: Arc::default(),
             lease: Mutex::new(None),
         }
     }
 
-    /// Writes the key, unless it is already there.
+    /// Writes the key, unless it is already there. Fails while an overdue lease cannot be renewed.
     pub(super) async fn hold(&self) -> Result<(), EtcdError> {
-        let Some((id, gone)) = self.begin() else {
-            return Ok(());
-        };
-        let outcome = self.write(id, &gone).await;
-        if outcome.is_err() {
-            // The next attempt requests a new lease. If etcd granted this lease, it will expire.
-            self.end(id);
+        let held = self.lease().as_ref().map(|lease| lease.keep_alive.clone());
+        if let Some(overdue) = held.filter(|lease| lease.health() == Health::Overdue) {
+            let confirmed = overdue.confirm().await;
+            confirmed.map_err(|cause| EtcdError::Unrenewed(Box::new(cause)))?;
         }
-        outcome
+        match self.write_if_missing().await {
+            // The write has noticed the loss before the next renewal could.
+            Err(EtcdError::LeaseGone) => self.write_if_missing().await,
+            outcome => outcome,
+        }
     }
 
     /// Replaces the value, which the next `hold` writes under the same lease.
@@ -78,12 +75,12 @@ impl Registration {
     /// Revokes the lease, which deletes the key.
     pub(super) async fn withdraw(&self) -> Result<(), EtcdError> {
         // Dropping the lease ends its task.
-        let Some(id) = self.lease().take().map(|lease| lease.id) else {
+        let Some(id) = self.lease().take().map(|lease| lease.keep_alive.id) else {
             return Ok(());
         };
         match self.client.call(LeaseRevokeRequest { id }).await {
             Ok(_) | Err(Refusal::LeaseGone) => Ok(()),
-            Err(refusal) => Err(error(refusal)),
+            Err(refusal) => Err(refusal.into()),
         }
     }
 
@@ -94,45 +91,43 @@ impl Registration {
             && !there
             && lease.written.is_some_and(|written| written <= revision)
         {
-            lease.written = None;
+            lease.on_key_lost();
+            self.changed.notify_one();
         }
     }
 
-    /// Completes when the lease is lost.
-    pub(super) async fn lost(&self) {
-        self.lost.notified().await;
+    /// Completes when `hold` has work to do, or may have another result.
+    pub(super) async fn changed(&self) {
+        self.changed.notified().await;
+    }
+
+    async fn write_if_missing(&self) -> Result<(), EtcdError> {
+        let Some(id) = self.begin() else {
+            return Ok(());
+        };
+        // After an error, the next attempt requests a new lease. If etcd granted this one, it will expire.
+        self.write(id).await.inspect_err(|_| self.end(id))
     }
 
     /// The lease to write the key under. `None` if the key is already written.
-    fn begin(&self) -> Option<(i64, Arc<AtomicBool>)> {
+    fn begin(&self) -> Option<i64> {
         let mut held = self.lease();
-        match &*held {
-            Some(lease) if !lease.gone.load(Ordering::Relaxed) => match lease.written {
-                Some(_) => None,
-                None => Some((lease.id, lease.gone.clone())),
-            },
-            _ => {
-                let (id, gone) = (
-                    fastrand::Rng::with_seed(backoff::jitter_seed()).i64(1..),
-                    Arc::default(),
-                );
-                let lease = EtcdLease {
-                    id,
-                    gone: Arc::clone(&gone),
-                    written: None,
-                    keep_alive: JoinSet::new(),
-                };
-                *held = Some(lease);
-                Some((id, gone))
-            }
+        if let Some(mut lost) = held.take_if(|lease| lease.keep_alive.health() == Health::Gone) {
+            lost.on_key_lost();
         }
+        let lease = held.get_or_insert_with(|| EtcdLease {
+            keep_alive: Arc::new(KeepAlive::new(self.client.clone())),
+            written: None,
+            task: JoinSet::new(),
+        });
+        lease.written.is_none().then_some(lease.keep_alive.id)
     }
 
-    async fn write(&self, id: i64, gone: &Arc<AtomicBool>) -> Result<(), EtcdError> {
+    async fn write(&self, id: i64) -> Result<(), EtcdError> {
         let is_kept_alive = self
             .lease()
             .as_ref()
-            .is_some_and(|lease| !lease.keep_alive.is_empty());
+            .is_some_and(|lease| !lease.task.is_empty());
         if !is_kept_alive {
             self.grant(id).await?;
         }
@@ -144,20 +139,19 @@ impl Registration {
                 value: value.to_vec(),
                 lease: id,
             })
-            .await
-            .map_err(error)?;
-        let keep_alive = KeepAlive {
-            client: self.client.clone(),
-            id,
-            ttl: self.ttl,
-            gone: gone.clone(),
-            lost: self.lost.clone(),
-        };
-        if let Some(lease) = self.lease().as_mut().filter(|lease| lease.id == id) {
+            .await?;
+        if let Some(lease) = self
+            .lease()
+            .as_mut()
+            .filter(|lease| lease.keep_alive.id == id)
+        {
             let is_current = *self.value.load() == value;
             lease.written = is_current.then_some(written.header.unwrap_or_default().revision);
             if !is_kept_alive {
-                lease.keep_alive.spawn(keep_alive.run());
+                let keep_alive = lease.keep_alive.clone();
+                lease
+                    .task
+                    .spawn(keep_alive.run(self.ttl, self.changed.clone()));
             }
         }
         Ok(())
@@ -169,14 +163,18 @@ impl Registration {
         match self.client.call(LeaseGrantRequest { ttl, id }).await {
             // The lease exists if the request was repeated after its response was lost.
             Ok(_) | Err(Refusal::LeaseExists) => Ok(()),
-            Err(refusal) => Err(error(refusal)),
+            Err(refusal) => Err(refusal.into()),
         }
     }
 
     fn end(&self, id: i64) {
-        if let Some(lease) = self.lease().as_mut().filter(|lease| lease.id == id) {
-            lease.gone.store(true, Ordering::Relaxed);
-            lease.keep_alive.abort_all();
+        if let Some(lease) = self
+            .lease()
+            .as_mut()
+            .filter(|lease| lease.keep_alive.id == id)
+        {
+            lease.keep_alive.set_health(Health::Gone);
+            lease.task.abort_all();
         }
     }
 
@@ -186,60 +184,10 @@ impl Registration {
     }
 }
 
-/// Converts a failure that the caller does not handle itself.
-pub(super) fn error(refusal: Refusal) -> EtcdError {
-    match refusal {
-        Refusal::LeaseGone => EtcdError::LeaseGone,
-        Refusal::LeaseExists => EtcdError::Refused("the lease already exists".into()),
-        Refusal::TooLarge => EtcdError::Refused("the response is too large".into()),
-        Refusal::Error(error) => error,
-    }
-}
-
-/// The task that keeps a lease alive.
-struct KeepAlive {
-    client: Arc<Client>,
-    id: i64,
-    ttl: Duration,
-    gone: Arc<AtomicBool>,
-    lost: Arc<Notify>,
-}
-
-impl KeepAlive {
-    /// Runs until etcd reports that the lease is gone. It keeps retrying while etcd is down,
-    /// because etcd renews all leases when it comes back.
-    async fn run(self) {
-        let mut rng = fastrand::Rng::with_seed(backoff::jitter_seed());
-        let mut failures = 0;
-        while !self.keep(&mut failures).await {
-            failures += 1;
-            let wait = backoff::after_failure(failures, &mut rng);
-            sleep(wait.min(self.ttl / 6)).await;
-        }
-        self.gone.store(true, Ordering::Relaxed);
-        self.lost.notify_one();
-    }
-
-    /// Sends keepalives on one stream. Returns true if the lease is gone, and false if the stream
-    /// broke.
-    async fn keep(&self, failures: &mut u32) -> bool {
-        let alive = LeaseKeepAliveRequest { id: self.id };
-        let Ok(mut stream) = self.client.open_stream(alive.clone()).await else {
-            return false;
-        };
-        loop {
-            let Ok(Ok(Some(answer))) = timeout(CALL_TIMEOUT, stream.responses.message()).await
-            else {
-                return false;
-            };
-            if answer.ttl <= 0 {
-                return true;
-            }
-            *failures = 0;
-            sleep(self.ttl / 3).await;
-            if stream.requests.send(alive.clone()).await.is_err() {
-                return false;
-            }
+impl EtcdLease {
+    fn on_key_lost(&mut self) {
+        if self.written.take().is_some() {
+            warn!("this node's etcd registration has expired or was deleted; registering again");
         }
     }
 }
