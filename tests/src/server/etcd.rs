@@ -10,6 +10,8 @@ use tempfile::TempDir;
 
 use super::authority::{Authority, Issued};
 use crate::fleet::Fleet;
+use crate::host::Host;
+use crate::network::Network;
 use crate::program::{Run, run};
 use crate::wait::eventually;
 
@@ -17,6 +19,7 @@ use crate::wait::eventually;
 const FIRST_ADDRESS: u8 = 251;
 const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
+const METRICS_PORT: u16 = 2381;
 
 /// An etcd cluster on a fleet's addresses. It is killed on drop.
 #[derive(Debug)]
@@ -24,6 +27,9 @@ pub struct Etcd {
     members: Vec<Member>,
     tls: Option<EtcdTls>,
     user: Option<String>,
+    /// Where `etcdctl` runs, if not in the test's own network.
+    client_host: Option<Host>,
+    environment: Vec<(&'static str, String)>,
     // Declared last, so that its files are deleted last.
     folder: TempDir,
 }
@@ -31,6 +37,7 @@ pub struct Etcd {
 #[derive(Debug)]
 struct Member {
     address: Ipv4Addr,
+    host: Option<Host>,
     child: Option<Child>,
 }
 
@@ -41,7 +48,22 @@ pub struct EtcdTls {
     pub authority: Authority,
     /// A valid client certificate.
     pub client: Issued,
-    server: Issued,
+    /// One for each member.
+    servers: Vec<Issued>,
+}
+
+impl EtcdTls {
+    fn new(addresses: &[Ipv4Addr]) -> Self {
+        let authority = Authority::new();
+        let names = ["server", "server2", "server3"];
+        let servers = (names.iter().zip(addresses))
+            .map(|(name, &address)| authority.issue(name, Some(address.into())));
+        Self {
+            servers: servers.collect(),
+            client: authority.issue("client", None),
+            authority,
+        }
+    }
 }
 
 impl Etcd {
@@ -57,23 +79,39 @@ impl Etcd {
 
     /// Starts a single member that accepts only clients with a certificate from its authority.
     pub fn start_tls(fleet: &Fleet) -> Self {
-        let authority = Authority::new();
-        let address = fleet.address(FIRST_ADDRESS).into();
-        let tls = EtcdTls {
-            server: authority.issue("server", Some(address)),
-            client: authority.issue("client", None),
-            authority,
-        };
+        let tls = EtcdTls::new(&[fleet.address(FIRST_ADDRESS)]);
         Self::start_members(fleet, 1, Some(tls))
+    }
+
+    /// Like [`start_tls`](Self::start_tls), with a member on each of the hosts 1 to 3, and clients on host 4.
+    pub fn start_three_tls(network: &Network) -> Self {
+        let member = |n| Member {
+            address: Network::address(n),
+            host: Some(network.host(n).clone()),
+            child: None,
+        };
+        let tls = EtcdTls::new(&[1, 2, 3].map(Network::address));
+        Self::launch(
+            (1..=3).map(member).collect(),
+            Some(tls),
+            Some(network.host(4)),
+        )
     }
 
     fn start_members(fleet: &Fleet, count: u8, tls: Option<EtcdTls>) -> Self {
         let member = |n| Member {
             address: fleet.address(FIRST_ADDRESS + n),
+            host: None,
             child: None,
         };
+        Self::launch((0..count).map(member).collect(), tls, None)
+    }
+
+    fn launch(members: Vec<Member>, tls: Option<EtcdTls>, client_host: Option<&Host>) -> Self {
         let mut etcd = Self {
-            members: (0..count).map(member).collect(),
+            members,
+            client_host: client_host.cloned(),
+            environment: vec![("ETCD_BCRYPT_COST", "4".into())],
             tls,
             user: None,
             folder: tempfile::tempdir().expect("the temporary folder is writable"),
@@ -125,10 +163,43 @@ impl Etcd {
         self.wait_until_serving(n);
     }
 
-    /// Restarts member `n` with an empty data directory.
+    /// Restarts member `n` with an empty data directory, and so without users.
     pub fn start_afresh(&mut self, n: usize) {
         std::fs::remove_dir_all(self.data(n)).expect("it was started before");
+        self.user = None;
         self.start_again(n);
+    }
+
+    /// Restarts all members with these further environment variables.
+    pub fn restart_with(&mut self, variables: &[(&'static str, &str)]) {
+        self.environment.extend(
+            variables
+                .iter()
+                .map(|&(key, value)| (key, value.to_owned())),
+        );
+        for n in 0..self.members.len() {
+            self.kill(n);
+            self.start_again(n);
+        }
+    }
+
+    /// The calls of a gRPC method that member `n` has received since it started.
+    pub fn calls(&self, n: usize, method: &str) -> usize {
+        let url = format!("{}/metrics", self.metrics_url(n));
+        let series = format!("grpc_server_started_total{{grpc_method=\"{method}\"");
+        eventually(&format!("etcd counts the calls of {method}"), || {
+            let metrics = crate::curl(self.client_host.as_ref(), &[&url])?;
+            let line = metrics.lines().find(|line| line.starts_with(&series));
+            let count = line.and_then(|line| line.rsplit(' ').next()?.parse().ok());
+            count.ok_or(format!("{line:?}"))
+        })
+    }
+
+    /// The ids of the leases that member `n` knows.
+    pub fn leases(&self, n: usize) -> Vec<String> {
+        let listed = self.try_ctl(&[self.url(n)], &["lease", "list"]);
+        listed.expect_code(0);
+        listed.stdout.lines().skip(1).map(str::to_owned).collect()
     }
 
     /// Runs `etcdctl`, which must succeed, and returns its output.
@@ -223,6 +294,10 @@ impl Etcd {
         format!("{scheme}://{}:{CLIENT_PORT}", self.members[n].address)
     }
 
+    fn metrics_url(&self, n: usize) -> String {
+        format!("http://{}:{METRICS_PORT}", self.members[n].address)
+    }
+
     fn data(&self, n: usize) -> PathBuf {
         self.folder.path().join(format!("data{n}"))
     }
@@ -264,16 +339,17 @@ impl Etcd {
                 "--initial-cluster-state",
                 "new",
             ]);
-        command.arg("--bcrypt-cost=4");
+        command.envs(self.environment.clone());
+        command.arg(format!("--listen-metrics-urls={}", self.metrics_url(n)));
         // The default since etcd 3.5. Without it, a member that lags can restart an election any
         // number of times.
         command.arg("--pre-vote");
         if let Some(tls) = &self.tls {
             command.args([
                 "--cert-file",
-                &shown(&tls.server.certificate),
+                &shown(&tls.servers[n].certificate),
                 "--key-file",
-                &shown(&tls.server.key),
+                &shown(&tls.servers[n].key),
             ]);
             command.args([
                 "--client-cert-auth",
@@ -281,6 +357,7 @@ impl Etcd {
                 &shown(&tls.authority.certificate()),
             ]);
         }
+        let mut command = on(self.members[n].host.as_ref(), command);
         command.stdin(Stdio::null());
         command
             .stdout(log.try_clone().expect("a file can be shared"))
@@ -326,8 +403,13 @@ impl Etcd {
             ]);
         }
         command.args(args);
-        command
+        on(self.client_host.as_ref(), command)
     }
+}
+
+fn on(host: Option<&Host>, mut command: Command) -> Command {
+    command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+    host.map(|host| host.wrap(&command)).unwrap_or(command)
 }
 
 fn shown(file: &std::path::Path) -> String {

@@ -24,6 +24,22 @@ fn by(etcd: &Etcd, launch: Launch) -> Launch {
         )
 }
 
+/// Like [`by`], with a client certificate.
+pub(super) fn over_tls(etcd: &Etcd, launch: Launch) -> Launch {
+    let shown = |file: &std::path::Path| file.display().to_string();
+    let tls = etcd.tls();
+    by(etcd, launch)
+        .env(
+            "CONVOKE_CLUSTER_ETCD_SSL_CACERTFILE",
+            shown(&tls.authority.certificate()),
+        )
+        .env(
+            "CONVOKE_CLUSTER_ETCD_SSL_CERTFILE",
+            shown(&tls.client.certificate),
+        )
+        .env("CONVOKE_CLUSTER_ETCD_SSL_KEYFILE", shown(&tls.client.key))
+}
+
 fn launches(etcd: &Etcd, fleet: &Fleet, nodes: std::ops::RangeInclusive<u8>) -> Vec<Launch> {
     nodes.map(|n| by(etcd, fleet.launch(n))).collect()
 }
@@ -200,19 +216,8 @@ fn tls_and_a_user_work_as_configured_and_errors_are_reported() {
     let fleet = Fleet::new();
     let mut etcd = Etcd::start_tls(&fleet);
     etcd.enable_users("convoke", "a word", "convokecl/convoke/nodes/");
-    let shown = |file: &std::path::Path| file.display().to_string();
     let configured = |n: u8, password: &str| {
-        let tls = etcd.tls();
-        by(&etcd, fleet.launch(n))
-            .env(
-                "CONVOKE_CLUSTER_ETCD_SSL_CACERTFILE",
-                shown(&tls.authority.certificate()),
-            )
-            .env(
-                "CONVOKE_CLUSTER_ETCD_SSL_CERTFILE",
-                shown(&tls.client.certificate),
-            )
-            .env("CONVOKE_CLUSTER_ETCD_SSL_KEYFILE", shown(&tls.client.key))
+        over_tls(&etcd, fleet.launch(n))
             .env("CONVOKE_CLUSTER_ETCD_USERNAME", "convoke")
             .env("CONVOKE_CLUSTER_ETCD_PASSWORD", password)
     };

@@ -2,16 +2,19 @@
 
 mod certificates;
 mod elections;
+mod logins;
+mod recovery;
 mod watched;
 
 use std::io::Write;
 use std::net::TcpListener;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use convoke_discovery::etcd::{ClientFiles, Credentials, Etcd as Found, EtcdOptions, TlsFiles};
-use convoke_discovery::{Me, Seed, Strategy};
+use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
 use convoke_tests::server::{Authority, Etcd, Issued};
-use convoke_tests::{Fleet, TIMEOUT};
+use convoke_tests::{Fleet, TIMEOUT, eventually};
 use tokio::time::{sleep, timeout};
 
 /// The TTL in tests of renewal and expiry. A renewal may be late by two thirds of it.
@@ -69,6 +72,22 @@ async fn found(strategy: &Found) -> Vec<Seed> {
 
 async fn register(strategy: &Found) {
     strategy.register().await.expect("registration succeeds");
+}
+
+/// Runs the strategy in a discovery loop, and waits for its registration.
+fn run_every(interval: Duration, strategy: Found) -> Watch {
+    let schedule = WatchOptions {
+        interval,
+        ..WatchOptions::default()
+    };
+    let running = watch(Arc::new(strategy), schedule, |_| Box::pin(async {}));
+    eventually("the node registers", || registration(&running));
+    running
+}
+
+fn registration(running: &Watch) -> Result<(), String> {
+    let registration = running.status().registration.ok_or("no attempt yet")?;
+    registration.outcome.map_err(|error| error.to_string())
 }
 
 /// Asserts that both discovery and registration fail. Each error must contain these words, and must not

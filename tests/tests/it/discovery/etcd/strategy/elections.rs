@@ -1,7 +1,5 @@
 //! Calls that are made while etcd has no leader.
 
-use convoke_discovery::WatchOptions;
-
 use super::*;
 
 /// The follower forwards the write to the dead leader, and never answers it.
