@@ -18,6 +18,8 @@ use crate::voting::NoQuorum;
 
 /// The most seeds in a `cluster join`, which tries them in order.
 const JOIN_TARGETS_MAX: usize = 3;
+/// Room for the names in a `force-leave`. Errors and logs would cut a much longer command short.
+const REMOVAL_BYTES_MAX: usize = 640;
 const QUORUM: Setting = Setting("cluster.quorum");
 
 /// What is known about the node that needs the advice. The default knows nothing.
@@ -115,8 +117,8 @@ pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
             ),
             None => format!(
                 "Start more members. If some are permanently gone, lower a static {QUORUM}, or \
-                 under the majority rule {} for each, on this side only",
-                remove("NODE")
+                 under the majority rule {}, on this side only",
+                remove_all(known.failed)
             ),
         }),
     }
@@ -169,15 +171,28 @@ pub fn of_mismatched_seed(seed: SocketAddr) -> String {
 
 /// How a side that counts a majority gives up its missing members.
 pub fn last_resort(missing: &[NodeName]) -> String {
-    let rest = match missing.len() {
-        0 => " for each",
-        1 => "",
-        _ => " and the same for each other",
-    };
     format!(
-        "If the missing members are permanently gone, {}{rest}, on this side only",
-        remove(first(missing))
+        "If the missing members are permanently gone, {}, on this side only",
+        remove_all(missing)
     )
+}
+
+/// The clause that removes these members with one command.
+pub fn remove_all(members: &[NodeName]) -> String {
+    let mut bytes = 0;
+    let fitting = members.iter().take_while(|name| {
+        bytes += name.as_str().len() + 1;
+        bytes <= REMOVAL_BYTES_MAX
+    });
+    let (named, rest) = members.split_at(fitting.count());
+    let names: Vec<_> = named.iter().map(NodeName::as_str).collect();
+    let (targets, then) = match (named, rest.len()) {
+        ([only], 0) => return remove(only),
+        ([], _) => ("NODE".into(), " with all of their names".into()),
+        (_, 0) => (names.join(" "), String::new()),
+        (_, more) => (names.join(" "), format!(" with the other {more} added")),
+    };
+    remove(targets) + &either(then, " for each".into())
 }
 
 /// The clause that makes `members` enough for a static quorum.
@@ -219,13 +234,16 @@ pub fn first(names: &[NodeName]) -> &str {
 
 /// A voter that has just stopped still appears to be alive, so only a voter's own report blames a disk.
 fn confirm(known: &Circumstances<'_>) -> String {
-    match known.unwritable.first() {
-        Some(voter) => format!(
-            "Repair the disk of {voter}, or stop it and {}. Do the same for any other voter that \
-             cannot write",
+    match known.unwritable {
+        [voter] => format!(
+            "Repair the disk of {voter}, or stop it and {}",
             remove(voter)
         ),
-        None => format!(
+        voters @ [voter, ..] => format!(
+            "Repair the disk of {voter} and of each other voter that cannot write, or stop them and {}",
+            remove_all(voters)
+        ),
+        [] => format!(
             "If this lasts, start the voters that have stopped, and test the paths with {}. For a \
              voter that cannot write, or has the data directory of another cluster, {}",
             diagnose(None::<&str>),

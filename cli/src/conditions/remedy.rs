@@ -7,7 +7,8 @@ use convoke::{BootstrapSeed, Hazard};
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_core::remedy::{
-    Circumstances, Discovery, diagnose, first, last_resort, lower_static_quorum, of_mismatched_seed,
+    Circumstances, Discovery, diagnose, first, last_resort, lower_static_quorum,
+    of_mismatched_seed, remove_all,
 };
 
 use super::size::SIZE_WITH_MARGIN_MIN;
@@ -66,9 +67,16 @@ pub(super) fn of_failed(failed: &[NodeName], status: &Status, facts: &Facts) -> 
              `convoke diagnose --all`. Otherwise see `convoke why {name}`{likewise}"
         );
     }
+    if failed.len() > 1 {
+        return format!(
+            "See `convoke why {name}`, and likewise for the others. Restart them, or if all are \
+             permanently gone, {}",
+            remove_all(failed)
+        );
+    }
     format!(
         "See `convoke why {name}`. Restart it, or remove it with `convoke cluster force-leave \
-         {name}`{likewise}"
+         {name}`"
     )
 }
 
@@ -94,15 +102,14 @@ pub(super) fn of_no_margin(running: usize, facts: &Facts) -> Option<String> {
 
 /// `is_enough`: the configuration asks for no margin, so that removing these members ends the condition.
 fn of_absent(absent: &[NodeName], is_enough: bool) -> String {
-    let (name, likewise) = (first(absent), likewise(absent));
     let resize = match is_enough {
         true => "",
         false => ". If the cluster is meant to be this small, also set cluster.expect and reload",
     };
     format!(
         "Bring the missing members back, or add one. A member that is permanently gone counts, \
-         also after `cluster leave`, until you run `convoke cluster force-leave {name}`\
-         {likewise}{resize}"
+         also after `cluster leave`, until you {}{resize}",
+        remove_all(absent)
     )
 }
 
@@ -118,15 +125,22 @@ pub(super) fn of_missing_seeds(facts: &Facts) -> String {
                 cluster.static.seeds on every node, and reload"
             .into();
     };
-    let removal = match seed {
-        BootstrapSeed::Name(name) if facts.absent.contains(name) => {
-            format!("run `convoke cluster force-leave {name}`, ")
-        }
-        _ => String::new(),
+    let member = |seed: &BootstrapSeed| match seed {
+        BootstrapSeed::Name(name) if facts.absent.contains(name) => Some(name.clone()),
+        _ => None,
+    };
+    let members: Vec<_> = facts.missing_seeds.iter().filter_map(member).collect();
+    let removal = match members.as_slice() {
+        [] => String::new(),
+        members => format!("{}, ", remove_all(members)),
+    };
+    let (subject, object) = match facts.missing_seeds.len() {
+        1 => ("it is", "it"),
+        _ => ("all are", "them"),
     };
     format!(
-        "Start {seed}, or test the path with `convoke diagnose {seed}`. If it is permanently gone, \
-         {removal}delete it from cluster.static.seeds on every node, and reload{}",
+        "Start {seed}, or test the path with `convoke diagnose {seed}`{}. If {subject} permanently \
+         gone, {removal}delete {object} from cluster.static.seeds on every node, and reload",
         likewise(&facts.missing_seeds)
     )
 }

@@ -271,3 +271,30 @@ fn workers_neither_hide_a_lost_voter_nor_ask_for_a_margin() {
         assert_eq!(list(&status, &facts), []);
     }
 }
+
+#[test]
+fn a_remedy_removes_several_members_with_one_command() {
+    convoke::setting_names::use_agent_keys();
+    let lost: Vec<NodeName> = ["c@h", "d@h"].map(|name| name.parse().unwrap()).into();
+    let (mut status, mut facts) = cause(Kind::NoQuorum);
+    status.stopped_nodes.clone_from(&lost);
+    facts.wait = Some(NoQuorum::VotersUnreachable(lost.clone()));
+    facts.missing_seeds = lost.iter().cloned().map(BootstrapSeed::Name).collect();
+    facts.absent = lost;
+    let others = [
+        remedy::of_down(&status, &facts),
+        remedy::of_missing_seeds(&facts),
+        remedy::of_no_margin(2, &facts).unwrap(),
+    ];
+    let listed = list(&status, &facts).into_iter().map(|it| it.remedy);
+    for text in listed.chain(others) {
+        assert!(text.contains("force-leave c@h d@h`"), "{text}");
+    }
+
+    let rack: Vec<NodeName> = (100..300)
+        .map(|n| format!("w@h{n}").parse().unwrap())
+        .collect();
+    let text = remedy::of_failed(&rack, &status, &facts);
+    assert!(text.ends_with("w@h190` with the other 109 added"), "{text}");
+    assert_eq!(crate::escape::message(&text), text);
+}

@@ -75,10 +75,9 @@ fn under_the_majority_rule_quorum_returns_with_a_voter_or_by_removals() {
     nodes[2].restart();
     Node::wait_until_one(&Vec::from_iter(&nodes));
     lose_two(&mut nodes);
-    for lost in &nodes[1..] {
-        let remedy = wait_for_remedy(&nodes[0], &format!("force-leave {}`", lost.name));
-        assert_eq!(follow(&nodes[0], &remedy), 1, "{remedy}");
-    }
+    let both = format!("force-leave {} {}`", nodes[1].name, nodes[2].name);
+    let remedy = wait_for_remedy(&nodes[0], &both);
+    assert_eq!(follow(&nodes[0], &remedy), 1, "{remedy}");
     wait_for_quorum(&nodes[0]);
 }
 
