@@ -38,7 +38,7 @@ fn rows(agent: &Agent, effective: &Effective) -> Vec<(&'static str, String)> {
     }));
     rows.extend(details.epmd.iter().map(|epmd| ("epmd", epmd.to_string())));
     let generated = match agent.credentials.secret_is_new {
-        true => " (newly generated: copy it to the other nodes)",
+        true => " (newly generated: copy it to the other nodes, or replace it with theirs)",
         false => "",
     };
     let cluster = format!("{} ({})", view.cluster_name(), view.cluster_id());

@@ -73,8 +73,19 @@ impl Voting {
     pub(crate) fn seed_lines(&self) -> impl Iterator<Item = String> {
         let more = self.seed_failures.len().saturating_sub(SEEDS_SHOWN_MAX);
         let shown = self.seed_failures.iter().take(SEEDS_SHOWN_MAX);
+        let mut is_secret_explained = false;
+        let line = move |failure: &SeedFailure| {
+            let is_secret = failure.reason.contains("a different secret");
+            if is_secret && std::mem::replace(&mut is_secret_explained, true) {
+                return format!(
+                    "cannot join seed: {} has another secret too",
+                    Escaped(&failure.seed)
+                );
+            }
+            format!("cannot join seed: {}", Escaped(&failure.reason))
+        };
         shown
-            .map(|failure| format!("cannot join seed: {}", Escaped(&failure.reason)))
+            .map(line)
             .chain((more > 0).then(|| format!("and {more} more")))
     }
 }

@@ -232,8 +232,8 @@ impl Diagnoser<'_> {
                 let fingerprint = self.identity.fingerprint();
                 findings.bad(
                     Check::Secret,
-                    format!("the peer uses a different secret (local fingerprint {fingerprint}): {words}"),
-                    "compare `convoke secret fingerprint` on both hosts, and copy the correct secret file to the other host (mode 0600). A running agent reads it within 3 s",
+                    format!("the peer uses a different secret (local fingerprint {fingerprint})"),
+                    "compare `convoke secret fingerprint` on both hosts, and copy the correct secret file to the other host (mode 0600): the current one, if the secret was rotated. A running agent reads it within 3 s",
                 );
             }
             Refused::Certificate(rejection) => {

@@ -75,13 +75,22 @@ impl Driver {
                     self.engine
                         .handle_seed_fault(now, target, SeedFault::NoPeer);
                 } else if self.seeds.dialed(address_of(target), None) {
-                    tracing::warn!(node = %self.shared.name(), "cannot reach seed: {cause}");
+                    self.log_lost_seed(address_of(target), &cause, is_mismatch);
                 }
                 self.on_unreachable(now, target, &cause);
                 if is_mismatch {
                     self.seeds.mismatched(address_of(target));
                 }
             }
+        }
+    }
+
+    /// A mismatch shares the rate limit of the handshake, which has usually just logged it.
+    fn log_lost_seed(&self, address: SocketAddr, cause: &str, is_mismatch: bool) {
+        if is_mismatch && let Some(words) = cause.strip_prefix(&format!("{address} ")) {
+            self.shared.log_limited(address, || words.to_owned());
+        } else {
+            tracing::warn!(node = %self.shared.name(), "cannot reach seed: {cause}");
         }
     }
 

@@ -53,6 +53,30 @@ fn another_secret_gets_no_further_than_the_handshake() {
 }
 
 #[test]
+fn a_wrong_secret_is_explained_once() {
+    let fleet = Fleet::new();
+    let members = fleet.start_cluster(2);
+    let seeds = ["--seed", &members[0].name, "--seed", &members[1].name];
+    let stranger = fleet.launch(3).at_home("stranger").args(&seeds).start();
+    stranger.wait_for_status_line(&["has another secret too"]);
+    let log = stranger.log();
+    assert!(
+        log.contains("different secret") && !log.contains("cannot reach seed"),
+        "{log}"
+    );
+    for command in [
+        &["cluster", "status"][..],
+        &["health"],
+        &["diagnose", &members[0].name],
+    ] {
+        let result = stranger.convoke(command);
+        let text = result.stdout + &result.stderr;
+        let counts = ["different secret", "copy the"].map(|it| text.matches(it).count());
+        assert_eq!(counts, [1, 1], "{text}");
+    }
+}
+
+#[test]
 fn another_cluster_name_is_refused_on_both_sides() {
     let fleet = Fleet::new();
     let members = fleet.start_cluster(2);
