@@ -33,6 +33,10 @@ const EQUIVALENTS: &[(&str, &[&str])] = &[
     ("watch", &["monitor", "kv watch"]),
 ];
 
+/// What to do instead of `reload`, which is a signal and not a command.
+const RELOAD: &str = "to reload the configuration, send SIGHUP to the agent: run \
+    `systemctl reload convoke`, or `kill -HUP PID` without systemd";
+
 /// Replaces clap's spelling-based suggestion when the unknown subcommand has an equivalent, or a
 /// group has a subcommand of exactly that name. `arguments` are those after the program's name.
 pub(crate) fn suggest_command(
@@ -42,6 +46,12 @@ pub(crate) fn suggest_command(
     let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
         return error;
     };
+    if typed == "reload" {
+        error.remove(ContextKind::SuggestedSubcommand);
+        let tips = ContextValue::StyledStrs(vec![RELOAD.into()]);
+        error.insert(ContextKind::Suggested, tips);
+        return error;
+    }
     let cli = Cli::command();
     let mut before = arguments.take_while(|argument| argument != typed.as_str());
     let group = before.find_map(|argument| cli.find_subcommand(argument));
@@ -82,9 +92,9 @@ pub(crate) fn print_usage_error(mut error: Error) {
     }
     for (kind, value) in replacements {
         error.insert(kind, value);
+        // Remove clap's tips, which repeat the argument unescaped.
+        error.remove(ContextKind::Suggested);
     }
-    // Remove clap's tips, which repeat the argument unescaped.
-    error.remove(ContextKind::Suggested);
     logging::print_failure(&error.render().to_string());
 }
 

@@ -3,6 +3,7 @@
 
 mod serf;
 mod source;
+mod yaml;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -48,7 +49,7 @@ pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
     }
     match Document::open(file)? {
         document if serf::is_serf(&document) => serf::convert(&[document]),
-        document => convert(&document, open),
+        document => convert(&document, open).map_err(|error| yaml::explain(error, &document)),
     }
 }
 

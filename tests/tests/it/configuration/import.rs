@@ -199,3 +199,23 @@ fn unusable_files_are_refused_with_the_reason() {
         import(text).expect_code(78).expect_complaint(&[reason]);
     }
 }
+
+#[test]
+fn yaml_is_refused_by_name() {
+    for text in [
+        "node:\n  name: emqx@192.0.2.1\ncluster:\n  name: shop\n",
+        "cluster:\n  name: shop\n",
+        "# Helm\nreplicaCount: 3\nemqxConfig:\n  EMQX_CLUSTER__NAME: shop\n",
+        "---\nnode_name: web\n",
+        "node_name: web\nbind: 192.0.2.1\n",
+        "start_join:\n- 192.0.2.1\n",
+    ] {
+        import(text)
+            .expect_code(78)
+            .expect_complaint(&["c.conf", "YAML", "emqx.conf"]);
+    }
+    // HOCON also allows a colon.
+    import("cluster.name: shop\n").expect_code(0);
+    let broken = import("cluster:\n{\n  name: shop\n");
+    assert!(!broken.expect_code(78).stderr.contains("YAML"));
+}

@@ -121,6 +121,17 @@ fn commands_find_the_node_or_say_why_not() {
 }
 
 #[test]
+fn the_unknown_command_reload_says_how_to_reload() {
+    for command in [&["reload"][..], &["config", "reload"]] {
+        let advice = ["SIGHUP", "systemctl reload convoke"];
+        Fleet::new()
+            .convoke(command)
+            .expect_code(2)
+            .expect_complaint(&advice);
+    }
+}
+
+#[test]
 fn monitor_prints_events_as_they_happen() {
     let fleet = Fleet::new();
     let mut nodes = fleet.start_cluster(2);
