@@ -9,6 +9,7 @@ mod renaming;
 mod reread;
 mod service_state;
 mod start;
+mod unnamed;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -137,6 +138,7 @@ impl Agent {
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
+        unnamed::refuse_remote_seeds(effective, &data_dir)?;
         let unused_directories =
             UnusedDirectories::follow(&settings.node.name, &settings.cluster.name.0, &data_dir);
         service_state::refuse_second_secret(&places, effective, &data_dir)?;

@@ -6,6 +6,7 @@ mod groups;
 mod hints;
 mod maintenance;
 mod measure;
+mod member;
 mod operate;
 mod run;
 mod security;
@@ -16,9 +17,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
-use convoke_core::NodeName;
 
-use crate::config::{Flag, Parse as _, Tag, cli_duration, cli_name};
+use crate::config::{Flag, Parse as _, Tag, cli_duration};
 use crate::member_filter::NamePattern;
 use crate::target::Target;
 pub(crate) use demo::DemoArgs;
@@ -27,6 +27,7 @@ pub(crate) use groups::with_grouped_help;
 pub(crate) use hints::{print_usage_error, suggest_command};
 pub(crate) use maintenance::{MaintenanceCommand, StoppedNodeArgs};
 pub(crate) use measure::MeasureArgs;
+pub(crate) use member::MemberArg;
 use operate::hidden_selectors;
 pub(crate) use operate::{HealthArgs, LocalArgs, RemoteArgs, StopArgs};
 pub(crate) use run::{RunArgs, StopSignalArgs};
@@ -192,8 +193,8 @@ pub(crate) enum ClusterCommand {
     /// Several nodes are removed in order. The command fails if any of them could not be removed.
     ForceLeave {
         /// Node name, such as convoke2@10.0.0.7
-        #[arg(value_name = "NODE", required = true, value_parser = cli_name)]
-        targets: Vec<NodeName>,
+        #[arg(value_name = "NODE", required = true)]
+        targets: Vec<MemberArg>,
     },
     /// Show the local node's view of the cluster
     Status(StatusArgs),
@@ -263,9 +264,9 @@ pub(crate) enum StateArg {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct WhyArgs {
-    /// Node name, such as convoke2@10.0.0.7
-    #[arg(value_name = "NODE", value_parser = cli_name)]
-    pub(crate) target: NodeName,
+    /// Node name, such as convoke2@10.0.0.7, or either side of its @ if only one member matches
+    #[arg(value_name = "NODE")]
+    pub(crate) target: MemberArg,
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,

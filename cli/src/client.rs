@@ -18,7 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub(crate) use self::channel::{Channel, NoResponse};
-pub(crate) use self::local::any_runs;
+pub(crate) use self::local::{any_runs, running_names};
 use self::remote::Remote;
 pub(crate) use self::tls::Connector;
 pub(crate) use self::url::Url;

@@ -131,7 +131,7 @@ pub(crate) fn describe(error: &anyhow::Error) -> String {
     causes.join(": ")
 }
 
-fn code(error: &anyhow::Error) -> Code {
+pub(crate) fn code(error: &anyhow::Error) -> Code {
     error
         .chain()
         .find_map(|cause| cause.downcast_ref::<Exit>())

@@ -39,6 +39,7 @@ mod orphans;
 mod paths;
 mod registry;
 mod signals;
+mod stored_state;
 mod supervision;
 mod systemd;
 mod target;
@@ -71,7 +72,7 @@ pub fn run() -> ExitCode {
         _ => {}
     }
     match args::Cli::try_parse().map_err(args::with_grouped_help) {
-        Ok(cli) => exit::report(commands::run(cli)),
+        Ok(cli) => exit::report(commands::run(&cli)),
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {
             let error = args::suggest_command(error, std::env::args_os().skip(1));

@@ -14,7 +14,7 @@ use convoke::{Options, SecretError, StoreError};
 use rustix::fs::{Access, access};
 
 use super::credentials::is_pipe;
-use super::{file_access, renaming, service_state};
+use super::{file_access, renaming, service_state, unnamed};
 use crate::api::tls::{FileError, Tls};
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, Origin, Problem};
@@ -47,6 +47,11 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
     let is_denied =
         matches!(&stored, Err(StoreError::Io { cause, .. }) if cause.kind() == PermissionDenied);
     findings.outcome(stored, is_named && !is_denied);
+    // A file that is checked by itself may be shared by hosts that get their names elsewhere.
+    if default_secret.is_some() {
+        let joinable = unnamed::refuse_remote_seeds(effective, &data_dir);
+        findings.outcome(joinable.map(|()| None), false);
+    }
 
     let tokens = [
         &settings.http.token_file,

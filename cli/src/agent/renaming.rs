@@ -4,11 +4,13 @@
 //! a name in `/etc/hostname` takes effect only at the next boot.
 
 use std::fs;
+use std::net::Ipv4Addr;
 use std::path::Path;
 
-use convoke_core::NodeName;
+use convoke_core::{Host, NodeName};
 
 use crate::config::Effective;
+use crate::stored_state;
 use crate::target::HOSTNAME;
 
 const BOOT_NAME_FILE: &str = "/etc/hostname";
@@ -67,7 +69,12 @@ fn predecessor(name: &NodeName, data_dir: &Path) -> Option<NodeName> {
             .ok()?
             .modified()
             .ok()?;
-        (other.local_part() == name.local_part()).then_some((written, other))
+        // The node of a first try has the default host, and nothing to lose.
+        let is_first_try = || {
+            other.host() == Host::Ip(Ipv4Addr::LOCALHOST.into())
+                && stored_state::is_blank(&entry.path())
+        };
+        (other.local_part() == name.local_part() && !is_first_try()).then_some((written, other))
     });
     nodes.max().map(|(_, other)| other)
 }

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 use convoke::services::KEY_BYTES_MAX;
-use convoke_core::NodeName;
 use convoke_core::services::check_name;
 
-use crate::config::{Tag, cli_duration, cli_name};
+use super::MemberArg;
+use crate::config::{Tag, cli_duration};
 use crate::events::EventFilter;
 use crate::supervision::Program;
 
@@ -86,8 +86,8 @@ pub(crate) enum KvCommand {
         #[arg(value_parser = key)]
         key: String,
         /// Read the key that NODE owns
-        #[arg(long, value_name = "NODE", value_parser = cli_name)]
-        owner: Option<NodeName>,
+        #[arg(long, value_name = "NODE")]
+        owner: Option<MemberArg>,
         /// Use the keys that the node has, even if it is not ready
         #[arg(long)]
         stale: bool,
@@ -101,8 +101,8 @@ pub(crate) enum KvCommand {
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
         /// List only the keys that NODE owns
-        #[arg(long, value_name = "NODE", value_parser = cli_name)]
-        owner: Option<NodeName>,
+        #[arg(long, value_name = "NODE")]
+        owner: Option<MemberArg>,
         /// Use the keys that the node has, even if it is not ready
         #[arg(long)]
         stale: bool,
@@ -191,8 +191,8 @@ pub(crate) struct QueryArgs {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct CallArgs {
     /// Node name, such as convoke2@10.0.0.7
-    #[arg(value_name = "NODE", value_parser = cli_name)]
-    pub(crate) target: NodeName,
+    #[arg(value_name = "NODE")]
+    pub(crate) target: MemberArg,
     /// Name of the handler; every member answers ping
     #[arg(value_parser = name)]
     pub(crate) handler: String,

@@ -77,7 +77,13 @@ fn forbidden(places: &Places) -> Option<anyhow::Error> {
 
 /// Whether this user can see a running node on this host.
 pub(crate) async fn any_runs() -> bool {
-    !running_in(Places::of_process().run_dirs()).await.is_empty()
+    !running_names().await.is_empty()
+}
+
+/// The running nodes on this host that this user can see.
+pub(crate) async fn running_names() -> Vec<NodeName> {
+    let running = running_in(Places::of_process().run_dirs()).await;
+    running.into_iter().map(|entry| entry.name).collect()
 }
 
 async fn running_in(mut run_dirs: Vec<PathBuf>) -> Vec<Entry> {

@@ -7,7 +7,7 @@ use anyhow::bail;
 use convoke_core::NodeName;
 
 use super::{Wanted, join, listing, status};
-use crate::args::{ClusterCommand, DiscoveryArg};
+use crate::args::{ClusterCommand, DiscoveryArg, MemberArg};
 use crate::client::Client;
 use crate::escape;
 use crate::model::{
@@ -34,7 +34,7 @@ pub(super) async fn run(
             report(&client, out, &done, "Leave the cluster successfully.").await
         }
         ClusterCommand::ForceLeave { targets } => {
-            force_leave(targets, &wanted.client().await?, out).await
+            force_leave(&MemberArg::names(targets)?, &wanted.client().await?, out).await
         }
         ClusterCommand::Status(args) => status::run(args, &wanted.channel().await?, out).await,
         ClusterCommand::Discovery { action } => {

@@ -5,9 +5,11 @@ mod all;
 
 use std::io::Write;
 
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use convoke::Options;
+use convoke::diagnose::Check;
 
+use super::short_names::Names;
 use super::{Wanted, config, print_json};
 use crate::agent::credentials::Credentials;
 use crate::args::{DiagnoseArgs, StartArgs};
@@ -33,7 +35,11 @@ pub(super) async fn run(
         Ok(client) => {
             let details: Details = client.get("/v1/node").await?;
             let checked_from = format!("checked from {} at {}", details.name, details.gossip);
-            (ask(&client, target).await?, checked_from)
+            let diagnosis = ask(&client, target).await?;
+            if !args.json {
+                refuse_mistaken_word(&client, target, &diagnosis).await?;
+            }
+            (diagnosis, checked_from)
         }
         // There is no fallback if the user named a node.
         Err(error) if wanted.node.is_some() || !is_no_node(&error) => return Err(error),
@@ -63,6 +69,27 @@ pub(super) async fn run(
 pub(super) async fn ask(client: &Client, target: &Target) -> anyhow::Result<Diagnosis> {
     let node = target.to_string();
     client.post("/v1/diagnose", &NodeRequest { node }).await
+}
+
+/// Fails if a word has led to a silent port on loopback, although it is short for a member. The
+/// report would advise starting a node that does not exist.
+async fn refuse_mistaken_word(
+    client: &Client,
+    target: &Target,
+    diagnosis: &Diagnosis,
+) -> anyhow::Result<()> {
+    let is_silent = [Check::Port, Check::Udp]
+        .map(Check::as_str)
+        .contains(&diagnosis.verdict.as_str());
+    if let Target::Word(local) = target
+        && is_silent
+        && diagnosis.node == local.as_str()
+        && let Ok(names) = Names::of_members(client.channel()).await
+        && !names.matching(local.local_part()).is_empty()
+    {
+        bail!("{target} means {local}, which is not a member and does not answer");
+    }
+    Ok(())
 }
 
 fn is_no_node(error: &anyhow::Error) -> bool {

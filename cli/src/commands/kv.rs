@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 
 use super::monitor::{Events, Interrupt};
 use super::{Wanted, payload, print_json};
-use crate::args::KvCommand;
+use crate::args::{KvCommand, MemberArg};
 use crate::client::{Client, Url};
 use crate::escape;
 use crate::key_backup::{Backup, Choices, STATE_BYTES_MAX};
@@ -51,7 +51,7 @@ pub(super) async fn run(
             json,
         } => {
             let url = Url::new("/v1/kv", &[&key])
-                .with("owner", owner)
+                .with("owner", MemberArg::names(&owner)?)
                 .with("stale", stale.then_some(true));
             let entry: KvEntry = client.json(Method::GET, &url, Vec::new()).await?;
             if json {
@@ -67,7 +67,7 @@ pub(super) async fn run(
         } => {
             let url = Url::new("/v1/kv", &[])
                 .with("prefix", [prefix])
-                .with("owner", owner)
+                .with("owner", MemberArg::names(&owner)?)
                 .with("stale", stale.then_some(true));
             let line = |entry: &KvEntry| format!("{} = {}", name(entry), preview(entry));
             list(&client, url.as_str(), json, line, out).await?;

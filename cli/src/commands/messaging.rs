@@ -44,7 +44,7 @@ pub(super) async fn call(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let body = payload::read(args.payload.as_deref(), "call payload", CALL_BYTES_MAX)?;
-    let url = Url::new("/v1/calls", &[args.target.as_str(), &args.handler]);
+    let url = Url::new("/v1/calls", &[args.target.name()?.as_str(), &args.handler]);
     let url = url.with("timeout", [show_duration(args.timeout)]);
     let response = wanted
         .client()

@@ -27,6 +27,7 @@ mod payload;
 mod rotate;
 mod run;
 mod secret;
+mod short_names;
 mod simulate;
 mod stale_token;
 mod start;
@@ -55,14 +56,19 @@ const THREADS_WAIT: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 /// If the command fails. The error determines the exit code.
-pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
-    let out = &mut io::stdout().lock();
+pub(crate) fn run(cli: &Cli) -> anyhow::Result<()> {
     cli.remote.check(&cli.command)?;
     let wanted = Wanted {
-        node: cli.local.node,
-        remote: cli.remote,
+        node: cli.local.node.clone(),
+        remote: cli.remote.clone(),
     };
-    match cli.command {
+    let result = dispatch(cli.command.clone(), &wanted);
+    result.map_err(|error| short_names::explain(error, cli, &wanted))
+}
+
+fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {
+    let out = &mut io::stdout().lock();
+    match command {
         Command::Start(args) => {
             wanted.refuse("start", "use --node-name to name the new node")?;
             let (node, main) = (thread_of_node()?, one_thread()?);
@@ -82,28 +88,28 @@ pub(crate) fn run(cli: Cli) -> anyhow::Result<()> {
                 simulate::Stop::on_interrupt().context("cannot install the Ctrl-C handler")?;
             simulate::run(&args, &simulate::simulator(args.scenario), &stop, out)
         }
-        Command::Stop(args) => block_on(stop::run(&args, &wanted, out)),
-        Command::Health(args) => block_on(health::run(&args, &wanted, out)),
-        Command::Top => block_on(top::run(&wanted)),
-        Command::Cluster(command) => block_on(cluster::run(&command, &wanted, out)),
-        Command::Members(args) => block_on(members::run(&args, &wanted, out)),
-        Command::Monitor(args) => block_on(monitor::run(&args, &wanted, out)),
-        Command::Tags(command) => block_on(tags::run(command, &wanted, out)),
-        Command::Kv(command) => block_on(kv::run(command, &wanted, out)),
-        Command::Event(args) => block_on(messaging::event(&args, &wanted, out)),
-        Command::Query(args) => block_on(messaging::query(&args, &wanted, out)),
-        Command::Call(args) => block_on(messaging::call(&args, &wanted, out)),
-        Command::Owner(args) => block_on(tags::owner(&args, &wanted, out)),
-        Command::Run(args) => block_on(run::run(&args, &wanted)),
-        Command::Maintenance(command) => block_on(maintenance::run(command, &wanted, out)),
-        Command::Lead(args) => block_on(lead::run(&args, &wanted)),
-        Command::Leader(args) => block_on(leader::run(&args, &wanted, out)),
-        Command::Diagnose(args) => block_on(diagnose::run(&args, &wanted, out)),
-        Command::Why(args) => block_on(why::run(&args, &wanted, out)),
-        Command::Measure(args) => block_on(measure::run(&args, &wanted, out)),
-        Command::Secret(command) => secret::run(&command, &wanted, out),
+        Command::Stop(args) => block_on(stop::run(&args, wanted, out)),
+        Command::Health(args) => block_on(health::run(&args, wanted, out)),
+        Command::Top => block_on(top::run(wanted)),
+        Command::Cluster(command) => block_on(cluster::run(&command, wanted, out)),
+        Command::Members(args) => block_on(members::run(&args, wanted, out)),
+        Command::Monitor(args) => block_on(monitor::run(&args, wanted, out)),
+        Command::Tags(command) => block_on(tags::run(command, wanted, out)),
+        Command::Kv(command) => block_on(kv::run(command, wanted, out)),
+        Command::Event(args) => block_on(messaging::event(&args, wanted, out)),
+        Command::Query(args) => block_on(messaging::query(&args, wanted, out)),
+        Command::Call(args) => block_on(messaging::call(&args, wanted, out)),
+        Command::Owner(args) => block_on(tags::owner(&args, wanted, out)),
+        Command::Run(args) => block_on(run::run(&args, wanted)),
+        Command::Maintenance(command) => block_on(maintenance::run(command, wanted, out)),
+        Command::Lead(args) => block_on(lead::run(&args, wanted)),
+        Command::Leader(args) => block_on(leader::run(&args, wanted, out)),
+        Command::Diagnose(args) => block_on(diagnose::run(&args, wanted, out)),
+        Command::Why(args) => block_on(why::run(&args, wanted, out)),
+        Command::Measure(args) => block_on(measure::run(&args, wanted, out)),
+        Command::Secret(command) => secret::run(&command, wanted, out),
         Command::Ca(args) => ca::run(&args, out),
-        Command::Credentials { json } => block_on(credentials::run(json, &wanted, out)),
+        Command::Credentials { json } => block_on(credentials::run(json, wanted, out)),
         Command::Config(command) => config::run(&command, out),
         Command::Completions { shell } => documents::completions(shell, out),
         Command::Man { command, out_dir } => documents::man(&command, out_dir.as_deref(), out),

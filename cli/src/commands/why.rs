@@ -5,9 +5,12 @@ use std::io::{self, Write};
 
 use convoke_core::NodeName;
 
+use super::short_names::Names;
 use super::{Wanted, print_json, status};
-use crate::args::WhyArgs;
+use crate::args::{MemberArg, WhyArgs};
+use crate::client::Client;
 use crate::escape;
+use crate::exit::problem;
 use crate::model::Member;
 use crate::model::why::describe::{describe, list};
 use crate::model::why::{Account, Asked, Found};
@@ -18,12 +21,34 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let client = wanted.client().await?;
-    let path = format!("/v1/members/{}/why", args.target);
-    let account: Account = client.get(&path).await?;
+    let account = ask(&client, &args.target).await?;
     if args.json {
         print_json(out, &account)
     } else {
         print(out, &account)
+    }
+}
+
+/// Asks about the name that `target` stands for, or else about the only member that it is short for.
+async fn ask(client: &Client, target: &MemberArg) -> anyhow::Result<Account> {
+    let about = async |name: &NodeName| {
+        let path = format!("/v1/members/{name}/why");
+        client.get::<Account>(&path).await
+    };
+    let unknown = match target.name() {
+        Ok(name) => match about(&name).await {
+            Err(error) if problem(&error) == Some("not-in-the-cluster") => error,
+            answer => return answer,
+        },
+        Err(usage) => usage.into(),
+    };
+    let Some(word) = target.short() else {
+        return Err(unknown);
+    };
+    let names = Names::of_members(client.channel()).await?;
+    match names.matching(word).as_slice() {
+        [name] => about(name).await,
+        _ => Err(unknown),
     }
 }
 

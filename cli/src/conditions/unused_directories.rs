@@ -1,7 +1,7 @@
 //! Finds the data that a host left under another node name.
 //!
 //! The default data directory is named after the node, so a host whose name or address changed
-//! starts with an empty directory beside its old one.
+//! starts with an empty directory beside its old one. An old one that holds nothing is not reported.
 
 use std::fmt;
 use std::fs::{self, File, TryLockError};
@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::Kind;
 use crate::model::conditions::Condition;
+use crate::stored_state;
 
 /// The most entries of the parent directory that are examined.
 const ENTRIES_MAX: usize = 4096;
@@ -99,6 +100,7 @@ fn find(
         if let Some(name) = name.filter(|name: &NodeName| name != own)
             && path != data_dir
             && is_older(&path, created)
+            && !stored_state::is_blank(&path)
             && !is_locked(&path)
         {
             let cluster = cluster.to_owned();

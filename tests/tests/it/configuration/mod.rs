@@ -13,6 +13,7 @@ mod refused_starts;
 mod secrets;
 mod serf;
 mod targets;
+mod unnamed;
 
 use convoke_tests::{Fleet, Run};
 

@@ -11,3 +11,4 @@ mod operators;
 mod overload;
 mod removal;
 mod scale;
+mod short_names;

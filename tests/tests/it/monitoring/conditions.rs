@@ -319,11 +319,27 @@ fn a_taken_port_for_crash_hints_is_reported_until_a_restart() {
 }
 
 #[test]
+fn a_first_try_leaves_a_warning_only_if_it_had_a_peer_or_data() {
+    let fleet = Fleet::new();
+    let mut old = Node::start_all((1..=4).map(|n| fleet.launch(n)));
+    old[1].convoke(&["tags", "set", "a=b"]).expect_code(0);
+    Node::form_cluster(&old[2..]);
+    old[3].convoke(&["cluster", "leave"]).expect_code(0);
+    for node in &mut old {
+        node.terminate();
+    }
+    let status = fleet.start(5).convoke(&["cluster", "status"]).stdout;
+    let named: Vec<_> = old.iter().map(|it| status.contains(&it.name)).collect();
+    assert_eq!(named, [false, true, true, true], "{status}");
+}
+
+#[test]
 fn the_warning_about_a_data_directory_ends_when_it_is_used_or_deleted() {
     const UNUSED: &[&str] = &["unused_data_directory"];
     let fleet = Fleet::new();
     let mut old = Node::start_all((1..=2).map(|n| fleet.launch(n)));
     for node in &mut old {
+        node.convoke(&["kv", "put", "k", "v"]).expect_code(0);
         node.terminate();
     }
     let new = fleet.start(3);

@@ -74,7 +74,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
         &[
             &["dashboard", "encoding", "environment", "escape", "token"],
             &["distribution"],
-            &["orphans", "registry", "signals"],
+            &["orphans", "registry", "signals", "stored_state"],
             &["logging", "paths", "target"],
             &["model"],
             &["events", "holders", "systemd"],

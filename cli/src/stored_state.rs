@@ -1,0 +1,58 @@
+//! Tells the data directory of a first try from one that holds something worth keeping.
+//!
+//! The directory may be another node's, so it is only read. Whatever is unreadable or unknown counts
+//! as worth keeping.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+const STATE_FILE: &str = "state.json";
+/// A larger state file has peers or elections, and is not parsed.
+const STATE_BYTES_MAX: u64 = 64 << 10;
+/// The files that every start creates. Keys, stored tags and the maintenance mark have others.
+const FILES_OF_A_START: [&str; 6] = [
+    STATE_FILE,
+    "lock",
+    "control.sock",
+    "http.token",
+    "http.read-token",
+    "http.service-token",
+];
+
+/// Whether the node of this directory has never had a peer, or has never run.
+pub(crate) fn was_always_alone(data_dir: &Path) -> bool {
+    match data_dir.join(STATE_FILE).metadata() {
+        Ok(_) => state_without_peers(data_dir).is_some(),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    }
+}
+
+/// Whether a node has run here, but has had no peer, key, stored tag, maintenance mark or fencing token.
+pub(crate) fn is_blank(data_dir: &Path) -> bool {
+    let has_no_tokens = |state: Value| {
+        let tokens = state["votes"]["ledger"]["tokens"].as_object();
+        tokens.is_none_or(serde_json::Map::is_empty)
+    };
+    let is_routine = |file: fs::DirEntry| FILES_OF_A_START.iter().any(|it| file.file_name() == *it);
+    state_without_peers(data_dir).is_some_and(has_no_tokens)
+        && fs::read_dir(data_dir).is_ok_and(|mut files| files.all(|it| it.is_ok_and(is_routine)))
+}
+
+fn state_without_peers(data_dir: &Path) -> Option<Value> {
+    let path = data_dir.join(STATE_FILE);
+    let file = path.metadata().ok()?;
+    if !file.is_file() || file.len() > STATE_BYTES_MAX {
+        return None;
+    }
+    let mut document: Value = serde_json::from_slice(&fs::read(path).ok()?).ok()?;
+    let state = document.get_mut("state")?.take();
+    // A node that has left its cluster has forgotten its peers, but has a later admission.
+    let is_alone = state["admitted"] == false
+        && state["admission"] == 1
+        && state["withdrawn"] != true
+        && state["address_book"] == json!([]);
+    is_alone.then_some(state)
+}
