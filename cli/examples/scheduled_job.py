@@ -8,6 +8,7 @@ token that it has seen, and rejects writes with a lower one.
 """
 
 import os
+import signal
 import sqlite3
 import sys
 import time
@@ -37,6 +38,8 @@ def main() -> None:
     if len(sys.argv) != 3 or "CONVOKE_FENCING_TOKEN" not in os.environ:
         sys.exit("usage: convoke lead NAME -- scheduled_job.py DATABASE SECONDS")
     election, token = os.environ["CONVOKE_ELECTION"], int(os.environ["CONVOKE_FENCING_TOKEN"])
+    # `convoke lead` stops the job with SIGTERM. The exit rolls back an unfinished transaction.
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
     store, seconds = sqlite3.connect(sys.argv[1]), float(sys.argv[2])
     store.executescript(SCHEMA)
     while True:

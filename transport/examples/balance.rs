@@ -2,6 +2,8 @@
 //! drain and crash: `cargo run -p convoke --features tower --example balance`.
 #![allow(clippy::print_stdout)]
 
+mod graceful;
+
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
@@ -17,8 +19,13 @@ const REQUESTS: usize = 100;
 
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
+    graceful::run(balance).await
+}
+
+async fn balance(nodes: &mut Vec<Node>) -> Result<(), BoxError> {
     let secret = Secret::generate();
     let client = start("client", &secret, Vec::new()).await?;
+    nodes.push(client.clone());
     let web = BTreeMap::from([("role".to_owned(), "web".to_owned())]);
     let endpoints = client.endpoints(web.clone(), |member| {
         let port = member.tags().get("web_port")?.parse().ok()?;
@@ -45,24 +52,19 @@ async fn main() -> Result<(), BoxError> {
         Ok::<_, BoxError>(())
     };
 
-    let (mut servers, mut held_tags) = (Vec::new(), Vec::new());
+    let mut held_tags = Vec::new();
     for name in ["web1", "web2", "web3"] {
         let node = start(name, &secret, vec![Seed::Address(client.gossip_address())]).await?;
+        nodes.push(node.clone());
         let mut tags = web.clone();
         tags.insert("web_port".into(), serve(name).await?.to_string());
         held_tags.push(node.hold_tags(tags).await?);
-        servers.push(node);
     }
     send_requests("all have joined", 3).await?;
     drop(held_tags.remove(0));
     send_requests("web1 drains", 2).await?;
-    servers[1].abort();
+    nodes[2].abort();
     send_requests("web2 crashes", 1).await?;
-    tokio::join!(
-        client.shutdown(),
-        servers[0].shutdown(),
-        servers[2].shutdown()
-    );
     Ok(())
 }
 

@@ -5,6 +5,9 @@
 //! from a shared [`Secret`] or issued by a CA. Read the membership from a [`View`], an immutable
 //! local snapshot, and follow changes through a [`Subscription`].
 //!
+//! `examples/members.rs` is a whole program that only lists the members and follows them. A node
+//! that also needs quorum starts as follows. Let `stop` complete on SIGTERM as well as on Ctrl-C.
+//!
 //! ```no_run
 //! use convoke::discovery::{Seed, Static};
 //! use convoke::{Bootstrap, Node, Options, Secret};

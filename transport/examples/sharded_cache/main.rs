@@ -3,6 +3,8 @@
 #![allow(clippy::print_stdout)]
 
 mod cache;
+#[path = "../graceful/mod.rs"]
+mod graceful;
 
 use std::time::Duration;
 
@@ -54,8 +56,12 @@ async fn report(client: &Cache) {
 
 #[tokio::main]
 async fn main() -> Result<(), Error> {
+    graceful::run(stop_and_crash).await
+}
+
+async fn stop_and_crash(nodes: &mut Vec<Node>) -> Result<(), Error> {
     let secret = Secret::generate();
-    let mut nodes = vec![start(1, &secret, Vec::new()).await?];
+    nodes.push(start(1, &secret, Vec::new()).await?);
     let seeds = vec![Seed::Address(nodes[0].gossip_address())];
     for number in 2..=NODES {
         nodes.push(start(number, &secret, seeds.clone()).await?);
@@ -63,7 +69,7 @@ async fn main() -> Result<(), Error> {
     let (client, held) = serve(&nodes[0]).await?;
     let (stays, stops) = (serve(&nodes[1]).await?, serve(&nodes[2]).await?);
     let (crashes, _held) = serve(&nodes[3]).await?;
-    for node in &nodes {
+    for node in &*nodes {
         node.confirm_tags(Duration::from_secs(15)).await?;
     }
     for key in 0..KEYS {

@@ -3,6 +3,9 @@
 use std::process::Command;
 
 use convoke_tests::{Fleet, TIMEOUT, artifact, run, run_within};
+use rustix::process::Signal;
+
+use crate::services::elections::Process;
 
 #[test]
 fn the_demo_of_eight_nodes_runs_every_step() {
@@ -90,4 +93,14 @@ fn the_balancing_example_uses_exactly_the_servers_that_are_up() {
     let used: Vec<_> = example.stdout.lines().map(used).collect();
     let expected = [&["web1", "web2", "web3"][..], &["web2", "web3"], &["web3"]];
     assert_eq!(used, expected, "{example:#?}");
+}
+
+#[test]
+fn the_examples_stop_gracefully_on_sigterm() {
+    for name in ["embed", "balance", "sharded_cache"] {
+        let mut example = Process::start(&mut Command::new(artifact(&format!("examples/{name}"))));
+        example.wait_for("\n");
+        example.signal(Signal::TERM);
+        assert_eq!(example.exit_code(), Some(0), "{name}: {}", example.output());
+    }
 }

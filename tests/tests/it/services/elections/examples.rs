@@ -19,7 +19,7 @@ fn the_scheduled_job_moves_to_a_successor_and_its_store_rejects_a_stale_token() 
     };
     let first = start(&nodes[0]);
     first.wait_for("ran period");
-    let second = start(&nodes[1]);
+    let mut second = start(&nodes[1]);
     second.wait_for("waiting to lead billing");
     nodes[0].kill();
     second.wait_for("ran period");
@@ -48,6 +48,8 @@ fn the_scheduled_job_moves_to_a_successor_and_its_store_rejects_a_stale_token() 
             .filter_map(|it| it.strip_prefix("ran period ")?.split(' ').next()),
     );
     assert!(periods.is_sorted_by(|a, b| a < b), "{output}");
+    second.signal(Signal::TERM);
+    assert_eq!(second.exit_code(), Some(0), "{}", second.output());
 }
 
 #[test]
