@@ -6,6 +6,7 @@ mod large_fleet;
 pub(crate) mod links;
 mod production;
 mod programs;
+mod stories;
 mod tour;
 
 use std::path::Path;

@@ -15,7 +15,8 @@ const STAYS_STALE: &str = "A stale side gains a majority only from an establishe
 const STAYS_REMOVED: &str = "A removed node stays out";
 const KEEPS_KEYS: &str = "No key vanishes";
 const REPORTS_MIXING: &str = "Keys mix only with a report of `two_histories`";
-const BOUND_KEEPS_APART: &str = "A bound side does not mix its keys with those of another bound side, or of a side that does not list it";
+const BOUND_KEEPS_APART: &str =
+    "A bound side mixes its keys only with a side that lists it and is not bound itself";
 const EMPTY_JOINS: &str = "A node that has neither keys nor a vote joins a ready side";
 const VOTED_STAYS: &str = "A cluster that has voted does not move to a node that has not, and a cluster of two or more without discovery does not move at all";
 const UNBOUND_MERGE: &str = "Sides that list each other merge, unless one is bound or stale";
