@@ -29,7 +29,7 @@ pub(crate) use self::details::{Details, DiscoveryState, EpmdState, Trouble};
 pub(crate) use self::events::{Detail, EventObject};
 pub(crate) use self::operations::{
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
-    SeedStanding, SeedState, UNCONFIRMED,
+    RemovalOutcome, RemovalsRequest, SeedStanding, SeedState, UNCONFIRMED,
 };
 pub(crate) use self::status::{Cluster, Forgotten, Member, Partition, Status};
 

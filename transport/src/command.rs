@@ -18,6 +18,7 @@ use crate::view::serving::{KeyState, NotServing};
 
 /// Where the outcome of a command goes.
 pub(crate) type Reply<T> = oneshot::Sender<T>;
+pub(crate) type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
 
 /// A request from the application.
 #[derive(Debug)]
@@ -26,8 +27,8 @@ pub(crate) enum Command {
     Join(Target, Reply<Result<(), JoinError>>),
     /// Leave gracefully.
     Leave(Departure, Reply<Result<(), LeaveError>>),
-    /// Remove a member.
-    ForceLeave(NodeName, Reply<Result<Removal, ForceLeaveError>>),
+    /// Remove members, with one vote and one write.
+    ForceLeave(Vec<(NodeName, RemovalReply)>),
     /// Replace this node's tags, and the reason that its held tags are withdrawn.
     SetTags(
         BTreeMap<String, String>,
@@ -82,4 +83,6 @@ pub(crate) enum Command {
     ListMarkers(u64, Reply<Vec<(u16, Instant)>>),
     /// Write a checkpoint. The writer reports the result.
     Persist(Reply<StateWriter>),
+    /// Write the record of absent members, if it has changed.
+    PersistAbsent(Reply<()>),
 }

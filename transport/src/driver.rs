@@ -167,7 +167,7 @@ impl Driver {
         self.shared.set_slowdown(self.engine.dial_slowdown());
         self.drain();
         self.shared.counters.dials_queued.set(self.dials.len());
-        let wake = [self.deadline, self.checkpointer.due()]
+        let wake = [self.deadline, self.checkpointer.due(), self.absent.due()]
             .into_iter()
             .flatten()
             .fold(self.swept + SWEEP_INTERVAL_MAX, Instant::min);
@@ -200,6 +200,7 @@ impl Driver {
         if now - self.swept >= SWEEP_INTERVAL {
             self.swept = now;
             self.shared.pool.sweep(now);
+            self.protect_neighbors(now);
             let is_failing = self.shared.disk.problem().is_some();
             self.engine
                 .set_storage_failing(self.shared.now(), is_failing);

@@ -25,6 +25,7 @@ mod links;
 mod listener;
 mod query;
 mod task;
+mod undialed;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

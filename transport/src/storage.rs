@@ -5,6 +5,7 @@
 //! reused after a crash, and a vote is sent only once it is durable.
 
 pub(crate) mod absent;
+pub(crate) mod cadence;
 pub(crate) mod checkpoint;
 mod damaged;
 mod data_dir;

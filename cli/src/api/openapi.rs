@@ -8,7 +8,7 @@ use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
     cluster, credentials, elections, events, holds, kv, maintenance, measure, members, messaging,
-    monitoring, node, probes, tags,
+    monitoring, node, probes, removals, tags,
 };
 use crate::model::problem::{self, Problem};
 
@@ -34,7 +34,6 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         cluster::diagnose,
         cluster::discovery,
         cluster::fingerprints,
-        cluster::force_leave,
         cluster::join,
         cluster::leave,
         credentials::credentials,
@@ -75,6 +74,8 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
         probes::live,
         probes::ready,
         probes::safe_to_stop,
+        removals::force_leave,
+        removals::remove_members,
         tags::list_tags,
         tags::owners,
         tags::update_tags,

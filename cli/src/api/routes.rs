@@ -14,7 +14,7 @@ use axum::routing::{get, post};
 use super::access::{PROXY_HEADERS, Policy, authorize};
 use super::handlers::{
     cluster, credentials, elections, events, holds, kv, maintenance, measure, members, messaging,
-    monitoring, node, probes, tags,
+    monitoring, node, probes, removals, tags,
 };
 use super::service::Service;
 use super::{limits, openapi};
@@ -98,7 +98,8 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/cluster/measure", post(measure::measure))
         .route("/v1/cluster/join", post(cluster::join))
         .route("/v1/cluster/leave", post(cluster::leave))
-        .route("/v1/cluster/force-leave", post(cluster::force_leave))
+        .route("/v1/cluster/force-leave", post(removals::force_leave))
+        .route("/v1/cluster/removals", post(removals::remove_members))
         .route("/v1/cluster/discovery", post(cluster::discovery))
         .with_state(service)
         .merge(extra)

@@ -1,19 +1,14 @@
 //! `convoke cluster`: joins, leaves and removals. Each prints a fixed message, then the status.
 
-use std::collections::BTreeSet;
 use std::io::Write;
 
-use anyhow::bail;
-use convoke_core::NodeName;
+use anyhow::ensure;
 
-use super::{Wanted, join, listing, status};
+use super::{Wanted, force_leave, join, listing, status};
 use crate::args::{ClusterCommand, DiscoveryArg, MemberArg};
 use crate::client::Client;
 use crate::escape;
-use crate::model::{
-    DiscoveryAction, DiscoveryRequest, Done, NodeRequest, SeedStanding, SeedState, Status,
-    UNCONFIRMED,
-};
+use crate::model::{DiscoveryAction, DiscoveryRequest, Done, SeedStanding, SeedState, Status};
 
 pub(super) async fn run(
     command: &ClusterCommand,
@@ -34,61 +29,30 @@ pub(super) async fn run(
             report(&client, out, &done, "Leave the cluster successfully.").await
         }
         ClusterCommand::ForceLeave { targets } => {
-            force_leave(&MemberArg::names(targets)?, &wanted.client().await?, out).await
+            let targets = &MemberArg::names(targets)?;
+            let client = wanted.client().await?;
+            let force_leave::Results { done, failures } =
+                force_leave::run(&client, targets).await?;
+            if let Some(done) = &done {
+                report(
+                    &client,
+                    out,
+                    done,
+                    "Remove the node from cluster successfully.",
+                )
+                .await?;
+            }
+            ensure!(
+                failures.is_empty(),
+                "not every member was removed\n{}",
+                failures.join("\n")
+            );
+            Ok(())
         }
         ClusterCommand::Status(args) => status::run(args, &wanted.channel().await?, out).await,
         ClusterCommand::Discovery { action } => {
             discovery(*action, &wanted.client().await?, out).await
         }
-    }
-}
-
-/// Removes the members in turn, continues after a failure, and prints the status once.
-async fn force_leave(
-    targets: &[NodeName],
-    client: &Client,
-    out: &mut dyn Write,
-) -> anyhow::Result<()> {
-    let (mut all, mut failures, mut tried) = (None::<Done>, Vec::new(), BTreeSet::new());
-    for target in targets.iter().filter(|it| tried.insert(*it)) {
-        let node = target.to_string();
-        match client
-            .post::<_, Done>("/v1/cluster/force-leave", &NodeRequest { node })
-            .await
-        {
-            Ok(done) if !done.changed && targets.iter().any(|it| it != target) => {
-                failures.push(format!(
-                    "{target} is this node: remove it from another member"
-                ));
-            }
-            Ok(done) => {
-                let all = all.get_or_insert_with(|| done.clone());
-                let notes = done.notes.into_iter().filter(|it| !all.notes.contains(it));
-                let notes = Vec::from_iter(notes);
-                all.notes.extend(notes);
-            }
-            Err(error) if targets.len() == 1 => return Err(error),
-            // The node may have lost quorum, and would remove the remaining members without a vote.
-            Err(error) if error.to_string().contains(UNCONFIRMED) => {
-                failures.push(format!("{target}: {error}"));
-                failures.push("the members after it were not tried".to_owned());
-                break;
-            }
-            Err(error) => failures.push(format!("{target}: {error}")),
-        }
-    }
-    if let Some(done) = &all {
-        report(
-            client,
-            out,
-            done,
-            "Remove the node from cluster successfully.",
-        )
-        .await?;
-    }
-    match failures.is_empty() {
-        true => Ok(()),
-        false => bail!("not every member was removed\n{}", failures.join("\n")),
     }
 }
 

@@ -119,6 +119,7 @@ fn human(event: &QueryEvent) -> String {
             missing,
             unfinished,
             unsupported,
+            unasked,
             ..
         } => {
             let lists = [
@@ -135,7 +136,33 @@ fn human(event: &QueryEvent) -> String {
             });
             let acknowledged = asked.saturating_sub(missing.len());
             let rows: String = rows.collect();
-            format!("{rows}{acknowledged} of {asked} members acknowledged, {answered} answered.")
+            let limit = unasked.map_or_else(String::new, |count| {
+                format!(
+                    "\nThe node did not ask {count} of the missing members directly, because it ran out of \
+                     time or connections: raise --timeout, or select fewer members with --tag."
+                )
+            });
+            format!(
+                "{rows}{acknowledged} of {asked} members acknowledged, {answered} answered.{limit}"
+            )
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use convoke::services::{QuerySummary, QueryUpdate};
+
+    use super::*;
+
+    #[test]
+    fn a_summary_says_how_many_members_were_not_asked() {
+        let [complete, partial] = [0, 904].map(|unasked| {
+            let mut summary = QuerySummary::default();
+            summary.unasked = unasked;
+            human(&QueryEvent::of(QueryUpdate::Finished(summary)).unwrap())
+        });
+        assert!(complete.ends_with("0 answered."), "{complete}");
+        assert!(partial.contains("did not ask 904 of"), "{partial}");
     }
 }

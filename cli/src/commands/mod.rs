@@ -10,6 +10,7 @@ mod documents;
 #[cfg(test)]
 mod every_condition;
 mod exec;
+mod force_leave;
 mod health;
 mod hold;
 pub(crate) mod job;

@@ -15,6 +15,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::EventFilter;
 use super::journal::Reader;
+use super::leaders::{self, Interest};
 use crate::model::services::{CALL, PayloadFields, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 use crate::model::{Detail, EventObject};
 
@@ -54,8 +55,13 @@ pub(crate) fn merged(
         Some((Item { event, query: None }, journal))
     });
     let mut streams = vec![membership.boxed()];
-    if filter.has_leaders() {
-        let changes = super::leaders::changes(node, filter.names_leaders());
+    if filter.leaders() != Interest::None {
+        let interest = match queries {
+            // The handlers share one unfiltered feed, and observe as their own filters ask.
+            Queries::Answer => Interest::None,
+            Queries::Observe | Queries::Forward => filter.leaders(),
+        };
+        let changes = leaders::changes(node, interest);
         streams.push(changes.map(|event| Item { event, query: None }).boxed());
     }
     if filter.has_user_events() {

@@ -7,6 +7,7 @@ use convoke::stats::EventCounts;
 use convoke_core::services::check_name;
 use wildmatch::WildMatch;
 
+use super::leaders::Interest;
 use crate::model::EventObject;
 use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED};
 use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
@@ -71,12 +72,18 @@ impl EventFilter {
         })
     }
 
-    pub(super) fn has_leaders(&self) -> bool {
-        self.names_leaders() || self.0.iter().any(|term| matches!(term, Term::All))
+    pub(crate) fn leaders(&self) -> Interest {
+        if self.names_leaders() {
+            Interest::Named
+        } else if self.0.iter().any(|term| matches!(term, Term::All)) {
+            Interest::Implied
+        } else {
+            Interest::None
+        }
     }
 
     /// Whether the filter asks for leader events explicitly, not just through `*`.
-    pub(crate) fn names_leaders(&self) -> bool {
+    fn names_leaders(&self) -> bool {
         (self.0.iter()).any(|term| {
             matches!(
                 term,

@@ -1,29 +1,61 @@
 //! Turns successive lists of leaders into events.
 
-use convoke::Node;
 use convoke::elections::Elections;
+use convoke::{Node, View};
 use futures_util::stream::{self, BoxStream, StreamExt as _};
+use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 
 use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED, Leader};
 use crate::model::{Detail, EventObject};
 
-/// The leader changes from now on, until the node stops. With `observe`, even a node that is not a
-/// voter learns of them, at the cost of one message a second.
-pub(super) fn changes(node: &Node, observe: bool) -> BoxStream<'static, EventObject> {
-    let mut known = Leader::all(&node.elections().leaders);
-    let snapshots = match observe {
-        true => node.observe_elections().boxed(),
-        false => node.election_changes().boxed(),
+/// Up to this size, every member that is not a worker has a vote, and so knows the leaders.
+const SMALL_MAX: usize = 127;
+
+/// How much a reader wants leader events. A member without a vote learns of them only while it
+/// observes a voter, at the cost of one message a second.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Interest {
+    None,
+    /// Its filter is `*`. That is the default, so in a large cluster it adds no load to the voters.
+    Implied,
+    Named,
+}
+
+/// Keeps the node informed of the leaders as far as `interest` asks, until the node stops.
+pub(crate) async fn observe(node: Node, interest: Interest) {
+    let is_wanted = |view: &View| match interest {
+        Interest::None => false,
+        // The list of a node that is joining or cut off can be short in a large cluster too.
+        Interest::Implied => {
+            view.size() <= SMALL_MAX && view.quorum() && view.uncertainty().is_none()
+        }
+        Interest::Named => true,
     };
-    let events = snapshots.flat_map(move |now| stream::iter(update(&mut known, &now)));
+    while node.wait_for(is_wanted).await.is_some() {
+        tokio::select! {
+            () = node.observe_elections().for_each(|_| async {}) => return,
+            _ = node.wait_for(|view| !is_wanted(view)) => {}
+        }
+    }
+}
+
+/// The leader changes from now on, until the node stops.
+pub(super) fn changes(node: &Node, interest: Interest) -> BoxStream<'static, EventObject> {
+    let mut known = Leader::all(&node.elections().leaders);
+    let observer = (interest != Interest::None)
+        .then(|| AbortOnDropHandle::new(tokio::spawn(observe(node.clone(), interest))));
+    let events = node.election_changes().flat_map(move |now| {
+        let _observer = &observer;
+        stream::iter(update(&mut known, &now))
+    });
     events.boxed()
 }
 
 /// Logs every change that the node learns of, until it stops.
 pub(crate) fn log(node: &Node) {
-    tokio::spawn(
-        changes(node, false).for_each(|EventObject { event, detail, .. }| async move {
+    tokio::spawn(changes(node, Interest::None).for_each(
+        |EventObject { event, detail, .. }| async move {
             let holder = detail.node.map(tracing::field::display);
             info!(
                 election = detail.name,
@@ -32,8 +64,8 @@ pub(crate) fn log(node: &Node) {
                 "{}",
                 event.replace('_', " ")
             );
-        }),
-    );
+        },
+    ));
 }
 
 /// Updates `known` and returns the events for its changes. A leader that is missing from an

@@ -11,9 +11,9 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::{debug, warn};
 
 use super::{Dispatcher, Handler, Limits, Local, serf};
-use crate::events::EventFilter;
 use crate::events::feed::{self, Item, Queries};
 use crate::events::journal::Journal;
+use crate::events::{EventFilter, leaders};
 use crate::model::EventObject;
 
 /// The agent's handlers, which may be none. Dropping it abandons their runs.
@@ -156,7 +156,7 @@ pub(crate) fn start(
 
 impl Running {
     /// Serves exactly the calls that these handlers name, and observes the elections if any of them
-    /// names leader events.
+    /// selects leader events.
     fn subscribe(&mut self, node: &Node, handlers: &[Handler]) {
         let names = handlers.iter().flat_map(|handler| handler.filter.calls());
         let calls = BTreeSet::from_iter(names.map(str::to_owned));
@@ -170,9 +170,12 @@ impl Running {
                 .expect("a filter's names are checked when it is parsed");
         }
         self.calls = calls;
-        let observe = || tokio::spawn(node.observe_elections().for_each(|_| async {}));
-        let names_leaders = handlers.iter().any(|it| it.filter.names_leaders());
-        self.leaders = names_leaders.then(observe).map(AbortOnDropHandle::new);
+        let interest = handlers
+            .iter()
+            .map(|handler| handler.filter.leaders())
+            .max();
+        let observe = |interest| tokio::spawn(leaders::observe(node.clone(), interest));
+        self.leaders = interest.map(observe).map(AbortOnDropHandle::new);
     }
 }
 

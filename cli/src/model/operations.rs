@@ -4,6 +4,8 @@ use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::problem::Problem;
+
 /// `GET /v1/cluster/fingerprints`: the response of each running member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Fingerprints {
@@ -24,6 +26,22 @@ pub(crate) struct FingerprintOf {
 #[serde(deny_unknown_fields)]
 pub(crate) struct NodeRequest {
     pub(crate) node: String,
+}
+
+/// The body of `POST /v1/cluster/removals`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RemovalsRequest {
+    pub(crate) nodes: Vec<String>,
+}
+
+/// The result for one name. It has either `done` or `problem`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub(crate) struct RemovalOutcome {
+    #[schema(value_type = String)]
+    pub(crate) node: NodeName,
+    pub(crate) done: Option<Done>,
+    pub(crate) problem: Option<Problem>,
 }
 
 /// Part of the error for a removal that the voters have not confirmed.

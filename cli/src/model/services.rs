@@ -195,6 +195,9 @@ pub(crate) enum QueryEvent {
         unfinished: Vec<String>,
         /// Members that were not asked, because their release is too old.
         unsupported: Vec<String>,
+        /// How many of `missing` the node never dialed, for lack of time or connections. Omitted if none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        unasked: Option<usize>,
     },
 }
 
@@ -220,6 +223,7 @@ impl QueryEvent {
                 missing: names(&summary.missing),
                 unfinished: names(&summary.unfinished),
                 unsupported: names(&summary.unsupported),
+                unasked: Some(summary.unasked).filter(|&count| count > 0),
             },
             _ => return None,
         })

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Engine;
+use crate::name::NodeId;
 use crate::output::{Class, Target};
 use crate::time::Instant;
 use crate::voting::Founding;
@@ -31,6 +32,17 @@ impl Engine {
     /// abandoned because of queueing delay wastes CPU time at both ends.
     pub fn dial_slowdown(&self) -> u32 {
         self.shared.overload.dial_factor()
+    }
+
+    /// The members that this node probes or gossips with. A driver that limits its connections should
+    /// keep theirs. Not a stable API.
+    #[doc(hidden)]
+    pub fn neighbors(&mut self, now: Instant) -> Vec<NodeId> {
+        let cx = &mut self.shared.at(now);
+        let mut all = cx.neighbors();
+        let rings = cx.rings();
+        all.extend(rings.predecessors().iter().chain(rings.adjacent()));
+        all
     }
 
     /// Whether to open a connection for a packet that has none. If not, the driver drops the packet.

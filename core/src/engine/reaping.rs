@@ -1,5 +1,6 @@
 //! Gives up on absent members: reaps failed and left ones, and fails those unseen since a restart.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Acquaintance, Engine};
@@ -53,12 +54,21 @@ impl Engine {
     /// The reaped members that the node still knows, each with how often it is dialed.
     pub fn reaped(&self, now: Instant) -> impl Iterator<Item = (&Acquaintance, Redial)> {
         let roster = &self.shared.roster;
-        roster.reaped().map(
-            move |(entry, may_return)| match may_return && self.config().autoheal {
-                true => (entry, Redial::of(self.config(), roster, entry, now)),
-                false => (entry, Redial::Never),
-            },
-        )
+        let live = roster.members().filter(|(_, member)| member.is_present());
+        let holders: BTreeMap<_, _> = live
+            .map(|(id, member)| (member.profile.address, id))
+            .collect();
+        roster.reaped().map(move |(entry, may_return)| {
+            let holder = |address| holders.get(&address).copied();
+            let redial = if !may_return || !self.config().autoheal {
+                Redial::Never
+            } else if reconnect::non_member_address(roster, entry.address, holder).is_none() {
+                Redial::Rarely
+            } else {
+                Redial::of(self.config(), roster, entry, now)
+            };
+            (entry, redial)
+        })
     }
 
     /// Reports, after a restart, how long ago a stored member was reaped. Without this call, the node

@@ -9,6 +9,10 @@ use crate::output::{Class, ForceLeaveError};
 use crate::time::Instant;
 use crate::voting::Removal;
 
+/// With more absent members than this, one that is removed gets a datagram instead of a stream. The dials
+/// of streams have priority, and those to a dead rack would hold up the node's probes.
+const STREAMED_MAX: usize = 64;
+
 impl Engine {
     /// Like [`Engine::remove`], but does not report whether the removal is complete.
     ///
@@ -86,7 +90,13 @@ impl Engine {
         cx.record(id, life, What::Removed { via: None });
         let admission = life.admission;
         let rumor = Rumor::Removed { id, admission };
-        cx.send(id, Class::Reliable, [Message::Rumor(rumor.clone())]);
+        let absent = cx.roster.len() - cx.roster.present();
+        let class = if cx.roster.is_present(id) || absent <= STREAMED_MAX {
+            Class::Reliable
+        } else {
+            Class::Datagram
+        };
+        cx.send(id, class, [Message::Rumor(rumor.clone())]);
         self.merge(now, &rumor, None, true);
         if self.shared.local.is_leaving() {
             self.flush(now);

@@ -7,6 +7,7 @@ use crate::context::{Context, Purpose, Timer};
 use crate::member::{Instance, Standing, State};
 use crate::members::{Acquaintance, Roster};
 use crate::message::{Contact, Intent, Message, Ping};
+use crate::name::NodeId;
 use crate::output::{Class, Target};
 use crate::time::Instant;
 
@@ -54,18 +55,27 @@ impl FailedContacts {
             return;
         }
         self.attempts = self.attempts.wrapping_add(1);
+        // This takes a pass over the members, so only the chosen node is checked.
+        let is_skipped = |address| {
+            !intervals.is_multiple_of(DEPARTED_EVERY)
+                && non_member_address(roster, address, |at| roster.present_at(at)).is_none()
+        };
         let failed = roster.failed_by_number(cx.rng.usize(..roster.failed().max(1)));
         if (failed.is_none() || self.attempts.is_multiple_of(ADDRESS_BOOK_EVERY))
             && let Some(entry) = roster.random_acquaintance(cx.rng, fits)
         {
-            return contact_stored(cx, &entry.contact(), entry.standing);
+            if !(entry.forgotten && is_skipped(entry.address)) {
+                contact_stored(cx, &entry.contact(), entry.standing);
+            }
+            return;
         }
         if let Some((id, standing)) = failed
             && let Some((member, contact)) = roster.member(id).zip(roster.contact(id))
         {
-            match member.profile.instance == Instance::UNKNOWN {
-                true => contact_stored(cx, &contact, standing),
-                false => ping(cx, &contact, standing),
+            if member.profile.instance == Instance::UNKNOWN {
+                contact_stored(cx, &contact, standing);
+            } else if !is_skipped(contact.address) {
+                ping(cx, &contact, standing);
             }
         }
     }
@@ -77,8 +87,8 @@ impl FailedContacts {
 pub enum Redial {
     /// As often as a failed member, because it may be behind a partition.
     Often,
-    /// 64 times less often: its process has ended, or it was reaped over two days ago under a rule that lets
-    /// only one side of a partition reap. It makes contact itself if it runs.
+    /// 64 times less often: its process has ended, a running member has its address, or it was reaped over
+    /// two days ago under a rule that lets only one side of a partition reap. It makes contact itself if it runs.
     Rarely,
     /// It is in another cluster, or autoheal is off.
     Never,
@@ -117,7 +127,11 @@ fn reaps_on_one_side(config: &Config) -> bool {
 /// whichever node listens there now.
 fn contact_stored(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
     let by_address = cx.rng.bool();
-    if by_address && let Some(address) = non_member_address(cx, contact.address) {
+    let roster = cx.roster;
+    if by_address
+        && let Some(address) =
+            non_member_address(roster, contact.address, |at| roster.present_at(at))
+    {
         cx.request_join(Target::Address(address), Intent::Return);
     } else {
         ping(cx, contact, standing);
@@ -126,14 +140,17 @@ fn contact_stored(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
 
 /// Finds an address, starting from `address`, that no live member uses. If a live member has taken the
 /// address, that member's former address is tried next, and so on. After a restart that shuffled the
-/// addresses, such a chain ends at a lost member.
-fn non_member_address(cx: &Context<'_>, mut address: SocketAddr) -> Option<SocketAddr> {
+/// addresses, such a chain ends at a lost member. `holder` finds the live member at an address.
+pub(crate) fn non_member_address(
+    roster: &Roster,
+    mut address: SocketAddr,
+    holder: impl Fn(SocketAddr) -> Option<NodeId>,
+) -> Option<SocketAddr> {
     for _ in 0..MOVES_MAX {
-        let Some(id) = cx.roster.present_at(address) else {
+        let Some(id) = holder(address) else {
             return Some(address);
         };
-        address = cx
-            .roster
+        address = roster
             .former_address(id)
             .filter(|&former| former != address)?;
     }

@@ -18,6 +18,7 @@ use crate::message::{Message, Packet};
 use crate::time::Instant;
 use failed::FailedContacts;
 pub use failed::Redial;
+pub(crate) use failed::non_member_address;
 use rejoin::Rejoin;
 use unseen::UnseenWait;
 pub(crate) use unseen::{UnseenStep, failure_record, had_crashed};

@@ -6,12 +6,53 @@ use std::time::{Duration, SystemTime};
 
 use convoke_core::output::MemberEvent;
 use convoke_core::voting::{Removal, Seed};
-use convoke_core::{Acquaintance, ClusterId, Engine, Member, NodeId};
+use convoke_core::{Acquaintance, ClusterId, Engine, Instant, Member, NodeId};
 
+use super::replies::answer;
 use super::roles::Roles;
 use crate::absent::{Absentee, Absentees, RECORDED_MAX, ReapedMember};
+use crate::command::Reply;
 use crate::quic::node_state::Shared;
 use crate::storage::absent::{AbsentWriter, StoredAbsentees};
+use crate::storage::cadence;
+
+/// How soon a change is written.
+#[derive(Clone, Copy)]
+enum Urgency {
+    /// A departure or a return, which a restarted node learns again from other members.
+    Routine,
+    Prompt,
+}
+
+/// When the record is written.
+#[derive(Default)]
+struct Schedule {
+    /// The earliest time for each urgency.
+    routine: Instant,
+    prompt: Instant,
+    due: Option<Instant>,
+}
+
+impl Schedule {
+    fn note(&mut self, has_changed: bool, urgency: Urgency) {
+        let due = match urgency {
+            Urgency::Routine => self.routine,
+            Urgency::Prompt => self.prompt,
+        };
+        if has_changed {
+            self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
+        }
+    }
+
+    /// The schedule after a write of this many entries.
+    fn after(now: Instant, entries: usize) -> Self {
+        Self {
+            routine: now + cadence::routine_delay(entries),
+            prompt: now + cadence::DELAY_MIN,
+            due: None,
+        }
+    }
+}
 
 /// The members of the current cluster that the engine no longer lists and that were not removed.
 pub(crate) struct AbsentRecord {
@@ -19,7 +60,7 @@ pub(crate) struct AbsentRecord {
     cluster: ClusterId,
     reaped: Absentees,
     roles: Roles,
-    has_changed: bool,
+    schedule: Schedule,
     /// `None` without a data directory.
     writer: Option<AbsentWriter>,
 }
@@ -33,10 +74,14 @@ impl AbsentRecord {
     ) -> Self {
         let cluster = engine.membership().cluster;
         let (reaped, voters) = stored.of(cluster);
+        let schedule = Schedule {
+            routine: shared.now() + (cadence::routine_delay(reaped.len()) - cadence::DELAY_MIN),
+            ..Schedule::default()
+        };
         let mut record = Self {
             shared,
             cluster,
-            has_changed: reaped.len() > RECORDED_MAX,
+            schedule,
             reaped,
             roles: Roles::new(voters),
             writer,
@@ -111,7 +156,7 @@ impl AbsentRecord {
         let all = self.list_with(engine, theirs);
         let mut reaped = all.clone();
         reaped.retain(|id| engine.member(id).is_none());
-        self.has_changed |= reaped != self.reaped;
+        self.schedule.note(reaped != self.reaped, Urgency::Routine);
         self.reaped = reaped;
         all
     }
@@ -123,50 +168,85 @@ impl AbsentRecord {
             admission: member.life.admission,
             listed: since_1970.unwrap_or_default().as_secs(),
         });
-        self.has_changed = true;
+        self.schedule.note(true, Urgency::Routine);
     }
 
     /// Records a member's role, and drops its entry if it has returned or was removed.
     pub(super) fn on_changed(&mut self, engine: &Engine, id: NodeId) {
-        self.has_changed |= self.roles.on_changed(engine, id);
+        self.note_role(engine, id);
         let Some(entry) = self.reaped.get(id) else {
             return;
         };
         if is_running(engine, id) {
-            self.has_changed |= self.reaped.remove(id);
+            self.schedule.note(self.reaped.remove(id), Urgency::Routine);
         } else if engine.removal(&entry.name) == Removal::Done {
-            self.has_changed |= self.reaped.apply_removals(&engine.tombstones());
+            let is_removed = self.reaped.apply_removals(&engine.tombstones());
+            self.schedule.note(is_removed, Urgency::Prompt);
         }
+    }
+
+    fn note_role(&mut self, engine: &Engine, id: NodeId) {
+        let urgency = if self.roles.are_few() {
+            Urgency::Prompt
+        } else {
+            Urgency::Routine
+        };
+        self.schedule
+            .note(self.roles.on_changed(engine, id), urgency);
     }
 
     pub(super) fn on_cluster(&mut self, engine: &Engine, cluster: ClusterId) {
         if std::mem::replace(&mut self.cluster, cluster) != cluster {
-            self.has_changed |= std::mem::take(&mut self.reaped) != Absentees::default();
-            self.has_changed |= std::mem::take(&mut self.roles).voters().is_some();
+            let had_reaped = std::mem::take(&mut self.reaped) != Absentees::default();
+            let had_roles = std::mem::take(&mut self.roles).voters().is_some();
+            self.schedule.note(had_reaped || had_roles, Urgency::Prompt);
             for (id, _) in engine.members() {
-                self.has_changed |= self.roles.on_changed(engine, id);
+                self.note_role(engine, id);
             }
         }
     }
 
-    /// Bounds and stores the record, if it has changed.
-    pub(super) fn store(&mut self) {
-        if !std::mem::take(&mut self.has_changed) {
-            return;
-        }
+    /// When [`Self::store`] has something to write.
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.schedule.due
+    }
+
+    /// Bounds the record, and writes it if that is due.
+    pub(super) fn store(&mut self, now: Instant) {
         if self.reaped.trim() > 0 {
-            let secret = self
-                .shared
-                .credential_store
-                .status()
-                .secrets
-                .first()
-                .cloned();
-            if secret.is_some() && secret != self.reaped.overflow {
-                tracing::warn!(node = %self.shared.name(), "more than {RECORDED_MAX} members are absent, so a secret rotation cannot name them all: force-leave members that are gone for good");
-                self.reaped.overflow = secret;
-            }
+            self.on_overflow();
         }
+        if self.due().is_some_and(|due| due <= now) {
+            self.write(now);
+        }
+    }
+
+    /// Writes any change at once, and then replies.
+    pub(super) fn flush(&mut self, now: Instant, reply: Reply<()>) {
+        if self.due().is_some() {
+            self.write(now);
+        }
+        let Some(attempted) = self.writer.as_ref().map(AbsentWriter::attempted) else {
+            return answer(reply, ());
+        };
+        self.shared.tasks.spawn(async move {
+            attempted.await;
+            answer(reply, ());
+        });
+    }
+
+    fn on_overflow(&mut self) {
+        let status = self.shared.credential_store.status();
+        let secret = status.secrets.first().cloned();
+        if secret.is_some() && secret != self.reaped.overflow {
+            tracing::warn!(node = %self.shared.name(), "more than {RECORDED_MAX} members are absent, so a secret rotation cannot name them all: force-leave members that are gone for good");
+            self.reaped.overflow = secret;
+            self.schedule.note(true, Urgency::Prompt);
+        }
+    }
+
+    fn write(&mut self, now: Instant) {
+        self.schedule = Schedule::after(now, self.reaped.len());
         if let Some(writer) = &self.writer {
             let voters = self.roles.voters().cloned();
             writer.write(self.cluster, self.reaped.clone(), voters);

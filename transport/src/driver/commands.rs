@@ -1,11 +1,10 @@
 //! Applies the application's commands to the engine.
 
-use convoke_core::output::ForceLeaveError;
 use convoke_core::voting::Removal;
 use convoke_core::{Instant, NodeName, SeedFault};
 
 use super::{Driver, absent};
-use crate::command::{Command, Reply};
+use crate::command::{Command, RemovalReply};
 use crate::driver::replies::answer;
 use crate::quic::address_of;
 
@@ -23,14 +22,7 @@ impl Driver {
                 Ok(()) => self.replies.await_leave(departure, reply),
                 Err(error) => answer(reply, Err(error)),
             },
-            Command::ForceLeave(name, reply) => match self.remove(now, &name) {
-                Ok(Removal::Pending) => self.replies.await_removal(name, reply),
-                Ok(removal) => {
-                    self.drain();
-                    self.end_removal(&name, removal, reply);
-                }
-                refused => answer(reply, refused),
-            },
+            Command::ForceLeave(members) => self.remove(now, members),
             Command::SetTags(tags, withdrawal, reply) => {
                 // The second edit supersedes the first before either is sent.
                 self.announcement.withdrawal = withdrawal;
@@ -123,6 +115,7 @@ impl Driver {
             Command::ListMarkers(run, reply) => {
                 answer(reply, self.engine.markers_seen(run).collect());
             }
+            Command::PersistAbsent(reply) => self.absent.flush(now, reply),
             Command::Persist(reply) => {
                 self.checkpointer.write(&self.engine);
                 answer(reply, self.checkpointer.writer());
@@ -130,30 +123,38 @@ impl Driver {
         }
     }
 
-    fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
+    fn remove(&mut self, now: Instant, members: Vec<(NodeName, RemovalReply)>) {
         let absent = self.absent.list(&self.engine);
-        let reaped = absent.get(name.id()).map(|entry| entry.admission);
-        self.engine.remove_known(now, name, reaped)
+        for (name, reply) in members {
+            let reaped = absent.get(name.id()).map(|entry| entry.admission);
+            match self.engine.remove_known(now, &name, reaped) {
+                Ok(removal) => self.replies.await_removal(name, removal, reply),
+                refused => answer(reply, refused),
+            }
+        }
+        self.drain();
     }
 
-    pub(super) fn end_removal(
-        &mut self,
-        name: &NodeName,
-        removal: Removal,
-        reply: Reply<Result<Removal, ForceLeaveError>>,
-    ) {
-        let node = self.shared.name();
-        match removal {
-            Removal::Unconfirmed => {
+    /// Answers the removals that have ended, after one write for all of them.
+    pub(super) fn end_removals(&mut self) {
+        let ended = self.replies.ended_removals(&self.engine);
+        if ended
+            .iter()
+            .any(|(_, removal, _)| *removal != Removal::Unconfirmed)
+        {
+            self.checkpointer.write(&self.engine);
+        }
+        for (name, removal, reply) in ended {
+            let node = self.shared.name();
+            if removal == Removal::Unconfirmed {
                 tracing::warn!(%node, "{name} was not removed: a quorum of the voters did not confirm it");
-                return answer(reply, Ok(removal));
+                answer(reply, Ok(removal));
+                continue;
             }
-            Removal::Asserted => {
+            if removal == Removal::Asserted {
                 tracing::warn!(%node, "{name} was removed without quorum: the operator asserts that no other side has it");
             }
-            _ => {}
+            self.replies.answer_when_written(reply, Ok(removal));
         }
-        self.checkpointer.write(&self.engine);
-        self.replies.answer_when_written(reply, Ok(removal));
     }
 }

@@ -68,7 +68,7 @@ impl Driver {
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }
-        self.absent.store();
+        self.absent.store(now);
         self.publisher.publish(&self.engine, now);
         // A leader whose term has ended looks for the reason in the view.
         if let Some(elections) = self.engine.poll_elections() {
@@ -85,9 +85,7 @@ impl Driver {
                 Outcome::Leave => self.replies.end_leave(self.engine.membership().withdrawn),
             }
         }
-        for (name, reply) in self.replies.ended_removals(&self.engine) {
-            self.end_removal(&name, self.engine.removal(&name), reply);
-        }
+        self.end_removals();
     }
 
     fn on_event(&mut self, now: Instant, event: Event) {

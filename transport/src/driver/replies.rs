@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use convoke_core::output::{ForceLeaveError, JoinError, LeaveError};
+use convoke_core::output::{JoinError, LeaveError};
 use convoke_core::voting::Removal;
 use convoke_core::{Departure, Engine, NodeName};
 
-use crate::command::Reply;
+use crate::command::{RemovalReply, Reply};
 use crate::runtime::tasks::Tasks;
 use crate::storage::writer::StateWriter;
 
 /// How long a reply waits for the disk.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
-
-type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
 
 /// The callers that wait for a command to finish.
 pub(crate) struct Replies {
@@ -24,7 +22,7 @@ pub(crate) struct Replies {
     /// Shutdowns can overlap a leave and each other. A single `Signal::LeaveEnded` ends them all.
     leaving: Vec<(Departure, Reply<Result<(), LeaveError>>)>,
     /// Each removal ends within `suspicion_max` of the last command to remove that member.
-    removing: Vec<(NodeName, RemovalReply)>,
+    removing: Vec<(NodeName, Removal, RemovalReply)>,
 }
 
 impl Replies {
@@ -55,13 +53,21 @@ impl Replies {
         self.leaving.push((departure, reply));
     }
 
-    pub(crate) fn await_removal(&mut self, name: NodeName, reply: RemovalReply) {
-        self.removing.push((name, reply));
+    pub(crate) fn await_removal(&mut self, name: NodeName, removal: Removal, reply: RemovalReply) {
+        self.removing.push((name, removal, reply));
     }
 
-    /// Takes the removals that no longer wait for a vote.
-    pub(crate) fn ended_removals(&mut self, engine: &Engine) -> Vec<(NodeName, RemovalReply)> {
-        let has_ended = |(name, _): &mut (NodeName, _)| engine.removal(name) != Removal::Pending;
+    /// Takes the removals that do not wait for a vote.
+    pub(crate) fn ended_removals(
+        &mut self,
+        engine: &Engine,
+    ) -> Vec<(NodeName, Removal, RemovalReply)> {
+        let has_ended = |(name, removal, _): &mut (NodeName, Removal, _)| {
+            if *removal == Removal::Pending {
+                *removal = engine.removal(name);
+            }
+            *removal != Removal::Pending
+        };
         self.removing.extract_if(.., has_ended).collect()
     }
 

@@ -32,6 +32,11 @@ impl Roles {
         self.has_seen_worker.then_some(&self.voters)
     }
 
+    /// Whether so few members may vote that each of them matters.
+    pub(super) fn are_few(&self) -> bool {
+        self.voters.len() < RECORDED_MAX / 2
+    }
+
     /// Returns whether [`Self::voters`] has changed.
     pub(super) fn on_changed(&mut self, engine: &Engine, id: NodeId) -> bool {
         let member = engine

@@ -43,6 +43,12 @@ impl Driver {
         link.send(&self.shared, class, bytes);
     }
 
+    pub(super) fn protect_neighbors(&mut self, now: Instant) {
+        self.shared
+            .pool
+            .protect(self.engine.size(), || self.engine.neighbors(now));
+    }
+
     pub(super) fn on_dialed(
         &mut self,
         now: Instant,

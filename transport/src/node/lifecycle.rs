@@ -139,8 +139,10 @@ impl Node {
             self.0.started.services.report_undrained().await;
             self.0.started.services.flush().await;
         });
-        let (state, keys) = tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services);
-        if matches!(state, Err(StoreError::Timeout(_))) || keys.is_err() {
+        let absent = timeout(LAST_WRITE_TIMEOUT, self.command(Command::PersistAbsent));
+        let (state, keys, absent) =
+            tokio::join!(self.flush_within(LAST_WRITE_TIMEOUT), services, absent);
+        if matches!(state, Err(StoreError::Timeout(_))) || keys.is_err() || absent.is_err() {
             tracing::warn!(node = %self.name(), "abandoned the last write to the data directory after {LAST_WRITE_TIMEOUT:?}: check the disk");
         }
         self.abort();

@@ -127,16 +127,35 @@ impl Node {
     /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s), or the node has stopped.
     #[doc(alias("force-leave", "evict"))]
     pub async fn remove_member(&self, name: &NodeName) -> Result<Removal, RemoveError> {
-        if name != self.name() {
+        let mut results = self.remove_members(std::slice::from_ref(name)).await?;
+        results.pop().expect("each name has a result")
+    }
+
+    /// As [`Node::remove_member`] for each of these distinct names, but with one vote and one write.
+    /// The outer error means that this node is not permitted to remove members.
+    #[doc(hidden)]
+    pub async fn remove_members(
+        &self,
+        names: &[NodeName],
+    ) -> Result<Vec<Result<Removal, RemoveError>>, RemoveError> {
+        if names.iter().any(|name| name != self.name()) {
             self.check_force_leave()?;
         }
-        let removed = self.command(|reply| Command::ForceLeave(name.clone(), reply));
-        match removed.await.ok_or(RemoveError::Stopped)? {
-            Ok(Removal::Unconfirmed) => Err(RemoveError::Unconfirmed(name.clone())),
-            Ok(removal) => Ok(removal),
-            Err(Refused::Myself) => Err(RemoveError::Myself),
-            Err(Refused::NotInCluster) => Err(RemoveError::Unknown(name.clone())),
+        let (replies, outcomes): (Vec<_>, Vec<_>) =
+            names.iter().map(|_| oneshot::channel()).unzip();
+        let command = Command::ForceLeave(names.iter().cloned().zip(replies).collect());
+        self.0.started.shared.submit(Input::Command(command)).await;
+        let mut results = Vec::new();
+        for (name, outcome) in names.iter().zip(outcomes) {
+            results.push(match answer_or_end(outcome, self.closed()).await {
+                None => Err(RemoveError::Stopped),
+                Some(Ok(Removal::Unconfirmed)) => Err(RemoveError::Unconfirmed(name.clone())),
+                Some(Ok(removal)) => Ok(removal),
+                Some(Err(Refused::Myself)) => Err(RemoveError::Myself),
+                Some(Err(Refused::NotInCluster)) => Err(RemoveError::Unknown(name.clone())),
+            });
         }
+        Ok(results)
     }
 
     /// Prefer [`Node::remove_member`], which does the same and has an error for each cause.

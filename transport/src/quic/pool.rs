@@ -9,13 +9,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use arc_swap::ArcSwap;
 use convoke_core::message::ClusterTag;
 use convoke_core::{Instant, NodeId};
 use dashmap::DashMap;
 
 use crate::quic::link::{Close, Link};
 
-/// Maximum number of open connections. A further one evicts the connection that has been idle longest.
+/// Maximum number of open connections. A further one evicts the connection that has been idle longest,
+/// except those to the ring neighbors.
 const CONNECTIONS_MAX: usize = 1024;
 /// Maximum number of connections to one peer. A further one evicts the oldest.
 const CONNECTIONS_OF_PEER_MAX: usize = 4;
@@ -30,6 +32,8 @@ pub(crate) struct Pool {
     peers: DashMap<NodeId, Vec<Arc<Link>>>,
     /// Whether any peer may have several connections. If not, a sweep has nothing to do.
     has_duplicates: AtomicBool,
+    /// Probes are rarer than the requests of leader watchers, so these peers would be evicted first.
+    neighbors: ArcSwap<Vec<NodeId>>,
 }
 
 impl Pool {
@@ -38,12 +42,20 @@ impl Pool {
             local,
             peers: DashMap::new(),
             has_duplicates: AtomicBool::new(false),
+            neighbors: ArcSwap::default(),
         }
     }
 
     /// The number of connections.
     pub(crate) fn len(&self) -> usize {
         self.peers.iter().map(|links| links.len()).sum()
+    }
+
+    /// Exempts the ring neighbors from eviction, if this many members can fill the pool.
+    pub(crate) fn protect(&self, members: usize, neighbors: impl FnOnce() -> Vec<NodeId>) {
+        if members.max(self.peers.len()) >= PEERS_FEW {
+            self.neighbors.store(Arc::new(neighbors()));
+        }
     }
 
     pub(crate) fn insert(&self, link: Arc<Link>) {
@@ -166,9 +178,11 @@ impl Pool {
     }
 
     fn evict(&self) {
+        let neighbors = self.neighbors.load();
         let idlest = self
             .peers
             .iter()
+            .filter(|links| !neighbors.contains(links.key()))
             .flat_map(|links| links.clone())
             .min_by_key(|link| link.liveness().used());
         if let Some(link) = idlest {

@@ -22,6 +22,7 @@ use super::lifecycle::Status;
 use super::link::{self, Connected, Frame, NOT_A_MEMBER, Outgoing, Process};
 use super::lock;
 use super::task::Input;
+use super::undialed::Undialed;
 use crate::error::RpcError;
 use crate::identity::SERVICES_ALPN;
 use crate::quic::canonical;
@@ -71,6 +72,7 @@ pub(super) struct Links {
     /// The handlers that are running or waiting for calls from before the drain. Closed when that begins.
     pub(super) handling: TaskTracker,
     pub(super) lanes: Lanes,
+    pub(super) undialed: Mutex<Undialed>,
     /// The links that may have unacknowledged messages.
     sending: TaskTracker,
     /// Shared by the services task, callers and connections; never held across an await.
@@ -99,6 +101,7 @@ impl Links {
             calls: TaskTracker::new(),
             handling: TaskTracker::new(),
             lanes: Lanes::default(),
+            undialed: Mutex::default(),
             sending: TaskTracker::new(),
             table: Mutex::default(),
             processes: Mutex::default(),
@@ -193,6 +196,7 @@ impl Links {
             };
             let (link, outgoing) = links.new_link(&member);
             links.insert(peer.id(), link);
+            lock(&links.undialed).on_dialed(peer.id());
             link::serve(&links, connection, outgoing, links.follow(&member)).await;
             links.forget_closed();
         });
@@ -207,6 +211,7 @@ impl Links {
             publish_process(current, &view, *id);
         }
         drop(processes);
+        lock(&self.undialed).retain(|id| running_process(&view, id).is_some());
         lock(&self.table).retain(|id, link| running_process(&view, *id) == Some(link.instance));
     }
 
@@ -238,6 +243,7 @@ impl Links {
             link.used = now;
             return Some(link.clone());
         }
+        lock(&self.undialed).on_wanted(member.name.id());
         let slot = self.slot(member.rpc_address)?;
         let (link, outgoing) = self.new_link(member);
         table.insert(member.name.id(), link.clone());
@@ -289,6 +295,7 @@ impl Links {
 
     async fn dial(&self, member: &MemberView) -> Result<Admitted, String> {
         let _turn = self.dials.acquire().await;
+        lock(&self.undialed).on_dialed(member.name.id());
         let identity = &self.shared.identity;
         let config = self
             .client

@@ -26,6 +26,7 @@ use super::links::Links;
 use super::listener::{Feed, Missed};
 use super::lock;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
+use super::undialed::Mark;
 use crate::command::Command;
 use crate::quic::input::Input as DriverInput;
 use crate::quic::node_state::Shared;
@@ -78,7 +79,8 @@ pub(super) struct Task {
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
     overflow_log_due: Instant,
-    asking: BTreeMap<QueryId, mpsc::UnboundedSender<QueryUpdate>>,
+    /// The open queries. Each has the mark at which its first requests were queued.
+    asking: BTreeMap<QueryId, (mpsc::UnboundedSender<QueryUpdate>, Mark)>,
     replies: FuturesUnordered<BoxFuture<'static, Option<(Query, QueryReply)>>>,
 }
 
@@ -228,7 +230,10 @@ impl Task {
         payload: Payload,
         options: &QueryOptions,
     ) -> Result<QueryResponses, Rejected> {
-        for (id, _) in self.asking.extract_if(.., |_, updates| updates.is_closed()) {
+        for (id, _) in self
+            .asking
+            .extract_if(.., |_, (updates, _)| updates.is_closed())
+        {
             self.machine.cancel_query(id);
         }
         let view = self.links.view();
@@ -236,7 +241,11 @@ impl Task {
         let targets = targets.map(|member| member.name.clone()).collect();
         let id = (self.machine).query(self.now(), name, payload, targets, options.timeout)?;
         let (updates, responses) = mpsc::unbounded_channel();
-        self.asking.insert(id, updates);
+        self.asking.insert(id, (updates, Mark::default()));
+        self.execute_outputs();
+        if let Some((_, began)) = self.asking.get_mut(&id) {
+            *began = lock(&self.links.undialed).mark();
+        }
         Ok(QueryResponses(responses))
     }
 
@@ -380,10 +389,14 @@ impl Task {
         }
     }
 
-    fn on_progress(&mut self, id: QueryId, update: QueryUpdate) {
+    fn on_progress(&mut self, id: QueryId, mut update: QueryUpdate) {
         let is_last = matches!(update, QueryUpdate::Finished(_));
-        let updates = self.asking.get(&id);
-        if updates.is_none_or(|updates| updates.send(update).is_err()) || is_last {
+        let asking = self.asking.get(&id);
+        if let (QueryUpdate::Finished(summary), Some((_, began))) = (&mut update, asking) {
+            let missing = summary.missing.iter().map(NodeName::id);
+            summary.unasked = lock(&self.links.undialed).count(missing, *began);
+        }
+        if asking.is_none_or(|(updates, _)| updates.send(update).is_err()) || is_last {
             self.asking.remove(&id);
             self.machine.cancel_query(id);
         }

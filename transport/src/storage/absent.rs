@@ -8,7 +8,7 @@ use std::sync::Arc;
 use convoke_core::ClusterId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::timeout;
 
 use super::health::{DataFile, DiskHealth};
 use super::writer::{RETRY_INTERVAL, attempt};
@@ -50,30 +50,45 @@ impl StoredAbsentees {
 
     /// The reaped members and those that may vote, unless they belong to another cluster.
     pub(crate) fn of(self, cluster: ClusterId) -> (Absentees, Option<Absentees>) {
-        match self.cluster_id == cluster.to_string() {
-            true => (self.absent, self.voters),
-            false => Default::default(),
+        if self.cluster_id == cluster.to_string() {
+            (self.absent, self.voters)
+        } else {
+            Default::default()
         }
     }
 }
 
-/// Writes the newest record in the background, at most once per [`RETRY_INTERVAL`].
-pub(crate) struct AbsentWriter(watch::Sender<Arc<StoredAbsentees>>);
+/// Writes the newest record in the background. Records are numbered from 1.
+pub(crate) struct AbsentWriter {
+    newest: watch::Sender<(u64, Arc<StoredAbsentees>)>,
+    attempted: watch::Receiver<u64>,
+}
 
 impl AbsentWriter {
     pub(crate) fn start(dir: PathBuf, tasks: &Tasks, health: DiskHealth) -> Self {
-        let (newest, records) = watch::channel(Arc::default());
-        tasks.spawn(run(dir, tasks.clone(), health, records));
-        Self(newest)
+        let (newest, records) = watch::channel(Default::default());
+        let (progress, attempted) = watch::channel(0);
+        tasks.spawn(run(dir, tasks.clone(), health, records, progress));
+        Self { newest, attempted }
     }
 
     pub(crate) fn write(&self, cluster: ClusterId, absent: Absentees, voters: Option<Absentees>) {
-        let cluster_id = cluster.to_string();
-        self.0.send_replace(Arc::new(StoredAbsentees {
-            cluster_id,
+        let record = Arc::new(StoredAbsentees {
+            cluster_id: cluster.to_string(),
             absent,
             voters,
-        }));
+        });
+        self.newest
+            .send_modify(|newest| *newest = (newest.0 + 1, record));
+    }
+
+    /// Waits until the write of the last record has ended. [`DiskHealth`] reports a failure. Cancel safe.
+    pub(crate) fn attempted(&self) -> impl Future<Output = ()> + use<> {
+        let (number, mut attempted) = (self.newest.borrow().0, self.attempted.clone());
+        async move {
+            // An error means that the node has ended.
+            let _ = attempted.wait_for(|&last| last >= number).await;
+        }
     }
 }
 
@@ -81,10 +96,12 @@ async fn run(
     dir: PathBuf,
     tasks: Tasks,
     health: DiskHealth,
-    mut records: watch::Receiver<Arc<StoredAbsentees>>,
+    mut records: watch::Receiver<(u64, Arc<StoredAbsentees>)>,
+    progress: watch::Sender<u64>,
 ) {
-    while records.changed().await.is_ok() {
-        let (record, target) = (records.borrow_and_update().clone(), dir.clone());
+    let mut next = records.changed().await;
+    while next.is_ok() {
+        let ((number, record), target) = (records.borrow_and_update().clone(), dir.clone());
         let write = health.begin(&tasks, DataFile::Absent);
         let replace = move || {
             let text = serde_json::to_vec(&*record).expect("a record is plain data");
@@ -92,9 +109,12 @@ async fn run(
         };
         let result = attempt(&tasks, dir.join(FILE), replace).await;
         write.end(&result);
-        if result.is_err() {
-            records.mark_changed();
-        }
-        sleep(RETRY_INTERVAL).await;
+        progress.send_replace(number);
+        next = match result {
+            Ok(()) => records.changed().await,
+            Err(_) => timeout(RETRY_INTERVAL, records.changed())
+                .await
+                .unwrap_or(Ok(())),
+        };
     }
 }

@@ -4,21 +4,18 @@
 //! `RESERVE` above the current incarnation. The ceiling is raised when half of that reserve is used. A
 //! restart begins above the ceiling.
 
-use std::time::Duration;
-
 use convoke_core::{Engine, Incarnation, Instant, Membership, NodeName};
 
 use crate::options::Options;
+use crate::storage::cadence;
 use crate::storage::file::StoredState;
 use crate::storage::writer::StateWriter;
 
 /// How far the stored ceiling is above the current incarnation.
 pub(crate) const RESERVE: u64 = 1024;
-/// Delay per stored contact before a write that changes only the address book. A write takes time
-/// in proportion to the number of contacts, so this keeps the CPU and disk load of writes constant.
-const BOOK_DELAY_PER_CONTACT: Duration = Duration::from_millis(100);
-const BOOK_DELAY_MIN: Duration = Duration::from_secs(5);
-const BOOK_DELAY_MAX: Duration = Duration::from_secs(300);
+/// The stored address book is outdated after one change for every this many live members. Until then,
+/// it names enough running members for a restarted node to find its cluster.
+const OUTDATED_ONE_IN: usize = 4;
 
 /// Tracks what has been written to disk, and when the next write is due.
 #[derive(Debug)]
@@ -35,7 +32,10 @@ pub(crate) struct Checkpointer {
     votes: Option<u64>,
     /// When to write pending changes to the address book or the tombstones.
     due: Option<Instant>,
-    book_delay: Duration,
+    /// The size of the stored address book.
+    contacts: usize,
+    /// How many more changes of members it takes until that is outdated.
+    changes_left: usize,
     /// The number of live members above which the address book is written after the shortest delay.
     outgrown: usize,
 }
@@ -51,7 +51,8 @@ impl Checkpointer {
             written: None,
             votes: None,
             due: None,
-            book_delay: BOOK_DELAY_MIN,
+            contacts: 0,
+            changes_left: 0,
             outgrown: 0,
         }
     }
@@ -101,13 +102,15 @@ impl Checkpointer {
     /// Members or addresses changed: schedules a write.
     pub(crate) fn on_members(&mut self, engine: &Engine, now: Instant) {
         if self.writer.is_kept() {
-            let is_outgrown = engine.size() > self.outgrown;
-            let due = now
-                + if is_outgrown {
-                    BOOK_DELAY_MIN
-                } else {
-                    self.book_delay
-                };
+            self.changes_left = self.changes_left.saturating_sub(1);
+            let delay = if engine.size() > self.outgrown {
+                cadence::DELAY_MIN
+            } else if self.changes_left == 0 {
+                cadence::outdated_delay(self.contacts)
+            } else {
+                cadence::routine_delay(self.contacts)
+            };
+            let due = now + delay;
             self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
         }
     }
@@ -154,14 +157,14 @@ impl Checkpointer {
         };
         self.written = Some(membership.clone());
         let contacts = engine.acquaintances();
-        let delay = BOOK_DELAY_PER_CONTACT.mul_f64(contacts.len() as f64);
-        self.book_delay = delay.clamp(BOOK_DELAY_MIN, BOOK_DELAY_MAX);
+        self.contacts = contacts.len();
         // Without a voter set, quorum after a restart depends on the stored members, so even one new
         // member is written after the shortest delay.
-        self.outgrown = match engine.quorum_status().epoch() {
-            Some(_) => engine.size() + engine.size() / 2,
-            None => engine.size(),
-        };
+        let (size, has_voters) = (engine.size(), engine.quorum_status().epoch().is_some());
+        self.outgrown = if has_voters { size + size / 2 } else { size };
+        // Without autoheal, the stored states decide to which side of a partition the node returns.
+        let may_lag = has_voters && engine.config().autoheal;
+        self.changes_left = if may_lag { size / OUTDATED_ONE_IN } else { 0 };
         StoredState {
             node: self.node.clone(),
             cluster_name: self.cluster_name.clone(),

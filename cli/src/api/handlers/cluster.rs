@@ -3,19 +3,19 @@
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use convoke::{ForceLeaveError, JoinError, LeaveError, Node, PartitionKind, Peer, Removal};
+use convoke::{JoinError, LeaveError, Node, Peer};
 use convoke_core::output;
 
 use super::extract::Body;
-use super::members::{find, not_removable};
+use super::members::find;
 use super::{Answer, RPC_TIMEOUT};
 use crate::api::service::Service;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::problem::Problem;
 use crate::model::{
-    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest, UNCONFIRMED,
+    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
 };
-use crate::target::{Target, local_name};
+use crate::target::Target;
 
 /// Test connectivity to another node
 #[utoipa::path(post, path = "/v1/diagnose", request_body = NodeRequest, responses(
@@ -108,65 +108,6 @@ pub(in crate::api) async fn leave(State(service): State<Service>) -> Answer<Done
     Ok(done(true, note.into_iter().collect()))
 }
 
-const ASSERTION: &str = "This node had no quorum, so no vote confirmed the removal. You have asserted \
-    that no other side has quorum. If one has, both may now serve: stop the nodes of one side.";
-
-/// Remove a member, whether or not it is running
-#[utoipa::path(post, path = "/v1/cluster/force-leave", request_body = NodeRequest, responses(
-    (status = 200, description = "Removed, unless the target is this node", body = Done),
-    (status = 404, description = "No member has this name"),
-    (status = 409, description = "security.force_leave_by does not include this node"),
-    (status = 503, description = "The voters did not confirm the removal, or the node has stopped"),
-    (status = 507, description = "The change took effect but was not written to disk"),
-))]
-pub(in crate::api) async fn force_leave(
-    State(service): State<Service>,
-    Body(request): Body<NodeRequest>,
-) -> Answer<Done> {
-    let name = local_name(&request.node).map_err(Problem::malformed)?;
-    let refused = |error| Problem::new(StatusCode::CONFLICT, "not-permitted", format!("{error}"));
-    service.node.check_force_leave().map_err(refused)?;
-    let runs = |member: &convoke::MemberView| member.state == convoke::MemberState::Alive;
-    let hears = service.node.view().member(&name).is_some_and(runs);
-    match service.node.remove(&name).await {
-        Ok(Removal::Unconfirmed) => Err(Problem::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "unconfirmed",
-            format!(
-                "{name} was not removed: {UNCONFIRMED}. This node may be \
-                 cut off from them, or their disks may be failing. Check `convoke cluster status` \
-                 before you repeat the command: on a node without quorum it takes no vote"
-            ),
-        )),
-        Ok(removal) => {
-            persist(&service.node, "removal").await?;
-            // No warning is needed for a running member: it is told of its removal directly, and
-            // does not come back.
-            let note = unpropagated_warning(&service.node).filter(|_| !hears);
-            let warning = (removal == Removal::Asserted).then(|| ASSERTION.to_owned());
-            Ok(done(true, note.into_iter().chain(warning).collect()))
-        }
-        Err(ForceLeaveError::Cluster(output::ForceLeaveError::Myself)) => {
-            Ok(done(false, Vec::new()))
-        }
-        Err(ForceLeaveError::Cluster(output::ForceLeaveError::NotInCluster)) => {
-            Err(not_removable(&service.node, &name))
-        }
-        Err(error @ ForceLeaveError::Stopped) => Err(Problem::stopped(&error.to_string())),
-    }
-}
-
-/// A warning for a removal that cannot propagate yet, because no other member is reachable.
-fn unpropagated_warning(node: &Node) -> Option<String> {
-    let view = node.view();
-    let isolated = |partition: &convoke::Partition| partition.kind == PartitionKind::Isolated;
-    let alone = view.size() == 1 || view.partition().is_some_and(isolated);
-    let words = "The removal is recorded only on this node, because no other member is reachable. It \
-     will propagate once one is. Keep this node in the cluster until then, or repeat the \
-     force-leave on another member.";
-    alone.then(|| words.to_owned())
-}
-
 /// Enable, disable or run discovery
 #[utoipa::path(post, path = "/v1/cluster/discovery", request_body = DiscoveryRequest, responses(
     (status = 200, description = "The action was carried out", body = Done),
@@ -206,7 +147,7 @@ async fn locate(node: &Node, target: &str) -> Result<Peer, Problem> {
 }
 
 /// Fails unless the effect of a command has reached the disk.
-async fn persist(node: &Node, change: &str) -> Result<(), Problem> {
+pub(super) async fn persist(node: &Node, change: &str) -> Result<(), Problem> {
     node.flush().await.map_err(|error| {
         let detail = format!(
             "the {change} took effect but was not written to disk, \

@@ -18,6 +18,7 @@ pub(super) mod node;
 mod parameters;
 pub(super) mod probes;
 mod query;
+pub(super) mod removals;
 pub(super) mod tags;
 
 use std::time::Duration;

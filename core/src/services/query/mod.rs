@@ -91,6 +91,9 @@ pub struct QuerySummary {
     pub failed: usize,
     /// Members that did not acknowledge the query.
     pub missing: Vec<NodeName>,
+    /// How many of `missing` this node never dialed, because it was at its limit of connections or the
+    /// timeout passed first. The driver counts them.
+    pub unasked: usize,
     /// Members that acknowledged it, but had not replied by the timeout.
     pub unfinished: Vec<NodeName>,
     /// Members that were not asked, because their release has no queries.
