@@ -7,7 +7,7 @@ use crate::message::{Message, Rumor};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, ForceLeaveError};
 use crate::time::Instant;
-use crate::voting::Removal;
+use crate::voting::{Removal, VotingState};
 
 /// With more absent members than this, one that is removed gets a datagram instead of a stream. The dials
 /// of streams have priority, and those to a dead rack would hold up the node's probes.
@@ -85,7 +85,33 @@ impl Engine {
         }
     }
 
-    pub(super) fn announce_removal(&mut self, now: Instant, id: NodeId, life: Life) {
+    /// Announces the removals that a vote has just confirmed. A voter that had the new set, but had not
+    /// heard of the removal of a running member, would seat that member again. Gossip can take that long
+    /// if the removed members were to relay it, so the voters are told directly.
+    pub(super) fn announce_voted_removals(&mut self, now: Instant, first: (NodeId, Life)) {
+        let removals: Vec<_> =
+            std::iter::successors(Some(first), |_| self.quorum.take_removal()).collect();
+        let cx = &mut self.shared.at(now);
+        let running = removals.iter().filter(|(id, _)| cx.roster.is_present(*id));
+        let rumors: Vec<_> = running
+            .map(|&(id, Life { admission, .. })| Message::Rumor(Rumor::Removed { id, admission }))
+            .collect();
+        for voter in self
+            .quorum
+            .voting()
+            .into_iter()
+            .flat_map(VotingState::voter_ids)
+        {
+            if !rumors.is_empty() && voter != cx.me && cx.roster.is_present(voter) {
+                cx.send(voter, Class::Reliable, rumors.clone());
+            }
+        }
+        for (id, life) in removals {
+            self.announce_removal(now, id, life);
+        }
+    }
+
+    fn announce_removal(&mut self, now: Instant, id: NodeId, life: Life) {
         let cx = &mut self.shared.at(now);
         cx.record(id, life, What::Removed { via: None });
         let admission = life.admission;
