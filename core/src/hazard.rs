@@ -31,6 +31,9 @@ pub enum Hazard {
     VotingSuspended(NodeName),
     /// The node left its cluster, was removed or lost a name conflict.
     Withdrawn,
+    /// The node's secret was replaced, and it stays out of this seed's cluster because it has the keys of
+    /// another one. Its [kind](Hazard::kind) is that of [`Hazard::ForeignSeed`].
+    ForeignKeys(NodeName),
 }
 
 impl Hazard {
@@ -49,7 +52,7 @@ impl Hazard {
     pub fn kind(&self) -> &'static str {
         match self {
             Self::TwoHistories(_) => "two_histories",
-            Self::ForeignSeed(_) => "foreign_seed",
+            Self::ForeignSeed(_) | Self::ForeignKeys(_) => "foreign_seed",
             Self::NameInUse(_) => "name_in_use",
             Self::RulesDiffer(_) => "rules_differ",
             Self::StaticQuorum { .. } => "static_quorum",
@@ -67,6 +70,10 @@ impl Hazard {
             Self::ForeignSeed(seed) => write!(
                 f,
                 "the seeds are in two clusters: {seed} belongs to another one, and this node stays in its own"
+            ),
+            Self::ForeignKeys(seed) => write!(
+                f,
+                "this node has a new secret, but the keys of its previous cluster. It stays out of the cluster of {seed}, whose keys it would overwrite"
             ),
             Self::NameInUse(address) => write!(
                 f,

@@ -39,6 +39,8 @@ pub struct Circumstances<'a> {
     pub seeds: &'a [String],
     /// A seed that runs, but with other credentials or another name.
     pub mismatched_seed: Option<SocketAddr>,
+    /// The node's hazards.
+    pub hazards: &'a [Hazard],
 }
 
 /// The state of a node's discovery.
@@ -82,6 +84,13 @@ pub fn explain(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
 
 /// How to gain quorum.
 pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
+    if let Some(cause) = known
+        .hazards
+        .iter()
+        .find(|hazard| matches!(hazard, Hazard::ForeignKeys(_)))
+    {
+        return of_hazard(cause, known);
+    }
     let unless_mismatched = |remedy| known.mismatched_seed.map_or(remedy, of_mismatched_seed);
     let of_missing = |what, names| format!("{}. {}", start(what, names), last_resort(names));
     match wait {
@@ -135,13 +144,21 @@ pub fn of_hazard(hazard: &Hazard, known: &Circumstances<'_>) -> String {
                 "use Bootstrap::Founder on one node and Bootstrap::JoinOnly on the others"
             )
         ),
-        // Both clusters report this, and only the operator knows which has the data. A join would mix
-        // their keys if they have the same ID.
+        // Both clusters report this, and only the operator knows which has the data. A join would move
+        // only one node.
         Hazard::ForeignSeed(seed) => format!(
             "Remove {seed} from the seeds, or give each cluster its own {}. To make them one, stop \
              all nodes of the cluster whose keys you can give up, delete their data directories, \
              and start them again",
             Setting("cluster.name")
+        ),
+        Hazard::ForeignKeys(seed) => format!(
+            "To give up this node's keys and take those of that cluster, {}. Or stop the node, and \
+             start it with an empty data directory",
+            either(
+                format!("run `convoke cluster join {seed}`").as_str(),
+                "call Node::join"
+            )
         ),
         Hazard::NameInUse(_) => format!("Give each of the two its own {}", Setting("node.name")),
         Hazard::RulesDiffer(_) => format!(

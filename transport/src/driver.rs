@@ -201,6 +201,7 @@ impl Driver {
             self.swept = now;
             self.shared.pool.sweep(now);
             self.protect_neighbors(now);
+            self.follow_credentials();
             let is_failing = self.shared.disk.problem().is_some();
             self.engine
                 .set_storage_failing(self.shared.now(), is_failing);
@@ -211,6 +212,11 @@ impl Driver {
                 self.seeds.expire(now);
             }
         }
+    }
+
+    fn follow_credentials(&mut self) {
+        let status = self.shared.credential_store.status();
+        self.checkpointer.on_credentials(&mut self.engine, &status);
     }
 
     /// Handles the packets that arrived during a pause, until a step passes without input.
@@ -260,6 +266,7 @@ impl Driver {
             Input::Marker(from, packet) => self.engine.handle_marker(now, &from, packet),
             Input::VotesStored(revision) => self.engine.votes_stored(now, revision),
             Input::Opened(link) => {
+                self.follow_credentials();
                 self.observer.on_link(link.contact().id());
                 self.datagrams.open(&self.shared, link);
             }

@@ -30,6 +30,7 @@ pub(super) fn circumstances<'a>(status: &'a Status, facts: &'a Facts) -> Circums
         unwritable: voting.map_or(&[], |it| &it.unwritable),
         seeds: &facts.seeds,
         mismatched_seed: facts.mismatched_seeds.first().copied(),
+        hazards: &facts.hazards,
     }
 }
 
@@ -117,7 +118,9 @@ pub(super) fn of_missing_seeds(facts: &Facts) -> String {
     if let Some(seed) = facts.mismatched_seeds.first() {
         return of_mismatched_seed(*seed);
     }
-    if (facts.hazards.iter()).any(|it| matches!(it, Hazard::ForeignSeed(_))) {
+    if (facts.hazards.iter())
+        .any(|it| matches!(it, Hazard::ForeignSeed(_) | Hazard::ForeignKeys(_)))
+    {
         return "See foreign_seed first: a seed runs, but in another cluster".into();
     }
     let Some(seed) = facts.missing_seeds.first() else {

@@ -219,6 +219,10 @@ impl Dissemination {
         self.temporary.add(cx, id, cause);
     }
 
+    pub(crate) fn temporary_peers(&self, now: Instant) -> impl Iterator<Item = NodeId> {
+        self.temporary.current(now)
+    }
+
     // ---- sending ----
 
     /// Sends the fresh rumors. A `lossy` network gets one more recipient.

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 
 use super::dispatch::SWEEP_INTERVAL;
+use super::moving::FormerCluster;
 use super::{Departure, Engine};
 use crate::case::What;
 use crate::context::Timer;
@@ -103,6 +104,10 @@ impl Engine {
 
     /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
     pub(super) fn apply_grant(&mut self, now: Instant, grant: &Grant) {
+        // An operator has merged the two clusters after all.
+        if self.is_former_member(grant.seed.id()) {
+            self.former = None;
+        }
         let (admission, incarnation, own) = (
             grant.message.admission,
             grant.message.floor,
@@ -117,6 +122,7 @@ impl Engine {
                 }),
             );
         }
+        self.formation.has_replaced_secret = false;
         if grant.message.quorum {
             self.shared.roster.clear_unseen();
         }
@@ -127,6 +133,8 @@ impl Engine {
     }
 
     fn switch_cluster(&mut self, now: Instant, grant: &Grant) {
+        let next = grant.message.members.iter().map(|member| member.id());
+        let former = grant.moves_alone.then(|| self.move_out(now, next));
         if self.size() > 1 {
             self.emit_about_local(now, Event::MemberLeft);
             self.flush_before_leaving(now);
@@ -139,7 +147,7 @@ impl Engine {
         }
         let shares_id = grant.message.cluster == self.shared.local.cluster();
         let members = self.shared.roster.members().map(|(id, _)| id);
-        let left_behind = members.filter(|_| shares_id).collect();
+        let left_behind = members.filter(|_| shares_id && former.is_none()).collect();
         self.reset(now, !grant.is_explicit());
         self.left_behind = left_behind;
         self.formation.on_moved(grant.seed.clone());
@@ -150,9 +158,12 @@ impl Engine {
         if !granted.quorum {
             self.partitions.begin_verification(now);
         }
+        let admissions = former.iter().map(FormerCluster::next_admission);
+        let admission = admissions.fold(granted.admission, Admission::max);
         self.shared
             .local
-            .enter(granted.cluster, granted.admission, granted.floor);
+            .enter(granted.cluster, admission, granted.floor);
+        self.former = former;
         self.start_in_cluster(now);
         self.vote(now, |voting, fleet| {
             let found = (!grant.is_explicit()).then_some(&grant.seed.name);
@@ -463,6 +474,7 @@ impl Engine {
     fn reset(&mut self, now: Instant, is_discovered: bool) {
         self.shared.reset();
         self.left_behind.clear();
+        self.former = None;
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();

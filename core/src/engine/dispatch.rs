@@ -35,6 +35,9 @@ impl Engine {
             self.shared.stats.unbelieved += 1;
             return;
         }
+        if self.is_former_member(id) && !self.screen_former_member(now, from, &packet) {
+            return;
+        }
         if packet.cluster != self.shared.local.cluster().tag() {
             return self.on_foreign_packet(now, from, packet);
         }
@@ -161,6 +164,10 @@ impl Engine {
         // Ignore the side that this node has left, whose removals would evict members of this cluster.
         // Its packets have the same cluster tag, and the sender's tombstone may not have arrived yet.
         if self.left_behind.contains(&id) {
+            return false;
+        }
+        // The target of a join must not merge with this side before the node has moved out of it.
+        if self.lifecycle.may_move_to(id) {
             return false;
         }
         match cx.roster.acquaintance(id).map(|entry| entry.standing) {

@@ -4,7 +4,8 @@
 
 use super::Engine;
 use crate::config::QuorumRule;
-use crate::formation::{Situation, Verdict};
+use crate::context::Timer;
+use crate::formation::{Situation, Verdict, may_mix_keys};
 use crate::lifecycle::Grant;
 use crate::local::History;
 use crate::message::{Contact, Intent, Message, Packet, Rumor};
@@ -25,7 +26,10 @@ impl Engine {
             .any(|it| &*it.version == "0.1.0");
         let can_ask = self.quorum.voting().is_some() && (introduces(&grant) || !is_suspended);
         let cx = &self.shared.at(now);
-        if can_ask && (self.formation).needs_background(cx, &grant.seed, &grant.message, situation)
+        let may_move_alone = grant.is_explicit() && may_mix_keys(cx, &grant.message);
+        if can_ask
+            && (may_move_alone
+                || (self.formation).needs_background(cx, &grant.seed, &grant.message, situation))
         {
             self.ask_for_background(now, &grant);
             self.lifecycle.held.insert(now, grant);
@@ -51,6 +55,9 @@ impl Engine {
             } else if !introduces(&grant) {
                 // The remaining grants are outdated if this one is used.
                 return self.weigh(now, grant, None);
+            } else if self.lifecycle.awaits(&grant) {
+                // The seed may have moved, so the join asks for a new grant.
+                self.shared.timers.set(Timer::Join, now);
             }
         }
     }
@@ -75,6 +82,9 @@ impl Engine {
             self.vote(now, |voting, fleet| {
                 voting.introduce(fleet, from, introduction);
             });
+            return false;
+        }
+        if self.is_former_member(from.id()) {
             return false;
         }
         let is_stranger = is_local && self.is_lone() && packet.is_from_voted_set();
@@ -119,12 +129,17 @@ impl Engine {
         }
     }
 
-    fn weigh(&mut self, now: Instant, grant: Grant, background: Option<Background>) {
-        if self.shared.local.is_leaving() {
+    fn weigh(&mut self, now: Instant, mut grant: Grant, background: Option<Background>) {
+        let is_outdated = grant.is_explicit() && !self.lifecycle.awaits(&grant);
+        if self.shared.local.is_leaving() || is_outdated {
             return;
         }
-        let facts = (self.situation(grant.seed.id()), background);
-        let cx = &mut self.shared.at(now);
+        let situation = self.situation(grant.seed.id());
+        let (facts, cx) = ((situation, background), &mut self.shared.at(now));
+        grant.moves_alone = grant.is_explicit()
+            && may_mix_keys(cx, &grant.message)
+            && situation.is_foreign_to(background)
+            && !cx.roster.is_present(grant.seed.id());
         let verdict = (self.formation).on_granted(cx, &grant.seed, &grant.message, facts);
         let seed = grant.seed.name.clone();
         let own = self.lifecycle.on_verdict(cx, grant, verdict);

@@ -293,7 +293,11 @@ impl Engine {
         was: Option<State>,
         instance: Option<Instance>,
     ) {
+        self.on_followed(id);
         let cx = &mut self.shared.at(now);
+        self.formation.has_replaced_secret = self.formation.has_replaced_secret
+            && was.is_none()
+            && cx.roster.former_address(id).is_none();
         let profile = &cx.roster.member(id).expect("it just joined").profile;
         if was == Some(State::Failed) {
             let restarted = self.partitions.on_member_returned(cx, profile, instance);

@@ -27,6 +27,8 @@ pub(super) struct SeedFaults {
     listed: Instant,
     /// When each foreign seed was first and last found in another cluster.
     foreign: BTreeMap<NodeName, (Instant, Instant)>,
+    /// The seed whose keys this node would overwrite, and when it was last found.
+    foreign_keys: Option<(NodeName, Instant)>,
     /// The address of a process with the local name, and when it was last found.
     same_name: Option<(SocketAddr, Instant)>,
 }
@@ -58,6 +60,12 @@ impl SeedFaults {
         }
     }
 
+    pub(super) fn on_foreign_keys(&mut self, now: Instant, seed: &NodeName) {
+        self.foreign_keys
+            .get_or_insert_with(|| (seed.clone(), now))
+            .1 = now;
+    }
+
     pub(super) fn has_own_seed(&self) -> bool {
         self.own_unlisted_for.is_some()
     }
@@ -69,6 +77,8 @@ impl SeedFaults {
     pub(super) fn sweep(&mut self, cx: &Context<'_>) {
         let is_recent = |at: Instant| cx.now.since(at) < LISTED_FOR;
         self.same_name.take_if(|(_, at)| !is_recent(*at));
+        self.foreign_keys
+            .take_if(|(seed, at)| !is_recent(*at) || cx.roster.is_present(seed.id()));
         self.foreign
             .retain(|seed, (_, last)| is_recent(*last) && !cx.roster.is_present(seed.id()));
     }
@@ -78,7 +88,11 @@ impl SeedFaults {
         let lasting = foreign.find(|(_, (first, last))| last.since(*first) >= REPORT_AFTER);
         let foreign = lasting.map(|(seed, _)| Hazard::ForeignSeed(seed.clone()));
         let same_name = self.same_name.map(|(at, _)| Hazard::NameInUse(at));
-        foreign.into_iter().chain(same_name)
+        let keys = self
+            .foreign_keys
+            .as_ref()
+            .map(|(seed, _)| Hazard::ForeignKeys(seed.clone()));
+        keys.or(foreign).into_iter().chain(same_name)
     }
 }
 

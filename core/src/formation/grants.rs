@@ -27,6 +27,18 @@ pub(crate) struct Situation {
     pub(crate) is_idle: bool,
 }
 
+impl Situation {
+    /// Whether the other side has voted, and in another history.
+    pub(crate) fn is_foreign_to(self, other: Option<Background>) -> bool {
+        let theirs = other
+            .filter(|side| side.has_voted)
+            .and_then(|side| side.history);
+        self.history
+            .zip(theirs)
+            .is_some_and(|(own, theirs)| own != theirs)
+    }
+}
+
 /// What to do with a grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
@@ -85,6 +97,8 @@ impl Formation {
             standing: standing(cx, situation),
             ties: if was_member {
                 Ties::Free
+            } else if self.has_replaced_secret && has_voted_with_keys(cx) {
+                Ties::Bound
             } else {
                 self.ties(cx)
             },
@@ -117,6 +131,9 @@ impl Formation {
         };
         if follow != Follow::Join {
             self.requests.on_apart(cx, seed, asked);
+            if meeting.is_reused_host {
+                self.requests.faults.on_foreign_keys(cx.now, &seed.name);
+            }
             // Only discovery repeats an invitation, or two nodes could ask each other forever.
             let is_repeated = asked.is_invitation || (has_invited && asked.cause != Cause::Listed);
             if follow == Follow::Invite && !is_repeated {
@@ -209,6 +226,10 @@ impl Formation {
             local,
             seed: other,
             is_reunion: is_same_id && is_one,
+            is_reused_host: self.has_replaced_secret
+                && !knows_member
+                && may_mix_keys(cx, granted)
+                && situation.is_foreign_to(background),
         }
     }
 
@@ -256,6 +277,16 @@ fn infer(granted: &JoinGranted, background: Option<Background>) -> Introduction 
             Ties::Free
         },
     }
+}
+
+/// Whether the local side has voted, and both it and the seed's side have keys.
+pub(crate) fn may_mix_keys(cx: &Context<'_>, granted: &JoinGranted) -> bool {
+    has_voted_with_keys(cx) && has_holder(granted)
+}
+
+fn has_voted_with_keys(cx: &Context<'_>) -> bool {
+    matches!(cx.local.history(), History::Founded | History::Joined)
+        && announces_keys(&cx.local.profile().version)
 }
 
 fn has_holder(granted: &JoinGranted) -> bool {

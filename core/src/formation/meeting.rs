@@ -75,6 +75,8 @@ pub(super) struct Meeting {
     pub(super) seed: Side,
     /// The two sides are parts of one cluster.
     pub(super) is_reunion: bool,
+    /// The local node has a new secret, and would bring the keys of its old cluster to strangers.
+    pub(super) is_reused_host: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +91,9 @@ pub(super) fn follow(meeting: &Meeting) -> Follow {
     let Meeting { local, seed, .. } = *meeting;
     // An equal side that has not asked would lose only the one node that is listed.
     let may_draw = seed.lists_other || seed.standing < local.standing;
-    if meeting.is_reunion || may_move(local, seed) {
+    if meeting.is_reused_host {
+        Follow::Stay
+    } else if meeting.is_reunion || may_move(local, seed) {
         Follow::Join
     } else if may_draw && may_move(seed, local) {
         Follow::Invite
@@ -161,11 +165,11 @@ mod tests {
     }
 
     fn decide(local: Side, seed: Side) -> Follow {
-        let is_reunion = false;
         follow(&Meeting {
             local,
             seed,
-            is_reunion,
+            is_reunion: false,
+            is_reused_host: false,
         })
     }
 

@@ -60,7 +60,7 @@ use crate::uncertainty::{Support, Uncertainty};
 use crate::voting::{Bootstrap, Founding, NoQuorum, VotingState};
 use certainty::Certainty;
 use decision::NewNode;
-pub(crate) use grants::{Situation, Verdict};
+pub(crate) use grants::{Situation, Verdict, may_mix_keys};
 use requests::Requests;
 pub use requests::SeedFault;
 pub(crate) use requests::is_member;
@@ -141,6 +141,8 @@ pub(crate) struct Formation {
     may_start_alone: bool,
     /// Whether it was a cluster of one before it started as a new node, and so may have keys of its own.
     has_run_alone: bool,
+    /// The node has lost all of its secrets, and has since met no member of its cluster.
+    pub(crate) has_replaced_secret: bool,
     /// The member that admitted the node to its current cluster.
     sponsor: Option<Contact>,
     requests: Requests,
@@ -164,6 +166,7 @@ impl Formation {
             was_alone: false,
             may_start_alone: false,
             has_run_alone: false,
+            has_replaced_secret: false,
             sponsor: None,
             requests: Requests::default(),
             restarts: Restarts::default(),
@@ -197,6 +200,7 @@ impl Formation {
     pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
         (self.stage, self.may_start_alone) = (Stage::Asking, false);
         (self.restarts, self.certainty, self.sponsor) = Default::default();
+        self.has_replaced_secret = false;
         self.requests.reset(now, is_discovered);
     }
 

@@ -217,6 +217,7 @@ mod tests {
             },
             seed: contact(1),
             latency: Duration::ZERO,
+            moves_alone: false,
             fingerprint: Fingerprint(1),
             deadline: None,
         };

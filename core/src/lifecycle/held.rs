@@ -7,14 +7,21 @@ use crate::message::ClusterTag;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// The latest grant of each seed, and when it arrived. Each answers a pending request of discovery, and
+/// The latest grant of each seed, and when it arrived. Each answers a pending request, and
 /// their number is limited.
 #[derive(Debug, Default)]
 pub(crate) struct HeldGrants(BTreeMap<NodeId, (Instant, Grant)>);
 
 impl HeldGrants {
     pub(crate) fn insert(&mut self, since: Instant, grant: Grant) {
-        self.0.insert(grant.seed.id(), (since, grant));
+        let seed = grant.seed.id();
+        if grant.is_explicit() || !self.get(seed).is_some_and(Grant::is_explicit) {
+            self.0.insert(seed, (since, grant));
+        }
+    }
+
+    pub(super) fn get(&self, seed: NodeId) -> Option<&Grant> {
+        self.0.get(&seed).map(|(_, grant)| grant)
     }
 
     /// Takes the seed's grant, unless the seed has moved out of that cluster since.

@@ -11,6 +11,7 @@ use crate::member::Incarnation;
 use crate::message::{Contact, Intent, JoinGranted, JoinRequest, Refusal, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{JoinError, Target};
+use crate::services::announces_keys;
 use crate::time::Instant;
 
 /// Number of attempts when the target refuses the connection.
@@ -88,14 +89,16 @@ impl Joining {
     }
 
     /// Whether the two nodes are joining each other and the local one has to move. The cluster with
-    /// the lower id stays.
+    /// the lower id stays, or else the node with the lower id.
     pub(super) fn yields_to(
         &self,
         cx: &Context<'_>,
         from: &Contact,
         request: &JoinRequest,
     ) -> bool {
-        self.is_mutual(from, request) && request.cluster < cx.local.cluster()
+        self.is_mutual(from, request)
+            && may_swap(cx, request)
+            && (request.cluster, from.id()) < (cx.local.cluster(), cx.me)
     }
 
     /// A node that admits its own target stays. The target may have granted this join before it began its
@@ -106,7 +109,7 @@ impl Joining {
         from: &Contact,
         request: &JoinRequest,
     ) {
-        let is_moving = request.intent == Intent::Explicit && request.cluster != cx.local.cluster();
+        let is_moving = request.intent == Intent::Explicit && may_swap(cx, request);
         if is_moving && self.is_mutual(from, request) {
             cx.requests.close(self.seq);
             self.awaited = Some(from.id());
@@ -191,4 +194,16 @@ impl Joining {
             ..Self::begin(cx, self.target.clone(), self.deadline)
         };
     }
+}
+
+/// Whether the local node and an applicant would each leave their cluster to join the other. Sides with
+/// one id merge instead, unless they are strangers and both have keys.
+fn may_swap(cx: &Context<'_>, request: &JoinRequest) -> bool {
+    let (id, profiles) = (request.profile.id(), [&request.profile, cx.local.profile()]);
+    let is_stranger = cx.roster.member(id).is_none() && cx.roster.acquaintance(id).is_none();
+    request.cluster != cx.local.cluster()
+        || (is_stranger
+            && profiles
+                .iter()
+                .all(|profile| announces_keys(&profile.version)))
 }

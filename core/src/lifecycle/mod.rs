@@ -65,6 +65,8 @@ pub(crate) struct Grant {
     pub(crate) seed: Contact,
     /// How long the seed took to answer.
     pub(crate) latency: Duration,
+    /// Both clusters have keys and were formed separately, so the node moves without its side.
+    pub(crate) moves_alone: bool,
     /// The seed's fingerprint when it answered.
     fingerprint: Fingerprint,
     /// The deadline of an explicit join.
@@ -101,6 +103,22 @@ impl Lifecycle {
 
     pub(crate) fn is_preparing_join(&self) -> bool {
         matches!(self.phase, Phase::PreparingJoin(_))
+    }
+
+    /// Whether an explicit join waits for an answer.
+    pub(crate) fn is_joining(&self) -> bool {
+        matches!(self.phase, Phase::Joining(_))
+    }
+
+    /// Whether the explicit join that asked for this grant can still use it.
+    pub(crate) fn awaits(&self, grant: &Grant) -> bool {
+        matches!(&self.phase, Phase::Joining(joining) if joining.seq() == grant.message.seq && joining.awaited().is_none())
+    }
+
+    /// Whether the node is about to move alone to the cluster of `seed`, or is deciding on that.
+    pub(crate) fn may_move_to(&self, seed: NodeId) -> bool {
+        matches!(&self.phase, Phase::PreparingJoin(grant) if grant.moves_alone && grant.seed.id() == seed)
+            || self.held.get(seed).is_some_and(|grant| self.awaits(grant))
     }
 
     pub(crate) fn is_idle(&self) -> bool {

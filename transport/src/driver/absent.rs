@@ -195,8 +195,8 @@ impl AbsentRecord {
             .note(self.roles.on_changed(engine, id), urgency);
     }
 
-    pub(super) fn on_cluster(&mut self, engine: &Engine, cluster: ClusterId) {
-        if std::mem::replace(&mut self.cluster, cluster) != cluster {
+    pub(super) fn on_cluster(&mut self, engine: &Engine, cluster: ClusterId, has_moved: bool) {
+        if std::mem::replace(&mut self.cluster, cluster) != cluster || has_moved {
             let had_reaped = std::mem::take(&mut self.reaped) != Absentees::default();
             let had_roles = std::mem::take(&mut self.roles).voters().is_some();
             self.schedule.note(had_reaped || had_roles, Urgency::Prompt);

@@ -172,9 +172,15 @@ impl Driver {
                     tracing::warn!(%node, "the cluster that this node had joined has no other member left, so it starts again as a new node");
                 }
                 self.checkpointer.on_membership(&self.engine, &membership);
-                self.absent.on_cluster(&self.engine, membership.cluster);
                 let is_joining = self.replies.is_joining();
-                self.publisher.on_membership(&membership, is_joining);
+                let has_moved_alone =
+                    self.publisher
+                        .on_membership(&membership, is_joining, self.engine.moves());
+                if has_moved_alone {
+                    tracing::warn!(%node, "this node has moved to a cluster with other keys, and has turned discovery off: replace its seeds before you enable that");
+                }
+                self.absent
+                    .on_cluster(&self.engine, membership.cluster, has_moved_alone);
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {

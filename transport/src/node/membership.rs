@@ -1,5 +1,6 @@
 //! Joining and leaving a cluster, and removing its members.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use convoke_core::output::ForceLeaveError as Refused;
@@ -25,6 +26,9 @@ impl Node {
     /// follow only if they have discovery, or both clusters have one ID.
     /// Returns when this node has the peer's member list, or after
     /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
+    ///
+    /// If the two clusters were formed separately and both have keys, nobody follows. The node announces
+    /// its removal to its former cluster, and turns its [discovery](Node::set_discovery) off.
     ///
     /// The cluster's [key-value state](Node::kv) replaces this node's, except for the keys that
     /// this node owns. The join waits up to 3 s more for that state, and a backup of the former
@@ -53,6 +57,12 @@ impl Node {
         services.await_keys().await;
         services.flush().await;
         Ok(())
+    }
+
+    /// How many [joins](Node::join) have moved this node alone since it started.
+    #[doc(hidden)]
+    pub fn moves(&self) -> u32 {
+        self.0.started.published.moves.load(Ordering::Relaxed)
     }
 
     /// Finds the peer to [join](Node::join) for a target. If the target's host has several

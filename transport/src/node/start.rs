@@ -148,9 +148,15 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     announcement.keys.holds_keys = has_keys;
     announcement.is_nonvoter = !options.voter;
     announcement.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
+    let (secrets, separation) = remembered
+        .as_ref()
+        .map(|state| (state.secrets.clone(), state.separation.clone()))
+        .unwrap_or_default();
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, announcement);
+    engine.restore_separation(separation);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
-    let mut checkpointer = Checkpointer::new(&options, stopped);
+    let mut checkpointer = Checkpointer::new(&options, stopped, secrets);
+    checkpointer.on_credentials(&mut engine, &shared.credential_store.status());
     if let Some(store) = store {
         let store = first_write(store, checkpointer.compose(&engine), &shared.tasks).await?;
         checkpointer.keep(StateWriter::start(

@@ -7,6 +7,7 @@
 use convoke_core::{Engine, Incarnation, Instant, Membership, NodeName};
 
 use crate::options::Options;
+use crate::security::{CredentialStatus, Mode};
 use crate::storage::cadence;
 use crate::storage::file::StoredState;
 use crate::storage::writer::StateWriter;
@@ -26,6 +27,8 @@ pub(crate) struct Checkpointer {
     /// Whether a discovery strategy is configured.
     discovery: bool,
     discovery_stopped: bool,
+    /// See [`StoredState::secrets`].
+    secrets: Vec<String>,
     written: Option<Membership>,
     /// The revision of the vote record that was last given to the writer, if it was not yet on disk at
     /// that time.
@@ -41,13 +44,14 @@ pub(crate) struct Checkpointer {
 }
 
 impl Checkpointer {
-    pub(crate) fn new(options: &Options, discovery_stopped: bool) -> Self {
+    pub(crate) fn new(options: &Options, discovery_stopped: bool, secrets: Vec<String>) -> Self {
         Self {
             writer: StateWriter::none(),
             node: options.name.clone(),
             cluster_name: options.cluster_name.clone(),
             discovery: options.discovery,
             discovery_stopped,
+            secrets,
             written: None,
             votes: None,
             due: None,
@@ -97,6 +101,24 @@ impl Checkpointer {
         } else if engine.unstored_votes() > self.votes {
             self.write(engine);
         }
+    }
+
+    /// Follows the node's secrets, and tells the engine if none of the previous ones is left.
+    pub(crate) fn on_credentials(&mut self, engine: &mut Engine, status: &CredentialStatus) {
+        let secrets = if status.mode == Mode::Secret {
+            &status.secrets[..]
+        } else {
+            &[]
+        };
+        if self.secrets == secrets {
+            return;
+        }
+        let previous = std::mem::replace(&mut self.secrets, secrets.to_vec());
+        let is_kept = |secret| secrets.contains(secret);
+        if !previous.is_empty() && !secrets.is_empty() && !previous.iter().any(is_kept) {
+            engine.handle_secret_replaced();
+        }
+        self.write(engine);
     }
 
     /// Members or addresses changed: schedules a write.
@@ -174,6 +196,8 @@ impl Checkpointer {
             contacts,
             tombstones: engine.tombstones(),
             votes: engine.vote_record().cloned(),
+            secrets: self.secrets.clone(),
+            separation: engine.separation(),
         }
     }
 }

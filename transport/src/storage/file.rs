@@ -12,6 +12,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use convoke_core::engine::Separation;
 use convoke_core::voting::VoteRecord;
 use convoke_core::{Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName};
 use ring::digest;
@@ -49,6 +50,9 @@ pub(crate) struct StoredState {
     pub(crate) tombstones: Vec<(NodeId, Admission)>,
     /// `None` in a file that version 0.1.0 wrote.
     pub(crate) votes: Option<VoteRecord>,
+    /// The fingerprints of the node's secrets. Empty in PKI mode, and in a file from before version 0.1.7.
+    pub(crate) secrets: Vec<String>,
+    pub(crate) separation: Separation,
 }
 
 impl StoredState {
@@ -220,6 +224,10 @@ struct Content<'a> {
     /// is out of date once that version has run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     votes: Option<VoteRecord>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    secret_fingerprints: Vec<String>,
+    #[serde(default, skip_serializing_if = "Separation::is_empty")]
+    separation: Separation,
 }
 
 enum Unreadable {
@@ -237,6 +245,8 @@ fn to_text(remembered: &StoredState) -> String {
         contacts,
         tombstones,
         votes,
+        secrets,
+        separation,
     } = remembered;
     let content = Content {
         node: node.clone(),
@@ -256,6 +266,8 @@ fn to_text(remembered: &StoredState) -> String {
             .map(|(id, stay)| (id.to_string(), *stay))
             .collect(),
         votes: votes.clone(),
+        secret_fingerprints: secrets.clone(),
+        separation: separation.clone(),
     };
     let state = serde_json::to_string_pretty(&content).expect("the content is plain data");
     let sum = checksum(&state);
@@ -299,6 +311,8 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
         contacts: content.address_book.into_owned(),
         tombstones: tombstones.map_err(|error| damaged(&error))?,
         votes: content.votes,
+        secrets: content.secret_fingerprints,
+        separation: content.separation,
     })
 }
 
@@ -365,6 +379,8 @@ mod tests {
             }],
             tombstones: vec![(NodeId(u64::MAX - 1), Admission(7))],
             votes: None,
+            secrets: Vec::new(),
+            separation: Default::default(),
         }
     }
 

@@ -216,6 +216,8 @@ mod tests {
             contacts: Vec::new(),
             tombstones: Vec::new(),
             votes: None,
+            secrets: Vec::new(),
+            separation: Default::default(),
         }
     }
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
@@ -41,6 +41,8 @@ pub(crate) struct Published {
     pub(crate) findings: ArcSwap<Vec<Arc<Finding>>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) discovery: AtomicBool,
+    /// See [`Engine::moves`].
+    pub(crate) moves: AtomicU32,
     /// Addresses by service name. Unlike the rest, the application writes these.
     pub(crate) services: DashMap<String, SocketAddr>,
 }
@@ -125,6 +127,7 @@ impl Publisher {
             findings: ArcSwap::default(),
             subscriptions,
             discovery: AtomicBool::new(engine.membership().discovery),
+            moves: AtomicU32::new(0),
             services: DashMap::with_shard_amount(2),
         });
         let mut publisher = Self {
@@ -213,14 +216,22 @@ impl Publisher {
         self.changed = true;
     }
 
-    /// Counts a manual join if this change of membership completes one.
-    pub(crate) fn on_membership(&mut self, membership: &Membership, is_joining: bool) {
+    /// Counts a manual join if this change of membership completes one. Returns whether `moves` has grown.
+    pub(crate) fn on_membership(
+        &mut self,
+        membership: &Membership,
+        is_joining: bool,
+        moves: u32,
+    ) -> bool {
+        let has_moved_alone = self.published.moves.swap(moves, Ordering::Relaxed) != moves;
         // The first admission counts as a change of cluster even if the id stays the same, because
         // nodes that start with discovery share a cluster id before they have met.
         let has_moved =
             !self.is_admitted || membership.cluster != self.published.view.load().cluster_id;
-        self.manual_joins += u32::from(is_joining && has_moved && membership.admitted);
+        self.manual_joins +=
+            u32::from(has_moved_alone || (is_joining && has_moved && membership.admitted));
         self.is_admitted = membership.admitted;
+        has_moved_alone
     }
 
     /// Queues an event, which is delivered after the view that reflects it.

@@ -17,6 +17,10 @@ use crate::model::{
 };
 use crate::target::Target;
 
+const MOVED: &str = "Both clusters have keys, so only this node has moved. It has announced its \
+    removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
+    backup of its former keys.";
+
 /// Test connectivity to another node
 #[utoipa::path(post, path = "/v1/diagnose", request_body = NodeRequest, responses(
     (status = 200, description = "The outcome of each check", body = Diagnosis),
@@ -79,10 +83,16 @@ pub(in crate::api) async fn join(
 ) -> Answer<Done> {
     let peer = locate(&service.node, &request.node).await?;
     let _changing = service.begin_change();
+    let moves = service.node.moves();
     match service.node.join(&peer).await {
         Ok(()) => {
             persist(&service.node, "join").await?;
-            Ok(done(true, Vec::new()))
+            let mut notes = Vec::new();
+            if service.node.moves() != moves {
+                notes.push(MOVED.to_owned());
+                notes.extend(service.discovery.stopped_by_move());
+            }
+            Ok(done(true, notes))
         }
         Err(JoinError::Cluster(output::JoinError::Myself)) => Ok(done(false, Vec::new())),
         Err(error) => Err(join_problem(&error)),

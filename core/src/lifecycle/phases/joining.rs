@@ -93,6 +93,7 @@ impl Lifecycle {
             message,
             seed: from.clone(),
             latency: cx.now.since(request.sent),
+            moves_alone: false,
             fingerprint,
         })
     }
@@ -113,7 +114,7 @@ impl Lifecycle {
             } => (true, is_other_history),
         };
         let explicit = grant.is_explicit();
-        let changes_sides = explicit && is_from_removed_side(cx, &grant);
+        let changes_sides = grant.moves_alone || (explicit && is_from_removed_side(cx, &grant));
         if grant.message.cluster == cx.local.cluster() && !changes_sides {
             let may_merge = explicit || is_other_history || !stays_apart(cx, grant.seed.id());
             return may_merge.then_some(grant);
