@@ -18,6 +18,7 @@ mod removals;
 mod replies;
 mod roles;
 mod routing;
+mod seed_dials;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -69,6 +70,7 @@ pub(crate) struct Driver {
     engine: Engine,
     datagrams: Datagrams,
     dials: Dials,
+    seed_dials: seed_dials::SeedDials,
     checker: Arc<PeerChecker>,
     observer: Observer,
     pub(crate) seeds: Arc<SeedTable>,
@@ -105,6 +107,7 @@ impl Driver {
         shared.heartbeat.renew(beat);
         Self {
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
+            seed_dials: seed_dials::SeedDials::default(),
             seeds: Arc::default(),
             bootstrap: BootstrapSeeds::new(options.first_quorum()),
             caller: CallbackRunner::start(options.callbacks.clone(), shared.clone(), campaigns),
@@ -166,11 +169,17 @@ impl Driver {
         self.check_stall(now);
         self.shared.set_slowdown(self.engine.dial_slowdown());
         self.drain();
+        self.dial_waiting_seeds(now);
         self.shared.counters.dials_queued.set(self.dials.len());
-        let wake = [self.deadline, self.checkpointer.due(), self.absent.due()]
-            .into_iter()
-            .flatten()
-            .fold(self.swept + SWEEP_INTERVAL_MAX, Instant::min);
+        let wake = [
+            self.deadline,
+            self.checkpointer.due(),
+            self.absent.due(),
+            self.seed_dials.due(),
+        ]
+        .into_iter()
+        .flatten()
+        .fold(self.swept + SWEEP_INTERVAL_MAX, Instant::min);
         self.beat = Beat::new(now, wake, self.engine.config().suspicion_min);
         self.shared.heartbeat.renew(self.beat);
         self.shared.clock.timer(wake)
@@ -260,6 +269,7 @@ impl Driver {
                 mut packet,
             } => {
                 self.screen_removals(now, &from, &mut packet);
+                self.seed_dials.on_packet(now, &packet);
                 self.engine.handle_packet(now, &from, class, packet);
             }
             Input::Vote(from, packet) => self.engine.handle_vote(now, &from, *packet),

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use super::merging::MergePace;
 use super::observations::Observations;
 use super::peers;
 use super::suspects::Suspects;
@@ -21,6 +22,7 @@ pub(super) struct Confirmations {
     running: BTreeMap<NodeId, Confirmation>,
     /// Declarations to verify: the version, and whether they say that the port is closed.
     queued: BTreeMap<NodeId, (Life, bool)>,
+    pub(super) pace: MergePace,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -85,7 +87,11 @@ impl Confirmations {
 
     /// Queues the verification of another node's declaration.
     pub(super) fn enqueue(&mut self, cx: &mut Context<'_>, id: NodeId, life: Life, refused: bool) {
-        if self.queued.contains_key(&id) || self.running.contains_key(&id) {
+        let is_queued = self
+            .queued
+            .get(&id)
+            .is_some_and(|&(queued, _)| queued >= life);
+        if is_queued || self.running.contains_key(&id) {
             return;
         }
         if self.queued.len() >= cx.config.members_max {
@@ -95,17 +101,23 @@ impl Confirmations {
         }
     }
 
-    /// Starts queued verifications while fewer than `challenges_max` probes are running.
+    /// Starts queued verifications while fewer than `challenges_max` probes are running, or fewer than
+    /// the [`MergePace`] allows.
     pub(super) fn start_queued(
         &mut self,
         cx: &mut Context<'_>,
         seen: &mut Observations,
         suspects: &mut Suspects,
     ) {
-        while self.running.len() < cx.config.challenges_max
-            && let Some((id, (life, refused))) = self.queued.pop_first()
+        // In a merge, each node begins at its own id, so that the nodes share the work.
+        let (limit, first) = match self.pace.limit(cx.now) {
+            Some(limit) => (limit.min(cx.config.challenges_max), cx.me),
+            None => (cx.config.challenges_max, NodeId(0)),
+        };
+        while self.running.len() < limit
+            && let Some((id, (life, refused))) = self.pop_queued(first)
         {
-            if cx.roster.is_present(id) {
+            if cx.roster.present_life(id).is_some_and(|held| held <= life) {
                 self.start(
                     cx,
                     seen,
@@ -115,6 +127,11 @@ impl Confirmations {
                 );
             }
         }
+    }
+
+    fn pop_queued(&mut self, first: NodeId) -> Option<(NodeId, (Life, bool))> {
+        let (&id, _) = self.queued.range(first..).chain(&self.queued).next()?;
+        self.queued.remove_entry(&id)
     }
 
     /// Extends the verification of a declaration to half of the shortest suspicion timeout, unless
@@ -166,6 +183,7 @@ impl Confirmations {
             return false;
         };
         cx.record(id, running.life, What::Answered);
+        self.pace.on_verified(false);
         seen.ports.forget(id);
         self.stop(cx, id);
         true

@@ -153,6 +153,10 @@ impl Investigations {
             .enqueue(cx, failed.id, failed.life, failed.refused);
     }
 
+    pub(super) fn on_sides_merging(&mut self, cx: &Context<'_>) {
+        self.confirmations.pace.on_returned(cx);
+    }
+
     /// Starts as many queued verifications as may run.
     pub(super) fn start_queued(&mut self, cx: &mut Context<'_>, seen: &mut Observations) {
         self.confirmations
@@ -254,6 +258,7 @@ impl Investigations {
             }
             Reason::Declaration { refused: claimed } => {
                 cx.record(id, life, What::Confirmed);
+                self.confirmations.pace.on_verified(true);
                 // If the rate limit prevented a local port check, keep the author's claim that the
                 // port is closed.
                 let unchecked = !seen.ports.was_checked(id, failed.started);

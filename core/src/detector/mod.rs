@@ -38,6 +38,7 @@ mod flaps;
 mod hints;
 mod history;
 mod investigations;
+mod merging;
 mod observations;
 mod paths;
 mod patience;
@@ -566,8 +567,11 @@ impl Detector {
         still_suspected
     }
 
-    pub(crate) fn on_member_returned(&mut self, id: NodeId, restarted: bool, now: Instant) {
-        self.declarations.on_returned(id, restarted, now);
+    pub(crate) fn on_member_returned(&mut self, cx: &Context<'_>, id: NodeId, restarted: bool) {
+        self.declarations.on_returned(id, restarted, cx.now);
+        if !restarted {
+            self.investigations.on_sides_merging(cx);
+        }
     }
 
     /// Handles a member that failed, left or was removed. Call [`Self::start_queued`] afterwards.

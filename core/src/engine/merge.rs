@@ -301,7 +301,7 @@ impl Engine {
         let profile = &cx.roster.member(id).expect("it just joined").profile;
         if was == Some(State::Failed) {
             let restarted = self.partitions.on_member_returned(cx, profile, instance);
-            self.detector.on_member_returned(id, restarted, now);
+            self.detector.on_member_returned(cx, id, restarted);
             self.dissemination.add_temporary_peer(cx, id, Cause::Gossip);
         }
         self.partitions.on_member_joined(profile, now);

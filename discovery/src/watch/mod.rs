@@ -198,6 +198,12 @@ impl Watch {
         self.rest.allow(members);
     }
 
+    /// Reports the size of the cluster in which the node has settled, or 0. A node calls this itself.
+    #[doc(hidden)]
+    pub fn set_settled(&self, members: usize) {
+        self.rest.set_settled(members);
+    }
+
     /// Whether the loop [rests](Self::set_resting).
     pub fn is_resting(&self) -> bool {
         self.rest.is_resting()

@@ -140,7 +140,10 @@ impl Poller {
                         self.renew().await;
                         next = next.into_iter().chain([Instant::now() + self.register_wait()]).min();
                     }
-                    Ok(()) => next = next.into_iter().chain([last_pass + CHANGE_GAP]).min(),
+                    Ok(()) => {
+                        let delayed = Instant::now() + self.rest.change_delay(self.options.interval);
+                        next = next.into_iter().chain([delayed.max(last_pass + CHANGE_GAP)]).min();
+                    }
                     Err(error) => {
                         next = next.or(Some(last_pass + self.options.interval));
                         warn!(

@@ -1,17 +1,22 @@
 //! When a loop rests, so that the load on a source does not grow with the cluster.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use tokio::sync::watch as cell;
 use tokio::time::Instant;
+
+/// In a cluster of up to this size, a change of the source starts a pass at once.
+const PROMPT_MEMBERS_MAX: usize = 16;
+const CHANGE_DELAY_PER_MEMBER: Duration = Duration::from_millis(30);
 
 /// The side of the [`Watch`](super::Watch).
 #[derive(Debug)]
 pub(super) struct RestHandle {
     members: cell::Sender<Option<usize>>,
     is_resting: Arc<AtomicBool>,
+    settled: Arc<AtomicUsize>,
 }
 
 /// The side of the loop.
@@ -19,6 +24,8 @@ pub(super) struct Rest {
     /// The size of the cluster, while the loop is allowed to rest.
     members: cell::Receiver<Option<usize>>,
     is_resting: Arc<AtomicBool>,
+    /// The size of the cluster in which the node has settled, or 0.
+    settled: Arc<AtomicUsize>,
     /// When the rest began, and a random factor for its length.
     began: Option<(Instant, f64)>,
 }
@@ -31,6 +38,10 @@ impl RestHandle {
         self.members.send_if_modified(set);
     }
 
+    pub(super) fn set_settled(&self, members: usize) {
+        self.settled.store(members, Relaxed);
+    }
+
     pub(super) fn is_resting(&self) -> bool {
         self.is_resting.load(Relaxed)
     }
@@ -39,9 +50,11 @@ impl RestHandle {
 impl Rest {
     pub(super) fn new() -> (RestHandle, Self) {
         let ((sender, members), is_resting) = (cell::channel(None), Arc::default());
+        let settled = Arc::default();
         let handle = RestHandle {
             members: sender,
             is_resting: Arc::clone(&is_resting),
+            settled: Arc::clone(&settled),
         };
         let began = None;
         (
@@ -49,6 +62,7 @@ impl Rest {
             Self {
                 members,
                 is_resting,
+                settled,
                 began,
             },
         )
@@ -61,6 +75,18 @@ impl Rest {
     /// Returns when [`Self::is_allowed`] has changed, or with an error once the handle is gone. Cancel safe.
     pub(super) async fn changed(&mut self) -> Result<(), cell::error::RecvError> {
         self.members.changed().await
+    }
+
+    /// How long a change of the source waits for its pass. A pass takes time in proportion to the members,
+    /// and a node that has just registered joins by itself meanwhile, so that nobody has to dial it.
+    pub(super) fn change_delay(&self, interval: Duration) -> Duration {
+        let members = self
+            .settled
+            .load(Relaxed)
+            .saturating_sub(PROMPT_MEMBERS_MAX);
+        CHANGE_DELAY_PER_MEMBER
+            .mul_f64(members as f64)
+            .min(interval)
     }
 
     pub(super) fn has_begun(&self) -> bool {

@@ -7,6 +7,7 @@ use convoke_core::remedy::{self, Circumstances};
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
+use super::seed_dials::is_request_of_discovery;
 use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
 use crate::quic::input::Input;
@@ -29,6 +30,11 @@ impl Driver {
         let (mut ended, mut has_changed) = (Vec::new(), false);
         loop {
             match self.engine.poll_output() {
+                Output::Transmit(Transmit { to, packet, .. })
+                    if is_request_of_discovery(&packet) =>
+                {
+                    self.ask_seed(now, to, packet);
+                }
                 Output::Transmit(Transmit { to, class, packet }) => {
                     self.transmit(now, to, class, codec::encode(&packet));
                 }

@@ -6,7 +6,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use convoke_core::{Class, Contact, Hazard, Instant, Member, NodeName, SeedFault, Target};
+use convoke_core::{
+    Class, Contact, Hazard, Instant, Member, NodeName, Packet, SeedFault, Target, Uncertainty,
+    codec,
+};
 
 use super::Driver;
 use crate::quic::address_of;
@@ -43,6 +46,35 @@ impl Driver {
         link.send(&self.shared, class, bytes);
     }
 
+    /// Sends a join request of discovery. Only a node that has yet to reach its cluster paces them.
+    pub(super) fn ask_seed(&mut self, now: Instant, to: Target, packet: Packet) {
+        let is_connected = matches!(&to, Target::Node(seed) if self.shared.pool.knows(seed.id()));
+        let is_joining = self.engine.uncertainty() == Some(Uncertainty::NotReached);
+        let request = if is_joining && !is_connected && !self.dials.is_open(&to) {
+            self.seed_dials.admit(now, to, packet)
+        } else {
+            Some((to, packet))
+        };
+        if let Some((to, packet)) = request {
+            self.transmit(now, to, Class::Reliable, codec::encode(&packet));
+        }
+    }
+
+    pub(super) fn dial_waiting_seeds(&mut self, now: Instant) {
+        let engine = &self.engine;
+        let is_member = |seed: &Target| match seed {
+            Target::Node(contact) => engine.member(contact.id()).is_some_and(Member::is_present),
+            Target::Address(address) => engine
+                .members()
+                .any(|(_, member)| member.is_present() && member.profile.address == *address),
+        };
+        // A node without quorum may still need the grant of a member that has it.
+        let is_needless = |seed: &Target| engine.has_quorum() && is_member(seed);
+        for (to, packet) in self.seed_dials.take_due(now, is_needless) {
+            self.transmit(now, to, Class::Reliable, codec::encode(&packet));
+        }
+    }
+
     pub(super) fn protect_neighbors(&mut self, now: Instant) {
         self.shared
             .pool
@@ -64,6 +96,7 @@ impl Driver {
                 self.on_same_name(now, target);
             }
             Ok(link) => {
+                self.seed_dials.on_connected(now);
                 self.report_detour(target, link.contact());
                 self.on_seed_answered(now, target, &link.contact().name);
             }

@@ -368,6 +368,8 @@ impl Discovery {
                 self.watch.set_local_address(address).await;
             }
             self.watch.set_resting(may_rest(&published.view.load()));
+            self.watch
+                .set_settled(settled_size(&published.view.load()).unwrap_or(0));
             let wanted = published.discovery.load(Ordering::Relaxed);
             match (wanted, self.watch.status().enabled) {
                 (true, false) => self.watch.enable(),
@@ -399,13 +401,17 @@ impl fmt::Debug for Discovery {
 /// The size of the cluster, if the node is in it and enough other members look out for new nodes. Each
 /// side of a partition has its own. Quorum does not matter, or overload would wake all members at once.
 fn may_rest(view: &View) -> Option<usize> {
-    let is_settled = view.uncertainty().is_none() && view.quorum_status().epoch().is_some();
     let lower = view
         .members
         .unordered()
         .filter(|it| it.name.id() < view.local().id());
     let has_lookouts = || lower.filter(|it| can_probe(it)).nth(LOOKOUTS - 1).is_some();
-    (is_settled && view.size() > LOOKOUTS && has_lookouts()).then(|| view.size())
+    settled_size(view).filter(|&size| size > LOOKOUTS && has_lookouts())
+}
+
+fn settled_size(view: &View) -> Option<usize> {
+    let is_settled = view.uncertainty().is_none() && view.quorum_status().epoch().is_some();
+    is_settled.then(|| view.size())
 }
 
 fn own_address(view: &View) -> Option<SocketAddr> {

@@ -111,6 +111,7 @@ fn not_ready(service: &Service) -> Option<String> {
         let known = Circumstances {
             rule: service.quorum_rule,
             running: view.size(),
+            hazards: view.hazards(),
             ..Circumstances::default()
         };
         reasons.extend(voting::wait(&view).map(|wait| {
