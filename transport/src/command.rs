@@ -61,6 +61,8 @@ pub(crate) enum Command {
     SetAddress(SocketAddr),
     /// Announce whether this node holds keys of the key-value state, or has long lacked them.
     AnnounceKeys(KeyState),
+    /// The keys from before this many [moves](convoke_core::Engine::moves) are no longer stored.
+    KeysReplaced(u32),
     /// List those of these seeds that are neither running nor removed. Each has its node, if known.
     ListMissing(Vec<(Seed, Option<NodeId>)>, Reply<Vec<Seed>>),
     /// Give up the name to the process that answers at the advertised address.

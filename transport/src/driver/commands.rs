@@ -84,6 +84,7 @@ impl Driver {
                 self.announcement.keys = keys;
                 self.engine.set_version(now, &self.announcement.version());
             }
+            Command::KeysReplaced(moves) => self.checkpointer.on_keys_replaced(&self.engine, moves),
             Command::ListMissing(seeds, reply) => {
                 answer(reply, absent::missing_seeds(&self.engine, seeds));
             }

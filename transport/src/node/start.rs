@@ -148,14 +148,14 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     announcement.keys.holds_keys = has_keys;
     announcement.is_nonvoter = !options.voter;
     announcement.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
-    let (secrets, separation) = remembered
+    let mut checkpointer = Checkpointer::new(&options, remembered.as_ref());
+    let (has_former_keys, separation) = remembered
         .as_ref()
-        .map(|state| (state.secrets.clone(), state.separation.clone()))
+        .map(|state| (state.has_former_keys, state.separation.clone()))
         .unwrap_or_default();
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, announcement);
     engine.restore_separation(separation);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
-    let mut checkpointer = Checkpointer::new(&options, stopped, secrets);
     checkpointer.on_credentials(&mut engine, &shared.credential_store.status());
     if let Some(store) = store {
         let store = first_write(store, checkpointer.compose(&engine), &shared.tasks).await?;
@@ -188,7 +188,13 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     shared
         .tasks
         .spawn(accept::accept(shared.clone(), published.clone()));
-    let services = services::Handle::start(&shared, &published, options.services.clone(), kv);
+    let services = services::Handle::start(
+        &shared,
+        &published,
+        options.services.clone(),
+        kv,
+        has_former_keys,
+    );
     shared.tasks.spawn(rpc::serve(
         shared.clone(),
         published.clone(),

@@ -146,6 +146,14 @@ impl Disk {
 }
 
 impl Flush {
+    /// Whether the changes are on disk, perhaps after failed attempts.
+    pub(super) fn has_succeeded(&self) -> bool {
+        self.0.as_ref().is_none_or(|(round, outcome)| {
+            let outcome = outcome.borrow();
+            outcome.round >= *round && outcome.failure.is_none()
+        })
+    }
+
     pub(super) async fn done(self) -> Result<(), ServiceError> {
         let Some((round, mut outcome)) = self.0 else {
             return Ok(());

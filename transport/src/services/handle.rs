@@ -45,6 +45,7 @@ impl Handle {
         published: &Arc<Published>,
         config: ServicesConfig,
         stored: Option<Opened>,
+        has_former_keys: bool,
     ) -> Self {
         let (sender, inputs) = mpsc::channel(INPUTS_MAX);
         let links = Arc::new(Links::new(shared.clone(), published.clone(), sender));
@@ -69,7 +70,9 @@ impl Handle {
         let mut task = Task::new(machine, Disk::new(log), feeds.clone(), links.clone());
         // Drop keys that were stored for another cluster. This happens if the node changed cluster just
         // before a crash, or while it ran release 0.1.0.
-        if stored_cluster.is_some_and(|cluster| cluster != links.view().cluster_id()) {
+        if has_former_keys
+            || stored_cluster.is_some_and(|cluster| cluster != links.view().cluster_id())
+        {
             task.clear_kv();
         }
         task.turn(Vec::new());

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -19,7 +20,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::mpsc;
 
 use super::conflicts::{self, Conflicts};
-use super::disk::Disk;
+use super::disk::{Disk, Flush};
 use super::fetch::Fetch;
 use super::lifecycle::Status;
 use super::links::Links;
@@ -68,6 +69,8 @@ pub(super) struct Task {
     pub(super) links: Arc<Links>,
     cluster: ClusterId,
     manual_joins: u32,
+    /// The write that replaces the keys, and the node's number of moves when it dropped them.
+    replacing: Option<(Flush, u32)>,
     /// Whether the node has yet to belong to any cluster.
     is_new: bool,
     /// The view that the machine's peer list was built from, and the earliest time for the next rebuild.
@@ -95,6 +98,7 @@ impl Task {
             links,
             cluster: view.cluster_id(),
             manual_joins: view.manual_joins,
+            replacing: None,
             is_new: is_new(&view),
             members_of: Weak::new(),
             members_due: Instant::ORIGIN,
@@ -139,6 +143,11 @@ impl Task {
             if announced.replace(keys) != Some(keys) {
                 let announce = Command::AnnounceKeys(keys);
                 shared.submit(DriverInput::Command(announce)).await;
+            }
+            if let Some((_, moves)) = self.replacing.take_if(|(write, _)| write.has_succeeded()) {
+                shared
+                    .submit(DriverInput::Command(Command::KeysReplaced(moves)))
+                    .await;
             }
             let timer = async {
                 match wake.into_iter().chain(fetch.due()).min() {
@@ -222,6 +231,8 @@ impl Task {
         if let Some(former) = self.machine.clear_kv(self.now()) {
             self.disk.back_up(former);
         }
+        let moves = self.links.published.moves.load(Ordering::Relaxed);
+        self.replacing = Some((self.disk.flush(), moves));
     }
 
     pub(super) fn query(

@@ -29,6 +29,8 @@ pub(crate) struct Checkpointer {
     discovery_stopped: bool,
     /// See [`StoredState::secrets`].
     secrets: Vec<String>,
+    /// The [move](Engine::moves) after which the stored keys were written. `None` if they are even older.
+    keys_after: Option<u32>,
     written: Option<Membership>,
     /// The revision of the vote record that was last given to the writer, if it was not yet on disk at
     /// that time.
@@ -44,14 +46,19 @@ pub(crate) struct Checkpointer {
 }
 
 impl Checkpointer {
-    pub(crate) fn new(options: &Options, discovery_stopped: bool, secrets: Vec<String>) -> Self {
+    pub(crate) fn new(options: &Options, stored: Option<&StoredState>) -> Self {
         Self {
             writer: StateWriter::none(),
             node: options.name.clone(),
             cluster_name: options.cluster_name.clone(),
             discovery: options.discovery,
-            discovery_stopped,
-            secrets,
+            discovery_stopped: stored.is_some_and(|state| state.discovery_stopped),
+            secrets: stored
+                .map(|state| state.secrets.clone())
+                .unwrap_or_default(),
+            keys_after: stored
+                .is_none_or(|state| !state.has_former_keys)
+                .then_some(0),
             written: None,
             votes: None,
             due: None,
@@ -119,6 +126,13 @@ impl Checkpointer {
             engine.handle_secret_replaced();
         }
         self.write(engine);
+    }
+
+    /// The keys from before this many moves are no longer in `kv.log`.
+    pub(crate) fn on_keys_replaced(&mut self, engine: &Engine, moves: u32) {
+        if self.keys_after.replace(moves) != Some(moves) {
+            self.write(engine);
+        }
     }
 
     /// Members or addresses changed: schedules a write.
@@ -198,6 +212,7 @@ impl Checkpointer {
             votes: engine.vote_record().cloned(),
             secrets: self.secrets.clone(),
             separation: engine.separation(),
+            has_former_keys: self.keys_after != Some(engine.moves()),
         }
     }
 }

@@ -53,6 +53,9 @@ pub(crate) struct StoredState {
     /// The fingerprints of the node's secrets. Empty in PKI mode, and in a file from before version 0.1.7.
     pub(crate) secrets: Vec<String>,
     pub(crate) separation: Separation,
+    /// The node has moved, and `kv.log` may still have its former keys. That file names only the cluster
+    /// id, which a move need not change.
+    pub(crate) has_former_keys: bool,
 }
 
 impl StoredState {
@@ -228,6 +231,8 @@ struct Content<'a> {
     secret_fingerprints: Vec<String>,
     #[serde(default, skip_serializing_if = "Separation::is_empty")]
     separation: Separation,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_former_keys: bool,
 }
 
 enum Unreadable {
@@ -247,6 +252,7 @@ fn to_text(remembered: &StoredState) -> String {
         votes,
         secrets,
         separation,
+        has_former_keys,
     } = remembered;
     let content = Content {
         node: node.clone(),
@@ -268,6 +274,7 @@ fn to_text(remembered: &StoredState) -> String {
         votes: votes.clone(),
         secret_fingerprints: secrets.clone(),
         separation: separation.clone(),
+        has_former_keys: *has_former_keys,
     };
     let state = serde_json::to_string_pretty(&content).expect("the content is plain data");
     let sum = checksum(&state);
@@ -313,6 +320,7 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
         votes: content.votes,
         secrets: content.secret_fingerprints,
         separation: content.separation,
+        has_former_keys: content.has_former_keys,
     })
 }
 
@@ -381,6 +389,7 @@ mod tests {
             votes: None,
             secrets: Vec::new(),
             separation: Default::default(),
+            has_former_keys: false,
         }
     }
 

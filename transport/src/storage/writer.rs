@@ -218,6 +218,7 @@ mod tests {
             votes: None,
             secrets: Vec::new(),
             separation: Default::default(),
+            has_former_keys: false,
         }
     }
 
