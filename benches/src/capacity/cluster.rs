@@ -18,6 +18,8 @@ pub(super) const PORT: u16 = 4371;
 /// `FIRST_SLOT` is the earliest slot that an ack offers.
 const SLOT_TURNS: u16 = 35;
 const FIRST_SLOT: u32 = 3;
+/// See [`Cluster::now`].
+const CLOCK_DIVISOR: u32 = 1000;
 const CLUSTER_NAME: &str = "convoke";
 
 pub(super) struct Cluster {
@@ -53,7 +55,8 @@ impl Cluster {
             contacts: Vec::new(),
             tombstones: Vec::new(),
         };
-        let config = Config::lan();
+        let mut config = Config::lan();
+        config.autoclean = config.autoclean.map(|time| time / CLOCK_DIVISOR);
         let mut cluster = Self {
             engine: Engine::with_voting(config, start, None, Bootstrap::Alone, 1, Instant::ORIGIN),
             started: std::time::Instant::now(),
@@ -70,6 +73,10 @@ impl Cluster {
     /// Whether the agent has joined, and its last packet had this engine's fingerprint.
     pub(super) fn is_in_sync(&self) -> bool {
         self.agent_has == Some(self.engine.fingerprint())
+    }
+
+    pub(super) fn has_departed(&self, ip: Ipv4Addr) -> bool {
+        (address(1)..address(self.oldest)).contains(&ip)
     }
 
     /// One member leaves and a new one joins. Returns the packet that would gossip that.
@@ -97,6 +104,10 @@ impl Cluster {
             self.agent_has = Some(packet.fingerprint);
             if let Some(Message::Ping(ping)) = packet.messages.first() {
                 turn = next_turn(ping.taken);
+            }
+            // This engine reaps nobody, so only a difference among the live members is a real one.
+            if self.is_in_sync() && matches!(packet.messages.first(), Some(Message::Compare(_))) {
+                return Ok(Vec::new());
             }
             self.engine.handle_packet(now, agent, class, packet);
         }
@@ -155,7 +166,7 @@ impl Cluster {
     /// The engine's clock runs a thousand times more slowly than real time. Otherwise the engine
     /// would mistake its overdue timers for a pause of the process.
     fn now(&self) -> Instant {
-        Instant::ORIGIN + self.started.elapsed() / 1000
+        Instant::ORIGIN + self.started.elapsed() / CLOCK_DIVISOR
     }
 }
 

@@ -6,6 +6,7 @@
 mod cluster;
 mod peers;
 mod steps;
+mod turnover;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -28,7 +29,11 @@ struct Args {
     /// Duration of the idle and churn steps, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=240))]
     seconds: u64,
-    /// Seconds after which the watchdog ends a run
+    /// Instead of the usual steps, replace ten members a minute for a day, and then 1,000 at once. The day is
+    /// sped up, and its costs are then measured for this long at the real rate
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(60..=86_400))]
+    turnover: Option<u64>,
+    /// Seconds after which the watchdog ends a run, in addition to the time that --turnover needs
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     deadline: u64,
 }
@@ -39,18 +44,27 @@ struct Args {
 /// If the agent cannot be started or a run does not finish.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
+    let measured = args.turnover.map(Duration::from_secs);
     namespace::serve(|members, namespace| {
         let launcher = Launcher {
-            fleet: true,
+            fleet: measured.is_none(),
             ..Launcher::new(Kind::Convoke, &args.program, namespace.folder().into())?
         };
-        steps::run(&launcher, members, Duration::from_secs(args.seconds))
+        match measured {
+            Some(measured) => turnover::run(&launcher, members, measured),
+            None => steps::run(&launcher, members, Duration::from_secs(args.seconds)),
+        }
     });
     Kind::Convoke.find(&args.program)?;
+    let extra = measured.map_or(Duration::ZERO, |time| time + turnover::OVERHEAD);
     let mut runs = Vec::new();
     for members in &args.members {
         let mut run = Run::new(format!("{members} members"));
-        namespace::supervise(&mut run, members, Duration::from_secs(args.deadline))?;
+        namespace::supervise(
+            &mut run,
+            members,
+            Duration::from_secs(args.deadline) + extra,
+        )?;
         runs.push(run);
     }
     report::print(&runs);

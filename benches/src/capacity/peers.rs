@@ -3,6 +3,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail};
@@ -15,6 +16,7 @@ use super::cluster::{self, Cluster, PORT};
 
 /// The number of neighbors from which a node receives each update.
 const COPIES: usize = 4;
+const POLL: Duration = Duration::from_millis(10);
 
 /// All connections share one engine behind a lock, which is never held across an await.
 #[derive(Clone)]
@@ -49,8 +51,10 @@ impl Peers {
         Ok((peers, endpoint))
     }
 
-    pub(super) fn is_in_sync(&self) -> bool {
-        self.state().cluster.is_in_sync()
+    pub(super) fn wait_until_in_sync(&self) {
+        while !self.state().cluster.is_in_sync() {
+            sleep(POLL);
+        }
     }
 
     pub(super) fn since_first_contact(&self) -> Duration {
@@ -63,8 +67,16 @@ impl Peers {
         self.state().cluster.replace_one();
     }
 
-    /// Replaces a member, and gossips that to the agent.
-    pub(super) fn replace(&self) {
+    /// Replaces members `gap` apart, and gossips that to the agent.
+    pub(super) fn replace_many(&self, count: u32, gap: Duration) {
+        let began = Instant::now();
+        for replaced in 1..=count {
+            self.replace();
+            sleep((gap * replaced).saturating_sub(began.elapsed()));
+        }
+    }
+
+    fn replace(&self) {
         let mut state = self.state();
         let packet = state.cluster.replace_one();
         let connections = state.connections.iter().rev();
@@ -77,6 +89,10 @@ impl Peers {
         let Some(IpAddr::V4(ip)) = incoming.local_ip() else {
             bail!("the socket does not report destination addresses");
         };
+        if self.state().cluster.has_departed(ip) {
+            incoming.ignore();
+            return Ok(());
+        }
         let identity = Identity::new(&cluster::name_at(ip), secret)?;
         let config = Arc::new(identity.server_config(GOSSIP_ALPN));
         let connection = incoming.accept_with(config)?.await?;

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::ensure;
 use convoke::Secret;
@@ -14,7 +14,6 @@ use crate::harness::agent::Launcher;
 use crate::harness::meter::{Cost, Meter, Scope};
 use crate::harness::namespace::report;
 
-const POLL: Duration = Duration::from_millis(10);
 /// Time for the log and the state file to catch up with the join. CPU used during this time counts
 /// towards the join.
 const SETTLE_TIME: Duration = Duration::from_secs(8);
@@ -38,7 +37,7 @@ pub(super) fn run(launcher: &Launcher, members: u32, duration: Duration) -> anyh
     let secret = Secret::load(&launcher.folder.join("secret"))?;
     let (peers, endpoint) = Peers::serve(cluster, secret)?;
     let meter = Meter::start(Scope::Others)?;
-    wait_until_in_sync(&peers);
+    peers.wait_until_in_sync();
     let joined = peers.since_first_contact();
     sleep(SETTLE_TIME);
     report("Join: time", "s", joined.as_secs_f64());
@@ -49,12 +48,13 @@ pub(super) fn run(launcher: &Launcher, members: u32, duration: Duration) -> anyh
     Cost::of_waiting(duration)?.report_rate("Idle", 1);
     let meter = Meter::start(Scope::Others)?;
     (0..members / MISSED_ONE_IN).for_each(|_| peers.replace_silently());
-    wait_until_in_sync(&peers);
+    peers.wait_until_in_sync();
     meter.read()?.report_total("Anti-entropy", 1);
     let meter = Meter::start(Scope::Others)?;
-    churn(&peers, members, duration);
+    let gap = Duration::from_secs(60) * CHURN_ONE_IN / members;
+    peers.replace_many(duration.div_duration_f64(gap).ceil() as u32, gap);
     meter.read()?.report_rate("Churn", 1);
-    wait_until_in_sync(&peers);
+    peers.wait_until_in_sync();
 
     let listing = Cost::of(|| {
         let lines = launcher.ask(0, &["members"])?.lines().count();
@@ -101,21 +101,4 @@ pub(super) fn run(launcher: &Launcher, members: u32, duration: Duration) -> anyh
         meter.read()?.cpu * 1e3,
     );
     Ok(())
-}
-
-fn wait_until_in_sync(peers: &Peers) {
-    while !peers.is_in_sync() {
-        sleep(POLL);
-    }
-}
-
-fn churn(peers: &Peers, members: u32, duration: Duration) {
-    let (began, gap) = (
-        Instant::now(),
-        Duration::from_secs(60) * CHURN_ONE_IN / members,
-    );
-    for replaced in (1..).take_while(|_| began.elapsed() < duration) {
-        peers.replace();
-        sleep((gap * replaced).saturating_sub(began.elapsed()));
-    }
 }

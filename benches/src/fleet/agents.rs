@@ -25,6 +25,8 @@ pub(super) struct Agents {
     /// Agents that are stopped, or have restarted since the fleet last converged. A failure event
     /// about one of them does not count as false.
     excused: HashSet<usize>,
+    /// The agents that are cut off, or have yet to return. A failure event across the cut is not false.
+    pub(super) rack: HashSet<usize>,
     failures: u64,
     false_failures: u64,
     read_at: Instant,
@@ -45,6 +47,7 @@ impl Agents {
             members: BTreeMap::new(),
             running: HashSet::new(),
             excused: HashSet::new(),
+            rack: HashSet::new(),
             failures: 0,
             false_failures: 0,
             read_at: Instant::now(),
@@ -68,15 +71,38 @@ impl Agents {
 
     /// Starts or restarts an agent, and, except in a burst, waits until it reports that it runs.
     pub(super) fn start(&mut self, number: usize) -> anyhow::Result<()> {
-        let seed = self.launcher.kind.seed(0);
+        // Beside workers, the configuration file has the seeds.
+        let seed = self
+            .launcher
+            .voters
+            .is_none()
+            .then(|| self.launcher.kind.seed(0));
         let (agent, log) = match self.burst && number > 0 {
-            true => self.launcher.launch(number, Some(&seed))?,
-            false => self.launcher.start(number, Some(&seed))?,
+            true => self.launcher.launch(number, seed.as_deref())?,
+            false => self.launcher.start(number, seed.as_deref())?,
         };
         let view = HashSet::new();
         self.members.insert(number, Member { agent, log, view });
         self.running.insert(number);
         Ok(())
+    }
+
+    /// How many of the first agents are never replaced: the seed, or the voters.
+    pub(super) fn permanent(&self) -> usize {
+        self.launcher.voters.unwrap_or(1)
+    }
+
+    /// Waits until the permanent agents are ready, if workers are to follow.
+    pub(super) fn wait_for_voters(&self) {
+        for number in 0..self.launcher.voters.unwrap_or(0) {
+            while self
+                .launcher
+                .ask(number, &["health", "--wait", "60s"])
+                .is_err()
+            {
+                sleep(POLL_MIN);
+            }
+        }
     }
 
     /// Signals an agent and stops reading its log.
@@ -123,7 +149,9 @@ impl Agents {
                     Status::Up => view.insert(other),
                     Status::Failed | Status::Gone => view.remove(&other),
                 };
-                let is_false = status == Status::Failed && !self.excused.contains(&other);
+                let is_false = status == Status::Failed
+                    && !self.excused.contains(&other)
+                    && self.rack.contains(&number) == self.rack.contains(&other);
                 self.failures += u64::from(status == Status::Failed);
                 self.false_failures += u64::from(is_false);
             }

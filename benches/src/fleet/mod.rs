@@ -6,6 +6,7 @@
 //! short keeps its earlier ones.
 
 mod agents;
+mod layout;
 mod phases;
 
 use std::fs;
@@ -34,14 +35,17 @@ struct Args {
     /// Agents to measure
     #[arg(long, value_delimiter = ',', default_value = "convoke,serf")]
     subjects: Vec<Kind>,
-    /// Phases after the boot, which always run in the default order
+    /// Run five voters and otherwise workers, which find each other through this source. Needs `--subjects convoke`
+    #[arg(long, value_name = "SOURCE")]
+    workers: Option<layout::Source>,
+    /// Phases after the boot, which always run in the order of the list below
     #[arg(
         long,
         value_delimiter = ',',
         default_value = "idle,kill,freeze,restart,churn,churn-with-dead,starve"
     )]
     phases: Vec<Phase>,
-    /// Duration of the idle, churn and starve phases, in seconds
+    /// Duration of the idle, rack, churn and starve phases, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// Minimum time between two starts in the boot, in milliseconds
@@ -73,13 +77,20 @@ struct Args {
 /// If a fleet cannot be started or does not finish all phases.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
+    ensure!(
+        args.workers.is_none() || args.subjects == [Kind::Convoke],
+        "only Convoke has workers: add --subjects convoke"
+    );
     namespace::serve(
         |(kind, nodes, keep): (Kind, usize, Option<PathBuf>), namespace| {
             let folder = keep.unwrap_or_else(|| namespace.folder().to_owned());
-            let launcher = Launcher {
+            let mut launcher = Launcher {
                 fleet: true,
                 ..Launcher::new(kind, &args.program, folder)?
             };
+            if let Some(source) = args.workers {
+                source.prepare(&mut launcher)?;
+            }
             let (pace, duration) = (
                 Duration::from_millis(args.pace),
                 Duration::from_secs(args.seconds),
@@ -87,7 +98,15 @@ pub fn main() -> anyhow::Result<()> {
             // Never dropped, so the kernel ends all agents at once when this process exits. Killing
             // them one by one would cause a storm of failure reports.
             let mut agents = ManuallyDrop::new(Agents::new(launcher, args.burst));
-            phases::run(&mut agents, nodes, pace, args.wave, &args.phases, duration)
+            phases::run(
+                &mut agents,
+                namespace,
+                nodes,
+                pace,
+                args.wave,
+                &args.phases,
+                duration,
+            )
         },
     );
     for kind in &args.subjects {

@@ -8,13 +8,16 @@ use clap::ValueEnum;
 use rustix::process::Signal;
 
 use super::agents::Agents;
+use crate::harness::address;
 use crate::harness::meter::{Cost, Scope};
-use crate::harness::namespace::report;
+use crate::harness::namespace::{Namespace, report};
 
 /// Agents that are killed one after another; the median time is reported.
 const KILLS: usize = 5;
 /// Agents that stay dead during the second churn phase.
 const DEAD: usize = 3;
+/// The share of the fleet that is cut off.
+const RACK_PERCENT: usize = 3;
 /// By default, a rolling restart replaces the fleet in this many waves.
 const WAVES: usize = 8;
 /// Time between two replacements under churn.
@@ -37,6 +40,8 @@ pub(super) enum Phase {
     Kill,
     /// SIGSTOP, until no agent lists the victim
     Freeze,
+    /// 3% of the agents are cut off, and then return
+    Rack,
     /// Every agent but the seed leaves gracefully and restarts, one wave at a time
     Restart,
     /// Every second, one agent leaves gracefully and a new one joins
@@ -49,6 +54,7 @@ pub(super) enum Phase {
 
 pub(super) fn run(
     agents: &mut Agents,
+    namespace: &Namespace,
     nodes: usize,
     pace: Duration,
     wave: Option<NonZeroUsize>,
@@ -58,6 +64,9 @@ pub(super) fn run(
     total("Rolling boot", agents, |agents| {
         for number in 0..nodes {
             let began = Instant::now();
+            if number == agents.permanent() {
+                agents.wait_for_voters();
+            }
             agents.start(number)?;
             sleep(pace.saturating_sub(began.elapsed()));
         }
@@ -88,6 +97,7 @@ pub(super) fn run(
             }
             Phase::Kill => detect("`kill -9`", agents, Signal::KILL, KILLS)?,
             Phase::Freeze => detect("Frozen process", agents, Signal::STOP, 1)?,
+            Phase::Rack => cut_off_rack(agents, namespace, duration)?,
             Phase::Restart => {
                 let wave = wave.map_or(nodes.div_ceil(WAVES), NonZeroUsize::get);
                 let before = agents.failures();
@@ -118,6 +128,38 @@ fn report_false_failures(name: &str, agents: &mut Agents) {
     agents.converge();
     let count = agents.take_false_failures() as f64;
     report(format!("{name}: false failure events"), "", count);
+}
+
+fn cut_off_rack(
+    agents: &mut Agents,
+    namespace: &Namespace,
+    duration: Duration,
+) -> anyhow::Result<()> {
+    report_false_failures("Before the cut", agents);
+    let numbers = agents.numbers();
+    let (rest, rack) =
+        numbers.split_at(numbers.len() - (numbers.len() * RACK_PERCENT).div_ceil(100));
+    let [near, far] =
+        [rest, rack].map(|side| format!("{}-{}", address(side[0]), address(side[side.len() - 1])));
+    agents.rack = rack.iter().copied().collect();
+    namespace.filter(&format!(
+        "ip saddr {near} ip daddr {far} drop\nip saddr {far} ip daddr {near} drop"
+    ))?;
+    Cost::of_waiting(duration)?.report_total("Cut-off rack", numbers.len());
+    agents.read_logs();
+    let heal = Cost::of(|| {
+        namespace.filter("")?;
+        let began = Instant::now();
+        agents.converge();
+        report("Heal: time", "s", began.elapsed().as_secs_f64());
+        // Refutations go on after the lists agree.
+        sleep(TRAFFIC_WINDOW);
+        Ok(())
+    })?;
+    heal.report_total("Heal", numbers.len());
+    report_false_failures("Cut and heal", agents);
+    agents.rack.clear();
+    Ok(())
 }
 
 /// The fleet has recovered when every agent lists exactly the running agents, and traffic in the
@@ -188,7 +230,7 @@ fn kill_for_good(agents: &mut Agents) -> anyhow::Result<()> {
 
 fn restart(agents: &mut Agents, wave: usize) -> anyhow::Result<()> {
     let numbers = agents.numbers();
-    for wave in numbers[1..].chunks(wave) {
+    for wave in numbers[agents.permanent()..].chunks(wave) {
         let stopping = wave.iter().map(|&number| agents.stop(number, Signal::INT));
         for mut agent in stopping.collect::<Result<Vec<_>, _>>()? {
             agent.wait()?;
@@ -203,7 +245,7 @@ fn churn(agents: &mut Agents, duration: Duration) -> anyhow::Result<()> {
     let (began, mut leaving) = (Instant::now(), Vec::new());
     while began.elapsed() < duration {
         let numbers = agents.numbers();
-        leaving.push(agents.stop(numbers[1], Signal::INT)?);
+        leaving.push(agents.stop(numbers[agents.permanent()], Signal::INT)?);
         agents.start(numbers[numbers.len() - 1] + 1)?;
         sleep((CHURN_INTERVAL * leaving.len() as u32).saturating_sub(began.elapsed()));
     }

@@ -24,7 +24,7 @@ use super::{address, program};
 pub(crate) const HTTP_PORT: u16 = 18083;
 const POLL: Duration = Duration::from_millis(2);
 const READY_POLL: Duration = Duration::from_millis(50);
-/// A configuration file without settings, beside the data directories. It keeps agents from loading
+/// A configuration file, at first without settings, beside the data directories. It keeps agents from loading
 /// the host's own configuration.
 const CONFIG: &str = "convoke.toml";
 /// A fixed key is safe, because the agents' traffic never leaves their network namespace.
@@ -87,6 +87,8 @@ pub(crate) struct Launcher {
     pub(crate) http: bool,
     /// Further arguments for every agent.
     pub(crate) args: &'static [&'static str],
+    /// If set, only this many of Convoke's agents vote, and the later ones are workers.
+    pub(crate) voters: Option<usize>,
 }
 
 impl Launcher {
@@ -100,7 +102,13 @@ impl Launcher {
             fleet: false,
             http: true,
             args: &[],
+            voters: None,
         })
+    }
+
+    /// Replaces the configuration file, which agents read when they start or reload.
+    pub(crate) fn configure(&self, toml: &str) -> io::Result<()> {
+        fs::write(self.folder.join(CONFIG), toml)
     }
 
     /// Starts or restarts an agent that logs to a file, and blocks until it runs.
@@ -215,6 +223,13 @@ impl Launcher {
                 .arg(self.folder.join(CONFIG))
                 .arg(format!("--node-name=node@{ip}"))
                 .args(seed.map(|seed| format!("--seed={seed}")))
+                .args(self.voters.map(|voters| {
+                    if number < voters {
+                        format!("--set=cluster.expect={voters}")
+                    } else {
+                        "--set=cluster.voter=false".to_owned()
+                    }
+                }))
                 .arg("--http-listen")
                 .arg(if self.http {
                     ip.to_string()
