@@ -52,7 +52,16 @@ pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<D
 
 /// Adds the diagnosis to the error of a join, if one of its checks failed.
 fn explain(error: anyhow::Error, diagnosis: Option<Diagnosis>) -> anyhow::Error {
+    let is_about_secret = |diagnosis: &Diagnosis| {
+        let detail = diagnosis.failed().and_then(|step| step.detail.as_ref());
+        detail.is_some_and(|detail| detail.contains("different secret"))
+    };
     match diagnosis.filter(|diagnosis| diagnosis.failed().is_some()) {
+        // The error would only repeat the diagnosis.
+        Some(diagnosis) if is_about_secret(&diagnosis) => Exit::error(
+            Code::Refused,
+            format!("cannot join {}\n{diagnosis}", diagnosis.node),
+        ),
         Some(diagnosis) => Exit::error(Code::Refused, format!("{error}\n{diagnosis}")),
         None => error,
     }

@@ -68,6 +68,7 @@ fn a_wrong_secret_is_explained_once() {
         &["cluster", "status"][..],
         &["health"],
         &["diagnose", &members[0].name],
+        &["cluster", "join", &members[0].name],
     ] {
         let result = stranger.convoke(command);
         let text = result.stdout + &result.stderr;
