@@ -232,12 +232,12 @@ async fn a_node_that_leaves_its_cluster_drops_the_record() {
     assert_eq!(world.running[1].absent_members().await, []);
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
+/// Two nodes, of which the second has recorded this many departures. Also returns their names, oldest first.
+async fn with_departures(count: usize) -> (World, Vec<NodeName>) {
     let mut world = World::new(2).await;
     let cluster_id = world.running[0].view().cluster_id().to_string();
     let holder = world.stop(1, true).await;
-    let names = (0..=RECORDED_MAX).map(|n| name(&format!("gone{n}@host{n}.example.org")));
+    let names = (0..count).map(|n| name(&format!("gone{n}@host{n}.example.org")));
     let names: Vec<_> = names.collect();
     let entry = |(listed, name)| json!({"name": name, "admission": 1, "listed": listed});
     let members: Vec<_> = names.iter().enumerate().map(entry).collect();
@@ -248,6 +248,38 @@ async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
     )
     .unwrap();
     world.start(&holder).await;
+    (world, names)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_record_is_written_late_for_a_departure_but_soon_for_a_removal_or_a_stop() {
+    let (mut world, names) = with_departures(1000).await;
+    let file = world.data_dir(world.running[1].name()).join("absent.json");
+    let is_stored = |name: &NodeName| {
+        fs::read_to_string(&file)
+            .unwrap()
+            .contains(&format!("\"{name}\""))
+    };
+    for cause in ["time", "removal", "stop"] {
+        world.add().await;
+        let gone = world.stop(2, true).await;
+        world.reap(&gone).await;
+        sleep(secs(30)).await;
+        assert!(!is_stored(&gone), "before the {cause}");
+        match cause {
+            "time" => sleep(secs(170)).await,
+            "removal" => world.running[1].force_leave(&names[0]).await.unwrap(),
+            _ => drop(world.stop(1, true).await),
+        }
+        sleep(ms(100)).await;
+        assert!(is_stored(&gone), "after the {cause}");
+    }
+    assert!(!is_stored(&names[0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_full_record_is_sent_in_pages_and_its_overflow_is_reported_once() {
+    let (world, names) = with_departures(RECORDED_MAX + 1).await;
     within(ms(100), async {
         while world.running[1].absent_members().await.len() != RECORDED_MAX {
             sleep(ms(100)).await;

@@ -9,6 +9,8 @@ use std::time::Duration;
 use convoke::identity::{GOSSIP_ALPN, RPC_ALPN};
 use convoke::testing::Host;
 use convoke::{Identity, Node, Secret};
+use convoke_core::message::{Message, Ping};
+use convoke_core::{Packet, codec};
 use quinn::Connection;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -158,4 +160,37 @@ async fn excess_gossip_is_dropped_and_excess_requests_are_delayed() {
         );
     }
     assert!(node.stats().rpc_limits.messages_limited > 0);
+}
+
+/// Each further connection is newer than the last probe, as those of leader watchers are.
+#[tokio::test(start_paused = true)]
+async fn a_full_pool_keeps_the_connections_to_the_ring_neighbors() {
+    let (cluster, nodes) = fleet(3, |options| options.limits.connections_per_source = 2000).await;
+    let (gossip, mut watchers) = (ports(&nodes[0])[0], Vec::new());
+    let dials = || nodes.iter().map(|node| node.stats().dials).sum::<u64>();
+    let mut add = async |count| {
+        let names: Vec<_> = (0..count)
+            .map(|n| format!("w{}@h", watchers.len() + n))
+            .collect();
+        for names in names.chunks(50) {
+            let batch = names.iter().map(|name| connect(&cluster[1], name, gossip));
+            watchers.extend(futures_util::future::join_all(batch).await);
+        }
+        tokio::time::sleep(secs(3)).await;
+        let ping = Packet {
+            cluster: nodes[0].view().cluster_id().tag(),
+            fingerprint: nodes[0].view().fingerprint(),
+            messages: [Message::Ping(Ping::new(Default::default(), None))]
+                .into_iter()
+                .collect(),
+        };
+        for watcher in &watchers {
+            // Those that were evicted fail.
+            let _ = watcher.send_datagram(codec::encode(&ping).into());
+        }
+    };
+    add(1020).await;
+    let before = dials();
+    add(20).await;
+    assert_eq!((dials(), nodes[0].stats().connections), (before, 1024));
 }

@@ -25,5 +25,6 @@ mod serving;
 mod stall;
 mod start;
 mod testing;
+mod turnover;
 mod twins;
 mod voting;

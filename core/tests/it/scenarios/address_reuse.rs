@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use convoke_core::sim::Health;
-use convoke_core::{ClusterId, Signal};
+use convoke_core::{ClusterId, Redial, Signal};
 
 use super::{World, s, seeded};
 
@@ -41,6 +41,41 @@ fn a_newcomer_at_the_address_of_a_dead_member_is_a_member_of_its_own() {
         );
         assert_eq!(world.wrong_failures(since).len(), 0);
     }
+}
+
+#[test]
+fn an_address_is_rarely_dialed_under_its_old_name_while_a_member_has_it() {
+    let mut world = checked(1, 6);
+    let address = world.nodes[4].address;
+    world.crash(4);
+    let newcomer = world.add_named("newcomer@10.7.7.7".parse().unwrap(), address);
+    assert_eq!(world.join(newcomer, 0), Ok(()));
+    let dials = |world: &World| {
+        world
+            .nodes
+            .iter()
+            .map(|node| node.sent.dials + node.sent.hails)
+            .sum::<u64>()
+    };
+    for (state, wait) in [("failed", s(40)), ("reaped", s(200))] {
+        world.run_for(wait);
+        let before = dials(&world);
+        world.run_for(s(100));
+        // At the full rate, the six members would dial 120 times.
+        let count = dials(&world) - before;
+        assert!(count <= 12, "{count} dials of the {state} member");
+    }
+    let redial = |world: &World| {
+        world.nodes[0]
+            .engine()
+            .reaped(world.now)
+            .next()
+            .map(|(_, redial)| redial)
+    };
+    assert_eq!(redial(&world), Some(Redial::Rarely));
+    world.crash(newcomer);
+    world.run_for(s(20));
+    assert_eq!(redial(&world), Some(Redial::Often));
 }
 
 #[test]

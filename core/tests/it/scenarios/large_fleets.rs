@@ -4,8 +4,9 @@
 
 use std::time::Duration;
 
-use convoke_core::sim::Machine;
 use convoke_core::sim::report::Net;
+use convoke_core::sim::{Burden, Health, Machine};
+use convoke_core::voting::NoQuorum;
 use convoke_core::{Config, Event, Uncertainty, observers};
 
 use super::{World, ms, s, seeded};
@@ -238,6 +239,62 @@ fn a_healed_rack_serves_within_three_seconds_and_the_majority_fails_nobody() {
             "after a cut of {length} s"
         );
     }
+}
+
+/// The rack may still list the dead, and learns of them while it verifies few declarations at a time.
+#[test]
+fn members_that_died_during_a_cut_stay_failed_and_the_rack_soon_knows() {
+    for length in [12, 30] {
+        let Parted {
+            mut world,
+            majority,
+            ..
+        } = Case::new(200, 6).cut(1);
+        let dead = &majority[..40];
+        dead.iter().for_each(|&node| world.crash(node));
+        world.run_for(s(length));
+        world.keeps_events = true;
+        let since = world.now;
+        world.network.mend();
+        let is_known = |world: &World| {
+            dead.iter()
+                .all(|&node| world.all_hold(node, Health::Failed))
+        };
+        world.run_for(s(6));
+        assert!(
+            is_known(&world) && world.is_converged(),
+            "after a cut of {length} s"
+        );
+        for (at, event) in world.nodes.iter().flat_map(|node| &node.events) {
+            let is_dead = |name| dead.iter().any(|&node| world.nodes[node].name == name);
+            assert!(
+                *at < since
+                    || !matches!(event, Event::MemberJoined(member) if is_dead(member.name.clone()))
+            );
+        }
+    }
+}
+
+/// A slowed node cannot tell the failures of a rack from the first ones of a cut that leaves it in the
+/// minority. Its list shows the other voters either way.
+#[test]
+fn a_voter_that_is_slowed_when_a_rack_fails_withholds_quorum_for_the_length_of_the_bound() {
+    let mut world = fleet(1, 100, Net::Lan, |node| node < 5);
+    world
+        .network
+        .cut_into(&[(0..96).collect(), (96..100).collect()]);
+    world.run_for(s(3));
+    world.burdens = vec![Burden::None; 100];
+    world.burdens[0] = Burden::quota(5, 500);
+    let slowed = world.run_until(s(8), |world| world.nodes[0].engine().slowdown() > 1);
+    slowed.expect("the burst slows the voter");
+    world.burdens.clear();
+    world.run_for(s(14));
+    let status = world.nodes[0].engine().quorum_status();
+    assert_eq!(status.reason(), Some(&NoQuorum::Overloaded));
+    assert!(status.unreachable().is_empty());
+    let back = world.run_until(s(14), |world| world.nodes[0].engine().has_quorum());
+    back.expect("quorum returns by itself");
 }
 
 #[test]

@@ -82,6 +82,14 @@ fn a_removal_that_overtakes_its_voter_set_takes_no_quorum() {
     assert_eq!(report.violation, None, "{}", report.log);
 }
 
+/// Six of eight voters are removed at once, and the other survivor gets the new set long before gossip
+/// would tell it of the removals.
+#[test]
+fn voters_that_were_just_removed_are_not_seated_again() {
+    let report = operations(4_000_961, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}
+
 #[test]
 fn only_overload_takes_quorum_while_many_stalling_hosts_are_replaced() {
     let report = replacements(3462, Rule::Voting);

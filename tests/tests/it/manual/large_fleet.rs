@@ -125,6 +125,25 @@ fn the_voters_stay_ready_when_more_workers_than_voters_are_killed() {
 }
 
 #[test]
+fn one_command_removes_several_members_through_a_released_agent() {
+    let (released, fleet) = (released_binary(), Fleet::new());
+    let mut nodes = fleet.start_cluster(3);
+    nodes[0].terminate();
+    nodes[0].restart_as(|launch| launch.binary(Some(&*released)));
+    wait_until_ready(&nodes);
+    let names = [&nodes[1].name, "nobody@h", &nodes[2].name];
+    let removed = fleet.convoke(
+        &[
+            &["--node", &nodes[0].name, "cluster", "force-leave"],
+            &names[..],
+        ]
+        .concat(),
+    );
+    removed.expect_code(1).expect_complaint(&["\nnobody@h: "]);
+    assert_eq!(nodes[0].view().members.len(), 1);
+}
+
+#[test]
 fn workers_vote_only_while_a_voter_runs_a_release_without_workers() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let etcd = Etcd::start(&fleet);

@@ -53,6 +53,11 @@ fn a_host_that_ran_alone_meets_a_cluster() {
     tell("core/docs/meetings.md");
 }
 
+#[test]
+fn a_host_and_some_keys_move_to_another_cluster() {
+    tell("cli/docs/moving-hosts.md");
+}
+
 /// Each `console` block of the guide's first section is one terminal.
 #[test]
 fn the_first_program_follows_the_members_and_stops_gracefully() {
@@ -133,12 +138,22 @@ impl Site {
         let what = format!("host{host}$ {line}\n{shown}");
         let line = &line.replace("~/", &format!("{}/", self.home(host).display()));
         let special = ['\'', '"', '\\', '$', '|', ';', '<', '>', '#', '*', '~'];
-        assert!(!line.contains(special), "unsupported shell syntax: {line}");
+        assert!(
+            !line.replace(" > ", " ").contains(special),
+            "unsupported shell syntax: {line}"
+        );
         match line.split(' ').collect::<Vec<_>>().as_slice() {
             ["convoke", args @ .., "&"] => {
                 let agent = Process::start(&mut self.convoke(host, args));
                 agent.wait_for(" is started.");
                 self.agents.insert(host, agent);
+            }
+            ["convoke", args @ .., ">", file] => {
+                let result = run(&mut self.convoke(host, args));
+                std::fs::write(file, &result.expect_code(0).stdout).expect(line);
+            }
+            ["rm", "-r", folder] if Path::new(folder).starts_with(self.home(host)) => {
+                std::fs::remove_dir_all(folder).expect(line);
             }
             ["convoke", args @ ..] => {
                 let attempt = || {

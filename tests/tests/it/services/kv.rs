@@ -158,3 +158,28 @@ fn writes_on_both_sides_of_a_cut_merge_and_the_overwritten_value_is_reported() {
     }
     left.wait_for_log(&["a concurrent write overwrote a value"]);
 }
+
+#[test]
+fn a_join_between_two_clusters_with_keys_says_that_one_node_has_moved() {
+    let fleet = Fleet::new();
+    let [staging, production] = [(1, "staging"), (3, "production")].map(|(n, value)| {
+        let seed = fleet.start(n);
+        let member = fleet.launch(n + 1).args(&["--seed", &seed.name]).start();
+        member.wait_for_metric("convoke_voters", 2..=2);
+        for node in [&seed, &member] {
+            node.convoke(&["kv", "put", "db", value]).expect_code(0);
+        }
+        [seed, member]
+    });
+    let said = staging[1].join(&production[0].name).stdout;
+    for words in [
+        "only this node has moved",
+        "Discovery (static) is off. Replace its seeds",
+    ] {
+        assert!(said.contains(words), "{said}");
+    }
+    assert_eq!(
+        staging[1].convoke(&["kv", "get", "db"]).stdout.trim(),
+        "production"
+    );
+}

@@ -110,3 +110,28 @@ async fn a_new_node_finds_the_only_member_among_a_thousand_silent_seeds_and_form
     };
     cluster.wait_for(secs(85), has_joined).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_node_whose_source_lists_the_whole_fleet_dials_few_of_them() {
+    let cluster = Cluster::new(SIZE + 1);
+    cluster.configure(|options| options.voter = false);
+    cluster.set_seeds([0]);
+    cluster[0].set_seeds(Vec::new());
+    cluster[0].configure(|options| options.voter = true);
+    start(&cluster[0], Bootstrap::Founder).await;
+    for host in &cluster.hosts()[1..SIZE] {
+        start(host, Bootstrap::JoinOnly).await;
+    }
+    cluster.converged(secs(30)).await.unwrap();
+    let seeds = cluster
+        .nodes()
+        .into_iter()
+        .map(|node| Seed::Address(node.gossip_address()));
+    cluster[SIZE].set_seeds(seeds.collect());
+    start(&cluster[SIZE], Bootstrap::JoinOnly).await;
+    cluster.converged(secs(2)).await.unwrap();
+    sleep(secs(5)).await;
+    // Eight seeds, and at most ten neighbors.
+    let dials = cluster[SIZE].node().stats().dials;
+    assert!(dials <= 18, "{dials} dials");
+}

@@ -1,6 +1,6 @@
 //! Rules that make updates spread faster or with less traffic.
 
-use convoke_core::sim::Delay;
+use convoke_core::sim::{Delay, Machine, SharedHost};
 
 use super::*;
 
@@ -87,6 +87,28 @@ fn halves_merge_quickly_and_cheaply() {
         let time = seconds_until(&mut world, World::is_converged);
         world.run_for(ms(500));
         [time, kilobytes_per_node(&world)]
+    });
+}
+
+#[test]
+fn a_rack_returns_to_a_busy_fleet_with_few_handshakes() {
+    let handshakes = limit("handshakes per node", 12.0, With(5.0), Without(30.0));
+    assert_means(2, [handshakes], |seed| {
+        let mut world = cluster(seed, 200);
+        isolate(&mut world, 194..200);
+        world.run_for(s(25));
+        (world.machine, world.host) = (Machine::CROWDED, Some(SharedHost::AGENTS));
+        world.machine.packet *= 2;
+        world.machine.handshake *= 2;
+        reset_packet_counters(&mut world);
+        world.network.mend();
+        world.run_for(s(8));
+        [world
+            .nodes
+            .iter()
+            .map(|node| node.sent.handshakes)
+            .sum::<u64>() as f64
+            / 200.0]
     });
 }
 

@@ -135,3 +135,20 @@ fn a_handler_runs_when_a_leader_is_elected() {
     let token = lead.number("token", 0).to_string();
     node.wait_for_log(&["handler failed", &format!("job {} {{", node.name), &token]);
 }
+
+#[test]
+fn a_worker_of_a_small_cluster_reports_leaders_under_the_default_filter() {
+    let fleet = Fleet::new();
+    let voter = single(fleet.launch(1)).start();
+    let worker = |n| fleet.launch(n).env("CONVOKE_CLUSTER_VOTER", "false");
+    let handling = worker(2).args(&["--handler", "false"]).start();
+    let monitored = worker(3).start();
+    for node in [&handling, &monitored] {
+        node.join(&voter.name);
+    }
+    let _lead = Process::lead(&voter, "30s", HOLD);
+    handling.wait_for_log(&["handler failed", "leader_elected"]);
+    handling.wait_for_metric("convoke_leaders", 1..=1);
+    Process::start(&mut monitored.command(&["monitor", "--json", "--filter=*"]))
+        .wait_for("leader_elected");
+}

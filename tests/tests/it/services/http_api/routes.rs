@@ -78,6 +78,8 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
         &Request::get(&format!("/v1/members/{}/why", other.name)),
     );
     api.expect(200, &post("/v1/cluster/force-leave", &target));
+    let names = json!({"nodes": [node.name, "nobody@h"]});
+    api.expect(200, &post("/v1/cluster/removals", &names));
     for event in node.events() {
         let last = (event.seq - 1).to_string();
         let next = api.expect(

@@ -5,6 +5,7 @@
 
 mod joins;
 mod matrix;
+mod moving;
 mod pasts;
 mod promises;
 mod three_sides;
