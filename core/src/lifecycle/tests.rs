@@ -101,6 +101,7 @@ fn a_join_blocks_other_commands_until_it_times_out() {
 fn only_an_accepted_command_ends_an_automatic_catch_up() {
     let (mut node, mut lifecycle) = (Fixture::new(2), idle());
     let grant = Grant {
+        moves_alone: false,
         message: JoinGranted {
             seq: SeqNo(1),
             cluster: CLUSTER,
