@@ -1,11 +1,12 @@
 //! The synthetic cluster: one engine that holds the member list and answers for every member.
 //!
-//! Its timers never run, so it neither probes nor gossips. Member 0 is the seed and the only voter.
+//! Its timers stop before it has members, so it neither probes nor gossips. Member 0 is the seed and the only voter.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 
-use convoke_core::message::{ClusterId, Message, Rumor};
+use convoke_core::message::{ClusterId, Message, Ping, Rumor};
 use convoke_core::voting::Bootstrap;
 use convoke_core::{
     Class, Config, Contact, Engine, Fingerprint, Instant, Membership, NodeName, Output, Packet,
@@ -20,6 +21,8 @@ const SLOT_TURNS: u16 = 35;
 const FIRST_SLOT: u32 = 3;
 /// See [`Cluster::now`].
 const CLOCK_DIVISOR: u32 = 1000;
+/// The engine's time when it has voted, and its timers stop.
+const FOUNDED: Duration = Duration::from_secs(2);
 const CLUSTER_NAME: &str = "convoke";
 
 pub(super) struct Cluster {
@@ -30,6 +33,8 @@ pub(super) struct Cluster {
     next: u32,
     /// The fingerprint in the agent's last packet.
     agent_has: Option<Fingerprint>,
+    /// The agent's last digest of its absent members. This engine reaps nobody, so it echoes that.
+    absent: u32,
 }
 
 impl Cluster {
@@ -48,7 +53,7 @@ impl Cluster {
                 admission: seed.life.admission,
                 admitted: false,
                 incarnation: seed.life.incarnation,
-                discovery: true,
+                discovery: false,
                 withdrawn: false,
                 down: false,
             },
@@ -58,16 +63,41 @@ impl Cluster {
         let mut config = Config::lan();
         config.autoclean = config.autoclean.map(|time| time / CLOCK_DIVISOR);
         let mut cluster = Self {
-            engine: Engine::with_voting(config, start, None, Bootstrap::Alone, 1, Instant::ORIGIN),
+            engine: Engine::with_voting(
+                config,
+                start,
+                None,
+                Bootstrap::Expect(1),
+                1,
+                Instant::ORIGIN,
+            ),
             started: std::time::Instant::now(),
             oldest: 1,
             next: members,
             agent_has: None,
+            absent: 0,
         };
-        for number in 1..members {
+        cluster.found();
+        // The last member is the sender, which a node without peers has to meet first.
+        for number in (1..members).rev() {
             cluster.apply(Rumor::Alive(profile(number)));
         }
         cluster
+    }
+
+    /// Takes a vote, because only a voted set gives the agent quorum, without which it reaps nobody.
+    fn found(&mut self) {
+        let mut now = Instant::ORIGIN;
+        self.engine
+            .raise_token_floor(now, 1 << 40)
+            .expect("a lone node has quorum");
+        while now < Instant::ORIGIN + FOUNDED {
+            now += Duration::from_millis(10);
+            self.engine.handle_timeout(now);
+            if let Some(revision) = self.engine.unstored_votes() {
+                self.engine.votes_stored(now, revision);
+            }
+        }
     }
 
     /// Whether the agent has joined, and its last packet had this engine's fingerprint.
@@ -81,33 +111,50 @@ impl Cluster {
 
     /// One member leaves and a new one joins. Returns the packet that would gossip that.
     pub(super) fn replace_one(&mut self) -> Vec<u8> {
-        let leaver = profile(self.oldest);
-        let (id, life) = (leaver.id(), leaver.life);
+        let id = profile(self.oldest).id();
+        let life = self
+            .engine
+            .member(id)
+            .expect("nobody is reaped")
+            .standing
+            .life;
         let rumors = [Rumor::Left { id, life }, Rumor::Alive(profile(self.next))];
         (self.oldest, self.next) = (self.oldest + 1, self.next + 1);
         rumors.iter().for_each(|rumor| self.apply(rumor.clone()));
         codec::encode(&self.packet(rumors))
     }
 
-    /// Handles a packet from the agent, and returns the replies.
+    /// Handles a packet from the agent to the member at `ip`, and returns the replies.
     pub(super) fn answer(
         &mut self,
         agent: &Contact,
+        ip: Ipv4Addr,
         class: Class,
         bytes: &[u8],
     ) -> anyhow::Result<Vec<(Class, Vec<u8>)>> {
-        let (now, mut turn) = (self.now(), 0);
+        let (now, mut turn, mut refutation) = (self.now(), 0, None);
         if let Some(vote) = codec::decode_vote(bytes)? {
             self.engine.handle_vote(now, agent, vote);
         } else {
-            let packet = codec::decode(bytes)?;
+            let mut packet = codec::decode(bytes)?;
             self.agent_has = Some(packet.fingerprint);
-            if let Some(Message::Ping(ping)) = packet.messages.first() {
-                turn = next_turn(ping.taken);
-            }
-            // This engine reaps nobody, so only a difference among the live members is a real one.
-            if self.is_in_sync() && matches!(packet.messages.first(), Some(Message::Compare(_))) {
-                return Ok(Vec::new());
+            match packet.messages.first_mut() {
+                Some(Message::Ping(ping)) => {
+                    turn = next_turn(ping.taken);
+                    // The engine refutes for the seed.
+                    let suspicion = ping.suspect.take_if(|_| ip != address(0));
+                    refutation = suspicion.and_then(|_| self.refute(ip));
+                }
+                Some(Message::Ack(ack)) => self.absent = ack.absent,
+                // Only the digests differ, so ask for the agent's.
+                Some(Message::Compare(_)) if self.is_in_sync() => {
+                    let mut question = self.packet([]);
+                    question
+                        .messages
+                        .push(Message::Ping(Ping::new(Default::default(), None)));
+                    return Ok(vec![(Class::Datagram, codec::encode(&question))]);
+                }
+                _ => {}
             }
             self.engine.handle_packet(now, agent, class, packet);
         }
@@ -116,7 +163,21 @@ impl Cluster {
         Ok(replies
             .into_iter()
             .map(|(_, class, bytes)| (class, bytes))
+            .chain(refutation)
             .collect())
+    }
+
+    /// Refutes a suspicion on behalf of a live member.
+    fn refute(&mut self, ip: Ipv4Addr) -> Option<(Class, Vec<u8>)> {
+        let member = self
+            .engine
+            .member(name_at(ip).id())
+            .filter(|member| member.is_present())?;
+        let mut profile = Profile::clone(&member.profile);
+        profile.life.incarnation.0 += 1;
+        let rumor = Rumor::Alive(profile.into());
+        self.apply(rumor.clone());
+        Some((Class::Datagram, codec::encode(&self.packet([rumor]))))
     }
 
     fn apply(&mut self, rumor: Rumor) {
@@ -153,7 +214,7 @@ impl Cluster {
             match self.engine.poll_output() {
                 Output::Transmit(mut it) => {
                     if let Some(Message::Ack(ack)) = it.packet.messages.first_mut() {
-                        ack.turn = turn;
+                        (ack.turn, ack.absent) = (turn, self.absent);
                     }
                     packets.push((it.to, it.class, codec::encode(&it.packet)));
                 }
@@ -166,7 +227,7 @@ impl Cluster {
     /// The engine's clock runs a thousand times more slowly than real time. Otherwise the engine
     /// would mistake its overdue timers for a pause of the process.
     fn now(&self) -> Instant {
-        Instant::ORIGIN + self.started.elapsed() / CLOCK_DIVISOR
+        Instant::ORIGIN + FOUNDED + self.started.elapsed() / CLOCK_DIVISOR
     }
 }
 

@@ -108,7 +108,7 @@ impl Peers {
                     (Class::Reliable, stream?.read_to_end(codec::PACKET_BYTES_MAX).await?)
                 }
             };
-            let replies = self.state().cluster.answer(&agent, class, &bytes)?;
+            let replies = self.state().cluster.answer(&agent, ip, class, &bytes)?;
             for (class, bytes) in replies {
                 tokio::spawn(send(connection.clone(), class, bytes));
             }

@@ -104,9 +104,14 @@ impl Subject {
             .runtime
             .block_on(self.agent.send("GET", "/metrics", ""))?;
         let series = text.lines().filter(|line| !line.starts_with('#')).count();
-        let [connections] = self
-            .runtime
-            .block_on(self.agent.metrics(["convoke_connections"]))?;
+        let [connections, quorum] = self.runtime.block_on(
+            self.agent
+                .metrics(["convoke_connections", "convoke_quorum"]),
+        )?;
+        ensure!(
+            quorum > 0.0,
+            "the agent has no quorum and reaps nobody, so the figures are invalid"
+        );
         report(format!("{step}: metric series"), "", series as f64);
         report(format!("{step}: open connections"), "", connections);
         report(
