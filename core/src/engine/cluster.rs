@@ -122,7 +122,7 @@ impl Engine {
                 }),
             );
         }
-        self.formation.has_replaced_secret = false;
+        self.formation.secret.on_member_met();
         if grant.message.quorum {
             self.shared.roster.clear_unseen();
         }

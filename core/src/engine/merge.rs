@@ -295,9 +295,11 @@ impl Engine {
     ) {
         self.on_followed(id);
         let cx = &mut self.shared.at(now);
-        self.formation.has_replaced_secret = self.formation.has_replaced_secret
-            && was.is_none()
-            && cx.roster.former_address(id).is_none();
+        if self.formation.secret.is_in_doubt()
+            && (was.is_some() || cx.roster.former_address(id).is_some())
+        {
+            self.formation.secret.on_member_met();
+        }
         let profile = &cx.roster.member(id).expect("it just joined").profile;
         if was == Some(State::Failed) {
             let restarted = self.partitions.on_member_returned(cx, profile, instance);

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Engine;
+use crate::formation::SecretState;
 use crate::member::{Admission, Life};
 use crate::message::{Contact, Intent, JoinRefused, JoinRequest, Message, Packet, Refusal, Rumor};
 use crate::name::NodeId;
@@ -59,21 +60,23 @@ impl Engine {
     pub fn separation(&self) -> Separation {
         Separation {
             former: self.former.clone(),
-            has_replaced_secret: self.formation.has_replaced_secret,
+            has_replaced_secret: self.formation.secret.is_in_doubt(),
         }
     }
 
     #[doc(hidden)]
     pub fn restore_separation(&mut self, stored: Separation) {
         self.former = stored.former;
-        self.formation.has_replaced_secret = stored.has_replaced_secret;
+        if stored.has_replaced_secret {
+            self.handle_secret_replaced();
+        }
     }
 
-    /// Reports that the node has none of the secrets that it last ran with. Until it meets its own
-    /// cluster again, discovery does not take its keys to strangers that have keys too.
+    /// Reports that the node has none of the secrets that it last ran with. Until its seeds lead to its
+    /// own cluster again, discovery does not take its keys to strangers that have keys too.
     #[doc(hidden)]
     pub fn handle_secret_replaced(&mut self) {
-        self.formation.has_replaced_secret = true;
+        self.formation.secret = SecretState::Replaced;
     }
 
     /// How many joins have moved this process alone. Its keys are then to be replaced, even if the

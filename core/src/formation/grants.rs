@@ -97,7 +97,7 @@ impl Formation {
             standing: standing(cx, situation),
             ties: if was_member {
                 Ties::Free
-            } else if self.has_replaced_secret && has_voted_with_keys(cx) {
+            } else if self.secret.is_in_doubt() && has_voted_with_keys(cx) {
                 Ties::Bound
             } else {
                 self.ties(cx)
@@ -226,7 +226,7 @@ impl Formation {
             local,
             seed: other,
             is_reunion: is_same_id && is_one,
-            is_reused_host: self.has_replaced_secret
+            is_reused_host: self.secret.is_in_doubt()
                 && !knows_member
                 && may_mix_keys(cx, granted)
                 && situation.is_foreign_to(background),

@@ -43,6 +43,7 @@ mod grants;
 mod meeting;
 mod requests;
 mod restarts;
+mod secret;
 mod seeds;
 
 use std::time::Duration;
@@ -65,6 +66,7 @@ use requests::Requests;
 pub use requests::SeedFault;
 pub(crate) use requests::is_member;
 use restarts::Restarts;
+pub(crate) use secret::SecretState;
 
 /// A seed that discovery has not named for this long is taken to be no longer listed.
 const LISTED_FOR: Duration = Duration::from_secs(60);
@@ -141,8 +143,7 @@ pub(crate) struct Formation {
     may_start_alone: bool,
     /// Whether it was a cluster of one before it started as a new node, and so may have keys of its own.
     has_run_alone: bool,
-    /// The node has lost all of its secrets, and has since met no member of its cluster.
-    pub(crate) has_replaced_secret: bool,
+    pub(crate) secret: SecretState,
     /// The member that admitted the node to its current cluster.
     sponsor: Option<Contact>,
     requests: Requests,
@@ -166,7 +167,7 @@ impl Formation {
             was_alone: false,
             may_start_alone: false,
             has_run_alone: false,
-            has_replaced_secret: false,
+            secret: SecretState::Settled,
             sponsor: None,
             requests: Requests::default(),
             restarts: Restarts::default(),
@@ -200,7 +201,7 @@ impl Formation {
     pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
         (self.stage, self.may_start_alone) = (Stage::Asking, false);
         (self.restarts, self.certainty, self.sponsor) = Default::default();
-        self.has_replaced_secret = false;
+        self.secret = SecretState::Settled;
         self.requests.reset(now, is_discovered);
     }
 

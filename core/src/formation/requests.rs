@@ -86,6 +86,9 @@ impl Formation {
             return;
         }
         let is_member = is_member(cx, &target);
+        if is_member {
+            self.secret.on_own_seed();
+        }
         if is_member || missing(cx, &target).is_some() {
             requests.faults.on_own_seed(cx.now);
         } else {

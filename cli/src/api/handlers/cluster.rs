@@ -19,7 +19,7 @@ use crate::target::Target;
 
 const MOVED: &str = "Both clusters have keys, so only this node has moved. It has announced its \
     removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
-    backup of its former keys.";
+    backup of its former keys. If it is a seed of its former cluster, take it off those lists now.";
 
 /// Test connectivity to another node
 #[utoipa::path(post, path = "/v1/diagnose", request_body = NodeRequest, responses(

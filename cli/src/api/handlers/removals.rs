@@ -1,6 +1,7 @@
 //! `force-leave`, for one member or for many.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
@@ -16,6 +17,8 @@ use crate::model::problem::Problem;
 use crate::model::{Done, NodeRequest, RemovalOutcome, RemovalsRequest, UNCONFIRMED};
 use crate::target::local_name;
 
+/// How long an asserted removal waits for the vote that follows it.
+const VOTE_WAIT: Duration = Duration::from_secs(2);
 const ASSERTION: &str = "This node had no quorum, so no vote confirmed the removal. You have asserted \
     that no other side has quorum. If one has, both may now serve: stop the nodes of one side.";
 
@@ -70,6 +73,19 @@ async fn remove(node: &Node, names: &[NodeName]) -> Result<Vec<Answer<Done>>, Pr
     let before = node.view();
     let results = node.remove_members(names).await;
     let results = results.map_err(|error| refused(error.to_string()))?;
+    if results
+        .iter()
+        .any(|result| matches!(result, Ok(Removal::Asserted)))
+    {
+        // Until the remaining voters have chosen a new set, a crash would cost them quorum again.
+        let is_removed = |voter: &NodeName| voter != node.name() && names.contains(voter);
+        let voted = node.wait_for(|view| {
+            !view.quorum()
+                || view.quorum_status().awaited().is_some()
+                || !view.quorum_status().voters().any(is_removed)
+        });
+        let _ = tokio::time::timeout(VOTE_WAIT, voted).await;
+    }
     let persisted = if results.iter().any(Result::is_ok) {
         persist(node, "removal").await
     } else {

@@ -125,6 +125,20 @@ fn the_voters_stay_ready_when_more_workers_than_voters_are_killed() {
 }
 
 #[test]
+fn a_recovery_by_force_leave_survives_a_crash_right_after_it() {
+    let mut nodes = Fleet::new().start_cluster(3);
+    nodes[0].wait_for_metric("convoke_voters", 3..=3);
+    nodes[1..].iter_mut().for_each(Node::kill);
+    nodes[0].wait_for_metric("convoke_quorum", 0..=0);
+    nodes[0]
+        .convoke(&["cluster", "force-leave", &nodes[1].name, &nodes[2].name])
+        .expect_code(0);
+    nodes[0].kill();
+    nodes[0].restart_as(|launch| launch);
+    wait_until_ready(&nodes[..1]);
+}
+
+#[test]
 fn one_command_removes_several_members_through_a_released_agent() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let mut nodes = fleet.start_cluster(3);

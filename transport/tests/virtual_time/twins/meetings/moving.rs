@@ -212,6 +212,18 @@ async fn a_host_with_a_replaced_secret_stays_out_until_it_is_joined() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn reused_hosts_that_find_each_other_still_stay_out() {
+    let secret = Secret::generate();
+    let testbed = two_clusters(false, |testbed| set_secret(testbed, PRODUCTION, &secret)).await;
+    for host in (0..=HOST).rev() {
+        set_secret(&testbed, host..host + 1, &secret);
+        restart(&testbed, host, PRODUCTION).await;
+        sleep(secs(90)).await;
+        expect_cluster(&testbed, PRODUCTION, "production").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_host_that_missed_a_change_of_its_own_secret_returns() {
     let testbed = two_clusters(false, |_| ()).await;
     testbed[HOST].stop().await;
