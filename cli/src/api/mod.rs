@@ -5,6 +5,7 @@
 
 mod access;
 mod campaigns;
+mod census;
 pub(crate) mod check;
 mod connections;
 mod control;

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use convoke::{MemberState, MemberView, NotServing, View};
+use convoke::{MemberView, View};
 use convoke_core::NodeName;
-use convoke_core::services::knows_nonvoters;
 use tokio::time::timeout;
 
+use super::census::Census;
 use super::service::Service;
 use crate::conditions::{self, Expected, Facts};
 use crate::logging;
 use crate::model::health::Health;
-use crate::model::role::{Role, Seats};
+use crate::model::role::Seats;
 use crate::model::{Details, Status, voting};
 
 /// How long the engine may take to list the absent members.
@@ -67,59 +67,36 @@ pub(super) fn details(service: &Service) -> Details {
     details
 }
 
-/// Beside workers, a member that has no seat and is known only from before a restart counts as one.
-pub(super) fn failed_workers(view: &View, seats: &Seats) -> Vec<NodeName> {
-    let has_workers = view
-        .members()
-        .any(|it| it.state.is_running() && !it.may_vote());
-    let is_worker = |it: &MemberView| {
-        seats
-            .role(it)
-            .map_or(has_workers, |role| role == Role::Worker)
-    };
-    names(view, |it| it.state == MemberState::Failed && is_worker(it))
-}
-
 fn facts(service: &Service, view: &View) -> Facts {
     let (node, tls) = (&service.node, service.tls.as_ref());
     let concerns = node.credential_concerns().into_iter();
     let stated = *service.expected.borrow();
-    let is_unready =
-        |it: &MemberView| it.not_serving() == Some(NotServing::Unready) && it.name != *view.local();
-    let is_nonvoter = |it: &&MemberView| it.state.is_running() && !it.may_vote();
-    let is_seated = |name: &&NodeName| view.member(name).is_some_and(|it| is_nonvoter(&it));
-    let old_member = view.members().find(|it| is_old(it.state, &it.version));
-    let (seats, nonvoters) = (Seats::of(view), view.members().filter(is_nonvoter).count());
-    let is_standby = |it: &MemberView| seats.role(it) == Some(Role::Standby);
-    let is_of_0_1_6 = |it: &&MemberView| {
-        it.state.is_running() && it.may_vote() && it.version.split('+').next() == Some("0.1.6")
-    };
-    let remembered = view
-        .members()
-        .find(|it| it.state == MemberState::Failed && it.version.is_empty());
-    let mistaken = remembered.and_then(|member| Some((view.members().find(is_of_0_1_6)?, member)));
+    let is_nonvoter = |it: &MemberView| it.state.is_running() && !it.may_vote();
+    let is_seated = |name: &&NodeName| view.member(name).is_some_and(is_nonvoter);
+    let seats = Seats::of(view);
+    let census = Census::of(view, &seats);
+    let remembered = census.failed.iter().find(|it| it.version.is_empty());
+    let mistaken = census.of_0_1_6.zip(remembered);
     Facts {
-        nonvoters,
-        failed_workers: failed_workers(view, &seats),
-        standbys: names(view, |it| {
-            !view.quorum() && it.state.is_running() && is_standby(it)
-        }),
+        nonvoters: census.nonvoters,
+        failed_workers: census.failed_workers(&seats),
+        standbys: census.running_standbys,
         blocked_peers: view.blocked_peers().to_vec(),
         still_voting: Vec::from_iter(view.quorum_status().voters().filter(is_seated).cloned()),
-        old_member: old_member.map(|it| it.name.clone()),
-        mistaken_voter: mistaken.map(|(voter, member)| (voter.name.clone(), member.name.clone())),
+        old_member: census.old.cloned(),
+        mistaken_voter: mistaken.map(|(voter, member)| (voter.clone(), member.name.clone())),
         expected: match stated {
             Some(nodes) => Expected::Stated(nodes as usize),
             None => (service.discovery.seed_count()).map_or(Expected::Unknown, Expected::Seeds),
         },
         is_outgrown: service.outgrown.is(stated),
-        absent: names(view, |it| !it.state.is_running() && is_standby(it)),
+        absent: census.absent_standbys,
         missing_seeds: Vec::new(),
         seeds: service.discovery.other_seeds(view),
         mismatched_seeds: service.discovery.mismatched_seeds(),
         wait: voting::wait(view).cloned(),
         hazards: view.hazards().to_vec(),
-        unready: names(view, is_unready),
+        unready: census.unready,
         is_autoheal_off: service.is_autoheal_off,
         quorum_rule: service.quorum_rule,
         start_failure: service.next_start.failure(),
@@ -136,29 +113,5 @@ fn facts(service: &Service, view: &View) -> Facts {
         epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
         unused_directories: service.unused_directories.current(),
         warnings: service.warnings.current(node),
-    }
-}
-
-/// The names of the members that fit, sorted.
-fn names(view: &View, fits: impl Fn(&MemberView) -> bool) -> Vec<NodeName> {
-    let members = view.members().filter(|member| fits(member));
-    members.map(|member| member.name.clone()).collect()
-}
-
-/// Whether a member's release gives votes to workers. An empty version is unknown, not old.
-fn is_old(state: MemberState, version: &str) -> bool {
-    state != MemberState::Left && !version.is_empty() && !knows_nonvoters(version)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_known_release_is_blamed_for_the_votes_of_workers() {
-        for state in MemberState::ALL {
-            assert_eq!(is_old(state, "0.1.5"), state != MemberState::Left);
-            assert!(!is_old(state, "0.1.6") && !is_old(state, ""));
-        }
     }
 }

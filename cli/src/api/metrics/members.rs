@@ -6,7 +6,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
-use crate::api::report::failed_workers;
+use crate::api::census::failed_workers;
 use crate::model::role::{Role, Seats};
 
 const NAMED_MEMBERS_MAX: i64 = 32;
