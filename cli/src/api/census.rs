@@ -1,18 +1,11 @@
-//! Finds the members that the conditions are about. It takes one pass, because each pass over a
-//! large view adds milliseconds to every scrape.
+//! Finds the members that conditions and metrics are about. It takes one pass, because each pass
+//! over a large view adds milliseconds to every scrape.
 
 use convoke::{MemberState, MemberView, NotServing, View};
 use convoke_core::NodeName;
 use convoke_core::services::knows_nonvoters;
 
 use crate::model::role::{Role, Seats};
-
-pub(super) fn failed_workers(view: &View, seats: &Seats) -> Vec<NodeName> {
-    if view.count(MemberState::Failed) == 0 {
-        return Vec::new();
-    }
-    Census::of(view, seats).failed_workers(seats)
-}
 
 /// The lists are sorted by name.
 #[derive(Default)]
@@ -25,11 +18,12 @@ pub(super) struct Census<'a> {
     /// Listed only without quorum.
     pub(super) running_standbys: Vec<NodeName>,
     pub(super) absent_standbys: Vec<NodeName>,
-    pub(super) unready: Vec<NodeName>,
+    pub(super) not_serving: Vec<(&'a NodeName, NotServing)>,
 }
 
 impl<'a> Census<'a> {
-    pub(super) fn of(view: &'a View, seats: &Seats) -> Self {
+    pub(super) fn of(view: &'a View) -> Self {
+        let seats = Seats::of(view);
         let (mut census, has_quorum) = (Self::default(), view.quorum());
         for member in view.members() {
             let (name, version) = (&member.name, &member.version);
@@ -52,9 +46,7 @@ impl<'a> Census<'a> {
             if !has_quorum && is_standby() {
                 census.running_standbys.push(name.clone());
             }
-            if member.not_serving() == Some(NotServing::Unready) && name != view.local() {
-                census.unready.push(name.clone());
-            }
+            (census.not_serving).extend(member.not_serving().map(|reason| (name, reason)));
         }
         census
     }

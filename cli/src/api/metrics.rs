@@ -22,9 +22,12 @@ use crate::model::holds::CheckStatus;
 
 /// A stalled node can still be scraped.
 pub(crate) async fn render(service: &Service) -> String {
-    let conditions = report::status(service, false).await.conditions;
     let mut registry = Registry::default();
-    register_conditions(&mut registry, &conditions.unwrap_or_default());
+    report::observe(service, |status, view, census| {
+        register_conditions(&mut registry, &status.conditions.unwrap_or_default());
+        members::register(&mut registry, view, census);
+    })
+    .await;
     registry.register_collector(Box::new(NodeCollector::new(&service.node)));
     register_discovery(
         registry.sub_registry_with_prefix("convoke_discovery"),
@@ -42,7 +45,6 @@ pub(crate) async fn render(service: &Service) -> String {
         dns.register(registry.sub_registry_with_prefix("convoke_dns"));
     }
     register_checks(&mut registry, service);
-    members::register(&mut registry, &service.node.view());
     process::register(&mut registry);
     convoke::metrics::encode(&registry).expect("the agent's metrics always encode")
 }

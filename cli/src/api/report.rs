@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke::{MemberView, View};
+use convoke::{MemberView, NotServing, View};
 use convoke_core::NodeName;
 use tokio::time::timeout;
 
@@ -20,11 +20,26 @@ const ABSENT_WAIT: Duration = Duration::from_secs(1);
 /// The status with its conditions. Answers even if the engine has stalled. Without `with_members`,
 /// `members` and `running_nodes` are empty.
 pub(super) async fn status(service: &Service, with_members: bool) -> Status {
+    observe(service, |mut status, view, _| {
+        if with_members {
+            status.add_members(&service.node, view);
+        }
+        status
+    })
+    .await
+}
+
+/// Passes the status, without its members, to `read`, with the view and the census that it is based on.
+pub(super) async fn observe<T>(
+    service: &Service,
+    read: impl FnOnce(Status, &View, &Census<'_>) -> T,
+) -> T {
     let (seeds, checks) = (service.discovery.seed_failures(), service.holders.checks());
     // Health is read first, so that the view of a stalled engine has no quorum.
     let (health, view) = (Health::of(&service.node), service.node.view());
     let mut status = Status::without_members(&service.node, &view, health, seeds, checks);
-    let mut facts = facts(service, &view);
+    let census = Census::of(&view);
+    let mut facts = facts(service, &view, &census);
     // These need quorum, so a stalled engine is not asked.
     if status.cluster.quorum && matches!(facts.expected, Expected::Seeds(_)) {
         let missing = timeout(ABSENT_WAIT, service.discovery.missing_seeds()).await;
@@ -44,10 +59,7 @@ pub(super) async fn status(service: &Service, with_members: bool) -> Status {
     let runs = |name: &NodeName| view.member(name).is_some_and(|it| it.state.is_running());
     facts.absent.retain(|name| !runs(name));
     status.conditions = Some(conditions::list(&status, &facts));
-    if with_members {
-        status.add_members(&service.node, &view);
-    }
-    status
+    read(status, &view, &census)
 }
 
 /// The details, with the warnings that still hold.
@@ -67,20 +79,20 @@ pub(super) fn details(service: &Service) -> Details {
     details
 }
 
-fn facts(service: &Service, view: &View) -> Facts {
+fn facts(service: &Service, view: &View, census: &Census<'_>) -> Facts {
     let (node, tls) = (&service.node, service.tls.as_ref());
     let concerns = node.credential_concerns().into_iter();
     let stated = *service.expected.borrow();
     let is_nonvoter = |it: &MemberView| it.state.is_running() && !it.may_vote();
     let is_seated = |name: &&NodeName| view.member(name).is_some_and(is_nonvoter);
-    let seats = Seats::of(view);
-    let census = Census::of(view, &seats);
+    let unready = (census.not_serving.iter())
+        .filter(|&&(name, reason)| reason == NotServing::Unready && name != view.local());
     let remembered = census.failed.iter().find(|it| it.version.is_empty());
     let mistaken = census.of_0_1_6.zip(remembered);
     Facts {
         nonvoters: census.nonvoters,
-        failed_workers: census.failed_workers(&seats),
-        standbys: census.running_standbys,
+        failed_workers: census.failed_workers(&Seats::of(view)),
+        standbys: census.running_standbys.clone(),
         blocked_peers: view.blocked_peers().to_vec(),
         still_voting: Vec::from_iter(view.quorum_status().voters().filter(is_seated).cloned()),
         old_member: census.old.cloned(),
@@ -90,13 +102,13 @@ fn facts(service: &Service, view: &View) -> Facts {
             None => (service.discovery.seed_count()).map_or(Expected::Unknown, Expected::Seeds),
         },
         is_outgrown: service.outgrown.is(stated),
-        absent: census.absent_standbys,
+        absent: census.absent_standbys.clone(),
         missing_seeds: Vec::new(),
         seeds: service.discovery.other_seeds(view),
         mismatched_seeds: service.discovery.mismatched_seeds(),
         wait: voting::wait(view).cloned(),
         hazards: view.hazards().to_vec(),
-        unready: census.unready,
+        unready: unready.map(|&(name, _)| name.clone()).collect(),
         is_autoheal_off: service.is_autoheal_off,
         quorum_rule: service.quorum_rule,
         start_failure: service.next_start.failure(),

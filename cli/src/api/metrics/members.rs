@@ -6,7 +6,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
 
-use crate::api::census::failed_workers;
+use crate::api::census::Census;
 use crate::model::role::{Role, Seats};
 
 const NAMED_MEMBERS_MAX: i64 = 32;
@@ -15,12 +15,12 @@ const SMALL_CLUSTER_MAX: usize = 127;
 /// Number of voters that name them in a larger cluster.
 const REPORTERS: usize = 3;
 
-pub(super) fn register(registry: &mut Registry, view: &View) {
-    register_roles(registry, view);
-    register_not_serving(registry, view);
+pub(super) fn register(registry: &mut Registry, view: &View, census: &Census<'_>) {
+    register_roles(registry, view, census);
+    register_not_serving(registry, view, census);
 }
 
-fn register_roles(registry: &mut Registry, view: &View) {
+fn register_roles(registry: &mut Registry, view: &View, census: &Census<'_>) {
     let seats = Seats::of(view);
     let own = view
         .member(view.local())
@@ -34,12 +34,12 @@ fn register_roles(registry: &mut Registry, view: &View) {
     registry.register(
         "convoke_workers_failed",
         "Failed members that are workers",
-        ConstGauge::new(failed_workers(view, &seats).len()),
+        ConstGauge::new(census.failed_workers(&seats).len()),
     );
 }
 
 /// Only the first few members of each reason get a series.
-fn register_not_serving(registry: &mut Registry, view: &View) {
+fn register_not_serving(registry: &mut Registry, view: &View, census: &Census<'_>) {
     let counts = Family::<[(&str, &str); 1], Gauge>::default();
     let named = Family::<[(&str, String); 2], Gauge>::default();
     for reason in NotServing::ALL {
@@ -52,16 +52,10 @@ fn register_not_serving(registry: &mut Registry, view: &View) {
     };
     let voters = view.quorum_status().voters().filter(is_fit);
     let is_reporter = names_members(view.local(), view.size(), voters);
-    for member in view.members() {
-        let Some(reason) = member.not_serving() else {
-            continue;
-        };
+    for &(name, reason) in &census.not_serving {
         let before = counts.get_or_create(&[("reason", reason.as_str())]).inc();
         if is_reporter && before < NAMED_MEMBERS_MAX {
-            let labels = [
-                ("member", member.name.to_string()),
-                ("reason", reason.to_string()),
-            ];
+            let labels = [("member", name.to_string()), ("reason", reason.to_string())];
             named.get_or_create(&labels).set(1);
         }
     }
