@@ -76,7 +76,8 @@ fn assert_orderly(world: &World, terms: usize) {
 #[test]
 fn the_election_campaign_passes() {
     // Rare seeds, in which a claim is granted while a vote seats new voters with slow disks.
-    let rare = [6769, 9102];
+    // In the last one, an erased node is killed during its join and outlives the followers.
+    let rare = [6769, 9102, 9_000_666];
     for seed in seeded::first(super::chaos::seeds()).chain(rare) {
         let report = elections(seed, None);
         assert_eq!(

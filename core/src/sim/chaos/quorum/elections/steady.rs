@@ -60,12 +60,12 @@ impl Run {
     }
 
     fn shut_down_follower(&mut self, node: usize) {
-        let world = &mut self.trial.world;
+        let world = &self.trial.world;
         let mut terms = self
             .names
             .iter()
             .filter_map(|name| world.current_term(name));
-        if terms.all(|term| term.node != node) && world.running().len() > 1 {
+        if terms.all(|term| term.node != node) && self.members().len() > 1 {
             self.resign(node);
             self.trial.world.shut_down(node);
         }
