@@ -92,7 +92,7 @@ fn halves_merge_quickly_and_cheaply() {
 
 #[test]
 fn a_rack_returns_to_a_busy_fleet_with_few_handshakes() {
-    let handshakes = limit("handshakes per node", 12.0, With(5.0), Without(30.0));
+    let handshakes = limit("handshakes per node", 12.0, With(5.6), Without(34.6));
     assert_means(2, [handshakes], |seed| {
         let mut world = cluster(seed, 200);
         isolate(&mut world, 194..200);
