@@ -77,9 +77,10 @@ impl Agents {
             .voters
             .is_none()
             .then(|| self.launcher.kind.seed(0));
-        let (agent, log) = match self.burst && number > 0 {
-            true => self.launcher.launch(number, seed.as_deref())?,
-            false => self.launcher.start(number, seed.as_deref())?,
+        let (agent, log) = if self.burst && number > 0 {
+            self.launcher.launch(number, seed.as_deref())?
+        } else {
+            self.launcher.start(number, seed.as_deref())?
         };
         let view = HashSet::new();
         self.members.insert(number, Member { agent, log, view });

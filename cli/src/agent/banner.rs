@@ -37,9 +37,10 @@ fn rows(agent: &Agent, effective: &Effective) -> Vec<(&'static str, String)> {
         ("advertised", format!("{} (rpc port {rpc})", own.address))
     }));
     rows.extend(details.epmd.iter().map(|epmd| ("epmd", epmd.to_string())));
-    let generated = match agent.credentials.secret_is_new {
-        true => " (newly generated: copy it to the other nodes, or replace it with theirs)",
-        false => "",
+    let generated = if agent.credentials.secret_is_new {
+        " (newly generated: copy it to the other nodes, or replace it with theirs)"
+    } else {
+        ""
     };
     let cluster = format!("{} ({})", view.cluster_name(), view.cluster_id());
     let file = effective.file.as_deref();

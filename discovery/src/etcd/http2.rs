@@ -92,9 +92,10 @@ impl Http2 {
     /// The fault for a call that has timed out. A running server sends its HTTP/2 settings even if
     /// it cannot answer calls.
     pub(super) fn timeout_fault(&self, limit: Duration) -> ServerFault {
-        match self.reads.anything.load(Ordering::Relaxed) {
-            true => ServerFault::Stalled(limit),
-            false => ServerFault::Timeout(limit),
+        if self.reads.anything.load(Ordering::Relaxed) {
+            ServerFault::Stalled(limit)
+        } else {
+            ServerFault::Timeout(limit)
         }
     }
 
