@@ -133,6 +133,14 @@ async fn an_arrival_needs_no_login_and_no_list_after_the_token_has_expired() {
         etcd.ctl(&["put", &format!("{FOLDER}/n{node}@10.0.0.{node}"), &value]);
         expect_seeds(&watch, node.into(), &seed(node));
     };
+    // The node's own registration triggers no pass. It must precede the arrival, which only a watch then reports.
+    eventually("the first pass", || {
+        watch
+            .status()
+            .last
+            .map(drop)
+            .ok_or("no pass yet".to_owned())
+    });
     arrive(2);
     // A new watch would need a login, which now fails.
     etcd.set_password("convoke", "another");
