@@ -42,6 +42,8 @@ pub struct Ledger {
     /// Maximum number of [`Ledger::notes`]. Default 0.
     pub notes_max: usize,
     watches: BTreeMap<usize, Watch>,
+    /// For each node, the number of failure events about it while its process existed, even if paused.
+    pub(super) running_failed: BTreeMap<usize, u64>,
 }
 
 /// A failure event about a node that was running.
@@ -96,6 +98,13 @@ impl Ledger {
         self.watches
             .iter()
             .map(|(&subject, watch)| (subject, watch))
+    }
+
+    /// Whether any node suspects this one.
+    pub(super) fn is_suspected(&self, subject: usize) -> bool {
+        self.open
+            .iter()
+            .any(|&(_, about)| about as usize == subject)
     }
 
     /// Counts suspicions and refutations. Each suspicion counts as refuted at most once.
@@ -190,13 +199,15 @@ impl<P: Protocol> World<P> {
     }
 
     fn note_failure(&mut self, by: usize, about: usize, life: Life) {
-        if !self.nodes[about].is_running() {
+        let Some(process) = &self.nodes[about].process else {
+            return;
+        };
+        // A declaration about the node's previous process is correct.
+        if process.born.is_some_and(|born| life < born.life) {
             return;
         }
-        // A declaration about the node's previous process is correct.
-        let process = self.nodes[about].process.as_ref();
-        let born = process.and_then(|process| process.born);
-        if born.is_some_and(|born| life < born.life) {
+        *self.ledger.running_failed.entry(about).or_default() += 1;
+        if !self.nodes[about].is_running() {
             return;
         }
         if self.ledger.wrong_failures.len() < WRONG_FAILURES_MAX {

@@ -58,6 +58,6 @@ pub use ledger::{Ledger, Watch, WrongFailure};
 pub use network::{Delay, Network};
 pub use node::{Dropped, Life, Node, Process, SOCKET_PACKETS_MAX, Sent};
 pub use protocol::{Health, Protocol};
-pub use scenario::{run, run_by_side, run_operation, run_overload};
+pub use scenario::{run, run_by_side, run_operation, run_overload, run_script};
 pub use voting::Disk;
 pub use world::World;

@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::time::Instant;
 
+use super::baseline;
 use super::protocol::Health;
 
 /// The configuration of a simulation, apart from its seed.
@@ -25,6 +26,56 @@ pub struct Setup {
     pub config: Config,
     /// The scenario's parameters.
     pub params: Params,
+}
+
+impl Setup {
+    /// The default settings of the protocol's model on this network. `None` for Convoke.
+    pub fn model(&self) -> Option<baseline::Config> {
+        let config = match self.protocol {
+            Contender::Convoke => return None,
+            Contender::Lifeguard => baseline::Config::lifeguard(),
+            Contender::Swim => baseline::Config::swim(),
+        };
+        Some(match self.net {
+            Net::Wan => config.with_wan(),
+            Net::Lan | Net::Tail => config,
+        })
+    }
+}
+
+/// What [`run_script`](super::run_script) does to the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Script {
+    /// [`Setup::scenario`]. The other scripts run in its place.
+    Scenario,
+    /// See [`run_overload`](super::run_overload).
+    Overload(Resource),
+    /// See [`run_operation`](super::run_operation).
+    Operation(Operation),
+    /// [`Scenario::Crash`], with the load measured for a minute by default. The same member then
+    /// freezes instead, to measure [`Outcome::longest_pause`].
+    PauseTolerance,
+}
+
+/// All results of [`run_script`](super::run_script).
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// What [`run`](super::run) returns.
+    pub run: Run,
+    /// How each side reacted, if the scenario is a partition.
+    pub sides: Vec<SideTimes>,
+    /// Number of failure events about running members. Unlike [`Run::false_failed_events`], it includes
+    /// members that were paused, cut off or losing packets.
+    pub running_failed_events: u64,
+    /// Number of distinct members that those events were about.
+    pub running_failed_members: u64,
+    /// How long the scenario waited for the measurements in [`Run::missed`], at least.
+    pub gave_up_after: Option<Duration>,
+    /// The longest freeze after which no node declared the member failed, rounded down to 10 ms. `None`
+    /// in other scripts, and if even a freeze of five minutes was survived.
+    pub longest_pause: Option<Duration>,
 }
 
 /// A standard scenario. [`Params`] adjusts it.

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use super::suspicion::per_mille;
+
 /// The settings of a baseline. Start from [`Config::lifeguard`] or [`Config::swim`] and override
 /// single fields: `Config { suspicion_mult: 5, ..Config::lifeguard() }`.
 ///
@@ -148,6 +150,11 @@ impl Config {
             rejoin: true,
             ..self
         }
+    }
+
+    /// The shortest suspicion timeout in a cluster of this size.
+    pub fn suspicion_min(&self, members: usize) -> Duration {
+        self.probe_interval * (self.suspicion_mult * per_mille(members)) / 1000
     }
 
     /// Number of transmissions of a broadcast in a cluster of this size.

@@ -24,7 +24,7 @@ pub(super) struct Window {
 impl Window {
     /// The bounds for a cluster of `members`, including dead ones that are not yet reaped.
     pub(super) fn new(config: &Config, members: usize) -> Self {
-        let min = config.probe_interval * (config.suspicion_mult * per_mille(members)) / 1000;
+        let min = config.suspicion_min(members);
         let expected = config.suspicion_mult.saturating_sub(2);
         // The suspect and the first reporter cannot confirm.
         let others = u32::try_from(members.saturating_sub(2)).unwrap_or(u32::MAX);
@@ -56,7 +56,7 @@ impl Window {
 const ROUNDING: f64 = 1e-6;
 
 /// The base-10 logarithm of the member count, but at least 1, in thousandths.
-fn per_mille(members: usize) -> u32 {
+pub(super) fn per_mille(members: usize) -> u32 {
     let scale = (members.max(1) as f64).log10().max(1.0);
     (scale * 1000.0 + ROUNDING) as u32
 }

@@ -96,7 +96,7 @@ fn stop_and_go<P: Protocol>(stage: &mut Stage<'_, P>, cell: &Cell, length: Durat
         anomalous.iter().for_each(|&n| stage.world.resume(n));
         stage.pass(cell.run);
     }
-    note_detection(stage, &anomalous);
+    note_detection(stage, &anomalous, cell.stop);
     stage.stop_measuring();
     let whole = stage.until(RECOVERY, World::is_converged);
     let whole = stage.conclude(&stage.world.running(), whole.is_some());
@@ -106,7 +106,7 @@ fn stop_and_go<P: Protocol>(stage: &mut Stage<'_, P>, cell: &Cell, length: Durat
 
 /// Records how soon the healthy members detected each paused member. A pause counts as missed
 /// unless all healthy members detected it.
-fn note_detection<P: Protocol>(stage: &mut Stage<'_, P>, anomalous: &[usize]) {
+fn note_detection<P: Protocol>(stage: &mut Stage<'_, P>, anomalous: &[usize], stop: Duration) {
     let well = |n: &usize| !anomalous.contains(n);
     let well: Vec<_> = (0..stage.nodes).filter(well).collect();
     for &number in anomalous {
@@ -120,6 +120,8 @@ fn note_detection<P: Protocol>(stage: &mut Stage<'_, P>, anomalous: &[usize]) {
         run.first_failed
             .extend(first.map(|first| first.since(watch.since)));
         run.failed_everywhere.extend(everywhere);
-        run.missed += u64::from(everywhere.is_none());
+        if everywhere.is_none() {
+            stage.give_up(stop);
+        }
     }
 }

@@ -38,9 +38,8 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     gone.come_back(stage, true);
     stage.stop_measuring();
     stage.mark("calm");
-    let whole = stage.until(RECOVERY, World::is_converged);
+    let whole = stage.time(RECOVERY, World::is_converged);
     stage.run.healed.extend(whole);
-    stage.run.missed += u64::from(whole.is_none());
     stage.conclude(&stage.world.running(), whole.is_some());
 }
 

@@ -7,7 +7,7 @@ use super::stage::Stage;
 
 const LIMIT: Duration = Duration::from_secs(120);
 /// A sole survivor waits for minutes before it declares failures, because it may be isolated.
-const SOLE_SURVIVOR_LIMIT: Duration = Duration::from_secs(300);
+pub(super) const SOLE_SURVIVOR_LIMIT: Duration = Duration::from_secs(300);
 const ONE_IN: f64 = 0.1;
 
 pub(super) fn one<P: Protocol>(stage: &mut Stage<'_, P>) {
@@ -20,14 +20,19 @@ pub(super) fn many<P: Protocol>(stage: &mut Stage<'_, P>) {
     die(stage, count.clamp(1, stage.nodes - 1));
 }
 
-fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
+/// Runs a settled cluster until the moment of the crash, and selects the victims.
+pub(super) fn begin<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) -> Vec<usize> {
     stage.plan(Duration::from_secs(40));
     stage.settle();
     // Crash at a random phase of the probe interval.
     let phase = Duration::from_micros(stage.rng.u64(..1_000_000));
     stage.pass(phase);
     stage.measure();
-    let dead = stage.draw(count);
+    stage.draw(count)
+}
+
+fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
+    let dead = begin(stage, count);
     stage.mark(match dead.len() {
         1 => "crash".to_owned(),
         count => format!("{count} of {} crash", stage.nodes),

@@ -84,8 +84,7 @@ fn alternate<P: Protocol>(stage: &mut Stage<'_, P>, hit: &[usize], turn: Duratio
 fn end<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.stop_measuring();
     stage.mark("links restored");
-    let healed = stage.until(RECOVERY, World::is_converged);
+    let healed = stage.time(RECOVERY, World::is_converged);
     stage.run.healed.extend(healed);
-    stage.run.missed += u64::from(healed.is_none());
     stage.conclude(&stage.world.running(), healed.is_some());
 }

@@ -27,9 +27,8 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     for joiner in there.max(1)..nodes {
         stage.world.send_join(joiner, 0);
     }
-    let took = stage.until(LIMIT, World::is_converged);
+    let took = stage.time(LIMIT, World::is_converged);
     stage.run.known_by_all.extend(took);
-    stage.run.missed += u64::from(took.is_none());
     stage.stop_measuring();
     stage.pass(Duration::from_secs(5));
     stage.conclude(&stage.world.running(), took.is_some());

@@ -14,6 +14,7 @@ mod leave;
 mod operations;
 mod overload;
 mod partition;
+mod pause_tolerance;
 mod restart_all;
 mod stage;
 
@@ -22,7 +23,7 @@ use stage::Stage;
 use super::baseline::{self, Baseline};
 use super::protocol::Protocol;
 use super::report::{
-    Contender, Net, Operation, Progress, Resource, Run, Scenario, Setup, SideTimes,
+    Operation, Outcome, Progress, Resource, Run, Scenario, Script, Setup, SideTimes,
 };
 use crate::engine::Engine;
 
@@ -45,7 +46,8 @@ pub fn run_by_side(
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> (Run, Vec<SideTimes>) {
-    run_script(setup, Script::Scenario, seed, progress)
+    let outcome = run_script(setup, Script::Scenario, None, seed, progress);
+    (outcome.run, outcome.sides)
 }
 
 /// Runs an overload scenario in place of [`Setup::scenario`]: restricts a resource for
@@ -60,7 +62,7 @@ pub fn run_overload(
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> Run {
-    run_script(setup, Script::Overload(starved), seed, progress).0
+    run_script(setup, Script::Overload(starved), None, seed, progress).run
 }
 
 /// Runs an operation in place of [`Setup::scenario`].
@@ -73,35 +75,25 @@ pub fn run_operation(
     seed: u64,
     progress: &mut dyn FnMut(Progress),
 ) -> Run {
-    run_script(setup, Script::Operation(operation), seed, progress).0
+    run_script(setup, Script::Operation(operation), None, seed, progress).run
 }
 
-#[derive(Clone, Copy)]
-enum Script {
-    /// That of the setup.
-    Scenario,
-    Overload(Resource),
-    Operation(Operation),
-}
-
-fn run_script(
+/// Runs any script, and returns all of its results. If the protocol is a model, `model` replaces its
+/// [default settings](Setup::model).
+///
+/// # Panics
+/// In the same cases as [`run`].
+pub fn run_script(
     setup: &Setup,
     script: Script,
+    model: Option<&baseline::Config>,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
-) -> (Run, Vec<SideTimes>) {
-    let baseline = |config: baseline::Config| match setup.net {
-        Net::Wan => config.with_wan(),
-        Net::Lan | Net::Tail => config,
-    };
-    match setup.protocol {
-        Contender::Convoke => play::<Engine>(setup, script, setup.config.clone(), seed, progress),
-        Contender::Lifeguard => {
-            let config = baseline(baseline::Config::lifeguard());
-            play::<Baseline>(setup, script, config, seed, progress)
-        }
-        Contender::Swim => {
-            let config = baseline(baseline::Config::swim());
+) -> Outcome {
+    match setup.model() {
+        None => play::<Engine>(setup, script, setup.config.clone(), seed, progress),
+        Some(default) => {
+            let config = model.cloned().unwrap_or(default);
             play::<Baseline>(setup, script, config, seed, progress)
         }
     }
@@ -113,13 +105,14 @@ fn play<P: Protocol>(
     config: P::Config,
     seed: u64,
     progress: &mut dyn FnMut(Progress),
-) -> (Run, Vec<SideTimes>) {
+) -> Outcome {
     let mut stage = Stage::<P>::new(setup, config, seed, progress);
     match script {
         Script::Scenario => play_scenario(&mut stage, setup.scenario),
         Script::Overload(starved) => overload::play(&mut stage, starved),
         Script::Operation(Operation::RollingRestart) => operations::rolling_restart(&mut stage),
         Script::Operation(Operation::ScaleIn) => operations::scale_in(&mut stage),
+        Script::PauseTolerance => pause_tolerance::play(&mut stage),
     }
     stage.finish()
 }

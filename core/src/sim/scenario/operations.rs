@@ -52,7 +52,9 @@ pub(super) fn scale_in<P: Protocol>(stage: &mut Stage<'_, P>) {
         later.map(|time| time + SHUTDOWN_MAX)
     });
     stage.run.known_by_all.extend(known);
-    stage.run.missed += u64::from(known.is_none());
+    if known.is_none() {
+        stage.give_up(SHUTDOWN_MAX + LIMIT);
+    }
     stage.stop_measuring();
     stage.pass(Duration::from_secs(10));
     stage.conclude(staying, known.is_some());
@@ -76,10 +78,10 @@ pub(super) fn rolling_restart<P: Protocol>(stage: &mut Stage<'_, P>) {
                 stage.world.send_join(node, seed);
             }
         }
-        let whole = stage.until(LIMIT, World::is_converged);
+        let whole = stage.time(LIMIT, World::is_converged);
         stage.run.known_by_all.extend(whole);
         if whole.is_none() {
-            (stage.run.missed, is_in_time) = (1, false);
+            is_in_time = false;
             break;
         }
     }

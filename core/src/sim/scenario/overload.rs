@@ -52,7 +52,9 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>, starved: Resource) {
     let recovered = recover(stage, idle);
     stage.stop_measuring();
     stage.run.healed.extend(recovered);
-    stage.run.missed += u64::from(recovered.is_none());
+    if recovered.is_none() {
+        stage.give_up(RECOVERY_MAX);
+    }
     stage.conclude(&stage.world.running(), recovered.is_some());
 }
 

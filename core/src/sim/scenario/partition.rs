@@ -25,9 +25,8 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.world.network.mend();
     stage.world.network.host_loss.clear();
     stage.mark("network restored");
-    let healed = stage.until(LIMIT, World::is_converged);
+    let healed = stage.time(LIMIT, World::is_converged);
     stage.run.healed.extend(healed);
-    stage.run.missed += u64::from(healed.is_none());
     stage.pass(Duration::from_secs(20));
     stage.conclude(&stage.world.running(), healed.is_some());
 }
@@ -68,7 +67,7 @@ fn time_detection<P: Protocol>(stage: &mut Stage<'_, P>, sides: &[Vec<usize>], t
     stage.run.failed_everywhere.extend(listed);
     stage.run.known_by_all.extend(reported);
     let each = sides.iter().zip(times);
-    (stage.sides).extend(each.map(|(side, (times, was_uncertain))| SideTimes {
+    (stage.outcome.sides).extend(each.map(|(side, (times, was_uncertain))| SideTimes {
         nodes: side.len(),
         stopped_answering: times.stopped_answering.filter(|_| was_uncertain),
         ..times

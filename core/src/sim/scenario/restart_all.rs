@@ -32,13 +32,12 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
         }
     }
     stage.mark("all restarted");
-    let whole = stage.until(LIMIT, World::is_converged);
+    let whole = stage.time(LIMIT, World::is_converged);
     stage.run.known_by_all.extend(whole);
     stage
         .run
         .healed
         .extend(whole.map(|_| stage.world.now - begin));
-    stage.run.missed += u64::from(whole.is_none());
     stage.stop_measuring();
     stage.pass(Duration::from_secs(10));
     stage.conclude(&stage.world.running(), whole.is_some());

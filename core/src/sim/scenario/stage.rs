@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::super::cpu::Machine;
 use super::super::node::Sent;
 use super::super::protocol::{Health, Protocol};
-use super::super::report::{Load, Params, Progress, Run, Setup, SideTimes};
+use super::super::report::{Load, Outcome, Params, Progress, Run, Setup};
 use super::super::world::World;
 use crate::time::Instant;
 
@@ -24,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 pub(super) struct Stage<'a, P: Protocol> {
     pub(super) world: World<P>,
     pub(super) run: Run,
-    pub(super) sides: Vec<SideTimes>,
+    /// The other results. [`Stage::finish`] adds the run.
+    pub(super) outcome: Outcome,
     pub(super) rng: fastrand::Rng,
     pub(super) nodes: usize,
     pub(super) params: Params,
@@ -60,7 +61,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         Self {
             world,
             run,
-            sides: Vec::new(),
+            outcome: Outcome::default(),
             rng,
             nodes: setup.nodes,
             params: setup.params.clone(),
@@ -75,6 +76,23 @@ impl<'a, P: Protocol> Stage<'a, P> {
             binned: (0, 0),
             measuring: false,
         }
+    }
+
+    /// Plays `trial` from the start, in a new world with the same seed. Only its violations of invariants
+    /// become part of this run.
+    pub(super) fn replay<T>(&mut self, trial: impl FnOnce(&mut Stage<'_, P>) -> T) -> T {
+        let mut stage = Stage::new(
+            self.setup,
+            self.config.clone(),
+            self.run.seed,
+            self.progress,
+        );
+        let result = trial(&mut stage);
+        let violations = stage.world.checked.violations.iter();
+        self.run
+            .violations
+            .extend(violations.map(ToString::to_string));
+        result
     }
 
     /// Sets the number of worlds that the scenario runs in turn, for progress reports.
@@ -161,6 +179,26 @@ impl<'a, P: Protocol> Stage<'a, P> {
         Some(self.world.now.since(begin))
     }
 
+    /// Like [`Stage::until`], for a measurement: reaching the limit counts as a timeout.
+    pub(super) fn time(
+        &mut self,
+        limit: Duration,
+        holds: impl Fn(&World<P>) -> bool,
+    ) -> Option<Duration> {
+        let took = self.until(limit, holds);
+        if took.is_none() {
+            self.give_up(limit);
+        }
+        took
+    }
+
+    /// Counts a measurement that had no result after this time.
+    pub(super) fn give_up(&mut self, after: Duration) {
+        self.run.missed += 1;
+        let shortest = self.outcome.gave_up_after.get_or_insert(after);
+        *shortest = after.min(*shortest);
+    }
+
     /// Closes the current traffic bin if it is due, and reports progress.
     fn look(&mut self) {
         if self.measuring && self.world.now >= self.next_bin {
@@ -221,7 +259,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
             run.failed_everywhere.extend(known);
         }
         if known.is_none() {
-            run.missed += 1;
+            self.give_up(self.world.now.since(watch.since));
         }
     }
 
@@ -278,6 +316,8 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.run.false_failed_events += ledger.false_failed_events;
         self.run.false_failed_at_well += ledger.false_failed_at_well;
         self.run.false_failed_members += ledger.false_failed.len() as u64;
+        self.outcome.running_failed_events += ledger.running_failed.values().sum::<u64>();
+        self.outcome.running_failed_members += ledger.running_failed.len() as u64;
         self.run.suspicions += ledger.suspicions;
         self.run.refutations += ledger.refutations;
         ledger.reset();
@@ -289,7 +329,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.run.notes.extend(notes.into_iter().take(room));
     }
 
-    pub(super) fn finish(mut self) -> (Run, Vec<SideTimes>) {
+    pub(super) fn finish(mut self) -> Outcome {
         self.stop_measuring();
         self.close_ledger();
         let trace = self.world.trace();
@@ -300,7 +340,10 @@ impl<'a, P: Protocol> Stage<'a, P> {
             .violations
             .extend(violations.iter().map(ToString::to_string));
         (self.progress)(Progress { share: 1.0 });
-        (self.run, self.sides)
+        Outcome {
+            run: self.run,
+            ..self.outcome
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use super::super::report::{Cut, Params};
+use super::super::report::{Anomaly, Contender, Cut, Net, Params};
 use super::*;
 use crate::config::Config;
 
@@ -168,5 +168,33 @@ fn operations_converge_under_every_protocol_at_every_share() {
                 );
             }
         }
+    }
+}
+
+#[test]
+fn an_impaired_member_that_is_declared_failed_counts_as_running() {
+    let paused = |anomaly| Params {
+        anomalous: Some(1),
+        stop: Some(Duration::from_secs(10)),
+        run: Some(Duration::from_secs(10)),
+        anomaly: Some(anomaly),
+        ..lasting(20)
+    };
+    for (scenario, params, expected) in [
+        (Scenario::Anomalies, paused(Anomaly::Freeze), (1, 7)),
+        (Scenario::Anomalies, paused(Anomaly::IoBlock), (1, 7)),
+        (Scenario::Partition, lasting(30), (8, 32)),
+        (Scenario::Crash, Params::default(), (0, 0)),
+        (Scenario::Leave, Params::default(), (0, 0)),
+        (Scenario::RestartAll, Params::default(), (0, 0)),
+    ] {
+        let setup = setup(scenario, 8, params);
+        let outcome = run_script(&setup, Script::Scenario, None, 1, &mut |_| {});
+        let counted = (
+            outcome.running_failed_members,
+            outcome.running_failed_events,
+        );
+        assert_eq!(counted, expected, "{setup:?}");
+        assert_eq!(outcome.run.false_failed_events, 0, "{setup:?}");
     }
 }
