@@ -7,17 +7,17 @@ use super::stage::Stage;
 
 const LIMIT: Duration = Duration::from_secs(120);
 /// A sole survivor waits for minutes before it declares failures, because it may be isolated.
-pub(super) const SOLE_SURVIVOR_LIMIT: Duration = Duration::from_secs(300);
+const SOLE_SURVIVOR_LIMIT: Duration = Duration::from_secs(300);
 const ONE_IN: f64 = 0.1;
 
 pub(super) fn one<P: Protocol>(stage: &mut Stage<'_, P>) {
-    die(stage, 1);
+    die(stage, 1, LIMIT);
 }
 
 pub(super) fn many<P: Protocol>(stage: &mut Stage<'_, P>) {
     let share = stage.params.share.unwrap_or(ONE_IN);
     let count = (stage.nodes as f64 * share).round() as usize;
-    die(stage, count.clamp(1, stage.nodes - 1));
+    die(stage, count.clamp(1, stage.nodes - 1), LIMIT);
 }
 
 /// Runs a settled cluster until the moment of the crash, and selects the victims.
@@ -31,7 +31,7 @@ pub(super) fn begin<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) -> Vec<
     stage.draw(count)
 }
 
-fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
+pub(super) fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize, limit: Duration) {
     let dead = begin(stage, count);
     stage.mark(match dead.len() {
         1 => "crash".to_owned(),
@@ -50,7 +50,7 @@ fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) {
     stage.run.living = living.len();
     let limit = match living.len() {
         1 => SOLE_SURVIVOR_LIMIT,
-        _ => LIMIT,
+        _ => limit,
     };
     // Load is measured over a fixed period, even if all nodes detect the crash sooner.
     if let Some(window) = stage.params.duration {

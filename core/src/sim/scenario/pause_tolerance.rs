@@ -7,17 +7,19 @@ use std::time::Duration;
 
 use super::super::protocol::Protocol;
 use super::super::world::World;
-use super::crash::{self, SOLE_SURVIVOR_LIMIT as LIMIT};
+use super::crash;
 use super::stage::Stage;
 
 /// The default period over which load is measured. It is fixed, so that all timers have comparable rates.
 const LOAD_PERIOD: Duration = Duration::from_secs(60);
+/// The longest wait for a verdict, on the crash and on a freeze.
+const LIMIT: Duration = Duration::from_secs(300);
 /// The resolution of the search.
 const STEP: Duration = Duration::from_millis(10);
 
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.params.duration.get_or_insert(LOAD_PERIOD);
-    crash::one(stage);
+    crash::die(stage, 1, LIMIT);
     stage.outcome.longest_pause = longest_pause(stage);
 }
 
