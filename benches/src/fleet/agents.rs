@@ -27,6 +27,8 @@ pub(super) struct Agents {
     excused: HashSet<usize>,
     /// The agents that are cut off, or have yet to return. A failure event across the cut is not false.
     pub(super) rack: HashSet<usize>,
+    /// The agents that were declared failed since they were last frozen.
+    declared: HashSet<usize>,
     failures: u64,
     false_failures: u64,
     read_at: Instant,
@@ -48,6 +50,7 @@ impl Agents {
             running: HashSet::new(),
             excused: HashSet::new(),
             rack: HashSet::new(),
+            declared: HashSet::new(),
             failures: 0,
             false_failures: 0,
             read_at: Instant::now(),
@@ -116,6 +119,37 @@ impl Agents {
         Ok(member.agent)
     }
 
+    /// Pauses an agent, which stays a part of the fleet.
+    pub(super) fn freeze(&mut self, number: usize) -> anyhow::Result<()> {
+        self.declared.remove(&number);
+        self.excused.insert(number);
+        self.members[&number].agent.signal(Signal::STOP)
+    }
+
+    pub(super) fn resume(&self, number: usize) -> anyhow::Result<()> {
+        self.members[&number].agent.signal(Signal::CONT)
+    }
+
+    /// Kills and restarts an agent, and waits until all list it.
+    pub(super) fn replace(&mut self, number: usize) -> anyhow::Result<()> {
+        drop(self.stop(number, Signal::KILL)?);
+        self.start(number)?;
+        self.converge();
+        Ok(())
+    }
+
+    /// Whether any agent has declared this one failed since it was frozen.
+    pub(super) fn has_verdict(&mut self, number: usize) -> bool {
+        self.read_logs();
+        self.declared.contains(&number)
+    }
+
+    pub(super) fn wait_for_verdict(&mut self, number: usize) {
+        while !self.has_verdict(number) {
+            self.wait_for_next_read();
+        }
+    }
+
     /// Waits until every agent lists exactly the running ones.
     pub(super) fn converge(&mut self) {
         self.wait_for_all(|view, running| {
@@ -136,9 +170,13 @@ impl Agents {
             if (self.members.values()).all(|member| done(&member.view, &self.running)) {
                 return;
             }
-            let interval = POLL_MIN.max(POLL_PER_AGENT * self.members.len() as u32);
-            sleep(interval.saturating_sub(self.read_at.elapsed()));
+            self.wait_for_next_read();
         }
+    }
+
+    fn wait_for_next_read(&self) {
+        let interval = POLL_MIN.max(POLL_PER_AGENT * self.members.len() as u32);
+        sleep(interval.saturating_sub(self.read_at.elapsed()));
     }
 
     pub(super) fn read_logs(&mut self) {
@@ -153,7 +191,10 @@ impl Agents {
                 let is_false = status == Status::Failed
                     && !self.excused.contains(&other)
                     && self.rack.contains(&number) == self.rack.contains(&other);
-                self.failures += u64::from(status == Status::Failed);
+                if status == Status::Failed {
+                    self.failures += 1;
+                    self.declared.insert(other);
+                }
                 self.false_failures += u64::from(is_false);
             }
         }

@@ -7,6 +7,7 @@
 
 mod agents;
 mod layout;
+mod pause;
 mod phases;
 
 use std::fs;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use clap::Parser;
+use serde::{Deserialize, Serialize};
 
 use crate::harness::agent::{Kind, Launcher};
 use crate::harness::report::{self, Run};
@@ -71,6 +73,15 @@ struct Args {
     svg: Option<PathBuf>,
 }
 
+/// What differs between the fleets of one command.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+struct Fleet {
+    kind: Kind,
+    nodes: usize,
+    /// Convoke's `detector.tolerate_pause`. If it is set, only the pause phase runs.
+    tolerance: Option<Duration>,
+}
+
 /// The program. Prints a Markdown table.
 ///
 /// # Errors
@@ -81,60 +92,64 @@ pub fn main() -> anyhow::Result<()> {
         args.workers.is_none() || args.subjects == [Kind::Convoke],
         "only Convoke has workers: add --subjects convoke"
     );
-    namespace::serve(
-        |(kind, nodes, keep): (Kind, usize, Option<PathBuf>), namespace| {
-            let folder = keep.unwrap_or_else(|| namespace.folder().to_owned());
-            let mut launcher = Launcher {
-                fleet: true,
-                ..Launcher::new(kind, &args.program, folder)?
-            };
-            if let Some(source) = args.workers {
-                source.prepare(&mut launcher)?;
-            }
-            let (pace, duration) = (
-                Duration::from_millis(args.pace),
-                Duration::from_secs(args.seconds),
-            );
-            // Never dropped, so the kernel ends all agents at once when this process exits. Killing
-            // them one by one would cause a storm of failure reports.
-            let mut agents = ManuallyDrop::new(Agents::new(launcher, args.burst));
-            phases::run(
-                &mut agents,
-                namespace,
-                nodes,
-                pace,
-                args.wave,
-                &args.phases,
-                duration,
-            )
-        },
-    );
+    namespace::serve(|(fleet, keep): (Fleet, Option<PathBuf>), namespace| {
+        let folder = keep.unwrap_or_else(|| namespace.folder().to_owned());
+        let mut launcher = Launcher {
+            fleet: true,
+            ..Launcher::new(fleet.kind, &args.program, folder)?
+        };
+        if let Some(source) = args.workers {
+            source.prepare(&mut launcher)?;
+        }
+        let mut selected = &args.phases[..];
+        if let Some(millis) = fleet.tolerance.map(|time| time.as_millis()) {
+            launcher.configure(&format!("detector.tolerate_pause = \"{millis}ms\"\n"))?;
+            selected = &[Phase::Pause];
+        }
+        let (pace, duration) = (
+            Duration::from_millis(args.pace),
+            Duration::from_secs(args.seconds),
+        );
+        // Never dropped, so the kernel ends all agents at once when this process exits. Killing
+        // them one by one would cause a storm of failure reports.
+        let mut agents = ManuallyDrop::new(Agents::new(launcher, args.burst));
+        phases::run(
+            &mut agents,
+            namespace,
+            fleet.nodes,
+            pace,
+            args.wave,
+            selected,
+            duration,
+        )
+    });
     for kind in &args.subjects {
         kind.find(&args.program)?;
     }
     if let Some(keep) = &args.keep {
         fs::create_dir(keep).with_context(|| format!("cannot create {}", keep.display()))?;
     }
-    let mut fleets = Vec::new();
-    for &nodes in &args.nodes {
-        for &kind in &args.subjects {
-            let name = format!("{kind:?}").to_lowercase();
-            fleets.push((kind, nodes, Run::new(format!("{name}, {nodes}")), name));
+    let mut runs = Vec::new();
+    for nodes in args.nodes.iter().copied().map(usize::from) {
+        let fleet = |kind, tolerance| Fleet {
+            kind,
+            nodes,
+            tolerance,
+        };
+        let fleets: Vec<_> = args
+            .subjects
+            .iter()
+            .map(|&kind| fleet(kind, None))
+            .collect();
+        let measured = measure(&args, &fleets)?;
+        let of = |kind| Some(&measured[args.subjects.iter().position(|&it| it == kind)?]);
+        let both = of(Kind::Convoke).zip(of(Kind::Serf));
+        let equal = both.and_then(|(convoke, serf)| pause::equal_tolerance(convoke, serf));
+        runs.extend(measured);
+        if equal.is_some() {
+            runs.extend(measure(&args, &[fleet(Kind::Convoke, equal)])?);
         }
     }
-    // Subjects alternate, so that a change in the machine's speed affects all of them.
-    for round in 1..=args.rounds {
-        for (kind, nodes, run, name) in &mut fleets {
-            let folder = match args.rounds {
-                1 => format!("{name}-{nodes}"),
-                _ => format!("{name}-{nodes}-{round}"),
-            };
-            let keep = args.keep.as_ref().map(|keep| keep.join(folder));
-            let task = (*kind, *nodes, keep.map(std::path::absolute).transpose()?);
-            namespace::supervise(run, task, Duration::from_secs(args.deadline))?;
-        }
-    }
-    let runs = Vec::from_iter(fleets.into_iter().map(|(_, _, run, _)| run));
     report::print(&runs);
     if let Some(path) = &args.svg {
         let written = fs::write(path, plot::bars(&runs)?);
@@ -145,4 +160,33 @@ pub fn main() -> anyhow::Result<()> {
         "a fleet did not finish: see above, or raise --deadline"
     );
     Ok(())
+}
+
+/// Runs all rounds of these fleets. They alternate, so that a change in the machine's speed affects all of them.
+fn measure(args: &Args, fleets: &[Fleet]) -> anyhow::Result<Vec<Run>> {
+    let title = |fleet: &Fleet| {
+        let setting = fleet
+            .tolerance
+            .map(|time| format!(", tolerate_pause={time:?}"));
+        format!(
+            "{:?}, {}{}",
+            fleet.kind,
+            fleet.nodes,
+            setting.unwrap_or_default()
+        )
+        .to_lowercase()
+    };
+    let mut runs: Vec<_> = fleets.iter().map(title).map(Run::new).collect();
+    for round in 1..=args.rounds {
+        for (fleet, run) in fleets.iter().zip(&mut runs) {
+            let mut folder = run.title.replace(", ", "-");
+            if args.rounds > 1 {
+                folder += &format!("-{round}");
+            }
+            let keep = args.keep.as_ref().map(|keep| keep.join(folder));
+            let task = (fleet, keep.map(std::path::absolute).transpose()?);
+            namespace::supervise(run, task, Duration::from_secs(args.deadline))?;
+        }
+    }
+    Ok(runs)
 }

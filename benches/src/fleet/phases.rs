@@ -8,6 +8,7 @@ use clap::ValueEnum;
 use rustix::process::Signal;
 
 use super::agents::Agents;
+use super::pause;
 use crate::harness::address;
 use crate::harness::meter::{Cost, Scope};
 use crate::harness::namespace::{Namespace, report};
@@ -40,6 +41,9 @@ pub(super) enum Phase {
     Kill,
     /// SIGSTOP, until no agent lists the victim
     Freeze,
+    /// SIGSTOP and SIGCONT, to find the longest pause that is survived. Beside Serf, Convoke then runs this
+    /// phase again at Serf's tolerance. Needs a --deadline of about 900
+    Pause,
     /// 3% of the agents are cut off, and then return
     Rack,
     /// Every agent but the seed leaves gracefully and restarts, one wave at a time
@@ -97,6 +101,7 @@ pub(super) fn run(
             }
             Phase::Kill => detect("`kill -9`", agents, Signal::KILL, KILLS)?,
             Phase::Freeze => detect("Frozen process", agents, Signal::STOP, 1)?,
+            Phase::Pause => pause::measure(agents)?,
             Phase::Rack => cut_off_rack(agents, namespace, duration)?,
             Phase::Restart => {
                 let wave = wave.map_or(nodes.div_ceil(WAVES), NonZeroUsize::get);

@@ -75,7 +75,7 @@ impl Record {
     pub(crate) fn amount(&self, value: f64) -> String {
         let decimals = match value {
             _ if value.is_nan() => return "not measured".into(),
-            _ if value.is_infinite() => return "never".into(),
+            _ if value.is_infinite() => return "timeout".into(),
             _ if self.unit.is_empty() && value.fract() == 0.0 => 0,
             ..1.0 if self.unit == "s" => 3,
             ..10.0 => 2,
@@ -192,8 +192,8 @@ mod tests {
     #[test]
     fn a_timeout_is_the_greatest_sample() {
         let text = |samples| seconds(samples).to_string();
-        assert_eq!(text(&[4.0, 1.0, NEVER, 3.0]), "3.50 s (1.00 s to never)");
-        assert_eq!(text(&[1.0, NEVER]), "never (1.00 s to never)");
+        assert_eq!(text(&[4.0, 1.0, NEVER, 3.0]), "3.50 s (1.00 s to timeout)");
+        assert_eq!(text(&[1.0, NEVER]), "timeout (1.00 s to timeout)");
         assert_eq!(text(&[0.0994, 0.0994]), "0.099 s");
         assert_eq!(text(&[]), "not measured");
     }
@@ -204,7 +204,7 @@ mod tests {
         record.distribution = true;
         let sent = serde_json::to_string(&seconds(&[NEVER]).samples).unwrap();
         record.samples.merge(&serde_json::from_str(&sent).unwrap());
-        let expected = "p50 50.0 s, p90 90.0 s, p99 99.0 s, max never (1 of 100)";
+        let expected = "p50 50.0 s, p90 90.0 s, p99 99.0 s, max timeout (1 of 100)";
         assert_eq!(record.to_string(), expected);
     }
 

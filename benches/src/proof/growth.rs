@@ -5,11 +5,10 @@ use std::path::Path;
 use super::reading::{Reading, bytes, count};
 use super::simulate::{Outcome, simulate};
 use crate::harness::progress;
+use crate::harness::record::NEVER;
 
 pub(super) const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/growth.md");
 
-/// Ten times the members may cost this many times the time, and the traffic.
-const GOAL: f64 = 2.0;
 const SEEDS: u64 = 3;
 const RACK: &str = "partition --set split=49:1 --set duration=45s";
 
@@ -84,6 +83,12 @@ const EVENTS: [Event; 9] = [
     event("That rack is healed", RACK, Reading::Healed, None),
 ];
 
+/// The median time, and the bytes per node for each member that changed. An unfinished event has neither.
+struct Cell {
+    values: Vec<f64>,
+    text: String,
+}
+
 /// The results of the commands that have run, because several rows share one.
 type Done = std::collections::BTreeMap<String, Outcome>;
 
@@ -96,7 +101,7 @@ pub(super) fn table(program: &Path, is_quick: bool) -> anyhow::Result<String> {
     };
     let [a, b, c] = [small, large, huge].map(count);
     let mut text = format!(
-        "| Event | {a} nodes | {b} | Growth | {c} | memberlist, {a} | {b} |\n|---|---|---|---|---|---|---|\n"
+        "| Event | {a} nodes | {b} | Growth | {c} | memberlist model, {a} | {b} |\n|---|---|---|---|---|---|---|\n"
     );
     let mut done = Done::new();
     for event in &EVENTS {
@@ -118,11 +123,8 @@ pub(super) fn table(program: &Path, is_quick: bool) -> anyhow::Result<String> {
                 Some(measure(large, 1, "lifeguard")?),
             ],
         };
-        let ratio = |(before, after): (&f64, &f64)| match after / before {
-            ratio if ratio > GOAL => format!("**×{ratio:.1}**"),
-            ratio => format!("×{ratio:.1}"),
-        };
-        let growth = Vec::from_iter(before.iter().zip(&after).map(ratio)).join(", ");
+        let ratio = |(before, after): (&f64, &f64)| format!("×{:.1}", after / before);
+        let growth = Vec::from_iter(before.values.iter().zip(&after.values).map(ratio)).join(", ");
         let [model_before, model_after] = models;
         let [before, after, largest, model_before, model_after] = [
             Some(before),
@@ -131,7 +133,7 @@ pub(super) fn table(program: &Path, is_quick: bool) -> anyhow::Result<String> {
             model_before,
             model_after,
         ]
-        .map(|it| event.cell(it.as_deref()));
+        .map(|it| it.map_or("–".to_owned(), |cell| cell.text));
         let cells = [
             event.name.to_owned(),
             before,
@@ -147,7 +149,6 @@ pub(super) fn table(program: &Path, is_quick: bool) -> anyhow::Result<String> {
 }
 
 impl Event {
-    /// The median time, and the bytes per node for each member that changed.
     fn measure(
         &self,
         program: &Path,
@@ -155,7 +156,7 @@ impl Event {
         nodes: u64,
         seeds: u64,
         protocol: &str,
-    ) -> anyhow::Result<Vec<f64>> {
+    ) -> anyhow::Result<Cell> {
         let command = format!(
             "{} --nodes {nodes} --seeds {seeds} --protocol {protocol}",
             self.scenario
@@ -165,20 +166,19 @@ impl Event {
             done.insert(command.clone(), simulate(program, &command)?);
         }
         let outcome = &done[&command];
-        let traffic = (self.changed)
-            .map(|share| outcome.bytes_per_node / (share * nodes as f64).round().max(1.0));
-        Ok(Vec::from_iter(
-            [self.time.values(outcome, seeds)[0]]
-                .into_iter()
-                .chain(traffic),
-        ))
-    }
-
-    fn cell(&self, values: Option<&[f64]>) -> String {
-        match values {
-            Some(&[time, traffic]) => format!("{}, {}", self.time.amount(time), bytes(traffic)),
-            Some(&[time]) => self.time.amount(time),
-            _ => "–".to_owned(),
+        let time = self.time.values(outcome, seeds)[0];
+        if time == NEVER || outcome.is_unfinished {
+            return Ok(Cell {
+                values: Vec::new(),
+                text: self.time.timeout(outcome),
+            });
         }
+        let (mut values, mut text) = (vec![time], self.time.amount(time));
+        if let Some(share) = self.changed {
+            let traffic = outcome.bytes_per_node / (share * nodes as f64).round().max(1.0);
+            values.push(traffic);
+            text += &format!(", {}", bytes(traffic));
+        }
+        Ok(Cell { values, text })
     }
 }

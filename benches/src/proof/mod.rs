@@ -21,7 +21,7 @@ use crate::harness::{exit_code, program};
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/simulated.md");
 
-/// Simulates Convoke, memberlist and SWIM, and prints a Markdown table. Takes more than an hour on
+/// Simulates Convoke and models of memberlist and SWIM, and prints a Markdown table. Takes more than an hour on
 /// two cores, and 13 GB of memory. Exits with 1 if a target is missed or an invariant is violated.
 #[derive(Debug, Parser)]
 #[command(name = "proof")]

@@ -25,6 +25,8 @@ pub(super) enum Reading {
     FalseFailures,
     /// Events, events at healthy nodes, and members affected.
     FalseFailuresByObserver,
+    /// Events about running members, healthy or not, and members affected.
+    RunningFailed,
 }
 
 impl Reading {
@@ -42,6 +44,16 @@ impl Reading {
             Self::RackLostQuorum | Self::RackStopped => vec![p50, max],
             Self::KnownP99 => vec![p99],
             Self::FailedMax => vec![max],
+            Self::Messages | Self::MessageRate | Self::ByteRate | Self::BusiestBytes
+                if of.is_unfinished =>
+            {
+                vec![f64::NAN]
+            }
+            Self::RunningFailed if of.running_failed_events == 0 => vec![0.0],
+            Self::RunningFailed => vec![
+                of.running_failed_events as f64,
+                of.running_failed_members as f64,
+            ],
             Self::Messages => vec![of.messages_per_node],
             Self::MessageRate => vec![of.messages_per_node_per_s],
             Self::ByteRate => vec![of.bytes_per_node_per_s],
@@ -58,7 +70,12 @@ impl Reading {
     pub(super) fn cell(self, of: &Outcome, seeds: u64) -> String {
         let (times, never) = self.times(of);
         let values = self.values(of, seeds).into_iter().map(|value| match value {
-            NEVER => format!("never ({} of {})", count(never), count(times.samples)),
+            NEVER => format!(
+                "{} ({} of {})",
+                self.timeout(of),
+                count(never),
+                count(times.samples)
+            ),
             value => self.amount(value),
         });
         let text = Vec::from_iter(values).join(" / ");
@@ -66,6 +83,18 @@ impl Reading {
             (Self::Healed, runs @ 1..) => format!("{text}, then diverged ({runs} of {seeds})"),
             _ => text,
         }
+    }
+
+    /// What is known of a time that was not measured.
+    pub(super) fn timeout(self, of: &Outcome) -> String {
+        let limit = match self {
+            Self::Failed | Self::FailedMax => of.never_failed_within_ms,
+            Self::Healed => of.never_healed_within_ms,
+            _ => of.never_known_within_ms,
+        };
+        limit.map_or("timeout".to_owned(), |limit| {
+            format!("> {}", self.limit(limit))
+        })
     }
 
     /// Formats a limit like a measurement, but without trailing zeros.
@@ -86,11 +115,13 @@ impl Reading {
 
     pub(super) fn amount(self, value: f64) -> String {
         match self {
+            _ if value.is_nan() => "unfinished".to_owned(),
             Self::Messages | Self::MessageRate | Self::Suspicions => format!("{value:.2}"),
-            Self::FalseFailures | Self::FalseFailuresByObserver => count(value as u64),
+            Self::FalseFailures | Self::FalseFailuresByObserver | Self::RunningFailed => {
+                count(value as u64)
+            }
             Self::ByteRate => bytes(value) + "/s",
             Self::BusiestBytes => bytes(value),
-            _ if value == NEVER => "never".to_owned(),
             _ if value > 0.0 && value < 99.95 => format!("{value:.1} ms"),
             _ if value < 999.5 => format!("{value:.0} ms"),
             _ => format!("{:.2} s", value / 1e3),
@@ -135,12 +166,15 @@ mod tests {
     fn timeouts_and_divergence_are_shown() {
         let mut of = Outcome {
             never_healed: 2,
+            never_healed_within_ms: Some(120_000.0),
+            is_unfinished: true,
             ..Outcome::default()
         };
         of.including_timeouts.healed_ms.samples = 5;
-        assert_eq!(Reading::Healed.cell(&of, 5), "never (2 of 5)");
+        assert_eq!(Reading::Healed.cell(&of, 5), "> 120 s (2 of 5)");
+        assert_eq!(Reading::ByteRate.cell(&of, 5), "unfinished");
         (of.including_timeouts.healed_ms.p50, of.healed_then_diverged) = (Some(999.6), 1);
-        let expected = "1.00 s / never (2 of 5), then diverged (1 of 5)";
+        let expected = "1.00 s / > 120 s (2 of 5), then diverged (1 of 5)";
         assert_eq!(Reading::Healed.cell(&of, 5), expected);
     }
 

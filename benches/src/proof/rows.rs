@@ -1,12 +1,14 @@
 //! The rows of the table: what each simulates and shows, and its targets.
 
+use convoke_core::sim::baseline;
+
 use super::reading::Reading::{self, *};
 use crate::harness::record::Limit::{self, AtMost, Below};
 
 /// The title of a group of rows, and the function that adds them.
 type Group = (&'static str, fn(&mut Plan));
 
-pub(super) const GROUPS: [Group; 10] = [
+pub(super) const GROUPS: [Group; 12] = [
     ("Graceful leave", leave),
     ("Silent crash", crash),
     ("Mass failure", mass_crash),
@@ -17,6 +19,8 @@ pub(super) const GROUPS: [Group; 10] = [
     ("Idle load", idle),
     ("Across four regions, round trips of up to 290 ms", regions),
     ("A rack of 2 % is cut off", rack),
+    ("Running members that were declared failed", running_members),
+    ("False failures by size and share", sizes_and_shares),
 ];
 
 /// Two pairs of node count and seed count: one for the full table, and one for `--quick`.
@@ -30,6 +34,10 @@ const LOSSY: Scale = [(256, 5), (48, 1)];
 const DETECTION: &[Limit] = &[AtMost(5000.0), Below(7000.0)];
 const ZERO: &[Limit] = &[AtMost(0.0)];
 const ANOMALIES: [(&str, &str); 2] = [("I/O block", "io-block"), ("freeze", "freeze")];
+const DEGRADED: [(&str, &str); 2] = [
+    ("lose 80 % of packets", "lossy"),
+    ("receive nothing in alternate 20 s periods", "one-way"),
+];
 
 #[derive(Debug)]
 pub(super) struct Row {
@@ -106,6 +114,13 @@ impl Case {
             model_seeds_max,
             ..self
         }
+    }
+
+    /// Convoke alone, with the minimum suspicion timeout that the models have at this size on a LAN.
+    fn tolerant(mut self) -> Self {
+        let timeout = baseline::Config::lifeguard().suspicion_min(self.size.nodes);
+        self.scenario += &format!(" --set tolerate_pause={}ms", timeout.as_millis());
+        self.with_model_seeds(0)
     }
 
     /// Convoke alone, tuned for fast detection.
@@ -186,6 +201,15 @@ fn crash(plan: &mut Plan) {
     ] {
         plan.row("detected by all", case, Failed, DETECTION);
     }
+    for scale in [SMALL, MEDIUM] {
+        let case = plan.case("crash", scale).tolerant();
+        plan.row(
+            "with the models' suspicion timeout: detected by all",
+            case,
+            Failed,
+            &[],
+        );
+    }
     for scale in [SMALL, MEDIUM, LARGE] {
         let what = "with `detect_within = 2.5s`: detected by all";
         let case = plan.case("crash", scale).fast();
@@ -240,13 +264,53 @@ fn loss(plan: &mut Plan) {
         let (what, case) = plan.loss(percent);
         plan.row(what, case, FalseFailures, ZERO);
     }
-    for (fault, cut) in [
-        ("lose 80 % of packets", "lossy"),
-        ("receive nothing in alternate 20 s periods", "one-way"),
-    ] {
+    for (fault, cut) in DEGRADED {
         let what = format!("1 % of the nodes {fault}: false failures of other nodes");
         let case = plan.case(format!("asymmetric --set cut={cut}"), [(256, 3), (100, 1)]);
         plan.row(what, case, FalseFailures, ZERO);
+    }
+}
+
+/// The verdicts on the impaired members themselves, which are not false failures.
+fn running_members(plan: &mut Plan) {
+    let scale = [(128, 5), (32, 1)];
+    for seconds in [2, 5, 8, 12] {
+        let scenario = format!(
+            "anomalies --set anomaly=freeze --set anomalous=1 --set stop={seconds}s --set run=30s --set duration=30s"
+        );
+        let what = format!("one member freezes once for {seconds} s");
+        plan.row(what, plan.case(scenario, scale), RunningFailed, &[]);
+    }
+    let what = "one member is cut off in alternate 5 s periods";
+    plan.row(what, plan.case("flapping", scale), RunningFailed, &[]);
+    let case = plan.case("asymmetric --set cut=lossy", [(256, 3), (100, 1)]);
+    plan.row(
+        "1 % of the nodes lose 80 % of packets",
+        case,
+        RunningFailed,
+        &[],
+    );
+}
+
+fn sizes_and_shares(plan: &mut Plan) {
+    let scales = [[(16, 3), (16, 1)], [(64, 3), (24, 1)], [(256, 3), (32, 1)]];
+    for (fault, cut) in DEGRADED {
+        for (percent, scale) in [5, 10, 30]
+            .into_iter()
+            .flat_map(|it| scales.map(|scale| (it, scale)))
+        {
+            let what = format!("{percent} % of the nodes {fault}: false failures of other nodes");
+            let scenario = format!("asymmetric --set cut={cut} --set share={percent}%");
+            plan.row(what, plan.case(scenario, scale), FalseFailures, &[]);
+        }
+    }
+    for (percent, scale) in [30, 40, 50]
+        .into_iter()
+        .flat_map(|it| scales.map(|scale| (it, scale)))
+    {
+        let what = format!("{percent} % loss for 2 minutes: false failures");
+        let scenario = format!("loss --loss {percent}% --set duration=2m");
+        plan.row(what, plan.case(scenario, scale), FalseFailures, &[]);
     }
 }
 

@@ -21,7 +21,13 @@ pub(super) type Outcomes = BTreeMap<String, Outcome>;
 #[derive(Deserialize)]
 struct Report {
     result: Outcome,
+    runs: Vec<Run>,
     violations: Vec<serde_json::Value>,
+}
+
+#[derive(Deserialize)]
+struct Run {
+    unfinished_after_ms: Option<f64>,
 }
 
 /// The `result` object of the JSON.
@@ -31,6 +37,14 @@ pub(super) struct Outcome {
     pub(super) never_known: u64,
     pub(super) never_failed: u64,
     pub(super) never_healed: u64,
+    pub(super) never_known_within_ms: Option<f64>,
+    pub(super) never_failed_within_ms: Option<f64>,
+    pub(super) never_healed_within_ms: Option<f64>,
+    /// Whether a run reached its time limit, so that the traffic covers only a part of the event.
+    #[serde(skip)]
+    pub(super) is_unfinished: bool,
+    pub(super) running_failed_events: u64,
+    pub(super) running_failed_members: u64,
     pub(super) healed_then_diverged: u64,
     pub(super) false_failed_events: u64,
     pub(super) false_failed_events_at_healthy: u64,
@@ -108,5 +122,11 @@ pub(super) fn simulate(program: &Path, arguments: &str) -> anyhow::Result<Outcom
         report.violations.is_empty(),
         "an invariant was violated: {errors}"
     );
-    Ok(report.result)
+    Ok(Outcome {
+        is_unfinished: report
+            .runs
+            .iter()
+            .any(|run| run.unfinished_after_ms.is_some()),
+        ..report.result
+    })
 }

@@ -15,8 +15,9 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 7] = [
+const OTHER_MODULES: [(&str, &str); 8] = [
     ("benches/tests/it", "convergence"),
+    ("benches/tests/it", "fleet"),
     ("benches/tests/it", "peers"),
     ("cli/tests/it", "simulate"),
     ("core/src", "voting::model"),
