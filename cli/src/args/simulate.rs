@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use clap::{Args, ValueEnum};
-use convoke_core::sim::report::{Contender, Net, Operation, Resource, Scenario};
+use clap::{ArgAction, Args, ValueEnum};
+use convoke_core::sim::report::{Contender, Net, Operation, Resource, Scenario, Script};
 
 use super::key_and_value;
 
@@ -37,21 +37,21 @@ pub(crate) struct SimulateArgs {
         value_delimiter = ','
     )]
     pub(crate) protocol: Vec<ProtocolArg>,
-    /// Packet loss rate on every link, such as 0.05 or 5% [default: 0, or 0.1 in the loss scenario]
-    #[arg(long, value_name = "P", value_parser = loss)]
-    pub(crate) loss: Option<f64>,
-    /// Network latency model. With wan, Convoke uses the wan detector profile and the other
-    /// protocols use memberlist's WAN defaults
+    /// Packet loss rate on every link, such as 0.05 or 5%, or a list such as 0,10%,20% [default: 0, or 0.1 in the loss scenario]
+    #[arg(long, value_name = "P", value_delimiter = ',', action = ArgAction::Set, value_parser = loss)]
+    pub(crate) loss: Vec<f64>,
+    /// Network latency model. With wan, Convoke uses the wan detector profile and the models
+    /// use memberlist's WAN defaults
     #[arg(long, value_name = "NET", default_value = "lan")]
     pub(crate) net: NetArg,
-    /// Set a scenario parameter or detector key (repeatable; see below)
+    /// Set a scenario parameter or a timer, to a value or a list (repeatable; see below)
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = setting)]
     pub(crate) set: Vec<(String, String)>,
     /// Print one JSON object
     #[arg(long)]
     pub(crate) json: bool,
-    /// Plot propagation time, network load and member states to this SVG file. With lists, plot time
-    /// and traffic against size
+    /// Plot propagation time, network load and member states to this SVG file. With lists, plot time,
+    /// traffic and wrong verdicts against the listed values
     #[arg(long, value_name = "FILE.svg")]
     pub(crate) plot: Option<PathBuf>,
     /// Run even if the estimated memory use exceeds this machine's total memory
@@ -85,7 +85,8 @@ const AFTER_HELP: &str = "\
 Scenario parameters for --set (defaults in brackets):
   duration=TIME    duration of the fault, such as 90s or 5m [loss: 10m; asymmetric, flapping,
                    anomalies: 2m; partition, churn, steady, starvation: 1m]; for crashes, the
-                   period over which load is measured [until all nodes detect the crash]
+                   period over which load is measured [until all nodes detect the crash;
+                   pause-tolerance: 1m]
   share=FRACTION   fraction of members affected, such as 0.1 or 10% [mass-crash: 0.1; churn: 0.2
                    per minute; asymmetric: 0.01; flapping: one member; join-storm: 1;
                    scale-in, and each wave of rolling-restart: 0.1]
@@ -101,7 +102,12 @@ Scenario parameters for --set (defaults in brackets):
   checks=on|off    check invariants at every step; uses more memory [on up to 256 nodes]
 
 --set also accepts every [detector] key listed by `convoke config default`, with or without the
-`detector.` prefix, such as suspicion_min=2s.
+`detector.` prefix, such as suspicion_min=2s. Those apply to Convoke, and these to the models:
+  model.probe_interval=TIME  memberlist's ProbeInterval; ProbeTimeout scales with it [1s; wan: 5s]
+  model.suspicion_mult=N     memberlist's SuspicionMult [4; wan: 6]
+
+To sweep a setting, give a list to --loss or to one --set, such as stop=2s,5s,10s. pause-tolerance
+takes one list for Convoke and one for the models.
 
 Runs are deterministic: a command gives the same results and trace hash on every machine. If a run
 does not converge or violates an invariant, its seed and a replay command are printed and the exit
@@ -142,6 +148,8 @@ pub(crate) enum ScenarioArg {
     RollingRestart,
     /// A fraction of the members leave simultaneously
     ScaleIn,
+    /// One member crashes, or pauses for as long as it can without being declared failed
+    PauseTolerance,
 }
 
 impl ScenarioArg {
@@ -150,7 +158,7 @@ impl ScenarioArg {
         match self {
             Self::Leave => Scenario::Leave,
             Self::JoinStorm | Self::RollingRestart | Self::ScaleIn => Scenario::JoinStorm,
-            Self::Crash => Scenario::Crash,
+            Self::Crash | Self::PauseTolerance => Scenario::Crash,
             Self::MassCrash => Scenario::MassCrash,
             Self::Anomalies => Scenario::Anomalies,
             Self::Loss => Scenario::Loss,
@@ -163,21 +171,15 @@ impl ScenarioArg {
         }
     }
 
-    /// The operation that runs in place of that scenario.
-    pub(crate) const fn operation(self) -> Option<Operation> {
+    /// What the simulator runs.
+    pub(crate) const fn script(self) -> Script {
         match self {
-            Self::RollingRestart => Some(Operation::RollingRestart),
-            Self::ScaleIn => Some(Operation::ScaleIn),
-            _ => None,
-        }
-    }
-
-    /// The resource that a starvation scenario withholds from a steady cluster.
-    pub(crate) const fn starved(self) -> Option<Resource> {
-        match self {
-            Self::CpuStarvation => Some(Resource::Cpu),
-            Self::BandwidthStarvation => Some(Resource::Bandwidth),
-            _ => None,
+            Self::RollingRestart => Script::Operation(Operation::RollingRestart),
+            Self::ScaleIn => Script::Operation(Operation::ScaleIn),
+            Self::CpuStarvation => Script::Overload(Resource::Cpu),
+            Self::BandwidthStarvation => Script::Overload(Resource::Bandwidth),
+            Self::PauseTolerance => Script::PauseTolerance,
+            _ => Script::Scenario,
         }
     }
 }
@@ -187,9 +189,9 @@ impl ScenarioArg {
 pub(crate) enum ProtocolArg {
     /// Convoke's protocol
     Convoke,
-    /// SWIM with Lifeguard, using memberlist's defaults
+    /// A model of memberlist: SWIM with Lifeguard, at memberlist's defaults
     Lifeguard,
-    /// SWIM with suspicion, without Lifeguard, at the same intervals
+    /// The same model without Lifeguard
     Swim,
 }
 
@@ -347,14 +349,16 @@ mod tests {
         assert_eq!(
             names.join(" "),
             "leave join-storm crash mass-crash anomalies loss partition asymmetric churn steady \
-             flapping restart-all cpu-starvation bandwidth-starvation rolling-restart scale-in"
+             flapping restart-all cpu-starvation bandwidth-starvation rolling-restart scale-in \
+             pause-tolerance"
         );
         assert!(words.iter().all(|(_, meaning)| !meaning.is_empty()));
         for arg in ScenarioArg::value_variants() {
-            let debug = match (arg.starved(), arg.operation()) {
-                (Some(resource), _) => format!("{resource:?}Starvation"),
-                (_, Some(operation)) => format!("{operation:?}"),
-                _ => format!("{:?}", arg.scenario()),
+            let debug = match arg.script() {
+                Script::Overload(resource) => format!("{resource:?}Starvation"),
+                Script::Operation(operation) => format!("{operation:?}"),
+                Script::Scenario => format!("{:?}", arg.scenario()),
+                other => format!("{other:?}"),
             };
             assert_eq!(
                 debug,

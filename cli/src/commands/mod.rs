@@ -87,7 +87,7 @@ fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {
             wanted.refuse("simulate", "use --nodes to set the cluster size")?;
             let stop =
                 simulate::Stop::on_interrupt().context("cannot install the Ctrl-C handler")?;
-            simulate::run(&args, &simulate::simulator(args.scenario), &stop, out)
+            simulate::run(&args, &simulate::Plan::simulate, &stop, out)
         }
         Command::Stop(args) => block_on(stop::run(&args, wanted, out)),
         Command::Health(args) => block_on(health::run(&args, wanted, out)),

@@ -1,5 +1,7 @@
 //! `convoke simulate` as scripts see it.
 
+mod comparisons;
+
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -118,6 +120,44 @@ fn invalid_arguments_are_refused_with_the_valid_form() {
         (
             "crash --nodes 8 --plot none/a.svg",
             "directory none does not exist",
+        ),
+        ("crash --nodes 8 --loss 0,5", "5%"),
+        (
+            "crash --nodes 8 --loss 0,5% --set cpu=on,off",
+            "--loss and --set cpu both have a list",
+        ),
+        (
+            "crash --nodes 8 --protocol convoke,swim --set fanout=2,3 --set model.suspicion_mult=1,2",
+            "both have a list",
+        ),
+        (
+            "pause-tolerance --nodes 8 --set fanout=2,3 --set cpu=on,off",
+            "both have a list",
+        ),
+        (
+            "crash --nodes 8 --set fanout=2,3 --set detector.fanout=4",
+            "given twice",
+        ),
+        ("crash --nodes 8 --set duration=2s,", "expected a duration"),
+        (
+            &format!("crash --nodes 8 --loss 0{}", ",0".repeat(100)),
+            "at most 100",
+        ),
+        (
+            "crash --nodes 8 --set model.suspicion_mult=2",
+            "use --protocol lifeguard",
+        ),
+        (
+            "crash --nodes 8 --protocol swim --set suspicion_mult=2",
+            "did you mean model.suspicion_mult?",
+        ),
+        (
+            "crash --nodes 8 --protocol swim --set model.suspicion_mult=0",
+            "1 to 100",
+        ),
+        (
+            "crash --nodes 8 --protocol swim --set model.probe_interval=0s",
+            "10ms to 1m",
         ),
         ("crash --nodes 8 --plot a.png", ".svg"),
         ("crash --nodes 8 --node a", "does not take --node"),

@@ -1,14 +1,14 @@
-//! Aggregates the runs of a command, and builds the JSON report.
+//! Aggregates the runs of a command.
 
 use std::time::Duration;
 
 use convoke_core::Instant;
-use convoke_core::sim::report::{Contender, Cut, Run, Scenario, Setup};
-use serde::Serialize;
+use convoke_core::sim::report::{Contender, Outcome, Run, Scenario, Setup};
 
-use super::plan::Plan;
-use super::sides::{SideReport, Sides};
-use crate::distribution::{Distribution, Percentiles};
+use super::row::{Row, Traffic, has_sides};
+use super::sides::Sides;
+use super::words::{count, counted, human_duration};
+use crate::distribution::Distribution;
 
 /// Failed runs that are reported in detail.
 const FAULTS_MAX: usize = 20;
@@ -31,27 +31,27 @@ pub(super) struct Figures {
     /// The number of timeouts: by the scenario's time limit, some node had not observed a change,
     /// or the cluster had not healed. The distributions exclude them.
     pub(super) missed: u64,
+    /// The shortest of those time limits.
+    gave_up_after: Option<Duration>,
+    /// The period over which a run's traffic was counted. In a partition, that is the cut.
+    measured: Duration,
     pub(super) false_failed_events: u64,
-    false_failed_events_at_healthy: u64,
+    pub(super) false_failed_events_at_healthy: u64,
     pub(super) false_failed_members: u64,
     pub(super) suspicions: u64,
     pub(super) refutations: u64,
-    /// The most bytes that one node sent in one run.
-    pub(super) bytes_of_busiest: u64,
-    /// The mean load of a surviving node, summed over the runs.
-    messages_per_node: f64,
-    bytes_per_node: f64,
-    messages_per_node_per_s: f64,
-    bytes_per_node_per_s: f64,
+    pub(super) running_failed_events: u64,
+    pub(super) running_failed_members: u64,
+    pub(super) rows: Vec<Row>,
     /// Total simulated time.
     pub(super) simulated: Duration,
     /// The first [`FAULTS_MAX`] failed runs. `faulty` counts all of them.
     pub(super) faults: Vec<Fault>,
     pub(super) faulty: u64,
     /// The seeds of the first [`SEEDS_MAX`] failed runs.
-    failed_seeds: Vec<u64>,
+    pub(super) failed_seeds: Vec<u64>,
     unconverged: u64,
-    healed_then_diverged: u64,
+    pub(super) healed_then_diverged: u64,
     trace: Option<u64>,
 }
 
@@ -71,6 +71,40 @@ pub(super) struct Never {
     pub(super) known: u64,
     pub(super) failed: u64,
     pub(super) healed: u64,
+    /// How long the scenario waited for the first two.
+    pub(super) detection_limit: Duration,
+    pub(super) heal_limit: Duration,
+}
+
+/// A row of the table of times.
+pub(super) struct Timing<'a> {
+    pub(super) time: Time,
+    pub(super) samples: &'a Distribution,
+    /// The time limit and how often it was reached, if it was.
+    pub(super) timeouts: Option<String>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Time {
+    KnownByAll,
+    Known,
+    FirstSuspected,
+    FirstFailed,
+    FailedEverywhere,
+    Healed,
+}
+
+impl Time {
+    pub(super) const fn label(self) -> &'static str {
+        match self {
+            Self::KnownByAll => "known by all",
+            Self::Known => "known by a node",
+            Self::FirstSuspected => "first suspected",
+            Self::FirstFailed => "first failed",
+            Self::FailedEverywhere => "failed everywhere",
+            Self::Healed => "healed",
+        }
+    }
 }
 
 impl Never {
@@ -84,7 +118,8 @@ impl Never {
 
 impl Figures {
     /// Adds the run of the next seed.
-    pub(super) fn add(&mut self, run: &Run) {
+    pub(super) fn add(&mut self, setup: &Setup, outcome: &Outcome) {
+        let run = &outcome.run;
         self.runs += 1;
         self.known_by_all.extend(&run.known_by_all);
         self.known.extend(&run.known);
@@ -98,25 +133,21 @@ impl Figures {
         self.false_failed_members += run.false_failed_members;
         self.suspicions += run.suspicions;
         self.refutations += run.refutations;
-        self.bytes_of_busiest = self.bytes_of_busiest.max(run.bytes_of_busiest);
-        self.add_load(run);
+        self.running_failed_events += outcome.running_failed_events;
+        self.running_failed_members += outcome.running_failed_members;
+        self.gave_up_after = self
+            .gave_up_after
+            .into_iter()
+            .chain(outcome.gave_up_after)
+            .min();
+        self.measured = run.measured;
+        self.sides.add(&outcome.sides);
+        self.rows.push(Row::new(setup, outcome));
         // A parameter grid runs several simulations in turn, so the measured time can exceed the
         // end time of the last simulation.
         self.simulated += run.ended.since(Instant::ORIGIN).max(run.measured);
         self.trace = Some(self.trace.map_or(run.trace, |trace| fold(trace, run.trace)));
         self.record_failure(run);
-    }
-
-    fn add_load(&mut self, run: &Run) {
-        let living = run.living.max(1) as f64;
-        let (messages, bytes) = (run.messages as f64 / living, run.bytes as f64 / living);
-        self.messages_per_node += messages;
-        self.bytes_per_node += bytes;
-        let measured = run.measured.as_secs_f64();
-        if measured > 0.0 {
-            self.messages_per_node_per_s += messages / measured;
-            self.bytes_per_node_per_s += bytes / measured;
-        }
     }
 
     fn record_failure(&mut self, run: &Run) {
@@ -147,8 +178,10 @@ impl Figures {
     /// The timeouts of each outcome. The detection of a partition times out when the partition ends.
     pub(super) fn never(&self, setup: &Setup) -> Never {
         let mut never = self.missed_in(setup.scenario);
-        let has_sides = matches!(setup.params.cut, None | Some(Cut::Both | Cut::OneWay));
-        if setup.scenario == Scenario::Partition && has_sides {
+        never.heal_limit = self.gave_up_after.unwrap_or_default();
+        never.detection_limit = never.heal_limit;
+        if has_sides(setup) {
+            never.detection_limit = self.measured;
             never.failed = self.runs - self.failed_everywhere.len();
             if setup.protocol == Contender::Convoke {
                 never.known = self.runs - self.known_by_all.len();
@@ -191,25 +224,49 @@ impl Figures {
         self.unconverged == 0
     }
 
-    /// Divides a sum by the number of runs.
-    fn mean(&self, sum: f64) -> f64 {
-        sum / self.runs.max(1) as f64
+    /// The traffic of the finished runs. That of the others covers only a part of their event.
+    pub(super) fn traffic(&self) -> Option<Traffic> {
+        Traffic::mean(self.rows.iter().filter(|row| row.is_finished()))
     }
 
-    pub(super) fn messages_per_node(&self) -> f64 {
-        self.mean(self.messages_per_node)
+    /// What to say of the runs that [`Figures::traffic`] omits, if there are any.
+    pub(super) fn traffic_note(&self) -> Option<String> {
+        let omitted = self.rows.iter().filter(|row| !row.is_finished()).count() as u64;
+        (omitted > 0).then(|| {
+            format!(
+                "no traffic is shown for {}",
+                counted(omitted, "unfinished run")
+            )
+        })
     }
 
-    pub(super) fn bytes_per_node(&self) -> f64 {
-        self.mean(self.bytes_per_node)
-    }
-
-    pub(super) fn messages_per_node_per_s(&self) -> f64 {
-        self.mean(self.messages_per_node_per_s)
-    }
-
-    pub(super) fn bytes_per_node_per_s(&self) -> f64 {
-        self.mean(self.bytes_per_node_per_s)
+    /// The times that have samples or timeouts.
+    pub(super) fn timings(&self, never: Never) -> Vec<Timing<'_>> {
+        let (detection, heal) = (never.detection_limit, never.heal_limit);
+        let all = [
+            (Time::KnownByAll, &self.known_by_all, never.known, detection),
+            (Time::Known, &self.known, 0, detection),
+            (Time::FirstSuspected, &self.first_suspected, 0, detection),
+            (Time::FirstFailed, &self.first_failed, 0, detection),
+            (
+                Time::FailedEverywhere,
+                &self.failed_everywhere,
+                never.failed,
+                detection,
+            ),
+            (Time::Healed, &self.healed, never.healed, heal),
+        ];
+        let timing = |(time, samples, missed, limit)| {
+            let (all, limit) = (Distribution::len(samples) + missed, human_duration(limit));
+            let timeouts = (missed > 0)
+                .then(|| format!("not within {limit} ({} of {})", count(missed), count(all)));
+            (all > 0).then_some(Timing {
+                time,
+                samples,
+                timeouts,
+            })
+        };
+        all.into_iter().filter_map(timing).collect()
     }
 }
 
@@ -219,140 +276,11 @@ fn fold(trace: u64, next: u64) -> u64 {
     (trace.rotate_left(5) ^ next).wrapping_mul(PRIME)
 }
 
-/// The JSON report. Scripts depend on its keys, so keys may only be added.
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct Report {
-    scenario: String,
-    protocol: String,
-    net: String,
-    nodes: usize,
-    seeds: u64,
-    first_seed: u64,
-    loss: f64,
-    trace_hash: String,
-    failed_seeds: Vec<u64>,
-    result: Outcome,
-    violations: Vec<Violation>,
-    command: String,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct Outcome {
-    known_by_all_ms: Percentiles,
-    known_ms: Percentiles,
-    first_suspected_ms: Percentiles,
-    first_failed_ms: Percentiles,
-    failed_everywhere_ms: Percentiles,
-    healed_ms: Percentiles,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    sides: Vec<SideReport>,
-    /// Timeouts, which the distributions above exclude.
-    never_known: u64,
-    never_failed: u64,
-    never_healed: u64,
-    including_timeouts: IncludingTimeouts,
-    /// Runs that healed, but had not converged at their end.
-    healed_then_diverged: u64,
-    false_failed_events: u64,
-    /// The number of `false_failed_events` that healthy nodes raised.
-    false_failed_events_at_healthy: u64,
-    false_failed_members: u64,
-    suspicions: u64,
-    refutations: u64,
-    messages_per_node: f64,
-    messages_per_node_per_s: f64,
-    bytes_per_node: f64,
-    bytes_per_node_per_s: f64,
-    bytes_of_busiest_node: u64,
-    converged: bool,
-}
-
-/// The distributions that can time out, with each timeout as a sample.
-#[derive(Clone, Debug, Serialize)]
-struct IncludingTimeouts {
-    known_by_all_ms: Percentiles,
-    failed_everywhere_ms: Percentiles,
-    healed_ms: Percentiles,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct Violation {
-    seed: u64,
-    what: String,
-    replay: String,
-}
-
-impl Report {
-    pub(super) fn new(plan: &Plan, figures: &Figures) -> Self {
-        let setup = &plan.setup;
-        let violations = figures.faults.iter().flat_map(|fault| {
-            fault.violations.iter().map(|what| Violation {
-                seed: fault.seed,
-                what: what.clone(),
-                replay: plan.replay(fault.seed),
-            })
-        });
-        Self {
-            scenario: plan.scenario.clone(),
-            protocol: plan.protocol.clone(),
-            net: plan.net.clone(),
-            nodes: setup.nodes,
-            seeds: figures.runs,
-            first_seed: plan.first_seed,
-            loss: setup.loss,
-            trace_hash: figures.trace_hash(),
-            failed_seeds: figures.failed_seeds.clone(),
-            result: Outcome::new(figures, figures.never(setup)),
-            violations: violations.collect(),
-            command: plan.command(),
-        }
-    }
-}
-
-impl Outcome {
-    fn new(figures: &Figures, never: Never) -> Self {
-        Self {
-            known_by_all_ms: figures.known_by_all.percentiles(),
-            known_ms: figures.known.percentiles(),
-            first_suspected_ms: figures.first_suspected.percentiles(),
-            first_failed_ms: figures.first_failed.percentiles(),
-            failed_everywhere_ms: figures.failed_everywhere.percentiles(),
-            healed_ms: figures.healed.percentiles(),
-            sides: figures.sides.reports(),
-            never_known: never.known,
-            never_failed: never.failed,
-            never_healed: never.healed,
-            including_timeouts: IncludingTimeouts {
-                known_by_all_ms: figures.known_by_all.percentiles_with(never.known),
-                failed_everywhere_ms: figures.failed_everywhere.percentiles_with(never.failed),
-                healed_ms: figures.healed.percentiles_with(never.healed),
-            },
-            healed_then_diverged: figures.healed_then_diverged,
-            false_failed_events: figures.false_failed_events,
-            false_failed_events_at_healthy: figures.false_failed_events_at_healthy,
-            false_failed_members: figures.false_failed_members,
-            suspicions: figures.suspicions,
-            refutations: figures.refutations,
-            messages_per_node: rounded(figures.messages_per_node()),
-            messages_per_node_per_s: rounded(figures.messages_per_node_per_s()),
-            bytes_per_node: rounded(figures.bytes_per_node()),
-            bytes_per_node_per_s: rounded(figures.bytes_per_node_per_s()),
-            bytes_of_busiest_node: figures.bytes_of_busiest,
-            converged: figures.converged(),
-        }
-    }
-}
-
-/// Rounds to three decimals.
-fn rounded(number: f64) -> f64 {
-    (number * 1000.0).round() / 1000.0
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
     use crate::commands::simulate::plan::tests::plan;
-    use std::time::Duration;
+    use crate::commands::simulate::report::Report;
 
     const MS: Duration = Duration::from_millis(1);
 
@@ -377,10 +305,19 @@ pub(super) mod tests {
         }
     }
 
+    /// The outcome of a run in a scenario whose time limit is 120 s.
+    pub(in super::super) fn outcome(run: Run) -> Outcome {
+        let mut outcome = Outcome::default();
+        outcome.gave_up_after = (run.missed > 0).then_some(Duration::from_secs(120));
+        outcome.run = run;
+        outcome
+    }
+
     fn figures(runs: &[Run]) -> Figures {
+        let setup = plan("crash|--nodes|10").unwrap().setup;
         let mut figures = Figures::default();
         for run in runs {
-            figures.add(run);
+            figures.add(&setup, &outcome(run.clone()));
         }
         figures
     }
@@ -436,8 +373,8 @@ pub(super) mod tests {
             measured: Duration::ZERO,
             ..crash(1, 4000)
         };
-        assert_eq!(figures(&[run]).bytes_per_node_per_s(), 0.0);
-        assert_eq!(figures(&[]).messages_per_node(), 0.0);
+        assert_eq!(figures(&[run]).traffic().unwrap().bytes_per_node_per_s, 0.0);
+        assert!(figures(&[]).traffic().is_none());
     }
 
     #[test]
@@ -485,9 +422,8 @@ pub(super) mod tests {
         assert_eq!(seeds, [7, 8]);
         assert_eq!(figures.faults[0].violations.len(), VIOLATIONS_MAX);
         let plan = plan("crash|--nodes|10|--seeds|3|--first-seed|6").unwrap();
-        let seeds = Report::new(&plan, &figures).failed_seeds;
-        assert_eq!(seeds, [7, 8]);
         let json = serde_json::to_value(Report::new(&plan, &figures)).unwrap();
+        assert_eq!(json["failed_seeds"], serde_json::json!([7, 8]));
         assert_eq!(json["violations"][0]["seed"], 7);
         let replay = "convoke simulate crash --nodes 10 --first-seed 7";
         assert_eq!(json["violations"][0]["replay"], replay);

@@ -4,7 +4,7 @@ use std::num::NonZero;
 use std::path::Path;
 use std::thread::available_parallelism;
 
-use convoke_core::sim::report::{Cut, Operation, Scenario, Setup};
+use convoke_core::sim::report::{Cut, Operation, Scenario, Script, Setup};
 
 use super::plan::Plan;
 
@@ -23,10 +23,12 @@ const PARALLEL_NODES_MAX: usize = 4000;
 /// The approximate peak memory use of one run, in bytes.
 pub(super) fn of_run(plan: &Plan) -> u64 {
     // No node learns of a new member in a scale-in, and each learns of all in a rolling restart.
-    let scenario = match plan.operation {
-        None => plan.setup.scenario,
-        Some(Operation::ScaleIn) => Scenario::Leave,
-        Some(_) => Scenario::RestartAll,
+    let scenario = match plan.script {
+        Script::Operation(Operation::ScaleIn) => Scenario::Leave,
+        Script::Operation(_) => Scenario::RestartAll,
+        // The world of the crash remains while the pauses are tried.
+        Script::PauseTolerance => return 2 * of_world(&plan.setup),
+        _ => plan.setup.scenario,
     };
     of_world(&Setup {
         scenario,

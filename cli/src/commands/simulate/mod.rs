@@ -5,14 +5,18 @@
 
 mod figures;
 mod memory;
+mod model;
 mod plan;
 pub(super) mod plot;
 pub(super) mod progress;
+mod report;
+mod row;
 mod runs;
 mod series;
 mod set;
 mod sides;
 mod stop;
+mod sweep;
 mod table;
 pub(super) mod words;
 
@@ -20,38 +24,20 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::time::Instant;
 
-use convoke_core::sim;
-use convoke_core::sim::report::{Progress, Setup};
+use convoke_core::sim::report::Script;
 
 use super::print_json;
-use crate::args::{ScenarioArg, SimulateArgs};
+use crate::args::SimulateArgs;
 use crate::exit::{Code, Exit};
 use crate::logging::colour;
-use figures::{Figures, Report};
-use plan::Plan;
+use figures::Figures;
+pub(super) use plan::Plan;
 use plot::Target;
 use progress::Bar;
-use runs::{Runner, Simulated};
+use runs::Runner;
 use series::{Point, SeriesReport};
 pub(super) use stop::Stop;
 use table::Effort;
-
-/// The function that simulates one seed of a scenario.
-pub(super) fn simulator(
-    scenario: ScenarioArg,
-) -> impl Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Simulated {
-    move |setup, seed, progress| match (scenario.starved(), scenario.operation()) {
-        (Some(starved), _) => (
-            sim::run_overload(setup, starved, seed, progress),
-            Vec::new(),
-        ),
-        (_, Some(operation)) => (
-            sim::run_operation(setup, operation, seed, progress),
-            Vec::new(),
-        ),
-        _ => sim::run_by_side(setup, seed, progress),
-    }
-}
 
 /// Runs the command, with `runner` as the simulator.
 ///
@@ -79,27 +65,27 @@ pub(super) fn run(
         .map(|it| it.seeds * it.setup.nodes as u64)
         .sum();
     let (began, bar) = (Instant::now(), Bar::new(work, &plans[0].scenario));
-    let (mut points, mut first) = (Vec::from_iter(plans.iter().cloned().map(Point::new)), None);
-    let ran = runs::all(&batches, runner, &bar, stop, &mut |index, simulated| {
-        points[index].add(&simulated);
-        first.get_or_insert(simulated.0);
+    let (mut points, mut figures, mut first) = (Vec::new(), Figures::default(), None);
+    let ran = runs::all(&batches, runner, &bar, stop, &mut |index, outcome| {
+        if index > points.len() {
+            points.push(Point::new(&plans[index - 1], &std::mem::take(&mut figures)));
+        }
+        figures.add(&plans[index].setup, &outcome);
+        first.get_or_insert(outcome.run);
     });
     bar.clear();
     ran?;
-    // A Ctrl-C after the last run does not count as an interruption.
-    let (wanted, runs) = (
-        args.seeds * plans.len() as u64,
-        points.iter().map(|it| it.figures.runs).sum(),
-    );
+    let wanted = args.seeds * plans.len() as u64;
     let Some(first) = first else {
         return Err(interrupted(0, wanted));
     };
-    points.retain(|it| it.figures.runs > 0);
-    points
-        .iter_mut()
-        .for_each(|it| it.plan.seeds = it.figures.runs);
+    points.push(Point::new(&plans[points.len()], &figures));
+    // A Ctrl-C after the last run does not count as an interruption.
+    let runs = points.iter().map(|point| point.plan.seeds).sum();
+    let Point { plan, report, .. } = &points[0];
     let (command, is_single) = (Plan::command_of_all(args), plans.len() == 1);
-    let Point { plan, figures, .. } = &points[0];
+    // Only the table and the plot of a series show a pause.
+    let is_detailed = is_single && plan.script != Script::PauseTolerance;
     let effort = Effort {
         took: began.elapsed(),
         parallel: batches[0]
@@ -107,19 +93,20 @@ pub(super) fn run(
             .min(usize::try_from(plan.seeds).unwrap_or(usize::MAX)),
     };
     let printed = match (args.json, is_single) {
-        (true, true) => print_json(out, &Report::new(plan, figures)),
+        (true, true) => print_json(out, report),
         (true, false) => print_json(out, &SeriesReport::new(&command, &points)),
-        (false, true) => {
-            let text = table::table(plan, figures, effort, colour(&io::stdout()));
+        (false, _) if is_detailed => {
+            let text = table::table(plan, &figures, effort, colour(&io::stdout()));
             write!(out, "{text}").map_err(Into::into)
         }
-        (false, false) => write!(out, "{}", series::table(&command, &points)).map_err(Into::into),
+        (false, _) => write!(out, "{}", series::table(&command, &points)).map_err(Into::into),
     };
     // The plot is written even if printing failed, for example on a closed pipe.
     if let Some(target) = target {
-        target.write(&match is_single {
-            true => plot::svg(plan, figures, &first)?,
-            false => plot::growth::svg(&command, &points)?,
+        target.write(&if is_detailed {
+            plot::svg(plan, &figures, &first)?
+        } else {
+            plot::series::svg(&command, &points)?
         })?;
     }
     printed?;
@@ -162,7 +149,8 @@ fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
 
 /// Prints warnings about unused settings and low memory, before the first run.
 fn warn(plans: &[Plan], room: Option<u64>) {
-    let plan = &plans[plans.len() - 1];
+    let largest = plans.iter().max_by_key(|plan| memory::of_run(plan));
+    let plan = largest.expect("a command has a plan");
     let needed = memory::of_run(plan);
     let short = room.filter(|room| *room < needed).map(|room| {
         format!(
@@ -183,17 +171,14 @@ fn warn(plans: &[Plan], room: Option<u64>) {
 
 /// Fails with the details of the failed runs, if there are any.
 fn check_runs(points: &[Point]) -> anyhow::Result<()> {
-    let sum = |of: fn(&Figures) -> u64| points.iter().map(|it| of(&it.figures)).sum::<u64>();
-    let (faulty, runs) = (sum(|it| it.faulty), sum(|it| it.runs));
+    let sum = |of: fn(&Point) -> u64| points.iter().map(of).sum::<u64>();
+    let (faulty, runs) = (sum(|it| it.faulty), sum(|it| it.plan.seeds));
     if faulty == 0 {
         return Ok(());
     }
-    let faults = points.iter().flat_map(|it| {
-        it.figures
-            .faults
-            .iter()
-            .map(|fault| table::fault(&it.plan, fault))
-    });
+    let faults = points
+        .iter()
+        .flat_map(|it| it.faults.iter().map(|fault| table::fault(&it.plan, fault)));
     let details = Vec::from_iter(faults);
     let more = faulty - details.len() as u64;
     let more = match more {
@@ -216,8 +201,8 @@ mod tests {
     use super::*;
     use crate::args::{Cli, Command};
     use clap::Parser as _;
-    use convoke_core::sim::report::{Progress, Run, Setup};
-    use figures::tests::crash;
+    use convoke_core::sim::report::{Outcome, Progress, Run};
+    use figures::tests::{crash, outcome};
 
     fn args(line: &str) -> SimulateArgs {
         let words = ["convoke", "simulate"].into_iter();
@@ -233,13 +218,13 @@ mod tests {
     /// The output and result of a command in which seed 2 violates an invariant and seed 3 does not
     /// converge.
     fn ran(line: &str) -> (String, anyhow::Result<()>) {
-        let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
+        let runner = |_: &Plan, seed: u64, _: &mut dyn FnMut(Progress)| {
             let run = Run {
                 converged: seed != 3,
                 violations: Vec::from_iter((seed == 2).then(|| "n1 rose from the dead".to_owned())),
                 ..crash(seed, 4000)
             };
-            (run, Vec::new())
+            outcome(run)
         };
         let mut out = Vec::new();
         let result = run(&args(line), &runner, &Stop::default(), &mut out);
@@ -274,7 +259,7 @@ mod tests {
                 "partition --nodes 100 --set split=97:3 --set duration=45s {format}"
             ));
             let mut out = Vec::new();
-            run(&args, &simulator(args.scenario), &Stop::default(), &mut out).unwrap();
+            run(&args, &Plan::simulate, &Stop::default(), &mut out).unwrap();
             String::from_utf8(out).unwrap()
         };
         let json: serde_json::Value = serde_json::from_str(&simulate("--json")).unwrap();
@@ -301,7 +286,7 @@ mod tests {
         let file = folder.path().join("plot.svg");
         let lists = "leave --nodes 30,8,30 --protocol swim,convoke --set suspicion_min=2s";
         let (out, result) = ran(&format!("{lists} --plot {}", file.display()));
-        let rows = out.lines().filter(|it| it.contains("4.00 s"));
+        let rows = out.lines().filter(|it| it.contains("4.00 s to 4.00 s"));
         let rows =
             Vec::from_iter(rows.map(|it| Vec::from_iter(it.split_whitespace().take(2)).join(" ")));
         assert_eq!(
@@ -314,7 +299,7 @@ mod tests {
             "{out}"
         );
         let svg = std::fs::read_to_string(&file).unwrap();
-        assert!(svg.contains("plain SWIM") && !svg.contains("Lifeguard") && !svg.contains("NaN"));
+        assert!(svg.contains("plain SWIM") && !svg.contains("memberlist") && !svg.contains("NaN"));
 
         let json = |line: &str| serde_json::from_str::<serde_json::Value>(&ran(line).0).unwrap();
         let results = &json(&format!("{lists} --json"))["results"];
@@ -340,7 +325,7 @@ mod tests {
         ] {
             let args = args(&format!("{scenario} --nodes 3,4 --plot {}", file.display()));
             let mut out = Vec::new();
-            run(&args, &simulator(args.scenario), &Stop::default(), &mut out).unwrap();
+            run(&args, &Plan::simulate, &Stop::default(), &mut out).unwrap();
             for bytes in [out, std::fs::read(&file).unwrap()] {
                 let text = String::from_utf8(bytes).unwrap();
                 let found = (text.contains("until"), text.contains("slowest wave"));
@@ -352,12 +337,12 @@ mod tests {
     #[test]
     fn an_interrupted_series_keeps_the_sizes_that_have_run() {
         let stop = Stop::default();
-        let runner = |setup: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
-            if setup.nodes == 5001 {
+        let runner = |plan: &Plan, seed: u64, progress: &mut dyn FnMut(Progress)| {
+            if plan.setup.nodes == 5001 {
                 stop.ask();
             }
             progress(Progress { share: 0.5 });
-            (crash(seed, 4000), Vec::new())
+            outcome(crash(seed, 4000))
         };
         let (args, mut out) = (args("crash --nodes 5000,5001 --force"), Vec::new());
         let error = run(&args, &runner, &stop, &mut out).unwrap_err();
@@ -386,12 +371,12 @@ mod tests {
     #[test]
     fn an_interrupted_command_reports_the_completed_runs() {
         let stop = Stop::default();
-        let runner = |_: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
+        let runner = |_: &Plan, seed: u64, progress: &mut dyn FnMut(Progress)| {
             if seed == 3 {
                 stop.ask();
             }
             progress(Progress { share: 0.5 });
-            (crash(seed, 4000), Vec::new())
+            outcome(crash(seed, 4000))
         };
         let mut args = args("crash --nodes 8 --seeds 9");
         // Large enough to run one seed at a time.
@@ -419,7 +404,7 @@ mod tests {
 
     #[test]
     fn an_unwritable_plot_is_reported_before_any_run() {
-        let runner = |_: &Setup, _: u64, _: &mut dyn FnMut(Progress)| -> Simulated {
+        let runner = |_: &Plan, _: u64, _: &mut dyn FnMut(Progress)| -> Outcome {
             unreachable!("nothing runs")
         };
         let args = args("crash --nodes 8 --plot /none/such/plot.svg");

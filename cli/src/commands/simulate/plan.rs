@@ -1,9 +1,14 @@
 //! Turns the arguments into the setup and seeds of the runs, and into the command that repeats
 //! them.
 
-use convoke_core::sim::report::{Operation, Scenario, Setup};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use convoke_core::sim::report::{Outcome, Progress, Scenario, Script, Setup};
+use convoke_core::sim::{self, baseline};
 
 use super::set;
+use super::sweep::{self, Step};
 use crate::args::{NetArg, ProtocolArg, SimulateArgs, word};
 use crate::exit::{Code, Exit};
 
@@ -12,11 +17,16 @@ const LOSS_DEFAULT: f64 = 0.1;
 
 /// What to simulate.
 #[derive(Clone, Debug)]
-pub(super) struct Plan {
+pub(in crate::commands) struct Plan {
     /// The same for every run.
     pub(super) setup: Setup,
-    /// What runs in place of the setup's scenario.
-    pub(super) operation: Option<Operation>,
+    pub(super) script: Script,
+    /// The settings of a model. `None` for Convoke.
+    model: Option<baseline::Config>,
+    /// Each `--set` that applies.
+    pub(super) set: BTreeMap<String, String>,
+    /// Its value of the list, if the command has one that applies to this protocol.
+    pub(super) step: Option<Step>,
     /// The names as on the command line.
     pub(super) scenario: String,
     pub(super) protocol: String,
@@ -34,21 +44,27 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// The plan for each size and protocol, smallest size first. In a comparison with Convoke, its
-    /// settings apply to it alone.
+    /// The plan for each size, protocol and value of a list, smallest size first. In a comparison, each
+    /// protocol gets only its own settings.
     ///
     /// # Errors
-    /// As for [`Plan::new`].
+    /// As for [`Plan::new`], and for more than one list.
     pub(super) fn all(args: &SimulateArgs) -> Result<Vec<Self>, Exit> {
-        let has_convoke = args.protocol.contains(&ProtocolArg::Convoke);
-        let plan = |mut single: SimulateArgs| {
-            let is_model = has_convoke && single.protocol != [ProtocolArg::Convoke];
-            single
-                .set
-                .retain(|(key, _)| !is_model || set::is_parameter(key));
-            Self::new(&single)
-        };
-        args.each().into_iter().map(plan).collect()
+        sweep::check(args)?;
+        let is_used = |key: &str| args.protocol.iter().any(|&it| set::applies(key, it));
+        let mut plans = Vec::new();
+        for mut line in args.each() {
+            // A key that no protocol uses stays, to be refused.
+            line.set
+                .retain(|(key, _)| set::applies(key, line.protocol[0]) || !is_used(key));
+            for (step, single) in sweep::each(&line)? {
+                plans.push(Self {
+                    step,
+                    ..Self::new(&single)?
+                });
+            }
+        }
+        Ok(plans)
     }
 
     /// The command that repeats the runs of all those plans.
@@ -78,17 +94,25 @@ impl Plan {
         let (scenario, meaning) = word(&args.scenario);
         let (protocol, _) = word(&args.protocol[0]);
         let (net, travel) = word(&args.net);
+        let setup = Setup {
+            scenario: args.scenario.scenario(),
+            protocol: args.protocol[0].contender(),
+            nodes: args.size(),
+            loss: args
+                .loss
+                .first()
+                .copied()
+                .unwrap_or_else(|| usual_loss(args)),
+            net: args.net.net(),
+            config: overrides.config,
+            params: overrides.params,
+        };
         Ok(Self {
-            setup: Setup {
-                scenario: args.scenario.scenario(),
-                protocol: args.protocol[0].contender(),
-                nodes: args.size(),
-                loss: args.loss.unwrap_or_else(|| usual_loss(args)),
-                net: args.net.net(),
-                config: overrides.config,
-                params: overrides.params,
-            },
-            operation: args.scenario.operation(),
+            model: setup.model().map(|default| overrides.model.apply(&default)),
+            setup,
+            script: args.scenario.script(),
+            set: args.set.iter().cloned().collect(),
+            step: None,
             common: common(args, &scenario),
             scenario,
             protocol,
@@ -99,6 +123,37 @@ impl Plan {
             first_seed: args.first_seed,
             warnings: overrides.warnings,
         })
+    }
+
+    /// Simulates one seed.
+    pub(in crate::commands) fn simulate(
+        &self,
+        seed: u64,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Outcome {
+        sim::run_script(
+            &self.setup,
+            self.script,
+            self.model.as_ref(),
+            seed,
+            progress,
+        )
+    }
+
+    pub(super) fn probe_interval(&self) -> Duration {
+        self.model
+            .as_ref()
+            .map_or(self.setup.config.probe_interval, |model| {
+                model.probe_interval
+            })
+    }
+
+    /// The shortest suspicion timeout, which is about the pause that a member survives.
+    pub(super) fn suspicion_min(&self) -> Duration {
+        match &self.model {
+            Some(model) => model.suspicion_min(self.setup.nodes),
+            None => self.setup.config.suspicion_min,
+        }
     }
 
     /// The command that repeats all runs.
@@ -136,8 +191,9 @@ fn common(args: &SimulateArgs, scenario: &str) -> String {
         let protocols = Vec::from_iter(args.protocol.iter().map(|it| word(it).0));
         command += &format!(" --protocol {}", protocols.join(","));
     }
-    if let Some(loss) = args.loss {
-        command += &format!(" --loss {loss}");
+    if !args.loss.is_empty() {
+        let rates: Vec<_> = args.loss.iter().map(f64::to_string).collect();
+        command += &format!(" --loss {}", rates.join(","));
     }
     if args.net != NetArg::Lan {
         command += &format!(" --net {}", word(&args.net).0);

@@ -7,7 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::{self, Scope, ScopedJoinHandle};
 
 use anyhow::{Context as _, anyhow};
-use convoke_core::sim::report::{Progress, Run, Setup, SideTimes};
+use convoke_core::sim::report::{Outcome, Progress};
 
 use super::plan::Plan;
 use super::progress::Bar;
@@ -17,14 +17,10 @@ use super::stop::Stop;
 const WAITING_PER_THREAD_MAX: u64 = 16;
 
 /// The function that simulates one seed.
-pub(super) type Runner<'a> =
-    &'a (dyn Fn(&Setup, u64, &mut dyn FnMut(Progress)) -> Simulated + Sync);
-
-/// The results of one seed. Only a partition has sides.
-pub(super) type Simulated = (Run, Vec<SideTimes>);
+pub(super) type Runner<'a> = &'a (dyn Fn(&Plan, u64, &mut dyn FnMut(Progress)) -> Outcome + Sync);
 
 /// A run's index, with its result or its panic message.
-type Ended = (u64, Result<Simulated, String>);
+type Ended = (u64, Result<Outcome, String>);
 
 /// A plan, and the most runs that may be in progress when one of its own begins.
 pub(super) type Batch<'a> = (&'a Plan, usize);
@@ -40,7 +36,7 @@ pub(super) fn all(
     runner: Runner<'_>,
     bar: &Bar,
     stop: &Stop,
-    each: &mut dyn FnMut(usize, Simulated),
+    each: &mut dyn FnMut(usize, Outcome),
 ) -> anyhow::Result<()> {
     thread::scope(|scope| {
         let (sender, ended) = channel();
@@ -69,7 +65,7 @@ impl<'a> Workers<'a> {
         &self,
         scope: &'scope Scope<'scope, 'a>,
         ended: &Receiver<Ended>,
-        each: &mut dyn FnMut(usize, Simulated),
+        each: &mut dyn FnMut(usize, Outcome),
     ) -> anyhow::Result<()> {
         // The numbers of runs that have started, and have been delivered.
         let (mut begun, mut handed) = (0, 0);
@@ -128,11 +124,9 @@ impl<'a> Workers<'a> {
                 stop.unwind_if_asked();
                 lane.reached(progress);
             };
-            let run = catch_unwind(AssertUnwindSafe(|| {
-                runner(&plan.setup, seed, &mut progress)
-            }));
+            let run = catch_unwind(AssertUnwindSafe(|| runner(plan, seed, &mut progress)));
             let run = run
-                .map(|(run, sides)| (slim(run, index), sides))
+                .map(|outcome| slim(outcome, index))
                 .map_err(|panic| words(&*panic));
             // The receiver may be gone after another run has panicked.
             let _ = sender.send((index, run));
@@ -151,16 +145,12 @@ impl<'a> Workers<'a> {
 }
 
 /// Drops the plot data of every run but the first, to save memory.
-fn slim(run: Run, index: u64) -> Run {
-    if index == 0 {
-        return run;
+fn slim(mut outcome: Outcome, index: u64) -> Outcome {
+    if index > 0 {
+        let run = &mut outcome.run;
+        (run.notes, run.marks, run.load) = Default::default();
     }
-    Run {
-        notes: Vec::new(),
-        marks: Vec::new(),
-        load: Default::default(),
-        ..run
-    }
+    outcome
 }
 
 /// The message of a panic.
@@ -173,8 +163,10 @@ fn words(panic: &(dyn Any + Send)) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::simulate::figures::tests::outcome;
     use crate::commands::simulate::plan::tests::plan;
     use convoke_core::Instant;
+    use convoke_core::sim::report::Run;
     use std::sync::atomic::{AtomicUsize, Ordering};
     use std::time::Duration;
 
@@ -184,13 +176,13 @@ mod tests {
         plan(&format!("crash|--nodes|8|--first-seed|10|--seeds|{SEEDS}")).unwrap()
     }
 
-    fn of(seed: u64) -> Simulated {
+    fn of(seed: u64) -> Outcome {
         let run = Run {
             seed,
             marks: vec![(Instant::ORIGIN, "crash".into())],
             ..Run::default()
         };
-        (run, Vec::new())
+        outcome(run)
     }
 
     #[test]
@@ -200,7 +192,7 @@ mod tests {
         // The first run does not end until the other runs have got as far ahead as the buffer allows.
         let ran = AtomicUsize::new(0);
         let ahead = 4 * WAITING_PER_THREAD_MAX as usize - 1;
-        let runner = |_: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
+        let runner = |_: &Plan, seed: u64, progress: &mut dyn FnMut(Progress)| {
             while seed == 10 && ran.load(Ordering::SeqCst) < ahead {
                 std::thread::yield_now();
             }
@@ -214,7 +206,7 @@ mod tests {
             &runner,
             &bar,
             &Stop::default(),
-            &mut |_, (run, _)| {
+            &mut |_, Outcome { run, .. }| {
                 came.push(run);
             },
         )
@@ -232,7 +224,7 @@ mod tests {
     #[test]
     fn parallel_runs_stay_within_the_thread_limit() {
         let (now, most) = (AtomicUsize::new(0), AtomicUsize::new(0));
-        let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
+        let runner = |_: &Plan, seed: u64, _: &mut dyn FnMut(Progress)| {
             most.fetch_max(now.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
             std::thread::sleep(Duration::from_micros(200));
             now.fetch_sub(1, Ordering::SeqCst);
@@ -261,7 +253,7 @@ mod tests {
             }
         }
         thread_local!(static EXIT: SlowExit = const { SlowExit });
-        let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
+        let runner = |_: &Plan, seed: u64, _: &mut dyn FnMut(Progress)| {
             EXIT.with(|_| {});
             assert_eq!(EXITED.load(Ordering::SeqCst) as u64, seed - 10);
             of(seed)
@@ -280,7 +272,7 @@ mod tests {
     #[test]
     fn runs_completed_before_a_stop_are_delivered() {
         let stop = Stop::default();
-        let runner = |_: &Setup, seed: u64, progress: &mut dyn FnMut(Progress)| {
+        let runner = |_: &Plan, seed: u64, progress: &mut dyn FnMut(Progress)| {
             if seed == 14 {
                 stop.ask();
             }
@@ -294,7 +286,7 @@ mod tests {
             &runner,
             &bar,
             &stop,
-            &mut |_, (run, _)| {
+            &mut |_, Outcome { run, .. }| {
                 came.push(run.seed);
             },
         )
@@ -304,7 +296,7 @@ mod tests {
 
     #[test]
     fn a_panic_is_reported_with_its_replay_command() {
-        let runner = |_: &Setup, seed: u64, _: &mut dyn FnMut(Progress)| {
+        let runner = |_: &Plan, seed: u64, _: &mut dyn FnMut(Progress)| {
             assert!(seed != 12, "the roster forgot itself");
             of(seed)
         };

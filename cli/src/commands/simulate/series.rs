@@ -1,31 +1,33 @@
-//! Several sizes or protocols in one command: a table, or one JSON object, that shows the growth.
+//! Several sizes, protocols or settings in one command: a table, or one JSON object, that compares them.
 
 use std::time::Duration;
 
-use convoke_core::sim::report::{Contender, Operation, Run, Scenario};
+use convoke_core::sim::report::{Contender, Operation, Scenario, Script};
 use serde::Serialize;
 
-use super::figures::{Figures, Report};
+use super::figures::{Fault, Figures, Never};
 use super::plan::Plan;
-use super::runs::Simulated;
+use super::report::Report;
+use super::row::{Row, has_sides};
+use super::table::{LOWER_BOUNDS, lower_first, name, percent};
 use super::words::{bytes, count, counted, human_duration};
 
-/// The runs of one protocol at one size.
+/// The runs of one plan. Unlike [`Figures`], it has no histograms, which take megabytes each.
 #[derive(Debug)]
 pub(super) struct Point {
+    /// Has only the seeds that have run.
     pub(super) plan: Plan,
-    pub(super) figures: Figures,
-    /// One value per run: its longest time in seconds, unless it timed out.
-    pub(super) times: Vec<f64>,
-    /// One value per run: the bytes of a node, in all or per second.
-    pub(super) traffic: Vec<f64>,
+    pub(super) report: Report,
+    pub(super) faults: Vec<Fault>,
+    pub(super) faulty: u64,
+    never: Never,
 }
 
 /// The time and the traffic by which a scenario is compared.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Headline {
     pub(super) time: &'static str,
-    samples: fn(&Run) -> &[Duration],
+    sample: fn(&Row) -> Option<Duration>,
     /// The scenario's traffic is a rate. Otherwise it is the total for its event.
     pub(super) is_rate: bool,
 }
@@ -49,28 +51,31 @@ impl Headline {
     pub(super) fn of(plan: &Plan) -> Self {
         use Scenario::*;
         let scenario = plan.setup.scenario;
-        let (time, samples): (_, fn(&Run) -> &[Duration]) = match scenario {
-            Leave => ("until all nodes know", |run| &run.known_by_all),
-            JoinStorm if plan.operation != Some(Operation::RollingRestart) => {
-                ("until all member lists agree", |run| &run.known_by_all)
+        let (time, sample): (_, fn(&Row) -> Option<Duration>) = match scenario {
+            Leave => ("until all nodes know", |row| row.known_by_all),
+            JoinStorm if plan.script == Script::Operation(Operation::RollingRestart) => {
+                ("until all member lists agree, in the slowest wave", |row| {
+                    row.known_by_all
+                })
             }
-            JoinStorm => ("until all member lists agree, in the slowest wave", |run| {
-                &run.known_by_all
+            JoinStorm => ("until all member lists agree", |row| row.known_by_all),
+            Crash | MassCrash => ("until all nodes have detected the crash", |row| {
+                row.failed_everywhere
             }),
-            Crash | MassCrash | Anomalies => ("until all nodes have detected it", |run| {
-                &run.failed_everywhere
+            Anomalies => ("until all nodes have detected a long pause", |row| {
+                row.failed_everywhere
             }),
-            Partition => ("until every node lists only its side", |run| {
-                &run.failed_everywhere
+            Partition => ("until every node lists only its side", |row| {
+                row.failed_everywhere
             }),
             RestartAll | Loss | Asymmetric | Churn | Steady | Flapping => {
-                ("until the cluster has recovered", |run| &run.healed)
+                ("until the cluster has recovered", |row| row.healed)
             }
         };
         let is_rate = !matches!(scenario, Leave | JoinStorm | RestartAll);
         Self {
             time,
-            samples,
+            sample,
             is_rate,
         }
     }
@@ -93,64 +98,135 @@ impl Spread {
 }
 
 impl Point {
-    pub(super) fn new(plan: Plan) -> Self {
-        let (figures, times, traffic) = Default::default();
+    pub(super) fn new(plan: &Plan, figures: &Figures) -> Self {
+        let mut plan = plan.clone();
+        plan.seeds = figures.runs;
         Self {
+            report: Report::new(&plan, figures),
+            never: figures.never(&plan.setup),
             plan,
-            figures,
-            times,
-            traffic,
+            faults: figures.faults.clone(),
+            faulty: figures.faulty,
         }
     }
 
-    pub(super) fn add(&mut self, (run, sides): &Simulated) {
-        self.figures.add(run);
-        self.figures.sides.add(sides);
-        let headline = Headline::of(&self.plan);
-        // A partition that does not heal has still been detected.
-        let is_complete = run.missed == 0 || self.plan.setup.scenario == Scenario::Partition;
-        let longest = (headline.samples)(run).iter().max().filter(|_| is_complete);
-        self.times.extend(longest.map(Duration::as_secs_f64));
-        let period = match headline.is_rate {
-            true => run.measured.as_secs_f64().max(1e-9),
-            false => 1.0,
-        };
-        self.traffic
-            .push(run.bytes as f64 / run.living.max(1) as f64 / period);
+    /// In seconds. An unfinished run counts with its time limit.
+    pub(super) fn time(&self) -> Option<Spread> {
+        let sample = Headline::of(&self.plan).sample;
+        self.spread(|row| Some(row.unfinished_after.or(sample(row))?.as_secs_f64()))
     }
 
-    /// The number of runs that have no time, in a scenario that has one.
-    pub(super) fn timeouts(&self) -> u64 {
-        let never = self.figures.never(&self.plan.setup);
-        match never.known + never.failed + never.healed {
-            0 => 0,
-            _ => self.figures.runs - self.times.len() as u64,
+    /// The number of unfinished runs and their time limit in seconds, if there are any.
+    pub(super) fn timeouts(&self) -> Option<(u64, f64)> {
+        let limits = || {
+            self.report
+                .runs
+                .iter()
+                .filter_map(|row| row.unfinished_after)
+        };
+        Some((limits().count() as u64, limits().min()?.as_secs_f64()))
+    }
+
+    /// The bytes of a node in the finished runs, in all or per second.
+    pub(super) fn traffic(&self) -> Option<Spread> {
+        let is_rate = Headline::of(&self.plan).is_rate;
+        self.spread(|row| {
+            let bytes = if is_rate {
+                row.traffic.bytes_per_node_per_s
+            } else {
+                row.traffic.bytes_per_node
+            };
+            row.is_finished().then_some(bytes)
+        })
+    }
+
+    /// The running members that were declared failed in a run.
+    pub(super) fn running_failed(&self) -> Option<Spread> {
+        self.spread(|row| Some(row.running_failed_members as f64))
+    }
+
+    /// The longest pause that was survived in a run, in seconds.
+    pub(super) fn pause(&self) -> Option<Spread> {
+        self.spread(|row| Some(row.longest_pause?.as_secs_f64()))
+    }
+
+    fn spread(&self, value: impl Fn(&Row) -> Option<f64>) -> Option<Spread> {
+        Spread::of(
+            &self
+                .report
+                .runs
+                .iter()
+                .filter_map(value)
+                .collect::<Vec<_>>(),
+        )
+    }
+
+    /// The headings and cells of its row in the table.
+    fn cells(&self, has_list: bool) -> Vec<(&'static str, Option<String>)> {
+        let (plan, time) = (&self.plan, self.time());
+        let sum = |of: fn(&Row) -> u64| Some(count(self.report.runs.iter().map(of).sum()));
+        let (over, range) = match self.timeouts() {
+            None => (
+                "",
+                time.map(|it| format!("{} to {}", seconds(it.least), seconds(it.greatest))),
+            ),
+            Some((runs, limit)) => (
+                if 2 * runs >= plan.seeds { "> " } else { "" },
+                Some(format!(
+                    "{} not within {}",
+                    counted(runs, "run"),
+                    seconds(limit)
+                )),
+            ),
+        };
+        let mut cells = vec![
+            ("PROTOCOL", Some(plan.protocol.clone())),
+            ("NODES", Some(count(plan.setup.nodes as u64))),
+        ];
+        if has_list {
+            cells.push((
+                "SETTING",
+                plan.step
+                    .as_ref()
+                    .map(|step| format!("{}={}", step.key, step.value)),
+            ));
         }
-    }
-
-    fn row(&self, headline: Headline) -> [String; 7] {
-        let time = |seconds| human_duration(Duration::from_secs_f64(seconds));
-        let times = Spread::of(&self.times);
-        let range = match (self.timeouts(), times) {
-            (0, Some(it)) => format!("{} to {}", time(it.least), time(it.greatest)),
-            (0, None) => "-".to_owned(),
-            (never, _) => format!("never in {}", counted(never, "run")),
-        };
-        [
-            self.plan.protocol.clone(),
-            count(self.plan.setup.nodes as u64),
-            count(self.figures.runs),
-            times.map_or("-".to_owned(), |it| time(it.median)),
-            range,
-            Spread::of(&self.traffic).map_or_else(String::new, |it| headline.traffic(it.median)),
-            count(self.figures.false_failed_events),
-        ]
+        cells.extend([
+            ("RUNS", Some(count(plan.seeds))),
+            (
+                "TIME",
+                time.map(|it| format!("{over}{}", seconds(it.median))),
+            ),
+            ("RANGE", range),
+            (
+                "TRAFFIC PER NODE",
+                self.traffic()
+                    .map(|it| Headline::of(plan).traffic(it.median)),
+            ),
+        ]);
+        if plan.script == Script::PauseTolerance {
+            cells.extend([
+                ("PAUSE", self.pause().map(|it| seconds(it.least))),
+                ("MEDIAN PAUSE", self.pause().map(|it| seconds(it.median))),
+            ]);
+        } else {
+            cells.extend([
+                ("FALSE FAILURES", sum(|row| row.false_failed_events)),
+                ("WRONG VERDICTS", sum(|row| row.running_failed_events)),
+                (
+                    "MEMBERS",
+                    self.running_failed().map(|it| it.median.to_string()),
+                ),
+            ]);
+        }
+        cells.push(("SUSPICION", Some(human_duration(plan.suspicion_min()))));
+        cells
     }
 }
 
 impl SeriesReport {
     pub(super) fn new(command: &str, points: &[Point]) -> Self {
-        let report = |it: &Point| Report::new(&it.plan, &it.figures);
+        let report = |point: &Point| point.report.clone();
         Self {
             command: command.to_owned(),
             results: points.iter().map(report).collect(),
@@ -174,38 +250,153 @@ pub(super) fn lines(points: &[Point]) -> impl Iterator<Item = (Contender, Vec<&P
 
 /// Whether the runs had anything to time. A steady cluster has not.
 pub(super) fn has_time(points: &[Point]) -> bool {
-    points
-        .iter()
-        .any(|it| !it.times.is_empty() || it.timeouts() > 0)
+    points.iter().any(|it| it.time().is_some())
+}
+
+/// Says which partitions did not heal. Their time and traffic, which are those of the cut, do not show it.
+pub(super) fn unhealed(points: &[Point]) -> Vec<String> {
+    let note = |(protocol, mut points): (Contender, Vec<&Point>)| {
+        points.retain(|point| has_sides(&point.plan.setup) && point.never.healed > 0);
+        let limit = human_duration(points.first()?.never.heal_limit);
+        let runs = counted(points.iter().map(|point| point.never.healed).sum(), "run");
+        Some(format!(
+            "With {}, {runs} did not heal within {limit} after the cut.",
+            name(protocol)
+        ))
+    };
+    lines(points).filter_map(note).collect()
+}
+
+pub(super) fn seconds(value: f64) -> String {
+    human_duration(Duration::from_secs_f64(value))
+}
+
+/// The loss rate as the end of a title, unless it is swept.
+pub(super) fn loss(plan: &Plan) -> String {
+    match &plan.step {
+        Some(step) if step.key == "loss" => String::new(),
+        _ => format!(", {} % loss", percent(plan.setup.loss)),
+    }
 }
 
 /// The text report. `points` is not empty.
 pub(super) fn table(command: &str, points: &[Point]) -> String {
-    let (plan, headline) = (&points[0].plan, Headline::of(&points[0].plan));
-    let line = |[protocol, nodes, runs, time, range, traffic, false_failures]: [String; 7]| {
-        format!(
-            "{protocol:<10}{nodes:>8}{runs:>6}{time:>11}{range:>22}{traffic:>18}{false_failures:>16}\n"
-        )
-    };
-    let head = [
-        "PROTOCOL",
-        "NODES",
-        "RUNS",
-        "TIME",
-        "RANGE",
-        "TRAFFIC PER NODE",
-        "FALSE FAILURES",
-    ];
-    let rows = lines(points).flat_map(|(_, points)| points);
-    let note = if has_time(points) {
-        format!("Times are {}. Time and traffic are medians", headline.time)
-    } else {
-        "Traffic is the median".to_owned()
-    };
+    let (plan, has_list) = (
+        &points[0].plan,
+        points.iter().any(|it| it.plan.step.is_some()),
+    );
+    let headings = points[0].cells(has_list).into_iter();
+    let mut rows = vec![headings.map(|(heading, _)| heading.to_owned()).collect()];
+    for point in lines(points).flat_map(|(_, points)| points) {
+        let cells = point.cells(has_list).into_iter();
+        rows.push(
+            cells
+                .map(|(_, cell)| cell.unwrap_or_else(|| "-".to_owned()))
+                .collect(),
+        );
+    }
     format!(
-        "{}\n\n{}{}\n{note} over the runs.\nreproduce with: {command}\n",
-        super::table::titles(plan),
-        line(head.map(str::to_owned)),
-        String::from_iter(rows.map(|it| line(it.row(headline)))),
+        "{}: {}\n{} network: {}{}\n\n{}\n{}\nreproduce with: {command}\n",
+        plan.scenario,
+        lower_first(&plan.meaning),
+        plan.net,
+        lower_first(&plan.travel),
+        loss(plan),
+        aligned(&rows),
+        notes(points).join("\n"),
     )
+}
+
+/// Aligns the first column on the left, and the others on the right.
+fn aligned(rows: &[Vec<String>]) -> String {
+    let width = |column: usize| {
+        rows.iter()
+            .map(|row| row[column].chars().count())
+            .fold(0, usize::max)
+    };
+    let widths: Vec<_> = (0..rows[0].len()).map(width).collect();
+    let line = |row: &Vec<String>| {
+        let rest = row.iter().zip(&widths).skip(1);
+        let rest: String = rest
+            .map(|(cell, width)| format!("  {cell:>width$}"))
+            .collect();
+        format!("{:<1$}{rest}\n", row[0], widths[0])
+    };
+    rows.iter().map(line).collect()
+}
+
+fn notes(points: &[Point]) -> Vec<String> {
+    let plan = &points[0].plan;
+    let mut notes = if has_time(points) {
+        let time = Headline::of(plan).time;
+        vec![
+            format!("Times are {time}. Time and traffic are medians over the runs."),
+            LOWER_BOUNDS.to_owned(),
+        ]
+    } else {
+        vec!["Traffic is the median over the runs.".to_owned()]
+    };
+    if points.iter().any(|point| point.timeouts().is_some()) {
+        notes.push("Traffic leaves out the runs that did not finish.".to_owned());
+    }
+    notes.extend(unhealed(points));
+    notes.push(String::from(if plan.script == Script::PauseTolerance {
+        "PAUSE is the longest that was survived in every run, and MEDIAN PAUSE in half of them."
+    } else {
+        "FALSE FAILURES counts events about healthy members, at all nodes and in all runs.\n\
+         WRONG VERDICTS adds those about running members that were paused, cut off or losing packets.\n\
+         MEMBERS is the median number of running members that were declared failed in a run."
+    }));
+    notes.push(
+        "SUSPICION is the minimum suspicion timeout: a longer one tolerates longer pauses."
+            .to_owned(),
+    );
+    let models = lines(points).filter(|(protocol, _)| *protocol != Contender::Convoke);
+    notes.extend(
+        models.map(|(protocol, points)| {
+            format!("{} is {}.", points[0].plan.protocol, name(protocol))
+        }),
+    );
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use convoke_core::sim::report::Run;
+
+    use super::super::figures::tests::{crash, outcome};
+    use super::super::plan::tests::plan;
+    use super::*;
+
+    #[test]
+    fn unfinished_runs_count_in_the_median_time_but_not_in_the_traffic() {
+        let (plan, mut figures) = (plan("leave|--nodes|10").unwrap(), Figures::default());
+        let unfinished = || Run {
+            missed: 1,
+            bytes: 1,
+            ..crash(1, 1)
+        };
+        let runs = [
+            crash(1, 2000),
+            crash(2, 4000),
+            unfinished(),
+            unfinished(),
+            unfinished(),
+        ];
+        let medians = runs.map(|run| {
+            figures.add(&plan.setup, &outcome(run));
+            let point = Point::new(&plan, &figures);
+            assert_eq!(point.traffic().unwrap().least, 1000.0);
+            let mut cells = point.cells(false).into_iter();
+            cells
+                .find(|(heading, _)| *heading == "TIME")
+                .unwrap()
+                .1
+                .unwrap()
+        });
+        assert_eq!(
+            medians,
+            ["2.00 s", "3.00 s", "4.00 s", "> 62.0 s", "> 120 s"]
+        );
+    }
 }

@@ -7,9 +7,10 @@
 use std::time::Duration;
 
 use convoke_core::Config;
-use convoke_core::sim::report::{Anomaly, Cut, Net, Params, Scenario};
+use convoke_core::sim::report::{Anomaly, Cut, Net, Params, Scenario, Script};
 
-use crate::args::{SimulateArgs, share};
+use super::model;
+use crate::args::{ProtocolArg, SimulateArgs, share};
 use crate::config::{self, Choice, Flag, Parse, Raw, nearest, show_duration};
 use crate::exit::{Code, Exit};
 
@@ -62,6 +63,7 @@ pub(super) struct Overrides {
     pub(super) params: Params,
     /// The engine's configuration.
     pub(super) config: Config,
+    pub(super) model: model::Timers,
     /// A warning for each setting that has no effect, or is capped.
     pub(super) warnings: Vec<String>,
 }
@@ -77,6 +79,7 @@ pub(super) fn overrides(args: &SimulateArgs) -> Result<Overrides, Exit> {
     };
     let mut flags = profile(args);
     let mut warnings = Vec::new();
+    let mut model = model::Timers::default();
     for (key, value) in &args.set {
         if is_parameter(key) {
             parameter(&mut params, key, value, args.size())
@@ -84,8 +87,15 @@ pub(super) fn overrides(args: &SimulateArgs) -> Result<Overrides, Exit> {
             warnings.extend(unused_warning(key, args.scenario.scenario()));
             possible(key, &params, args.scenario.scenario())
                 .map_err(|wrong| refused(key, &wrong))?;
+        } else if model::KEYS.contains(&key.as_str()) {
+            model
+                .set(key, value)
+                .map_err(|wrong| refused(key, &wrong))?;
         } else {
-            flags.push(detector(key, value, args)?);
+            flags.push(detector(key, value)?);
+        }
+        if !applies(key, args.protocol[0]) {
+            return Err(refused(key, &inapplicable(args.protocol[0])));
         }
     }
     warnings.extend(capped(&params, args));
@@ -96,12 +106,32 @@ pub(super) fn overrides(args: &SimulateArgs) -> Result<Overrides, Exit> {
     Ok(Overrides {
         params,
         config,
+        model,
         warnings,
     })
 }
 
-/// Whether a key sets a scenario parameter, and not one of Convoke's settings.
-pub(super) fn is_parameter(key: &str) -> bool {
+/// Whether a key concerns this protocol. An unknown key counts as one of Convoke's.
+pub(super) fn applies(key: &str, protocol: ProtocolArg) -> bool {
+    is_parameter(key) || model::KEYS.contains(&key) != (protocol == ProtocolArg::Convoke)
+}
+
+fn inapplicable(protocol: ProtocolArg) -> String {
+    let remedy = match protocol {
+        ProtocolArg::Convoke => "--protocol lifeguard".to_owned(),
+        ProtocolArg::Lifeguard | ProtocolArg::Swim => {
+            format!(
+                "--protocol convoke; the models take {}",
+                model::KEYS.join(" and ")
+            )
+        }
+    };
+    let (protocol, _) = crate::args::word(&protocol);
+    format!("this key does not apply to {protocol}: remove it, or use {remedy}")
+}
+
+/// Whether a key sets a scenario parameter, and not a protocol's setting.
+fn is_parameter(key: &str) -> bool {
     PARAMETERS.iter().any(|(name, _)| *name == key)
 }
 
@@ -121,7 +151,7 @@ fn refused(key: &str, wrong: &str) -> Exit {
 }
 
 /// Turns a configuration key into a flag, if it applies to this simulation.
-fn detector(key: &str, value: &str, args: &SimulateArgs) -> Result<Flag, Exit> {
+fn detector(key: &str, value: &str) -> Result<Flag, Exit> {
     let within = format!("detector.{key}");
     let path = if config::paths().any(|path| path == within) {
         within
@@ -137,15 +167,6 @@ fn detector(key: &str, value: &str, args: &SimulateArgs) -> Result<Flag, Exit> {
             "this key does not apply to simulations: use a scenario parameter or a \
              [detector] key",
         )),
-        (true, true) if args.protocol[0] != crate::args::ProtocolArg::Convoke => {
-            let (protocol, _) = crate::args::word(&args.protocol[0]);
-            Err(refused(
-                key,
-                &format!(
-                    "this key does not apply to {protocol}: remove it, or use --protocol convoke"
-                ),
-            ))
-        }
         (true, true) => Ok(Flag {
             key: path,
             value: value.to_owned(),
@@ -158,14 +179,19 @@ fn unknown(key: &str) -> String {
     let detector = || config::paths().filter_map(|path| path.strip_prefix("detector."));
     let parameters = PARAMETERS.iter().map(|(name, _)| *name);
     let full = config::paths().filter(|path| path.starts_with("detector."));
-    match nearest(key, parameters.chain(detector()).chain(full)) {
+    let of_model = model::KEYS
+        .into_iter()
+        .find(|it| it.strip_prefix("model.") == Some(key));
+    let all = parameters.chain(detector()).chain(full).chain(model::KEYS);
+    match of_model.or_else(|| nearest(key, all)) {
         Some(near) => format!("unknown key: did you mean {near}?"),
         None => {
             let names: Vec<&str> = PARAMETERS.iter().map(|(name, _)| *name).collect();
             format!(
-                "unknown key: the scenario parameters are {}; `convoke config default` lists \
-                 the [detector] keys",
-                names.join(", ")
+                "unknown key: the scenario parameters are {}; the models take {}; \
+                 `convoke config default` lists the [detector] keys",
+                names.join(", "),
+                model::KEYS.join(" and ")
             )
         }
     }
@@ -225,9 +251,9 @@ fn possible(key: &str, params: &Params, scenario: Scenario) -> Result<(), String
 
 /// A warning if `share` would stop every node at once.
 fn capped(params: &Params, args: &SimulateArgs) -> Option<String> {
-    let fate = match (args.scenario.scenario(), args.scenario.operation()) {
+    let fate = match (args.scenario.scenario(), args.scenario.script()) {
         (Scenario::MassCrash, _) => "crash",
-        (_, Some(_)) => "stop at once",
+        (_, Script::Operation(_)) => "stop at once",
         _ => return None,
     };
     let share = params.share?;
@@ -320,7 +346,7 @@ fn switch(value: &str) -> Result<bool, String> {
     Ok(choice::<Switch>(value)? == Switch::On)
 }
 
-fn read<T: Parse>(value: &str) -> Result<T, String> {
+pub(super) fn read<T: Parse>(value: &str) -> Result<T, String> {
     T::parse(&Raw::Word(value.to_owned())).map_err(|reason| {
         let separator = if reason.is_empty() { "" } else { ": " };
         format!(
@@ -358,7 +384,7 @@ impl Choice for Switch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::{NetArg, ProtocolArg, ScenarioArg};
+    use crate::args::{NetArg, ScenarioArg};
 
     fn args(scenario: ScenarioArg, set: &[(&str, &str)]) -> SimulateArgs {
         let owned = |(key, value): &(&str, &str)| ((*key).to_owned(), (*value).to_owned());
@@ -368,7 +394,7 @@ mod tests {
             seeds: 1,
             first_seed: 1,
             protocol: vec![ProtocolArg::Convoke],
-            loss: None,
+            loss: Vec::new(),
             net: NetArg::Lan,
             set: set.iter().map(owned).collect(),
             json: false,

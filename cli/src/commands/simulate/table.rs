@@ -5,10 +5,14 @@ use std::time::Duration;
 
 use convoke_core::sim::report::{Contender, Scenario};
 
-use super::figures::{Fault, Figures};
+use super::figures::{Fault, Figures, Time};
 use super::plan::Plan;
-use super::words::{bytes, count, counted, human_duration, number};
-use crate::distribution::Distribution;
+use super::row::Traffic;
+use super::words::{bytes, count, counted, human_duration, number, round};
+
+/// A note for every report that has times.
+pub(super) const LOWER_BOUNDS: &str =
+    "Simulated milliseconds are lower bounds: they leave out most of the processing.";
 
 const BOLD: &str = "\x1b[1m";
 const DIM: &str = "\x1b[2m";
@@ -83,6 +87,7 @@ impl Page {
         self.line(&cluster);
         let network = format!("{} network: {}", plan.net, lower_first(&plan.travel));
         self.line(&network);
+        self.line(&timers(&[plan]));
         self.line("");
     }
 
@@ -111,29 +116,7 @@ impl Page {
             Scenario::Steady => "from the end of starvation to quorum and idle traffic",
             _ => "from the end of the fault to reconvergence",
         };
-        let never = figures.never(&plan.setup);
-        let rows: [(&str, &Distribution, u64, &str); 6] = [
-            ("known by all", &figures.known_by_all, never.known, known),
-            (
-                "known by a node",
-                &figures.known,
-                0,
-                "the same, measured per node",
-            ),
-            ("first suspected", &figures.first_suspected, 0, suspected),
-            ("first failed", &figures.first_failed, 0, failed),
-            (
-                "failed everywhere",
-                &figures.failed_everywhere,
-                never.failed,
-                everywhere,
-            ),
-            ("healed", &figures.healed, never.healed, healed),
-        ];
-        let rows: Vec<_> = rows
-            .iter()
-            .filter(|(_, times, never, _)| times.len() + never > 0)
-            .collect();
+        let rows = figures.timings(figures.never(&plan.setup));
         if rows.is_empty() {
             return;
         }
@@ -142,11 +125,18 @@ impl Page {
             "TIME", "P50", "P99", "MAX", "SAMPLES"
         );
         self.line(&self.paint(DIM, &head));
-        for (label, times, never, meaning) in rows {
-            if *never > 0 {
-                let all = count(times.len() + never);
-                let words = format!("{label:<18} never ({} of {all})", count(*never));
-                self.line(&self.paint(RED, &words));
+        for row in rows {
+            let (label, times) = (row.time.label(), row.samples);
+            let meaning = match row.time {
+                Time::KnownByAll => known,
+                Time::Known => "the same, measured per node",
+                Time::FirstSuspected => suspected,
+                Time::FirstFailed => failed,
+                Time::FailedEverywhere => everywhere,
+                Time::Healed => healed,
+            };
+            if let Some(timeouts) = row.timeouts {
+                self.line(&self.paint(RED, &format!("{label:<18} {timeouts}")));
             }
             if times.len() == 0 {
                 continue;
@@ -159,6 +149,7 @@ impl Page {
                 "{label:<18} {p50:>9} {p99:>9} {max:>9} {samples:>9}  {meaning}"
             ));
         }
+        self.line(&self.paint(DIM, LOWER_BOUNDS));
         self.line("");
     }
 
@@ -167,6 +158,7 @@ impl Page {
         if let Some(head) = lines.next() {
             self.line(&self.paint(DIM, &head));
             lines.for_each(|line| self.line(&line));
+            self.line(&self.paint(DIM, "\"no\" means not before the network was restored."));
             self.line("");
         }
     }
@@ -175,14 +167,19 @@ impl Page {
         let above_rest = plan.setup.scenario == Scenario::Leave;
         let head = format!("{:<18} {:>9} {:>9}", "LOAD PER NODE", "PER SEC", "TOTAL");
         self.line(&self.paint(DIM, &head));
+        if let Some(note) = figures.traffic_note() {
+            self.line(&note);
+        }
+        let traffic = figures.traffic();
+        let cell = |of: fn(Traffic) -> String| traffic.map_or("-".to_owned(), of);
         let mut row = |label: &str, rate: String, whole: String, meaning: &str| {
             let meaning = self.paint(DIM, meaning);
             self.line(&format!("{label:<18} {rate:>9} {whole:>9}  {meaning}"));
         };
         row(
             "messages",
-            number(figures.messages_per_node_per_s()),
-            number(figures.messages_per_node()),
+            cell(|it| number(it.messages_per_node_per_s)),
+            cell(|it| number(it.messages_per_node)),
             match above_rest {
                 true => "protocol messages sent above the idle baseline",
                 false => "mean protocol messages sent",
@@ -190,14 +187,14 @@ impl Page {
         );
         row(
             "bytes",
-            bytes(figures.bytes_per_node_per_s()),
-            bytes(figures.bytes_per_node()),
+            cell(|it| bytes(it.bytes_per_node_per_s)),
+            cell(|it| bytes(it.bytes_per_node)),
             match above_rest {
                 true => "sent above idle, including headers, acks and handshakes",
                 false => "sent, including headers, acks and handshakes",
             },
         );
-        let busiest = bytes(figures.bytes_of_busiest as f64);
+        let busiest = cell(|it| bytes(it.bytes_of_busiest_node as f64));
         row(
             "bytes, busiest",
             String::new(),
@@ -229,6 +226,16 @@ impl Page {
             "members affected",
             figures.false_failed_members,
             "distinct members falsely declared failed",
+        );
+        row(
+            "wrong verdicts",
+            figures.running_failed_events,
+            "like false failures, but for all running members, even if paused or cut off",
+        );
+        row(
+            "members concerned",
+            figures.running_failed_members,
+            "distinct running members declared failed",
         );
         row(
             "suspicions",
@@ -280,13 +287,22 @@ impl Page {
     }
 }
 
-/// The scenario and the network, on two lines.
-pub(super) fn titles(plan: &Plan) -> String {
-    let (meaning, travel) = (lower_first(&plan.meaning), lower_first(&plan.travel));
-    let loss = percent(plan.setup.loss);
+/// The timers of these plans: their value, or their range.
+pub(super) fn timers(plans: &[&Plan]) -> String {
+    let range = |timer: fn(&Plan) -> Duration| {
+        let all = || plans.iter().map(|plan| timer(plan));
+        let [least, most] =
+            [all().min(), all().max()].map(|it| round(&human_duration(it.unwrap_or_default())));
+        if least == most {
+            least
+        } else {
+            format!("{least} to {most}")
+        }
+    };
     format!(
-        "{}: {meaning}\n{} network: {travel}, {loss} % loss",
-        plan.scenario, plan.net
+        "probe interval {}, minimum suspicion timeout {}",
+        range(Plan::probe_interval),
+        range(Plan::suspicion_min)
     )
 }
 
@@ -313,8 +329,8 @@ pub(super) fn fault(plan: &Plan, fault: &Fault) -> String {
 pub(super) const fn name(protocol: Contender) -> &'static str {
     match protocol {
         Contender::Convoke => "Convoke",
-        Contender::Lifeguard => "SWIM with Lifeguard (memberlist)",
-        Contender::Swim => "plain SWIM",
+        Contender::Lifeguard => "a model of memberlist",
+        Contender::Swim => "a model of plain SWIM",
     }
 }
 
@@ -331,7 +347,7 @@ fn times(factor: f64) -> String {
     }
 }
 
-fn lower_first(sentence: &str) -> String {
+pub(super) fn lower_first(sentence: &str) -> String {
     let mut chars = sentence.chars();
     let first = chars.next().into_iter().flat_map(char::to_lowercase);
     first.chain(chars.clone()).collect()
@@ -342,7 +358,7 @@ mod tests {
     use super::*;
     use convoke_core::sim::report::Run;
 
-    use crate::commands::simulate::figures::tests::crash;
+    use crate::commands::simulate::figures::tests::{crash, outcome};
     use crate::commands::simulate::plan::tests::plan;
 
     const EFFORT: Effort = Effort {
@@ -353,8 +369,8 @@ mod tests {
     fn shown(colour: bool) -> String {
         let plan = plan("crash|--nodes|1000|--seeds|2|--loss|2.5%").unwrap();
         let mut figures = Figures::default();
-        figures.add(&crash(1, 4000));
-        figures.add(&crash(2, 4500));
+        figures.add(&plan.setup, &outcome(crash(1, 4000)));
+        figures.add(&plan.setup, &outcome(crash(2, 4500)));
         table(&plan, &figures, EFFORT, colour)
     }
 
@@ -384,18 +400,18 @@ mod tests {
             missed: 1,
             ..Run::default()
         };
-        figures.add(&never);
+        figures.add(&plan.setup, &outcome(never));
         let text = table(&plan, &figures, EFFORT, true);
-        let expected = format!("{RED}healed             never (1 of 1){RESET}\n");
+        let expected = format!("{RED}healed             not within 120 s (1 of 1){RESET}\n");
         assert!(text.contains(&expected), "{text}");
         let healed = Run {
             healed: vec![Duration::from_secs(1)],
             ..Run::default()
         };
-        figures.add(&healed);
+        figures.add(&plan.setup, &outcome(healed));
         let text = table(&plan, &figures, EFFORT, false);
         assert!(
-            text.contains("healed             never (1 of 2)\n"),
+            text.contains("healed             not within 120 s (1 of 2)\n"),
             "{text}"
         );
         assert!(text.contains("healed                1.00 s"), "{text}");

@@ -58,6 +58,20 @@ pub(in crate::commands) fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{plural}", count(number))
 }
 
+/// Drops the trailing zeros of a number that a unit follows.
+pub(super) fn round(text: &str) -> String {
+    match text.split_once(' ') {
+        Some(("0" | "0.0", _)) => "0".to_owned(),
+        Some((number, unit)) if number.contains('.') => {
+            format!(
+                "{} {unit}",
+                number.trim_end_matches('0').trim_end_matches('.')
+            )
+        }
+        _ => text.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -80,16 +80,25 @@ impl<'a> Subject<'a> {
 /// Draws a message that explains why there is no curve.
 pub(super) fn nothing(area: &Area<'_>, never: Never) -> anyhow::Result<()> {
     match never {
-        Never { healed: 1.., .. } => warn(area, "The cluster did not heal."),
-        Never { known: 1.., .. } => warn(area, "No node observed the event."),
+        Never {
+            healed: 1..,
+            heal_limit,
+            ..
+        } => warn(area, "The cluster did not heal", heal_limit),
+        Never {
+            known: 1..,
+            detection_limit,
+            ..
+        } => warn(area, "Not all nodes observed the event", detection_limit),
         _ => theme::nothing(area, "No membership change to propagate."),
     }
 }
 
-fn warn(area: &Area<'_>, words: &str) -> anyhow::Result<()> {
+fn warn(area: &Area<'_>, what: &str, limit: Duration) -> anyhow::Result<()> {
+    let words = format!("{what} within {}.", human_duration(limit));
     let (width, height) = area.dim_in_pixel();
     let middle = (width as i32 / 2, height as i32 / 2);
-    Ok(area.draw_text(words, &centred(&bold(BODY, RED)), middle)?)
+    Ok(area.draw_text(&words, &centred(&bold(BODY, RED)), middle)?)
 }
 
 pub(in crate::commands) fn draw(

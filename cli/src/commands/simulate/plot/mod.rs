@@ -4,13 +4,15 @@
 //! seed on a common time axis: network load, and suspected and failed members. The same runs
 //! produce the same bytes.
 
+mod chart;
 mod clock;
 mod file;
 mod grid;
-pub(super) mod growth;
 pub(in crate::commands) mod known;
 mod load;
 mod marks;
+mod scale;
+pub(super) mod series;
 mod states;
 pub(in crate::commands) mod summary;
 pub(in crate::commands) mod theme;
@@ -22,7 +24,7 @@ use plotters::prelude::*;
 
 use super::figures::Figures;
 use super::plan::Plan;
-use super::table::{name, percent};
+use super::table::{name, percent, timers};
 use super::words::{count, counted};
 use clock::Clock;
 pub(in crate::commands) use file::Target;
@@ -32,10 +34,10 @@ use theme::{Area, FAINT, SMALL, TEXT, bold, fitted, regular};
 
 const WIDTH: u32 = 1200;
 const MARGIN: u32 = 32;
-const HEADER: u32 = 78;
-const ABOVE: u32 = 330;
+const HEADER: u32 = 96;
+const ABOVE: u32 = 352;
 /// Height of the upper panels when there is no curve.
-const ABOVE_BARE: u32 = 220;
+const ABOVE_BARE: u32 = 242;
 const LOAD: u32 = 250;
 const BETWEEN: u32 = 18;
 const FOOTER: u32 = 40;
@@ -121,6 +123,7 @@ fn header(area: &Area<'_>, plan: &Plan) -> anyhow::Result<()> {
         plan.net
     );
     area.draw_text(&words, &regular(theme::HEADING, FAINT), (0, 56))?;
+    area.draw_text(&timers(&[plan]), &regular(theme::BODY, FAINT), (0, 75))?;
     Ok(())
 }
 

@@ -5,7 +5,6 @@ use super::super::words::{bytes, count, counted, human_duration, number};
 use super::theme::{
     Area, BODY, FAINT, GRID, RED, SMALL, TEXT, bold, heading, regular, right_aligned,
 };
-use crate::distribution::Distribution;
 
 use plotters::prelude::*;
 
@@ -15,26 +14,11 @@ pub(in crate::commands) const LINE_PIXELS: i32 = 22;
 const COLUMNS: [i32; 3] = [190, 100, 10];
 
 pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::Result<()> {
-    heading(area, 0, "Summary", "")?;
+    heading(area, 0, "Summary (milliseconds are lower bounds)", "")?;
     let right = area.dim_in_pixel().0 as i32 - 10;
     let mut y = 34;
     let small = right_aligned(&regular(SMALL, FAINT));
-    let times: [(&str, &Distribution, u64); 6] = [
-        ("known by all", &figures.known_by_all, never.known),
-        ("known by a node", &figures.known, 0),
-        ("first suspected", &figures.first_suspected, 0),
-        ("first failed", &figures.first_failed, 0),
-        (
-            "failed everywhere",
-            &figures.failed_everywhere,
-            never.failed,
-        ),
-        ("healed", &figures.healed, never.healed),
-    ];
-    let times: Vec<_> = times
-        .iter()
-        .filter(|(_, times, never)| times.len() + never > 0)
-        .collect();
+    let times = figures.timings(never);
     let names: &[&str] = if times.is_empty() {
         &[]
     } else {
@@ -43,12 +27,11 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
     for (at, name) in COLUMNS.iter().zip(names) {
         area.draw_text(name, &small, (right + 10 - at, y))?;
     }
-    for (label, times, never) in &times {
-        if *never > 0 {
+    for row in &times {
+        let (label, times) = (row.time.label(), row.samples);
+        if let Some(timeouts) = &row.timeouts {
             y += LINE_PIXELS;
-            let all = count(times.len() + never);
-            let words = format!("{label}: never ({} of {all})", count(*never));
-            area.draw_text(&words, &bold(BODY, RED), (0, y))?;
+            area.draw_text(&format!("{label}: {timeouts}"), &bold(BODY, RED), (0, y))?;
         }
         if times.len() == 0 {
             continue;
@@ -61,19 +44,24 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
     y += if times.is_empty() { 0 } else { LINE_PIXELS + 8 };
     area.draw_text("per second", &small, (right + 10 - COLUMNS[1], y))?;
     area.draw_text("total", &small, (right + 10 - COLUMNS[2], y))?;
-    let load = [
-        (
-            "messages per node",
-            number(figures.messages_per_node_per_s()),
-            number(figures.messages_per_node()),
-        ),
-        (
-            "bytes per node",
-            bytes(figures.bytes_per_node_per_s()),
-            bytes(figures.bytes_per_node()),
-        ),
-    ];
-    for (label, rate, whole) in load {
+    let load = figures.traffic().map(|traffic| {
+        [
+            (
+                "messages per node",
+                number(traffic.messages_per_node_per_s),
+                number(traffic.messages_per_node),
+            ),
+            (
+                "bytes per node",
+                bytes(traffic.bytes_per_node_per_s),
+                bytes(traffic.bytes_per_node),
+            ),
+        ]
+    });
+    if let Some(note) = figures.traffic_note() {
+        area.draw_text(&note, &regular(SMALL, RED), (0, y))?;
+    }
+    for (label, rate, whole) in load.into_iter().flatten() {
         y += LINE_PIXELS;
         line(area, y, label, &[String::new(), rate, whole])?;
     }
@@ -84,6 +72,14 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
         counted(figures.false_failed_members, "member")
     );
     line(area, y, &alarms, &[])?;
+    y += LINE_PIXELS;
+    let running = counted(figures.running_failed_members, "running member");
+    line(
+        area,
+        y,
+        &format!("{running} declared failed, healthy or not"),
+        &[],
+    )?;
     let suspicions = format!(
         "{}, {} refuted",
         counted(figures.suspicions, "suspicion"),

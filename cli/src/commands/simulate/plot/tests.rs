@@ -5,7 +5,7 @@ use convoke_core::sim::protocol::Health;
 use convoke_core::sim::report::{Load, Note, Run};
 
 use super::*;
-use crate::commands::simulate::figures::tests::crash;
+use crate::commands::simulate::figures::tests::{crash, outcome};
 use crate::commands::simulate::plan::tests::plan;
 
 const LINE: &str = "crash|--nodes|1000|--seeds|2";
@@ -40,7 +40,7 @@ fn seen() -> Run {
 fn drawn(line: &str, run: &Run) -> String {
     let plan = plan(line).unwrap();
     let mut figures = Figures::default();
-    figures.add(run);
+    figures.add(&plan.setup, &outcome(run.clone()));
     svg(&plan, &figures, run).expect("it can be drawn")
 }
 
@@ -152,7 +152,10 @@ fn the_plot_of_a_failed_run_says_that_it_failed() {
     };
     let svg = drawn("partition|--nodes|16|--protocol|lifeguard", &run);
     assert_well_formed(&svg);
-    for words in ["healed: never (1 of 1)", "The cluster did not heal."] {
+    for words in [
+        "healed: not within 120 s (1 of 1)",
+        "The cluster did not heal within 120 s.",
+    ] {
         assert!(svg.contains(words), "{words}");
     }
     assert!(!svg.contains("No membership change"));

@@ -1,0 +1,126 @@
+//! The figures of one run.
+
+use std::time::Duration;
+
+use convoke_core::sim::report::{Cut, Outcome, Run, Scenario, Setup};
+use serde::{Serialize, Serializer};
+
+/// A row of the JSON report. Each time is the run's longest sample, and `None` without one or after a timeout.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct Row {
+    seed: u64,
+    converged: bool,
+    #[serde(rename = "known_by_all_ms", serialize_with = "millis")]
+    pub(super) known_by_all: Option<Duration>,
+    #[serde(rename = "failed_everywhere_ms", serialize_with = "millis")]
+    pub(super) failed_everywhere: Option<Duration>,
+    #[serde(rename = "healed_ms", serialize_with = "millis")]
+    pub(super) healed: Option<Duration>,
+    #[serde(rename = "longest_pause_ms", serialize_with = "millis")]
+    pub(super) longest_pause: Option<Duration>,
+    /// The time limit, if the event had not ended by then.
+    #[serde(rename = "unfinished_after_ms", serialize_with = "millis")]
+    pub(super) unfinished_after: Option<Duration>,
+    pub(super) false_failed_events: u64,
+    pub(super) running_failed_events: u64,
+    pub(super) running_failed_members: u64,
+    #[serde(flatten)]
+    pub(super) traffic: Traffic,
+}
+
+/// What a surviving node sent on average, and what the busiest one sent.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct Traffic {
+    #[serde(serialize_with = "rounded")]
+    pub(super) messages_per_node: f64,
+    #[serde(serialize_with = "rounded")]
+    pub(super) messages_per_node_per_s: f64,
+    #[serde(serialize_with = "rounded")]
+    pub(super) bytes_per_node: f64,
+    #[serde(serialize_with = "rounded")]
+    pub(super) bytes_per_node_per_s: f64,
+    pub(super) bytes_of_busiest_node: u64,
+}
+
+impl Row {
+    pub(super) fn new(setup: &Setup, outcome: &Outcome) -> Self {
+        let run = &outcome.run;
+        // A partition that does not heal has still been detected, and its traffic is that of the cut.
+        let (unfinished_after, has_all_samples) = if has_sides(setup) {
+            (
+                run.failed_everywhere.is_empty().then_some(run.measured),
+                true,
+            )
+        } else {
+            (outcome.gave_up_after, run.missed == 0)
+        };
+        let longest = |times: &[Duration]| times.iter().copied().max().filter(|_| has_all_samples);
+        Self {
+            seed: run.seed,
+            converged: run.converged,
+            known_by_all: longest(&run.known_by_all),
+            failed_everywhere: longest(&run.failed_everywhere),
+            healed: longest(&run.healed),
+            longest_pause: outcome.longest_pause,
+            unfinished_after,
+            false_failed_events: run.false_failed_events,
+            running_failed_events: outcome.running_failed_events,
+            running_failed_members: outcome.running_failed_members,
+            traffic: Traffic::of(run),
+        }
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.unfinished_after.is_none()
+    }
+}
+
+impl Traffic {
+    fn of(run: &Run) -> Self {
+        let (living, seconds) = (run.living.max(1) as f64, run.measured.as_secs_f64());
+        let (messages, bytes) = (run.messages as f64 / living, run.bytes as f64 / living);
+        let rate = |total| if seconds > 0.0 { total / seconds } else { 0.0 };
+        Self {
+            messages_per_node: messages,
+            messages_per_node_per_s: rate(messages),
+            bytes_per_node: bytes,
+            bytes_per_node_per_s: rate(bytes),
+            bytes_of_busiest_node: run.bytes_of_busiest,
+        }
+    }
+
+    /// The means over these runs, and the busiest node of any. `None` without runs.
+    pub(super) fn mean<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<Self> {
+        let all: Vec<_> = rows.map(|row| row.traffic).collect();
+        let mean = |of: fn(&Self) -> f64| all.iter().map(of).sum::<f64>() / all.len() as f64;
+        Some(Self {
+            bytes_of_busiest_node: all.iter().map(|it| it.bytes_of_busiest_node).max()?,
+            messages_per_node: mean(|it| it.messages_per_node),
+            messages_per_node_per_s: mean(|it| it.messages_per_node_per_s),
+            bytes_per_node: mean(|it| it.bytes_per_node),
+            bytes_per_node_per_s: mean(|it| it.bytes_per_node_per_s),
+        })
+    }
+}
+
+/// Whether the scenario separates the nodes, and times how they detect that.
+pub(super) fn has_sides(setup: &Setup) -> bool {
+    setup.scenario == Scenario::Partition
+        && matches!(setup.params.cut, None | Some(Cut::Both | Cut::OneWay))
+}
+
+/// Serializes a time, or an optional one, in milliseconds.
+pub(super) fn millis<S: Serializer>(
+    time: &(impl Into<Option<Duration>> + Copy),
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    (*time)
+        .into()
+        .map(|time| time.as_micros() as f64 / 1e3)
+        .serialize(to)
+}
+
+/// Serializes a number with three decimals.
+fn rounded<S: Serializer>(number: &f64, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_f64((number * 1000.0).round() / 1000.0)
+}
