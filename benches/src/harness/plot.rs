@@ -27,7 +27,7 @@ pub(crate) fn bars(runs: &[Run]) -> anyhow::Result<String> {
     let (rows, font) = (first_records(runs), FONT.into_font());
     let group = BAR * runs.len() as i32 + BAR / 2;
     let height = (group * rows.len() as i32 + BAR).unsigned_abs();
-    svg((800, height), |area| {
+    svg((880, height), |area| {
         for (row, top) in rows.iter().zip((BAR / 2..).step_by(group as usize)) {
             let name = row.name.replace('`', "");
             area.draw(&Text::new(name, (8, top + 2), font.clone()))?;

@@ -20,7 +20,10 @@ pub(super) const GROUPS: [Group; 12] = [
     ("Across four regions, round trips of up to 290 ms", regions),
     ("A rack of 2 % is cut off", rack),
     ("Running members that were declared failed", running_members),
-    ("False failures by size and share", sizes_and_shares),
+    (
+        "False failures by size and share (events / events at healthy nodes / members affected)",
+        sizes_and_shares,
+    ),
 ];
 
 /// Two pairs of node count and seed count: one for the full table, and one for `--quick`.
@@ -299,18 +302,28 @@ fn sizes_and_shares(plan: &mut Plan) {
             .into_iter()
             .flat_map(|it| scales.map(|scale| (it, scale)))
         {
-            let what = format!("{percent} % of the nodes {fault}: false failures of other nodes");
+            let what = format!("{percent} % of the nodes {fault}");
             let scenario = format!("asymmetric --set cut={cut} --set share={percent}%");
-            plan.row(what, plan.case(scenario, scale), FalseFailures, &[]);
+            plan.row(
+                what,
+                plan.case(scenario, scale),
+                FalseFailuresByObserver,
+                &[],
+            );
         }
     }
     for (percent, scale) in [30, 40, 50]
         .into_iter()
         .flat_map(|it| scales.map(|scale| (it, scale)))
     {
-        let what = format!("{percent} % loss for 2 minutes: false failures");
+        let what = format!("{percent} % loss for 2 minutes");
         let scenario = format!("loss --loss {percent}% --set duration=2m");
-        plan.row(what, plan.case(scenario, scale), FalseFailures, &[]);
+        plan.row(
+            what,
+            plan.case(scenario, scale),
+            FalseFailuresByObserver,
+            &[],
+        );
     }
 }
 

@@ -57,8 +57,8 @@ fn test_names() -> Vec<String> {
     for (directory, module) in OTHER_MODULES {
         let source = read(&format!("{directory}/{}.rs", module.replace("::", "/")));
         let source = source.replace("#[tokio::test(start_paused = true)]\nasync ", "#[test]\n");
-        let tests = source.split("#[test]\nfn ").skip(1);
-        let tests = tests.filter_map(|rest| rest.split_once('('));
+        let tests = source.split("#[test]\n").skip(1);
+        let tests = tests.filter_map(|rest| rest.split_once("fn ")?.1.split_once('('));
         names.extend(tests.map(|(name, _)| format!("^{module}::{name}$")));
     }
     names
