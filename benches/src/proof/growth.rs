@@ -124,7 +124,7 @@ pub(super) fn table(program: &Path, is_quick: bool) -> anyhow::Result<String> {
             ],
         };
         let ratio = |(before, after): (&f64, &f64)| format!("×{:.1}", after / before);
-        let growth = Vec::from_iter(before.values.iter().zip(&after.values).map(ratio)).join(", ");
+        let growth: Vec<_> = before.values.iter().zip(&after.values).map(ratio).collect();
         let [model_before, model_after] = models;
         let [before, after, largest, model_before, model_after] = [
             Some(before),
@@ -138,7 +138,7 @@ pub(super) fn table(program: &Path, is_quick: bool) -> anyhow::Result<String> {
             event.name.to_owned(),
             before,
             after,
-            growth,
+            growth.join(", "),
             largest,
             model_before,
             model_after,

@@ -296,14 +296,8 @@ fn running_members(plan: &mut Plan) {
 }
 
 fn sizes_and_shares(plan: &mut Plan) {
-    let scales = [[(16, 3), (16, 1)], [(64, 3), (24, 1)], [(256, 3), (32, 1)]];
-    for (fault, cut) in DEGRADED {
-        for (percent, scale) in [5, 10, 30]
-            .into_iter()
-            .flat_map(|it| scales.map(|scale| (it, scale)))
-        {
-            let what = format!("{percent} % of the nodes {fault}");
-            let scenario = format!("asymmetric --set cut={cut} --set share={percent}%");
+    let mut at_each_size = |what: &str, scenario: &str| {
+        for scale in [[(16, 3), (16, 1)], [(64, 3), (24, 1)], [(256, 3), (32, 1)]] {
             plan.row(
                 what,
                 plan.case(scenario, scale),
@@ -311,19 +305,16 @@ fn sizes_and_shares(plan: &mut Plan) {
                 &[],
             );
         }
+    };
+    for (fault, cut) in DEGRADED {
+        for percent in [5, 10, 30] {
+            let scenario = format!("asymmetric --set cut={cut} --set share={percent}%");
+            at_each_size(&format!("{percent} % of the nodes {fault}"), &scenario);
+        }
     }
-    for (percent, scale) in [30, 40, 50]
-        .into_iter()
-        .flat_map(|it| scales.map(|scale| (it, scale)))
-    {
-        let what = format!("{percent} % loss for 2 minutes");
+    for percent in [30, 40, 50] {
         let scenario = format!("loss --loss {percent}% --set duration=2m");
-        plan.row(
-            what,
-            plan.case(scenario, scale),
-            FalseFailuresByObserver,
-            &[],
-        );
+        at_each_size(&format!("{percent} % loss for 2 minutes"), &scenario);
     }
 }
 

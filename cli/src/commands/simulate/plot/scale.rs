@@ -42,9 +42,10 @@ impl Scale {
     /// How far along the axis a value is, from 0 to 1.
     pub(super) fn share(&self, value: f64) -> f64 {
         let (low, high) = (self.ticks[0], self.ticks[self.ticks.len() - 1]);
-        match self.is_logarithmic {
-            true => (value / low).ln() / (high / low).ln(),
-            false => value / high,
+        if self.is_logarithmic {
+            (value / low).ln() / (high / low).ln()
+        } else {
+            value / high
         }
     }
 }
