@@ -65,7 +65,7 @@ pub(crate) struct Facts {
     /// The other members that say that they have long lacked the keys.
     pub(crate) unready: Vec<NodeName>,
     /// The number of running members with `cluster.voter = false`.
-    pub(crate) nonvoters: usize,
+    pub(crate) workers: usize,
     /// Those of them that are voters.
     pub(crate) still_voting: Vec<NodeName>,
     /// A member whose release does not know that setting.

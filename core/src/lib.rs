@@ -130,6 +130,8 @@ mod partition;
 mod quorum;
 mod reconnect;
 #[doc(hidden)]
+pub mod release;
+#[doc(hidden)]
 pub mod remedy;
 mod roll_call;
 pub mod services;

@@ -7,7 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::message::ClusterTag;
-use crate::services::is_at_least;
+use crate::release::{Announcement, Capability};
 
 /// Identifies one marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,5 +32,7 @@ pub struct MarkerPacket {
 /// Whether a member with this [`Profile::version`](crate::Profile::version) handles markers. Other
 /// members are never sent one.
 pub fn is_supported_by(version: &str) -> bool {
-    is_at_least(version, (0, 1, 3))
+    Announcement::parse(version)
+        .supports(Capability::Markers)
+        .is_yes()
 }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::name::{NodeId, NodeName};
+use crate::release::Announcement;
 use crate::time::Instant;
 
 /// Maximum total size of a member's tags, in bytes. Each tag counts as its key, its value and two
@@ -283,6 +284,11 @@ impl Profile {
     /// The member's id.
     pub fn id(&self) -> NodeId {
         self.name.id()
+    }
+
+    /// Parses the version. For a listed member, the roster already has the result.
+    pub(crate) fn announcement(&self) -> Announcement {
+        Announcement::parse(&self.version)
     }
 
     /// A minimal profile for a member of which only the name, address and version are stored.

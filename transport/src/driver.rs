@@ -45,7 +45,7 @@ use crate::seeds::bootstrap::BootstrapSeeds;
 use crate::seeds::status::SeedTable;
 use crate::storage::checkpoint::Checkpointer;
 use crate::view::publish::Publisher;
-use crate::view::serving::Announcement;
+use crate::view::serving::LocalState;
 
 /// Maximum number of inputs handled before the outputs are drained.
 const BATCH_MAX: usize = 256;
@@ -87,7 +87,7 @@ pub(crate) struct Driver {
     /// [`Membership::admitted`](convoke_core::Membership::admitted), as last signalled.
     is_admitted: bool,
     /// What the version in the local profile says.
-    pub(crate) announcement: Announcement,
+    pub(crate) local_state: LocalState,
 }
 
 impl Driver {
@@ -125,7 +125,7 @@ impl Driver {
             deadline: None,
             beat,
             queried: removals::RecentQueries::default(),
-            announcement: Announcement::default(),
+            local_state: LocalState::default(),
         }
     }
 

@@ -22,6 +22,7 @@ use std::time::SystemTime;
 
 use convoke_core::config::SplitBrain;
 use convoke_core::output::PartitionKind;
+use convoke_core::release::{Announcement, Capability, Supported};
 use convoke_core::services::{Peer, release_of};
 use convoke_core::voting::QuorumStatus;
 use convoke_core::{
@@ -74,6 +75,7 @@ pub struct MemberView {
     pub since: SystemTime,
     /// The Convoke release that the member runs, such as `0.1.1`.
     pub version: Arc<str>,
+    announcement: Announcement,
     profile: Arc<Profile>,
 }
 
@@ -277,24 +279,31 @@ impl MemberView {
                 true => profile.version.clone(),
                 false => release.into(),
             },
+            announcement: Announcement::parse(&profile.version),
             profile: profile.clone(),
         })
     }
 
     /// Whether the member's release has the [services](crate::services). Release 0.1.0 does not.
     pub fn supports_services(&self) -> bool {
-        convoke_core::services::is_supported_by(&self.version)
+        self.supports(Capability::Services).is_yes()
+    }
+
+    /// Whether the member's release has a capability.
+    #[doc(hidden)]
+    pub fn supports(&self, capability: Capability) -> Supported {
+        self.announcement.supports(capability)
     }
 
     /// Why the member is not serving, if it is running and has said so. Releases before 0.1.5 never do.
     /// A change emits no event: use [`Node::wait_for`](crate::Node::wait_for) to follow it.
     pub fn not_serving(&self) -> Option<NotServing> {
-        NotServing::in_version(&self.profile.version).filter(|_| self.state.is_running())
+        NotServing::of(self.announcement).filter(|_| self.state.is_running())
     }
 
     /// The member's [`Options::voter`](crate::Options::voter).
     pub fn may_vote(&self) -> bool {
-        !convoke_core::services::is_nonvoter(&self.profile.version)
+        !self.announcement.words.is_worker
     }
 
     /// The member's tags.

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use convoke_core::case::{FINDINGS_A_MEMBER_MAX, Finding, What};
+use convoke_core::release::Capability;
 use convoke_core::{Incarnation, Instant, NodeId, NodeName, observers};
 use serde::{Deserialize, Serialize};
 
@@ -78,8 +79,7 @@ pub(crate) fn readable_by(
     reader: Option<&MemberView>,
     findings: &[Arc<Finding>],
 ) -> Vec<Arc<Finding>> {
-    let is_old =
-        reader.is_some_and(|it| matches!(&*it.version, "0.1.0" | "0.1.1" | "0.1.2" | "0.1.3"));
+    let is_old = reader.is_some_and(|it| it.supports(Capability::HostFindings).is_no());
     let is_readable = |it: &&Arc<Finding>| !is_old || it.what.host_answered(&it.about).is_none();
     findings.iter().filter(is_readable).cloned().collect()
 }

@@ -3,17 +3,17 @@
 
 use convoke::{MemberState, MemberView, NotServing, View};
 use convoke_core::NodeName;
-use convoke_core::services::knows_nonvoters;
+use convoke_core::release::{Capability, Supported};
 
 use crate::model::role::{Role, Seats};
 
 /// The lists are sorted by name.
 #[derive(Default)]
 pub(super) struct Census<'a> {
-    pub(super) nonvoters: usize,
+    pub(super) workers: usize,
     pub(super) old: Option<&'a NodeName>,
-    /// A running member of release 0.1.6 that may vote.
-    pub(super) of_0_1_6: Option<&'a NodeName>,
+    /// A running member that may vote, and takes a member of unknown release for an old one.
+    pub(super) mistaken_voter: Option<&'a NodeName>,
     pub(super) failed: Vec<&'a MemberView>,
     /// Listed only without quorum.
     pub(super) running_standbys: Vec<NodeName>,
@@ -26,9 +26,9 @@ impl<'a> Census<'a> {
         let seats = Seats::of(view);
         let (mut census, has_quorum) = (Self::default(), view.quorum());
         for member in view.members() {
-            let (name, version) = (&member.name, &member.version);
+            let (name, knows_workers) = (&member.name, member.supports(Capability::Workers));
             let is_standby = || seats.role(member) == Some(Role::Standby);
-            if census.old.is_none() && is_old(member.state, version) {
+            if census.old.is_none() && is_old(member.state, knows_workers) {
                 census.old = Some(name);
             }
             if member.state == MemberState::Failed {
@@ -39,9 +39,12 @@ impl<'a> Census<'a> {
                 continue;
             }
             if !member.may_vote() {
-                census.nonvoters += 1;
-            } else if census.of_0_1_6.is_none() && version.split('+').next() == Some("0.1.6") {
-                census.of_0_1_6 = Some(name);
+                census.workers += 1;
+            } else if census.mistaken_voter.is_none()
+                && knows_workers.is_yes()
+                && member.supports(Capability::WorkersBesideUnknown).is_no()
+            {
+                census.mistaken_voter = Some(name);
             }
             if !has_quorum && is_standby() {
                 census.running_standbys.push(name.clone());
@@ -55,23 +58,31 @@ impl<'a> Census<'a> {
     pub(super) fn failed_workers(&self, seats: &Seats) -> Vec<NodeName> {
         let workers = self.failed.iter().filter(|it| match seats.role(it) {
             Some(role) => role == Role::Worker,
-            None => self.nonvoters > 0,
+            None => self.workers > 0,
         });
         workers.map(|it| it.name.clone()).collect()
     }
 }
 
-/// Whether a member's release gives votes to workers. An empty version is unknown, not old.
-fn is_old(state: MemberState, version: &str) -> bool {
-    state != MemberState::Left && !version.is_empty() && !knows_nonvoters(version)
+/// Whether a member's release gives votes to workers.
+fn is_old(state: MemberState, knows_workers: Supported) -> bool {
+    state != MemberState::Left && knows_workers.is_no()
 }
 
 #[cfg(test)]
 mod tests {
+    use convoke_core::release::Announcement;
+
     use super::*;
 
     #[test]
     fn only_a_known_release_is_blamed_for_the_votes_of_workers() {
+        let is_old = |state, version| {
+            is_old(
+                state,
+                Announcement::parse(version).supports(Capability::Workers),
+            )
+        };
         for state in MemberState::ALL {
             assert_eq!(is_old(state, "0.1.5"), state != MemberState::Left);
             assert!(!is_old(state, "0.1.6") && !is_old(state, ""));

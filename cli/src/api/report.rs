@@ -83,14 +83,14 @@ fn facts(service: &Service, view: &View, census: &Census<'_>) -> Facts {
     let (node, tls) = (&service.node, service.tls.as_ref());
     let concerns = node.credential_concerns().into_iter();
     let stated = *service.expected.borrow();
-    let is_nonvoter = |it: &MemberView| it.state.is_running() && !it.may_vote();
-    let is_seated = |name: &&NodeName| view.member(name).is_some_and(is_nonvoter);
+    let is_worker = |it: &MemberView| it.state.is_running() && !it.may_vote();
+    let is_seated = |name: &&NodeName| view.member(name).is_some_and(is_worker);
     let unready = (census.not_serving.iter())
         .filter(|&&(name, reason)| reason == NotServing::Unready && name != view.local());
     let remembered = census.failed.iter().find(|it| it.version.is_empty());
-    let mistaken = census.of_0_1_6.zip(remembered);
+    let mistaken = census.mistaken_voter.zip(remembered);
     Facts {
-        nonvoters: census.nonvoters,
+        workers: census.workers,
         failed_workers: census.failed_workers(&Seats::of(view)),
         standbys: census.running_standbys.clone(),
         blocked_peers: view.blocked_peers().to_vec(),

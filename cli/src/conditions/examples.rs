@@ -86,7 +86,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         }
         Kind::MembersMissing => facts.expected = Expected::Stated(6),
         Kind::StillVoting => {
-            (facts.nonvoters, facts.old_member) = (1, "c@h".parse().ok());
+            (facts.workers, facts.old_member) = (1, "c@h".parse().ok());
             facts.still_voting.push(peer);
         }
         Kind::MembersFailed => status.stopped_nodes.push(peer),

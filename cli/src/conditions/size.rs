@@ -48,7 +48,7 @@ pub(crate) fn needs_absent_members(cluster: &Cluster, facts: &Facts) -> bool {
 }
 
 fn may_vote(cluster: &Cluster, facts: &Facts) -> usize {
-    cluster.size.saturating_sub(facts.nonvoters)
+    cluster.size.saturating_sub(facts.workers)
 }
 
 /// The running members, without those that may not vote. Static seeds count either way.
@@ -93,7 +93,7 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     let has_no_margin =
         voting.margin == Some(0) && meant.max(voting.voters) >= SIZE_WITH_MARGIN_MIN;
     let no_margin = has_no_margin.then(|| {
-        let message = match facts.nonvoters {
+        let message = match facts.workers {
             0 => format!("with {running} running, the cluster cannot lose another member"),
             _ => "the cluster cannot lose another voter".to_owned(),
         };
@@ -115,7 +115,7 @@ fn shortfall(running: usize, facts: &Facts) -> Option<Condition> {
         |message: String| Kind::MembersMissing.advising(message, remedy::of_missing_seeds(facts));
     match facts.expected {
         Expected::Stated(nodes) if running < nodes => {
-            let who = if facts.nonvoters > 0 {
+            let who = if facts.workers > 0 {
                 " that may vote"
             } else {
                 ""

@@ -261,7 +261,7 @@ fn a_lost_quorum_names_the_voters_to_start_and_the_members_that_cannot_help() {
 fn workers_neither_hide_a_lost_voter_nor_ask_for_a_margin() {
     for expected in [Expected::Unknown, Expected::Seeds(2)] {
         let (mut status, mut facts) = cause(Kind::NoMargin);
-        (status.cluster.size, facts.nonvoters, facts.expected) = (5002, 5000, expected);
+        (status.cluster.size, facts.workers, facts.expected) = (5002, 5000, expected);
         assert!(needs_absent_members(&status.cluster, &facts));
         assert_eq!(
             list(&status, &facts)[0].details,

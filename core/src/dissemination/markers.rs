@@ -13,10 +13,10 @@ use std::time::Duration;
 use super::backlog::{FANOUT_MIN, RETRANSMITS_SKIPPED};
 use super::{Dissemination, GOSSIP_PEERS};
 use crate::context::{Context, Timer};
-use crate::marker::{Marker, is_supported_by};
-use crate::member::Member;
+use crate::marker::Marker;
 use crate::members::{Rings, distinct};
 use crate::name::NodeId;
+use crate::release::Capability;
 use crate::time::Instant;
 
 /// Maximum number of remembered markers. A further one replaces the oldest.
@@ -151,14 +151,14 @@ fn round_peers(cx: &mut Context<'_>, from: Option<NodeId>, count: usize) -> Vec<
 /// `count` successors on rings built only from members that support markers. Those rings connect
 /// all such members.
 fn supporting(cx: &Context<'_>, mut peers: Vec<NodeId>, count: usize) -> Vec<NodeId> {
-    let supports = |member: &Member| is_supported_by(&member.profile.version);
+    let supports = |id| cx.roster.supports(id, Capability::Markers).is_yes();
     let all = peers.len();
-    peers.retain(|&id| cx.roster.member(id).is_some_and(supports));
+    peers.retain(|&id| supports(id));
     if peers.len() == all {
         return peers;
     }
     let mut rings = Rings::new(cx.me);
-    rings.refresh(cx.roster.members().filter(|(_, member)| supports(member)));
+    rings.refresh(cx.roster.members().filter(|&(id, _)| supports(id)));
     distinct(
         peers
             .iter()

@@ -9,7 +9,7 @@ use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, MemberEvent};
 use crate::partition::is_deaf;
-use crate::services::is_since_0_1_2;
+use crate::release::Capability;
 use crate::time::Instant;
 
 impl Engine {
@@ -44,7 +44,11 @@ impl Engine {
         let nearest = cx.rings().nearest().iter();
         nearest
             .filter_map(|&id| Some(&roster.member(id)?.profile))
-            .filter(|profile| is_since_0_1_2(&profile.version))
+            .filter(|profile| {
+                roster
+                    .supports(profile.id(), Capability::CrashHints)
+                    .is_yes()
+            })
             .cloned()
             .collect()
     }
@@ -61,8 +65,7 @@ impl Engine {
     pub fn poll_host_check(&mut self) -> Option<Contact> {
         while self.config().crash_hints {
             let (id, roster) = (self.detector.take_host_check()?, &self.shared.roster);
-            let member = roster.member(id);
-            if member.is_some_and(|it| is_since_0_1_2(&it.profile.version)) {
+            if roster.supports(id, Capability::CrashHints).is_yes() {
                 return roster.contact(id);
             }
         }

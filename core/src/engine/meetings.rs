@@ -10,7 +10,7 @@ use crate::lifecycle::Grant;
 use crate::local::History;
 use crate::message::{Contact, Intent, Message, Packet, Rumor};
 use crate::name::NodeId;
-use crate::services::is_at_least;
+use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::{Background, VotePacket, VotingState};
 
@@ -23,7 +23,7 @@ impl Engine {
             .message
             .members
             .iter()
-            .any(|it| &*it.version == "0.1.0");
+            .any(|it| it.announcement().supports(Capability::Voting).is_no());
         let can_ask = self.quorum.voting().is_some() && (introduces(&grant) || !is_suspended);
         let cx = &self.shared.at(now);
         let may_move_alone = grant.is_explicit() && may_mix_keys(cx, &grant.message);
@@ -179,5 +179,9 @@ impl Engine {
 /// Whether the seed runs a release that always answers, and with an introduction.
 fn introduces(grant: &Grant) -> bool {
     let seed = grant.message.members.first();
-    seed.is_some_and(|it| is_at_least(&it.version, (0, 1, 6)))
+    seed.is_some_and(|it| {
+        it.announcement()
+            .supports(Capability::Introductions)
+            .is_yes()
+    })
 }

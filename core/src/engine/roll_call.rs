@@ -57,7 +57,7 @@ impl Engine {
     /// all be gone while the voters run, and the node would take itself for isolated.
     pub(super) fn ping_voters_if_silent(&mut self, now: Instant) {
         let cx = &mut self.shared.at(now);
-        if cx.roster.nonvoters() > 0
+        if cx.roster.workers() > 0
             && self.detector.hears_nobody(cx)
             && !cx.local.is_leaving()
             && let Some(voting) = self.quorum.voting()

@@ -11,7 +11,6 @@ use crate::member::{Admission, Incarnation, Instance};
 use crate::message::{Contact, JoinGranted};
 use crate::name::NodeId;
 use crate::output::Target;
-use crate::services::announces_keys;
 use crate::voting::{Background, Introduction, Standing, Ties};
 
 /// What the engine knows about the local side when it meets one particular node.
@@ -70,7 +69,7 @@ impl Formation {
         } else {
             asked.cause.may_move(cx)
         };
-        let has_keys = announces_keys(&cx.local.profile().version);
+        let has_keys = cx.local.profile().announcement().words.holds_keys;
         is_open
             && match standing(cx, situation) {
                 _ if asked.cause == Cause::Stranded => false,
@@ -204,7 +203,7 @@ impl Formation {
         let lists_seed =
             asked.cause != Cause::Yielded || self.requests.faults.is_foreign(&seed.name);
         let (has_keys, is_listed) = (
-            announces_keys(&cx.local.profile().version),
+            cx.local.profile().announcement().words.holds_keys,
             asked.cause == Cause::Yielded,
         );
         let local = side(own_standing, own_ties, has_keys, lists_seed, its.standing);
@@ -286,11 +285,14 @@ pub(crate) fn may_mix_keys(cx: &Context<'_>, granted: &JoinGranted) -> bool {
 
 fn has_voted_with_keys(cx: &Context<'_>) -> bool {
     matches!(cx.local.history(), History::Founded | History::Joined)
-        && announces_keys(&cx.local.profile().version)
+        && cx.local.profile().announcement().words.holds_keys
 }
 
 fn has_holder(granted: &JoinGranted) -> bool {
-    granted.members.iter().any(|it| announces_keys(&it.version))
+    granted
+        .members
+        .iter()
+        .any(|it| it.announcement().words.holds_keys)
 }
 
 /// Whether another node is or was a member, or has taken the address of a missing member.

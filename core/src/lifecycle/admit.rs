@@ -8,7 +8,7 @@ use crate::context::Context;
 use crate::member::{Admission, Member, Profile};
 use crate::message::{Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Refusal};
 use crate::output::{Class, Signal};
-use crate::services::is_at_least;
+use crate::release::Capability;
 
 /// A node that asks to join, and its request.
 #[derive(Debug)]
@@ -75,10 +75,11 @@ impl Applicant {
         let id = self.contact.id();
         let has_side = self.is_returning(cx) && self.request.size > 1;
         let is_unknown = cx.roster.member(id).is_none() && cx.roster.acquaintance(id).is_none();
+        let announcement = self.request.profile.announcement();
         self.request.intent == Intent::Discovered
             && has_side
             && super::stays_apart(cx, id)
-            && !(is_unknown && is_at_least(&self.request.profile.version, (0, 1, 6)))
+            && !(is_unknown && announcement.supports(Capability::Introductions).is_yes())
     }
 
     /// Whether the applicant may decline the grant although it has the local cluster id. Gossip would

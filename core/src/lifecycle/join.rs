@@ -11,7 +11,6 @@ use crate::member::Incarnation;
 use crate::message::{Contact, Intent, JoinGranted, JoinRequest, Refusal, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{JoinError, Target};
-use crate::services::announces_keys;
 use crate::time::Instant;
 
 /// Number of attempts when the target refuses the connection.
@@ -205,5 +204,5 @@ fn may_swap(cx: &Context<'_>, request: &JoinRequest) -> bool {
         || (is_stranger
             && profiles
                 .iter()
-                .all(|profile| announces_keys(&profile.version)))
+                .all(|profile| profile.announcement().words.holds_keys))
 }

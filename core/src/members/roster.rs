@@ -23,7 +23,7 @@ use crate::member::{Admission, Fingerprint, Incarnation, Life, Member, Profile, 
 use crate::message::compact::version_tag;
 use crate::message::{Contact, Failed, IdPrefix, Range, Refutation, Rumor, Short};
 use crate::name::NodeId;
-use crate::services::is_nonvoter;
+use crate::release::{Announcement, Capability, Supported};
 use crate::time::Instant;
 use sync_view::NEVER;
 
@@ -203,12 +203,25 @@ impl Roster {
     }
 
     /// The number of live members that ask not to become voters.
-    pub(crate) fn nonvoters(&self) -> usize {
-        self.table.nonvoters()
+    pub(crate) fn workers(&self) -> usize {
+        self.table.workers()
     }
 
-    pub(crate) fn is_nonvoter(&self, id: NodeId) -> bool {
-        (self.member(id)).is_some_and(|member| is_nonvoter(&member.profile.version))
+    pub(crate) fn is_worker(&self, id: NodeId) -> bool {
+        self.announcement(id).words.is_worker
+    }
+
+    pub(crate) fn supports(&self, id: NodeId, capability: Capability) -> Supported {
+        self.announcement(id).supports(capability)
+    }
+
+    /// A member's version, which was parsed when its profile arrived.
+    pub(crate) fn announcement(&self, id: NodeId) -> Announcement {
+        self.table.announcement(id).unwrap_or_default()
+    }
+
+    pub(crate) fn announcements(&self) -> impl Iterator<Item = (&Member, Announcement)> {
+        self.table.announcements()
     }
 
     /// The latest of the members that were first listed after `time`. They may have gone since.
@@ -418,8 +431,14 @@ impl Roster {
                 present().count()
             ));
         }
-        if present().filter(|&(id, _)| self.is_nonvoter(id)).count() != self.nonvoters() {
-            return Err(format!("a wrong count of {} nonvoters", self.nonvoters()));
+        if self
+            .announcements()
+            .any(|(member, parsed)| member.profile.announcement() != parsed)
+        {
+            return Err("an outdated announcement".into());
+        }
+        if present().filter(|&(id, _)| self.is_worker(id)).count() != self.workers() {
+            return Err(format!("a wrong count of {} workers", self.workers()));
         }
         self.check_index()
     }

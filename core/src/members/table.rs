@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::id_map::IdMap;
 use crate::member::{Fingerprint, Member, Profile, Standing, State};
 use crate::name::NodeId;
-use crate::services::is_nonvoter;
+use crate::release::Announcement;
 use crate::time::Instant;
 
 /// A full table grows by an eighth, which wastes less memory than doubling.
@@ -16,10 +16,12 @@ const GROWTH_MIN: usize = 4;
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberTable {
     members: IdMap<Member>,
+    /// The parsed versions, in the order of `members`.
+    announcements: Vec<Announcement>,
     present: usize,
     failed: usize,
     /// The live members that ask not to become voters.
-    nonvoters: usize,
+    workers: usize,
     fingerprint: Fingerprint,
 }
 
@@ -40,6 +42,16 @@ impl MemberTable {
         self.members.iter().map(|(&id, member)| (id, member))
     }
 
+    pub(super) fn announcement(&self, id: NodeId) -> Option<Announcement> {
+        Some(self.announcements[self.members.get_index_of(&id)?])
+    }
+
+    pub(super) fn announcements(&self) -> impl Iterator<Item = (&Member, Announcement)> {
+        self.members
+            .values()
+            .zip(self.announcements.iter().copied())
+    }
+
     pub(super) fn len(&self) -> usize {
         self.members.len()
     }
@@ -52,8 +64,8 @@ impl MemberTable {
         self.failed
     }
 
-    pub(super) fn nonvoters(&self) -> usize {
-        self.nonvoters
+    pub(super) fn workers(&self) -> usize {
+        self.workers
     }
 
     pub(super) fn fingerprint(&self) -> Fingerprint {
@@ -85,38 +97,43 @@ impl MemberTable {
         (0..self.members.len()).find_map(|i| fits((start + i) % self.members.len()))
     }
 
+    /// Adds a member that is not listed.
     pub(super) fn insert(&mut self, id: NodeId, member: Member) {
         let standing = member.standing;
         if self.members.len() == self.members.capacity() {
             let growth = GROWTH_MIN.max(self.members.len() / GROWTH_DIVISOR);
             self.members.reserve_exact(growth);
+            self.announcements.reserve_exact(growth);
         }
-        self.nonvoters += counts_as_nonvoter(&member);
+        let announcement = member.profile.announcement();
+        self.workers += counts_as_worker(&member, announcement);
+        self.announcements.push(announcement);
         self.members.insert(id, member);
         self.count_in(id, standing);
     }
 
     /// Stores a profile if it supersedes the member's. Returns the member as it was before.
     pub(super) fn offer_profile(&mut self, id: NodeId, profile: &Arc<Profile>) -> Option<Member> {
-        let member = self.members.get_mut(&id)?;
+        let (index, _, member) = self.members.get_full_mut(&id)?;
         let before = member.clone();
         if profile.supersedes(&member.profile) {
-            self.nonvoters -= counts_as_nonvoter(member);
-            member.profile = profile.clone();
-            self.nonvoters += counts_as_nonvoter(member);
+            let announcement = &mut self.announcements[index];
+            self.workers -= counts_as_worker(member, *announcement);
+            (member.profile, *announcement) = (profile.clone(), profile.announcement());
+            self.workers += counts_as_worker(member, *announcement);
         }
         Some(before)
     }
 
     pub(super) fn set_standing(&mut self, now: Instant, id: NodeId, standing: Standing) {
-        let member = self
+        let (index, _, member) = self
             .members
-            .get_mut(&id)
+            .get_full_mut(&id)
             .expect("member is known: looked up by the caller");
         let (was, was_suspected) = (member.standing, member.suspected);
-        if was.is_present() != standing.is_present() && is_nonvoter(&member.profile.version) {
-            self.nonvoters -= usize::from(was.is_present());
-            self.nonvoters += usize::from(standing.is_present());
+        if was.is_present() != standing.is_present() && self.announcements[index].words.is_worker {
+            self.workers -= usize::from(was.is_present());
+            self.workers += usize::from(standing.is_present());
         }
         member.standing = standing;
         member.suspected = false;
@@ -150,8 +167,8 @@ impl MemberTable {
     }
 
     pub(super) fn take(&mut self, id: NodeId) -> Option<Member> {
-        let member = self.members.swap_remove(&id)?;
-        self.nonvoters -= counts_as_nonvoter(&member);
+        let (index, _, member) = self.members.swap_remove_full(&id)?;
+        self.workers -= counts_as_worker(&member, self.announcements.swap_remove(index));
         self.count_out(id, member.standing);
         Some(member)
     }
@@ -181,6 +198,6 @@ impl MemberTable {
     }
 }
 
-fn counts_as_nonvoter(member: &Member) -> usize {
-    usize::from(member.is_present() && is_nonvoter(&member.profile.version))
+fn counts_as_worker(member: &Member, announcement: Announcement) -> usize {
+    usize::from(member.is_present() && announcement.words.is_worker)
 }

@@ -49,7 +49,7 @@ pub(super) fn request(cx: &mut Context, peer: NodeId) {
         events: u64::MAX,
     };
     let is_reply = false;
-    match cx.peers.is_since_0_1_2(peer) {
+    match cx.peers.is_extended(peer) {
         true => cx.send(peer, Body::InventoryRequest),
         false => cx.send(peer, Body::Digest { digest, is_reply }),
     }

@@ -416,7 +416,7 @@ impl Services {
     }
 
     fn dispatch(&mut self, from: &NodeName, body: Body) {
-        if !self.cx.peers.is_since_0_1_2(from.id())
+        if !self.cx.peers.is_extended(from.id())
             && let Some(inventory) = Inventory::of_pull(&body)
         {
             self.on_inventory(from.id(), &inventory);

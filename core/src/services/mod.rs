@@ -24,8 +24,11 @@ mod peers;
 mod query;
 mod readiness;
 mod user_event;
+mod versions;
 mod wire;
 
+#[doc(hidden)]
+pub use crate::release::NONVOTER;
 pub use config::{ServicesConfig, ServicesConfigError};
 pub use context::Now;
 pub use kv::{Conflict, Entry, Key, KvChange, KvUsage, Record, Stamp};
@@ -36,10 +39,10 @@ pub use ownership::{ZONE_TAG, owners};
 pub use payload::{
     KEY_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, Payload, VALUE_BYTES_MAX, check_name,
 };
-#[doc(hidden)]
-pub use peers::{NONVOTER, is_nonvoter, knows_nonvoters};
-pub use peers::{Peer, announced_version, is_supported_by, may_hold_keys, release_of};
-pub(crate) use peers::{announces_keys, is_at_least, is_since_0_1_2};
+pub use peers::Peer;
 pub use query::{QUERY_TIMEOUT_MAX, Query, QueryId, QueryReply, QuerySummary, QueryUpdate};
 pub use user_event::{Gap, UserEvent};
+pub use versions::{announced_version, is_supported_by, may_hold_keys, release_of};
+#[doc(hidden)]
+pub use versions::{is_nonvoter, knows_nonvoters};
 pub use wire::{MESSAGE_BYTES_MAX, Malformed, Message};

@@ -9,102 +9,36 @@
 
 use crate::member::Instance;
 use crate::name::NodeId;
+use crate::release::{Announcement, Capability};
 
 /// With at most this many peers, every peer is a neighbour, so no message depends on a relay.
 const DIRECT_MAX: usize = 8;
-/// Build metadata that a node appends to its version while it holds keys. A profile has no room for
-/// a new field, and older releases relay the version intact.
-const HOLDS_KEYS: &str = "+keys";
-/// Build metadata of a member that is not to become a voter. It precedes [`HOLDS_KEYS`].
-#[doc(hidden)]
-pub const NONVOTER: &str = "+nonvoter";
-
-/// Whether a member with this [`Profile::version`](crate::Profile::version) runs the services.
-/// Release 0.1.0 does not, and an unknown version is assumed not to.
-pub fn is_supported_by(version: &str) -> bool {
-    Release::of(version).is_some()
-}
-
-/// Whether a member with this version announces keys, or runs release 0.1.1, which has no such
-/// announcement.
-pub fn may_hold_keys(version: &str) -> bool {
-    Release::of(version).is_some_and(|release| release != Release::Current { holds_keys: false })
-}
-
-/// Whether a member with this version says that it holds keys.
-pub(crate) fn announces_keys(version: &str) -> bool {
-    version.ends_with(HOLDS_KEYS)
-}
-
-/// Whether a member with this version asks not to become a voter.
-#[doc(hidden)]
-pub fn is_nonvoter(version: &str) -> bool {
-    version.len() > NONVOTER.len()
-        && version
-            .split('+')
-            .skip(1)
-            .any(|word| word == &NONVOTER[1..])
-}
-
-/// Whether a member with this version leaves such members out of the voter sets that it proposes.
-#[doc(hidden)]
-pub fn knows_nonvoters(version: &str) -> bool {
-    is_at_least(version, (0, 1, 6))
-}
-
-/// Whether a member with this version runs 0.1.2 or later.
-pub(crate) fn is_since_0_1_2(version: &str) -> bool {
-    matches!(Release::of(version), Some(Release::Current { .. }))
-}
-
-/// Whether a member with this version runs `release` or later.
-pub(crate) fn is_at_least(version: &str, release: (u64, u64, u64)) -> bool {
-    numbers(version) >= Some(release)
-}
-
-fn numbers(version: &str) -> Option<(u64, u64, u64)> {
-    let mut numbers = version.split(['.', '-', '+']).map(|it| it.parse().ok());
-    Some((numbers.next()??, numbers.next()??, numbers.next()??))
-}
-
-/// The [`Profile::version`](crate::Profile::version) of a node that runs `release`, given
-/// [`Services::holds_keys`](super::Services::holds_keys).
-pub fn announced_version(release: &str, holds_keys: bool) -> String {
-    [release, if holds_keys { HOLDS_KEYS } else { "" }].concat()
-}
-
-/// The release in an [announced version](announced_version): the text before its build metadata.
-pub fn release_of(version: &str) -> &str {
-    // For a few bytes, a scan is much cheaper than a pattern search.
-    let end = version.bytes().position(|byte| byte == b'+');
-    &version[..end.unwrap_or(version.len())]
-}
 
 /// A running member, as the services see it.
 #[derive(Clone, Copy, Debug)]
 pub struct Peer {
     pub(super) id: NodeId,
-    pub(super) release: Release,
+    pub(super) protocol: Protocol,
     instance: Instance,
     is_suspect: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Release {
-    /// 0.1.1.
-    Old,
-    Current {
+pub(super) enum Protocol {
+    Basic,
+    /// With [`Capability::ExtendedServices`].
+    Extended {
         holds_keys: bool,
     },
 }
 
 impl Peer {
     /// Takes the fields of the member's [`Profile`](crate::Profile). `None` if its version does not
-    /// [support](is_supported_by) the services.
+    /// [support](super::is_supported_by) the services.
     pub fn new(id: NodeId, instance: Instance, version: &str, is_suspect: bool) -> Option<Self> {
         Some(Self {
             id,
-            release: Release::of(version)?,
+            protocol: Protocol::of(Announcement::parse(version))?,
             instance,
             is_suspect,
         })
@@ -114,20 +48,23 @@ impl Peer {
     pub(super) fn unknown((id, is_suspect): (NodeId, bool)) -> Self {
         Self {
             id,
-            release: Release::Old,
+            protocol: Protocol::Basic,
             instance: Instance::UNKNOWN,
             is_suspect,
         }
     }
 }
 
-impl Release {
-    fn of(version: &str) -> Option<Self> {
-        let holds_keys = announces_keys(version);
-        match numbers(version)? {
-            (0, 0, _) | (0, 1, 0) => None,
-            (0, 1, 1) => Some(Self::Old),
-            _ => Some(Self::Current { holds_keys }),
+impl Protocol {
+    fn of(member: Announcement) -> Option<Self> {
+        if member.supports(Capability::ExtendedServices).is_yes() {
+            let holds_keys = member.words.holds_keys;
+            Some(Self::Extended { holds_keys })
+        } else {
+            member
+                .supports(Capability::Services)
+                .is_yes()
+                .then_some(Self::Basic)
         }
     }
 }
@@ -160,9 +97,9 @@ impl Peers {
             neighbours.dedup_by_key(|peer| peer.0.wrapping_sub(id.0).ilog2());
             neighbours.shrink_to_fit();
         }
-        let holder = Release::Current { holds_keys: true };
+        let holder = Protocol::Extended { holds_keys: true };
         Self {
-            has_holder: all.iter().any(|peer| peer.release == holder),
+            has_holder: all.iter().any(|peer| peer.protocol == holder),
             me,
             all,
             neighbours,
@@ -185,7 +122,7 @@ impl Peers {
 
     /// Whether the local node announces keys.
     pub(super) fn is_holder(&self) -> bool {
-        self.me.release == Release::Current { holds_keys: true }
+        self.me.protocol == Protocol::Extended { holds_keys: true }
     }
 
     /// Whether this is a peer or the local node.
@@ -198,9 +135,9 @@ impl Peers {
         self.get(id).map(|peer| peer.instance)
     }
 
-    /// Whether a member understands the messages that release 0.1.2 added.
-    pub(super) fn is_since_0_1_2(&self, id: NodeId) -> bool {
-        (self.get(id)).is_some_and(|peer| peer.release != Release::Old)
+    /// Whether a member has [`Capability::ExtendedServices`].
+    pub(super) fn is_extended(&self, id: NodeId) -> bool {
+        (self.get(id)).is_some_and(|peer| peer.protocol != Protocol::Basic)
     }
 
     /// Whether the local node has the lowest id, and so does the chores that one node should do.
@@ -233,6 +170,7 @@ impl Peers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::services::is_supported_by;
 
     #[test]
     fn a_broadcast_reaches_every_member_once_in_few_hops() {

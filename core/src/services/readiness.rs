@@ -16,7 +16,7 @@ use std::time::Duration;
 use super::context::Context;
 use super::inventory::{self, Inventory};
 use super::kv::Replica;
-use super::peers::{Peers, Release};
+use super::peers::{Peers, Protocol};
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -154,7 +154,7 @@ impl Search {
                 return true;
             }
             let has_keys = inventory.writes.is_some_and(|writes| !writes.is_empty());
-            self.has_old_copy |= has_keys && !cx.peers.is_since_0_1_2(peer);
+            self.has_old_copy |= has_keys && !cx.peers.is_extended(peer);
             if self.merged.insert(peer) {
                 self.ask_at = None;
             }
@@ -201,10 +201,10 @@ impl Search {
 
 /// The peers that hold keys and, if `with_old`, the peers of release 0.1.1, which announce nothing.
 fn holders(peers: &Peers, with_old: bool) -> impl Iterator<Item = NodeId> {
-    let is_holder = move |release| match release {
-        Release::Current { holds_keys } => holds_keys,
-        Release::Old => with_old,
+    let is_holder = move |protocol| match protocol {
+        Protocol::Extended { holds_keys } => holds_keys,
+        Protocol::Basic => with_old,
     };
-    let holders = peers.iter().filter(move |peer| is_holder(peer.release));
+    let holders = peers.iter().filter(move |peer| is_holder(peer.protocol));
     holders.map(|peer| peer.id)
 }

@@ -17,6 +17,7 @@ use crate::members::Roster;
 use crate::message::{ClusterId, Contact, Message, Packet, Rumor};
 use crate::name::NodeId;
 use crate::output::{Class, JoinError, Membership, Output, Signal, Target, Transmit};
+use crate::release::Words;
 use crate::time::Instant;
 
 /// A simulated engine's stored state: the contents of its data directory.
@@ -65,8 +66,12 @@ pub(super) fn profile(identity: &Identity) -> Arc<Profile> {
     })
 }
 
-pub(super) fn nonvoter_version() -> String {
-    [env!("CARGO_PKG_VERSION"), crate::services::NONVOTER].concat()
+pub(super) fn worker_version() -> String {
+    let words = Words {
+        is_worker: true,
+        ..Words::default()
+    };
+    words.version()
 }
 
 fn start(profile: &Profile, cluster_name: Arc<str>, memory: &Memory) -> Start {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::convoke::nonvoter_version;
+use super::convoke::worker_version;
 use super::network::Pipe;
 use super::protocol::{Identity, Protocol};
 use super::voting::{Disk, Payload};
@@ -246,7 +246,7 @@ impl<P: Protocol> Node<P> {
             clock.shown(now),
         );
         if let Some(engine) = engine.as_engine().filter(|_| !self.voter) {
-            engine.set_version(clock.shown(now), &nonvoter_version());
+            engine.set_version(clock.shown(now), &worker_version());
         }
         let stored = self
             .votes

@@ -229,7 +229,7 @@ impl<P: Protocol> World<P> {
                 let identity = self.nodes[number].identity(now, &mut self.rng);
                 let mut profile = super::convoke::profile(&identity);
                 if !self.nodes[number].voter {
-                    Arc::make_mut(&mut profile).version = super::convoke::nonvoter_version().into();
+                    Arc::make_mut(&mut profile).version = super::convoke::worker_version().into();
                 }
                 profile
             })

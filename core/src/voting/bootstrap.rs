@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 
 use crate::member::Profile;
 use crate::name::NodeName;
-use crate::services::is_nonvoter;
 
 /// The prefix of the name of a [`Seed::unresolved`]. The port follows it.
 const UNRESOLVED: &str = "unresolved-";
@@ -47,10 +46,10 @@ pub enum Seed {
 }
 
 impl Bootstrap {
-    /// The condition that applies to `node`. A nonvoter that waits for others forms no cluster. One that
+    /// The condition that applies to `node`. A worker that waits for others forms no cluster. One that
     /// is to run alone does so, or a node that an operator joins to it would find no voter set.
     pub(crate) fn of(self, node: &Profile) -> Self {
-        match is_nonvoter(&node.version) && self != Self::Alone {
+        match node.announcement().words.is_worker && self != Self::Alone {
             true => Self::JoinOnly,
             false => self.normalized(),
         }
@@ -103,7 +102,9 @@ impl Bootstrap {
     /// How many seeds or nodes `node` counts as. It may be listed twice: by name and by address.
     pub(super) fn weight(&self, node: &Profile) -> usize {
         match self.seeds() {
-            [] => usize::from(!(matches!(self, Self::Expect(_)) && is_nonvoter(&node.version))),
+            [] => usize::from(
+                !(matches!(self, Self::Expect(_)) && node.announcement().words.is_worker),
+            ),
             seeds => seeds.iter().filter(|seed| seed.is(node)).count(),
         }
     }

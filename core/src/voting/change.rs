@@ -73,7 +73,7 @@ impl Change<'_> {
             None => seat(selection::first(fleet)),
         };
         // A history begins with a vote, even if those who join a lone node leave its set as it is.
-        let is_joined = fleet.roster.nonvoters() > 0 && fleet.roster.present() > 1;
+        let is_joined = fleet.roster.workers() > 0 && fleet.roster.present() > 1;
         let is_needed = self.renewing
             || (is_joined && self.record.version().epoch == 0)
             || self.rival.is_some()

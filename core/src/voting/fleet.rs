@@ -8,7 +8,7 @@ use crate::member::{Member, Profile, State};
 use crate::members::Roster;
 use crate::message::ClusterTag;
 use crate::name::{NodeId, NodeName};
-use crate::services::{is_at_least, is_since_0_1_2};
+use crate::release::Capability;
 use crate::time::Instant;
 
 /// A node's part in the vote on a first voter set, which formation decides.
@@ -88,23 +88,32 @@ impl Fleet<'_> {
         set.keep_oldest || self.config.quorum_tie == QuorumTie::Oldest
     }
 
-    /// Whether a member runs the release that neither stores nor repeats disk reports.
+    /// Whether a member is known to have a capability.
+    pub(super) fn has(&self, id: NodeId, capability: Capability) -> bool {
+        self.roster.supports(id, capability).is_yes()
+    }
+
+    /// Whether a member is known to lack a capability.
+    pub(super) fn lacks(&self, id: NodeId, capability: Capability) -> bool {
+        self.roster.supports(id, capability).is_no()
+    }
+
+    /// Whether a member votes, but neither stores nor repeats disk reports.
     pub(super) fn ignores_disks(&self, id: NodeId) -> bool {
-        let member = self.roster.member(id);
-        member.is_some_and(|member| &*member.profile.version == "0.1.1")
+        self.lacks(id, Capability::DiskReports) && self.has(id, Capability::Voting)
     }
 
-    /// Whether a member understands the messages that version 0.1.2 added.
-    pub(super) fn is_since_0_1_2(&self, id: NodeId) -> bool {
-        let member = self.roster.member(id);
-        member.is_some_and(|member| is_since_0_1_2(&member.profile.version))
+    /// Whether a member predates voting, and has not left. Nodes of its release count every such member
+    /// for quorum.
+    pub(super) fn cannot_vote(&self, id: NodeId) -> bool {
+        self.lacks(id, Capability::Voting) && self.state(id) != Some(State::Left)
     }
 
-    /// Whether this node and a member both run 0.1.3 or later, which extended the lease protocol.
+    /// Whether this node and a member both have the extended lease protocol.
     pub(super) fn extends_leases(&self, id: NodeId) -> bool {
-        let is_recent = |profile: &Profile| is_at_least(&profile.version, (0, 1, 3));
-        let member = self.roster.member(id);
-        is_recent(self.local) && member.is_some_and(|member| is_recent(&member.profile))
+        let local = self.local.announcement();
+        local.supports(Capability::ExtendedLeases).is_yes()
+            && self.has(id, Capability::ExtendedLeases)
     }
 
     pub(super) fn is_reaped(&self, id: NodeId) -> bool {
@@ -141,10 +150,4 @@ impl Fleet<'_> {
             }
         }
     }
-}
-
-/// Whether a member runs release 0.1.0, which predates voting, and has not left. Nodes of that
-/// release count every such member for quorum.
-pub(super) fn cannot_vote(member: &Member) -> bool {
-    &*member.profile.version == "0.1.0" && member.standing.state != State::Left
 }

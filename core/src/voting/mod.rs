@@ -49,6 +49,7 @@ mod removals;
 mod renewal;
 mod review;
 mod round;
+mod seats;
 mod selection;
 mod spread;
 mod state;

@@ -1,18 +1,15 @@
 //! Which voters the cluster should have next. Safety does not depend on this choice.
-//!
-//! A *nonvoter* asks not to be chosen. If it has a seat all the same, it votes like any other member.
 
 use super::change::Change;
 use super::fleet::Fleet;
 use super::record::VoteRecord;
+use super::seats::{may_sit, would_reseat};
 use super::tally::Tally;
 use super::voters::{VOTERS_MAX, Voter, VoterSet};
 use super::yielding;
 use crate::config::SplitBrain;
-use crate::member::{Member, State};
-use crate::members::Roster;
+use crate::member::State;
 use crate::name::NodeId;
-use crate::services::{is_at_least, is_nonvoter, knows_nonvoters};
 
 /// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
 /// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
@@ -27,8 +24,7 @@ pub(super) fn founders(fleet: Fleet<'_>) -> Vec<Voter> {
 
 /// The voters of a first set.
 pub(super) fn first(fleet: Fleet<'_>) -> Vec<Voter> {
-    let seats_all = seats_nonvoters(fleet.roster);
-    lowest(fleet, |id| seats_all || !fleet.roster.is_nonvoter(id))
+    lowest(fleet, may_sit(fleet.roster, None))
 }
 
 fn lowest(fleet: Fleet<'_>, fits: impl Fn(NodeId) -> bool) -> Vec<Voter> {
@@ -40,42 +36,6 @@ fn lowest(fleet: Fleet<'_>, fits: impl Fn(NodeId) -> bool) -> Vec<Voter> {
         .collect()
 }
 
-/// Whether nonvoters are chosen like any other member. They are beside an earlier release, because
-/// that would seat them again after every vote that leaves them out. A failed member that is known only
-/// from storage has no version, and proposes nothing until it returns with one.
-pub(super) fn seats_nonvoters(roster: &Roster) -> bool {
-    roster.members().any(|(_, member)| {
-        let version = &member.profile.version;
-        member.standing.state != State::Left && !is_remembered(member) && !knows_nonvoters(version)
-    })
-}
-
-fn is_remembered(member: &Member) -> bool {
-    member.is_failed() && member.profile.version.is_empty()
-}
-
-/// Whether one of these voters would seat nonvoters again. Release 0.1.6 takes a remembered member for
-/// an earlier release.
-fn would_reseat(roster: &Roster, set: &VoterSet) -> bool {
-    let mut voters = set
-        .voters
-        .iter()
-        .filter_map(|voter| roster.member(voter.id()));
-    voters.any(|voter| voter.is_present() && !is_at_least(&voter.profile.version, (0, 1, 7)))
-        && roster.members().any(|(_, member)| is_remembered(member))
-}
-
-/// Whether only nonvoters are known to have seats in `set`. Other nonvoters must then be able to succeed them.
-pub(super) fn rests_on_nonvoters(roster: &Roster, set: &VoterSet) -> bool {
-    let members = set
-        .voters
-        .iter()
-        .filter_map(|voter| roster.member(voter.id()));
-    let versions = members.map(|member| &member.profile.version);
-    let mut known = versions.filter(|version| !version.is_empty()).peekable();
-    known.peek().is_some() && known.all(|version| is_nonvoter(version))
-}
-
 /// The successor of `set`. `seat` builds a `VoterSet` from a list of voters.
 pub(super) fn successor(
     change: &Change<'_>,
@@ -84,11 +44,17 @@ pub(super) fn successor(
 ) -> VoterSet {
     let roster = change.fleet.roster;
     let of_all = successor_among(change, set, &seat, &|_| true);
-    let has_nonvoter = of_all.voters.iter().any(|it| roster.is_nonvoter(it.id()));
-    if !has_nonvoter || seats_nonvoters(roster) {
+    let all_may_sit = |current| {
+        of_all
+            .voters
+            .iter()
+            .map(Voter::id)
+            .all(may_sit(roster, current))
+    };
+    if all_may_sit(None) {
         return of_all;
     }
-    let willing = successor_among(change, set, &seat, &|id| !roster.is_nonvoter(id));
+    let willing = successor_among(change, set, &seat, &|id| !roster.is_worker(id));
     if !willing.voters.is_empty()
         && change.margin(&willing).is_some()
         && !would_reseat(roster, &willing)
@@ -96,25 +62,25 @@ pub(super) fn successor(
         return willing;
     }
     let is_out = |voter: &Voter| change.fleet.is_removed(voter) || change.dismisses(voter.id());
-    if set.voters.iter().all(is_out) || rests_on_nonvoters(roster, set) {
+    if set.voters.iter().all(is_out) || all_may_sit(Some(set)) {
         // No voter will return, and a cluster without voters could not tell its sides apart.
         return of_all;
     }
-    // The others could not serve alone or would undo the vote, so the nonvoters that have seats keep them.
-    let may_sit = |id| set.seat(id).is_some() || !roster.is_nonvoter(id);
-    successor_among(change, set, &seat, &may_sit)
+    // The others could not serve alone or would undo the vote, so the workers that have seats keep them.
+    let is_eligible = |id| set.seat(id).is_some() || !roster.is_worker(id);
+    successor_among(change, set, &seat, &is_eligible)
 }
 
 fn successor_among(
     change: &Change<'_>,
     set: &VoterSet,
     seat: &dyn Fn(Vec<Voter>) -> VoterSet,
-    may_sit: &dyn Fn(NodeId) -> bool,
+    is_eligible: &dyn Fn(NodeId) -> bool,
 ) -> VoterSet {
     let (fleet, config) = (change.fleet, change.fleet.config);
     let among = |fits: &dyn Fn(NodeId) -> bool| {
         seat(members(change, set, &|id| {
-            may_sit(id) && !change.dismisses(id) && fits(id)
+            is_eligible(id) && !change.dismisses(id) && fits(id)
         }))
     };
     let has_left = |id| fleet.state(id) == Some(State::Left);

@@ -18,7 +18,7 @@ use super::clocks::Clocks;
 use super::confirm::Inquiry;
 use super::disks::Disks;
 use super::disputes::Disputes;
-use super::fleet::{Fleet, Founding, cannot_vote};
+use super::fleet::{Fleet, Founding};
 use super::leaving::Leaving;
 use super::message::VotePacket;
 use super::outbox::Outbox;
@@ -312,7 +312,7 @@ impl VotingState {
         if id != fleet.me() {
             self.new_until = self.new_until.min(fleet.now + fleet.config.suspicion_min);
         }
-        if fleet.roster.member(id).is_some_and(cannot_vote) {
+        if fleet.cannot_vote(id) {
             self.per_cluster.non_voting.insert(id);
             if self.outcome().is_some() {
                 let Version {

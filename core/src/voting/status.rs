@@ -170,7 +170,7 @@ impl NoQuorum {
             .cloned()
             .collect();
         let met = match bootstrap.seeds().len() {
-            0 => roster.present() - roster.nonvoters(),
+            0 => roster.present() - roster.workers(),
             listed => listed - seeds.len(),
         };
         let needed = bootstrap.needed();

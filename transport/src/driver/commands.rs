@@ -25,8 +25,8 @@ impl Driver {
             Command::ForceLeave(members) => self.remove(now, members),
             Command::SetTags(tags, withdrawal, reply) => {
                 // The second edit supersedes the first before either is sent.
-                self.announcement.withdrawal = withdrawal;
-                self.engine.set_version(now, &self.announcement.version());
+                self.local_state.withdrawal = withdrawal;
+                self.engine.set_version(now, &self.local_state.version());
                 let set = self.engine.set_tags(now, tags);
                 self.drain();
                 answer(reply, set);
@@ -81,8 +81,8 @@ impl Driver {
                 self.checkpointer.write(&self.engine);
             }
             Command::AnnounceKeys(keys) => {
-                self.announcement.keys = keys;
-                self.engine.set_version(now, &self.announcement.version());
+                self.local_state.keys = keys;
+                self.engine.set_version(now, &self.local_state.version());
             }
             Command::KeysReplaced(moves) => self.checkpointer.on_keys_replaced(&self.engine, moves),
             Command::ListMissing(seeds, reply) => {

@@ -3,7 +3,7 @@
 //! A member's role is part of its version, which the engine forgets when it reaps the member or restarts.
 //! Workers are many and come and go, so this records the others.
 
-use convoke_core::services::is_nonvoter;
+use convoke_core::release::Announcement;
 use convoke_core::voting::Removal;
 use convoke_core::{Engine, NodeId, State};
 
@@ -42,14 +42,15 @@ impl Roles {
         let member = engine
             .member(id)
             .filter(|it| it.standing.state != State::Removed);
+        let member = member.map(|it| (it, Announcement::parse(&it.profile.version)));
         let has_changed = match member {
             None => self.drop_if_removed(engine, id) || self.make_room(engine),
-            Some(member) if member.profile.version.is_empty() => false,
-            Some(member) if is_nonvoter(&member.profile.version) => {
+            Some((_, announced)) if announced.is_unknown() => false,
+            Some((_, announced)) if announced.words.is_worker => {
                 let is_first = !std::mem::replace(&mut self.has_seen_worker, true);
                 self.voters.remove(id) || is_first
             }
-            Some(member) => self.record(Absentee::of(
+            Some((member, _)) => self.record(Absentee::of(
                 member.profile.name.clone(),
                 member.standing.life,
             )),

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::Instant;
-use convoke_core::marker::{Marker, is_supported_by};
+use convoke_core::marker::Marker;
+use convoke_core::release::Capability;
 use futures_util::{StreamExt, stream};
 use tokio::time::sleep;
 
@@ -103,7 +104,7 @@ impl Run {
         let others = || (self.view.members()).filter(|it| it.name != *self.view.local());
         let (mut members, too_old): (Vec<_>, Vec<_>) = others()
             .filter(|it| it.state.is_running())
-            .partition(|it| is_supported_by(&it.version));
+            .partition(|it| it.supports(Capability::Markers).is_yes());
         let eligible = members.len();
         members.sort_by_cached_key(|_| random::<8>());
         members.truncate(self.options.sample.into());

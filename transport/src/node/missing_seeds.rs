@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, UNIX_EPOCH};
 
-use convoke_core::services::release_of;
+use convoke_core::release::Capability;
 use convoke_core::{NodeId, Target};
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -42,7 +42,6 @@ const SEEDS_MAX: usize = 16;
 const REQUESTS_MAX: u32 = 8;
 /// Limits how often a change of the view makes the node look for missing seeds.
 const PAUSE: Duration = Duration::from_millis(100);
-const RELEASES_WITHOUT_PROBES: [&str; 5] = ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4"];
 
 /// Runs until the node ends.
 pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds: Arc<SeedTable>) {
@@ -109,8 +108,7 @@ struct Round {
 
 /// Whether a member runs a release that probes, and is not suspected.
 pub(super) fn can_probe(member: &MemberView) -> bool {
-    member.state == MemberState::Alive
-        && !RELEASES_WITHOUT_PROBES.contains(&release_of(&member.version))
+    member.state == MemberState::Alive && !member.supports(Capability::SeedProbes).is_no()
 }
 
 fn round(view: &View, seeds: &SeedTable, names: &mut Names) -> Option<Round> {

@@ -45,7 +45,7 @@ use crate::storage::kv_log::{KvLog, Opened};
 use crate::storage::tags::StoredTags;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::{Published, Publisher};
-use crate::view::serving::{Announcement, NotServing};
+use crate::view::serving::{LocalState, NotServing};
 use crate::warning::Warning;
 
 /// The timeout for looking up the ports of stored peers. After it, their stored ports are used, so
@@ -144,16 +144,16 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let resumed_discovery = options.discovery && remembered.is_some();
     let state = kv.as_ref().and_then(|kv| kv.state.as_ref());
     let has_keys = state.is_some_and(|state| state.values().next().is_some());
-    let mut announcement = Announcement::default();
-    announcement.keys.holds_keys = has_keys;
-    announcement.is_nonvoter = !options.voter;
-    announcement.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
+    let mut local_state = LocalState::default();
+    local_state.keys.holds_keys = has_keys;
+    local_state.is_worker = !options.voter;
+    local_state.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
     let mut checkpointer = Checkpointer::new(&options, remembered.as_ref());
     let (has_former_keys, separation) = remembered
         .as_ref()
         .map(|state| (state.has_former_keys, state.separation.clone()))
         .unwrap_or_default();
-    let mut engine = engine(&options, &shared, &ports, remembered, stopped, announcement);
+    let mut engine = engine(&options, &shared, &ports, remembered, stopped, local_state);
     engine.restore_separation(separation);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
     checkpointer.on_credentials(&mut engine, &shared.credential_store.status());
@@ -218,7 +218,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         campaigns.clone(),
         &options,
     );
-    driver.announcement = announcement;
+    driver.local_state = local_state;
     let seeds = driver.seeds.clone();
     shared
         .tasks
@@ -386,7 +386,7 @@ fn engine(
     ports: &Ports,
     remembered: Option<StoredState>,
     discovery_stopped: bool,
-    announcement: Announcement,
+    local_state: LocalState,
 ) -> Engine {
     let started_ms = shared.clock.started_ms();
     let discovery = options.discovery && !discovery_stopped;
@@ -427,7 +427,7 @@ fn engine(
             .rpc_advertise_port
             .map_or(ports.sockets.bound.rpc.port(), NonZeroU16::get),
         instance: Instance::new(started_ms, u64::from_le_bytes(random())),
-        version: announcement.version().into(),
+        version: local_state.version().into(),
         tags: options.tags.clone(),
         cluster_name: options.cluster_name.as_str().into(),
         membership,

@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::release::Capability;
 use convoke_core::services::{MESSAGE_BYTES_MAX, Message};
 use convoke_core::{ClusterId, Instance};
 use quinn::{RecvStream, SendStream, VarInt};
@@ -32,8 +33,6 @@ pub(super) const NOT_A_MEMBER: VarInt = VarInt::from_u32(1);
 /// also keeps state for every stream that it allows, so the limit grows only when it is needed.
 const CALLS_INITIAL: u32 = 64;
 const CALLS_MAX: u32 = 4096;
-/// These releases rely on that limit for back-pressure, so it does not grow for them.
-const RELEASES_WITHOUT_LANES: [&str; 4] = ["0.1.1", "0.1.2", "0.1.3", "0.1.4"];
 /// How long both sides have to finish their messages on a draining connection. The state machine
 /// repairs the loss of any later messages.
 const HAND_OVER_MAX: Duration = Duration::from_secs(10);
@@ -84,10 +83,11 @@ pub(super) async fn serve(
     process: Process,
 ) {
     let allow = |calls| connection.set_max_concurrent_bi_streams(VarInt::from_u32(calls + 1));
+    // Other peers rely on the initial limit for back-pressure, so it does not grow for them.
     let has_lanes = || {
         let view = links.view();
         let peer = view.member(connection.peer());
-        peer.is_some_and(|it| !RELEASES_WITHOUT_LANES.contains(&&*it.version))
+        peer.is_some_and(|it| !it.supports(Capability::CallLanes).is_no())
     };
     let mut allowed = CALLS_INITIAL;
     allow(allowed);

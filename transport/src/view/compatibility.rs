@@ -1,8 +1,9 @@
 //! Pins the words in a profile's version to releases 0.1.5 and 0.1.6.
 
+use convoke_core::release::Announcement;
 use convoke_core::services::is_nonvoter;
 
-use super::serving::{Announcement, KeyState, NotServing};
+use super::serving::{KeyState, LocalState, NotServing};
 use crate::compatibility::golden::golden;
 
 #[test]
@@ -14,18 +15,22 @@ fn announced_versions_match_the_release() {
         ("version.unready", NotServing::Unready, false),
     ] {
         let released = String::from_utf8(golden(name)).unwrap();
-        assert_eq!(NotServing::in_version(&released), Some(reason), "{name}");
+        assert_eq!(
+            NotServing::of(Announcement::parse(&released)),
+            Some(reason),
+            "{name}"
+        );
         let is_unready = reason == NotServing::Unready;
-        let announcement = Announcement {
+        let local_state = LocalState {
             keys: KeyState {
                 holds_keys,
                 is_unready,
             },
             withdrawal: (!is_unready).then_some(reason),
-            is_nonvoter: false,
+            is_worker: false,
         };
         let expected = released.replace("0.1.5", env!("CARGO_PKG_VERSION"));
-        assert_eq!(announcement.version(), expected);
+        assert_eq!(local_state.version(), expected);
     }
 }
 
@@ -42,16 +47,20 @@ fn the_versions_of_workers_match_the_release() {
     ] {
         let released = String::from_utf8(golden(name)).unwrap();
         assert!(is_nonvoter(&released), "{name}");
-        assert_eq!(NotServing::in_version(&released), withdrawal, "{name}");
-        let announcement = Announcement {
+        assert_eq!(
+            NotServing::of(Announcement::parse(&released)),
+            withdrawal,
+            "{name}"
+        );
+        let local_state = LocalState {
             keys: KeyState {
                 holds_keys,
                 is_unready: false,
             },
             withdrawal,
-            is_nonvoter: true,
+            is_worker: true,
         };
         let expected = released.replace("0.1.6", env!("CARGO_PKG_VERSION"));
-        assert_eq!(announcement.version(), expected);
+        assert_eq!(local_state.version(), expected);
     }
 }

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use convoke_core::release::Announcement;
 use convoke_core::{ClusterId, Incarnation, Instance, Life, NodeName, Profile, Uncertainty};
 
 use super::members::Members;
@@ -86,6 +87,7 @@ impl History {
             incarnation: Incarnation(rng.u64(1..9)),
             since: SystemTime::UNIX_EPOCH,
             version: profile.version.clone(),
+            announcement: Announcement::parse(&profile.version),
             profile: Arc::new(profile),
         }
     }

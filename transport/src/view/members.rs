@@ -135,6 +135,7 @@ mod tests {
     use convoke_core::{Admission, Incarnation, Instance, Instant, Life, Member, Profile};
 
     use super::*;
+    use crate::view::Announcement;
 
     fn member(n: u32, standing: fn(Life) -> Standing) -> MemberView {
         let life = Life {
@@ -200,6 +201,7 @@ mod tests {
         for _ in 0..2000 {
             let mut member = member(rng.u32(..3), standings[rng.usize(..2)]);
             Arc::make_mut(&mut member.profile).version = versions[rng.usize(..3)].into();
+            member.announcement = Announcement::parse(&member.profile.version);
             let previous = members.get(&member.name).filter(|it| it.state.is_running());
             let previous = previous.map(|it| it.profile.clone());
             let returned = match rng.u8(..5) {

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
-use convoke_core::services::is_nonvoter;
+use convoke_core::release::Announcement;
 use convoke_core::{Engine, Event, Instant, Membership, NodeId, NodeName};
 use dashmap::DashMap;
 use tokio::sync::Notify;
@@ -240,7 +240,7 @@ impl Publisher {
         log(&self.local, &event);
         self.counts.add(&event);
         if let Event::MemberJoined(member) = &event {
-            self.voter_joins += u64::from(!is_nonvoter(&member.version));
+            self.voter_joins += u64::from(!Announcement::parse(&member.version).words.is_worker);
         }
         self.events.push(event);
     }

@@ -1,12 +1,10 @@
 //! The one word by which a member tells the others that it is not serving.
 //!
-//! It travels as build metadata in the profile's version, as in `0.1.5+maintenance+keys`. A profile
-//! has no room for a new field, and a tag would run `member-update` handlers on every node. Earlier
-//! releases relay the version intact, and need `+keys` to stay at its end.
+//! It travels in the profile's version: see [`Words`].
 
 use std::fmt;
 
-use convoke_core::services::{NONVOTER, announced_version};
+use convoke_core::release::{Announcement, Status, Words};
 
 /// Why a running member is not serving, by its own account. If several reasons hold, it announces the
 /// first.
@@ -27,17 +25,23 @@ impl NotServing {
 
     /// The word, as in the HTTP API and the metrics.
     pub fn as_str(self) -> &'static str {
+        self.status().as_str()
+    }
+
+    fn status(self) -> Status {
         match self {
-            Self::Maintenance => "maintenance",
-            Self::Unready => "unready",
-            Self::CheckFailing => "check-failing",
+            Self::Maintenance => Status::Maintenance,
+            Self::Unready => Status::Unready,
+            Self::CheckFailing => Status::CheckFailing,
         }
     }
 
-    /// The word in a profile's version. Words of later releases are ignored.
-    pub(super) fn in_version(version: &str) -> Option<Self> {
-        let named = |word| Self::ALL.iter().copied().find(|it| it.as_str() == word);
-        version.split('+').skip(1).find_map(named)
+    pub(super) fn of(member: Announcement) -> Option<Self> {
+        let status = member.words.status?;
+        Self::ALL
+            .iter()
+            .copied()
+            .find(|reason| reason.status() == status)
     }
 }
 
@@ -47,31 +51,33 @@ impl fmt::Display for NotServing {
     }
 }
 
-/// What the local node says in its profile's version.
+/// What decides the words in the local node's version.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Announcement {
+pub(crate) struct LocalState {
     pub(crate) keys: KeyState,
     /// The reason that its held tags are withdrawn.
     pub(crate) withdrawal: Option<NotServing>,
     /// The opposite of [`Options::voter`](crate::Options::voter).
-    pub(crate) is_nonvoter: bool,
+    pub(crate) is_worker: bool,
 }
 
-/// The part of an [`Announcement`] that the services decide.
+/// The part of a [`LocalState`] that the services decide.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyState {
     pub(crate) holds_keys: bool,
     pub(crate) is_unready: bool,
 }
 
-impl Announcement {
+impl LocalState {
     pub(crate) fn version(self) -> String {
         let unready = self.keys.is_unready.then_some(NotServing::Unready);
-        let word = self.withdrawal.into_iter().chain(unready).min();
-        let word = word.map(|it| format!("+{it}")).unwrap_or_default();
-        let role = if self.is_nonvoter { NONVOTER } else { "" };
-        let release = [env!("CARGO_PKG_VERSION"), &word, role].concat();
-        announced_version(&release, self.keys.holds_keys)
+        let reason = self.withdrawal.into_iter().chain(unready).min();
+        let words = Words {
+            status: reason.map(NotServing::status),
+            is_worker: self.is_worker,
+            holds_keys: self.keys.holds_keys,
+        };
+        words.version()
     }
 }
 
@@ -98,20 +104,23 @@ mod tests {
                     holds_keys,
                     is_unready,
                 };
-                let version = Announcement {
+                let version = LocalState {
                     keys,
                     withdrawal,
-                    is_nonvoter: nonvoter,
+                    is_worker: nonvoter,
                 }
                 .version();
                 assert_eq!(convoke_core::services::is_nonvoter(&version), nonvoter);
-                assert_eq!(NotServing::in_version(&version), expected);
+                assert_eq!(NotServing::of(Announcement::parse(&version)), expected);
                 assert_eq!(release_of(&version), env!("CARGO_PKG_VERSION"));
                 assert_eq!(may_hold_keys(&version), holds_keys);
                 // This is how releases 0.1.2 to 0.1.4 read it.
                 assert_eq!(version.ends_with("+keys"), holds_keys);
             }
         }
-        assert_eq!(NotServing::in_version("0.2.0+resting+keys"), None);
+        assert_eq!(
+            NotServing::of(Announcement::parse("0.2.0+resting+keys")),
+            None
+        );
     }
 }

@@ -62,7 +62,7 @@ impl Fetcher {
         if let Some(stalled) = self.fetch.take() {
             self.carry(&stalled.parts);
         }
-        if !cx.peers.is_since_0_1_2(peer) {
+        if !cx.peers.is_extended(peer) {
             self.discard();
         }
         let id = cx.rng.u32(..);

@@ -267,11 +267,11 @@ fn send(cx: &mut Context, route: Route, id: QueryId, step: Step) {
     let Some((from, to)) = from.zip(to) else {
         return;
     };
-    if !cx.peers.is_since_0_1_2(route.peer) {
+    if !cx.peers.is_extended(route.peer) {
         return cx.send(route.peer, Body::Query(message));
     }
     let (from, to) = ((cx.me.clone(), from), (route.peer, to));
-    let via = Some(route.via).filter(|via| cx.peers.is_since_0_1_2(*via));
+    let via = Some(route.via).filter(|via| cx.peers.is_extended(*via));
     let routed = Routed { from, to, message };
     cx.send(via.unwrap_or(route.peer), Body::Routed(routed));
 }

@@ -13,9 +13,10 @@ use super::{
     Request, WaitReason,
 };
 use crate::name::NodeId;
+use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
-use crate::voting::selection;
+use crate::voting::seats;
 use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
 /// The part of a term that the holder relies on, in tenths. This is safe even if the holder's clock
@@ -411,10 +412,7 @@ fn future_voters(
     set: Option<&VoterSet>,
     successors: &[Arc<VoterSet>],
 ) -> BTreeSet<NodeId> {
-    let seats_all = fleet.roster.nonvoters() == 0
-        || selection::seats_nonvoters(fleet.roster)
-        || set.is_some_and(|set| selection::rests_on_nonvoters(fleet.roster, set));
-    let may_sit = |id| seats_all || !fleet.roster.is_nonvoter(id);
+    let may_sit = seats::may_sit(fleet.roster, set);
     let members = (fleet.roster.by_id()).filter(|&(id, it)| it.is_healthy() && may_sit(id));
     let proposed = successors.iter().flat_map(|set| &set.voters);
     let is_new = |id| set.is_some_and(|set| set.seat(id).is_none());
@@ -428,6 +426,6 @@ fn future_voters(
 pub(in crate::voting) fn recipients(fleet: Fleet<'_>, set: Option<&VoterSet>) -> Vec<NodeId> {
     let voters = set.iter().flat_map(|set| &set.voters).map(Voter::id);
     voters
-        .filter(|&id| fleet.may_answer(id) && fleet.is_since_0_1_2(id))
+        .filter(|&id| fleet.may_answer(id) && fleet.has(id, Capability::Leases))
         .collect()
 }

@@ -4,7 +4,7 @@ use super::VotingState;
 use crate::member::{Life, State};
 use crate::members::Roster;
 use crate::name::NodeId;
-use crate::services::is_at_least;
+use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::hand_over::{self, Facts, HandOver};
@@ -38,7 +38,7 @@ impl VotingState {
         self.per_cluster.resigning = Some(fleet.now);
         // An earlier release would use the time that the questions take to seat the node again.
         let mut live = fleet.roster.members().filter(|(_, it)| it.is_present());
-        if live.all(|(_, it)| is_at_least(&it.profile.version, (0, 1, 6))) {
+        if live.all(|(id, _)| fleet.has(id, Capability::MoveNotices)) {
             let leaving = Leaving::for_move(fleet.now);
             // Any voter may propose the next set, although only the neighbors have to answer.
             if self.seated_at(fleet.me()).is_some() {

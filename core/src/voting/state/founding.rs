@@ -12,7 +12,7 @@ use crate::config::QuorumRule;
 use crate::local::History;
 use crate::members::Roster;
 use crate::name::NodeId;
-use crate::services::is_at_least;
+use crate::release::Capability;
 use crate::time::Instant;
 use crate::uncertainty::Support;
 use crate::voting::bootstrap::Bootstrap;
@@ -111,9 +111,8 @@ impl VotingState {
     /// Whether a claim of quorum in `seed`'s join grant proves that it has a voter set. Before 0.1.3,
     /// a new node could also claim quorum under any rule other than the majority rule.
     pub(super) fn proves_history(fleet: Fleet<'_>, seed: NodeId) -> bool {
-        let seed = fleet.roster.member(seed);
         fleet.config.quorum == QuorumRule::Majority
-            || seed.is_some_and(|seed| is_at_least(&seed.profile.version, (0, 1, 3)))
+            || fleet.has(seed, Capability::QuorumImpliesVoters)
     }
 
     /// Another node has a voter set.

@@ -12,9 +12,8 @@ use std::time::Duration;
 
 use super::VotingState;
 use crate::config::QuorumRule;
-use crate::member::Member;
 use crate::name::NodeId;
-use crate::services::is_since_0_1_2;
+use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
@@ -86,7 +85,7 @@ impl VotingState {
         let members = fleet.roster.by_id().map(|(_, member)| member);
         let old = members
             .filter(|member| member.is_present())
-            .find(|it| is_old(it));
+            .find(|it| fleet.lacks(it.profile.id(), Capability::Leases));
         let leases = &mut self.leases;
         match old {
             _ if !(LEASE_MIN..=LEASE_MAX).contains(&term) => Err(ElectionError::Lease(term)),
@@ -288,7 +287,7 @@ impl VotingState {
             .chain(self.per_cluster.non_voting.iter().copied());
         let old = voters
             .filter_map(|id| fleet.roster.member(id))
-            .find(|it| is_old(it));
+            .find(|it| fleet.lacks(it.profile.id(), Capability::Leases));
         let is_alone = self.has_voters() && self.record.version().epoch == 0;
         match (old, self.known_leases(fleet.me())) {
             (Some(member), _) => Some(WaitReason::OldMember(member.profile.name.clone())),
@@ -317,9 +316,4 @@ impl VotingState {
     fn is_seated(&self, id: NodeId) -> bool {
         self.record.set().is_some_and(|set| set.seat(id).is_some())
     }
-}
-
-fn is_old(member: &Member) -> bool {
-    let version = &*member.profile.version;
-    !version.is_empty() && !is_since_0_1_2(version)
 }

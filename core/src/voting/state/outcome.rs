@@ -10,7 +10,7 @@ use crate::voting::confirm::Inquiry;
 use crate::voting::fleet::Fleet;
 use crate::voting::record::{Basis, Origin};
 use crate::voting::renewal::Renewal;
-use crate::voting::selection;
+use crate::voting::seats;
 use crate::voting::status::{NoQuorum, QuorumStatus};
 use crate::voting::voters::{Seats, VOTERS_MAX, Version};
 
@@ -67,7 +67,7 @@ impl VotingState {
     /// Whether this node has no voter set yet, or fewer than half of the seats are filled.
     /// A failure ends the latter, as it may be part of a partition.
     pub(crate) fn lacks_voters(&self, roster: &Roster) -> bool {
-        let seats = (roster.present() - roster.nonvoters()).min(VOTERS_MAX);
+        let seats = (roster.present() - roster.workers()).min(VOTERS_MAX);
         self.outcome().is_some()
             && (self.record.set())
                 .is_none_or(|set| set.voters.len() * 2 < seats && roster.failed() == 0)
@@ -90,15 +90,9 @@ impl VotingState {
         };
         if self.outcome.confirmed {
             let is_heir = |id| id != me && roster.is_healthy(id) && !self.disks.fails(id);
-            let seats_all = || {
-                selection::seats_nonvoters(roster)
-                    || (self.record.set())
-                        .is_some_and(|set| selection::rests_on_nonvoters(roster, set))
-            };
-            let has_heir = roster.present() <= 1
-                || (self.voter_ids().chain(roster.present_ids()))
-                    .any(|id| is_heir(id) && !roster.is_nonvoter(id))
-                || (roster.present_ids().any(is_heir) && seats_all());
+            let may_sit = seats::may_sit(roster, self.record.set().map(|set| &**set));
+            let mut members = self.voter_ids().chain(roster.present_ids());
+            let has_heir = roster.present() <= 1 || members.any(|id| is_heir(id) && may_sit(id));
             status.assess(config, me, has_heir);
         }
         status.awaited = match self.record.basis() {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::VotingState;
 use crate::name::NodeId;
+use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::amendment::Amendment;
 use crate::voting::fleet::Fleet;
@@ -70,7 +71,7 @@ impl VotingState {
     /// node tells one itself, and learns of the next set from its answer.
     pub(super) fn repeat_demand(&mut self, fleet: Fleet<'_>) {
         let is_unheard = self.per_set.has_demanded && self.per_set.renewal.is_overdue();
-        if is_unheard && fleet.roster.nonvoters() > 0 && self.seated_at(fleet.me()).is_none() {
+        if is_unheard && fleet.roster.workers() > 0 && self.seated_at(fleet.me()).is_none() {
             let voters = Vec::from_iter(self.voter_ids().filter(|&id| fleet.may_answer(id)));
             let voter = self.rng.choice(voters);
             self.query(fleet, Vec::from_iter(voter));
@@ -219,7 +220,9 @@ impl VotingState {
         let amendment = base.and_then(|base| Amendment::of(body, base));
         let short = amendment.map(|amendment| Body::Amended(Box::new(amendment)));
         for id in targets {
-            let short = short.as_ref().filter(|_| fleet.is_since_0_1_2(id));
+            let short = short
+                .as_ref()
+                .filter(|_| fleet.has(id, Capability::Amendments));
             self.send(fleet, [id], short.unwrap_or(body));
         }
     }

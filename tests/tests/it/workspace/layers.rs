@@ -47,10 +47,10 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "core",
         &[
-            &["setting_names"],
+            &["release", "setting_names"],
             &["config", "dial_policy", "limit", "name", "stats", "time"],
             &["hazard", "id_map", "member", "overload", "uncertainty"],
-            &["case", "message", "services"],
+            &["case", "message"],
             &["marker", "output", "anti_entropy::reconcile"],
             &["local", "members"],
             &["context", "voting"],
@@ -65,7 +65,8 @@ const CRATES: &[(&str, &[&[&str]])] = &[
                 "reconnect",
             ],
             &["quorum"],
-            &["engine"],
+            // The membership engine and the services do not know each other.
+            &["engine", "services"],
             &["sim"],
         ],
     ),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use convoke_core::NodeName;
+use convoke_core::release::Capability;
 use convoke_core::services::{Payload, Rejected, check_name};
 use futures_util::future::BoxFuture;
 use quinn::{RecvStream, SendStream};
@@ -201,10 +202,13 @@ async fn respond(
     Some(response)
 }
 
-/// Release 0.1.1 does not know [`Response::Draining`].
+/// The refusal of a draining node, in a form that the caller knows.
 fn draining(links: &Links, caller: &NodeName) -> Response {
-    match (links.view().member(caller)).is_none_or(|it| &*it.version == "0.1.1") {
-        true => Response::Busy,
-        false => Response::Draining,
+    let view = links.view();
+    match view.member(caller) {
+        Some(caller) if !caller.supports(Capability::DrainingResponse).is_no() => {
+            Response::Draining
+        }
+        _ => Response::Busy,
     }
 }

@@ -7,7 +7,7 @@
 use super::VotingState;
 use crate::member::Profile;
 use crate::name::NodeId;
-use crate::services::is_at_least;
+use crate::release::Capability;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{Earlier, Handover};
 use crate::voting::voters::Version;
@@ -116,5 +116,7 @@ impl VotingState {
 
 /// Earlier releases consent only to the tokens of the set's own range. So may a node of unknown release.
 fn carries_tokens(node: &Profile) -> bool {
-    is_at_least(&node.version, (0, 1, 4))
+    node.announcement()
+        .supports(Capability::EarlierTokens)
+        .is_yes()
 }
