@@ -98,6 +98,11 @@ impl LocalNode {
         self.leaving
     }
 
+    /// Whether the node has ever left a cluster, or was removed from one.
+    pub(crate) fn has_left_before(&self) -> bool {
+        self.life().admission > Admission(1)
+    }
+
     pub(crate) fn history(&self) -> History {
         self.history
     }

@@ -8,6 +8,7 @@
 //!   A ── Compare ──▶ B ── Compare, Summaries ──▶ A ── Records, Want ──▶ B ── Records ──▶ A
 //! ```
 
+mod claim;
 pub(crate) mod compact;
 pub(crate) mod limits;
 
@@ -21,6 +22,7 @@ use smallvec::SmallVec;
 use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing};
 use crate::name::{NodeId, NodeName};
 use crate::setting_names::Setting;
+pub(crate) use claim::Claim;
 pub use compact::{IdPrefix, Refutation, Refutations, Short};
 
 /// Identifies a cluster. It is random, or [derived from the cluster name](ClusterId::from_name) if
@@ -250,7 +252,8 @@ pub struct JoinRequest {
     /// The joiner's current cluster.
     pub cluster: ClusterId,
     /// Number of live members in that cluster. If it has not been formed yet: 0, or 1 if the joiner
-    /// has already moved to it from another cluster.
+    /// has already moved to it from another cluster. A node that wants the receiver to move instead
+    /// states more than the receiver's size.
     pub size: u32,
     /// The joiner's [`Membership::admitted`](crate::Membership::admitted), unless it has only just met
     /// other new nodes.
@@ -279,6 +282,18 @@ pub struct JoinGranted {
     /// Some of the live members, starting with the sender. The joiner fetches the full list from
     /// them.
     pub members: Vec<Arc<Profile>>,
+}
+
+impl JoinGranted {
+    /// Whether the sender has ever heard of the joiner's name.
+    pub(crate) fn knows_joiner(&self) -> bool {
+        self.floor > Incarnation(0)
+    }
+
+    /// Whether the sender lists the joiner at this incarnation or a later one.
+    pub(crate) fn lists_joiner(&self, incarnation: Incarnation) -> bool {
+        self.floor >= incarnation
+    }
 }
 
 /// The response that rejects a join request.

@@ -18,7 +18,7 @@ use crate::config::Config;
 use crate::local::LocalNode;
 use crate::member::{Life, Member};
 use crate::members::{Rings, Roster, distinct};
-use crate::message::{Contact, Intent, JoinRequest, Message, Messages, Packet, Ping, SeqNo};
+use crate::message::{Claim, Contact, Intent, JoinRequest, Message, Messages, Packet, Ping, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
 use crate::overload::Overload;
@@ -194,11 +194,16 @@ impl Context<'_> {
 
     /// Sends a join request and returns its sequence number.
     pub(crate) fn request_join(&mut self, target: Target, intent: Intent) -> SeqNo {
-        self.request_join_as(target, intent, self.size_on_wire())
+        self.request_join_as(target, intent, Claim::Members(self.size_on_wire()))
     }
 
-    /// Like [`Self::request_join`], with the weight that decides which of two clusters yields.
-    pub(crate) fn request_join_as(&mut self, target: Target, intent: Intent, weight: u32) -> SeqNo {
+    /// Like [`Self::request_join`], with the claim that decides which of two clusters yields.
+    pub(crate) fn request_join_as(
+        &mut self,
+        target: Target,
+        intent: Intent,
+        claim: Claim,
+    ) -> SeqNo {
         let to = match &target {
             Target::Node(contact) => contact.id(),
             Target::Address(_) => self.me,
@@ -209,7 +214,7 @@ impl Context<'_> {
             intent,
             cluster_name: self.local.cluster_name().clone(),
             cluster: self.local.cluster(),
-            size: weight,
+            size: claim.weight(),
             admitted: self.local.was_member(self.now),
             profile: self.local.profile().clone(),
         }));

@@ -12,7 +12,7 @@ use crate::dissemination::Cause;
 use crate::lifecycle::{Applicant, Grant, Prepared, leave};
 use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing, State};
 use crate::message::{
-    ClusterId, Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Rumor,
+    Claim, ClusterId, Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Rumor,
 };
 use crate::name::NodeId;
 use crate::output::{Change, Class, Event, JoinError, LeaveError, MemberEvent, Signal, Target};
@@ -316,7 +316,7 @@ impl Engine {
             Rumor::Removed { .. } if !local.was_member(now) => {
                 let cx = &mut self.shared.at(now);
                 if cx.local.has_discovery() {
-                    cx.request_join_as(Target::Node(from.clone()), Intent::Discovered, 0);
+                    cx.request_join_as(Target::Node(from.clone()), Intent::Discovered, Claim::New);
                 }
             }
             Rumor::Removed { admission, .. } if *admission >= local.life().admission => {

@@ -7,7 +7,7 @@ use super::meeting::{self, Follow, Meeting, Side};
 use super::requests::{Cause, Proposal, missing};
 use crate::context::Context;
 use crate::local::History;
-use crate::member::{Admission, Incarnation, Instance};
+use crate::member::Instance;
 use crate::message::{Contact, JoinGranted};
 use crate::name::NodeId;
 use crate::output::Target;
@@ -148,7 +148,7 @@ impl Formation {
         let is_other_history = histories.is_some_and(|(own, its)| own != its);
         let Meeting { local, seed, .. } = meeting;
         // A node that has left a cluster has that cluster's keys, and may bring them back.
-        let returns = cx.local.life().admission > Admission(1) && !seed.is_bound;
+        let returns = cx.local.has_left_before() && !seed.is_bound;
         let has_run_alone = match cx.local.history() {
             History::None => self.has_run_alone,
             History::Unvoted => is_other_history && !returns,
@@ -267,7 +267,7 @@ fn infer(granted: &JoinGranted, background: Option<Background>) -> Introduction 
             it.is_confirmed,
         )
     });
-    let is_stranger = granted.floor == Incarnation(0);
+    let is_stranger = !granted.knows_joiner();
     Introduction {
         standing: Standing::of(has_voted, granted.quorum, is_confirmed),
         ties: if has_voted && has_peers && is_stranger {

@@ -1,29 +1,12 @@
 //! Which side moves when discovery brings two together.
 //!
-//! A request states a [`weight`], and the lighter side yields by asking the heavier one in turn
+//! A request states a [`Claim`], and the lighter side yields by asking the heavier one in turn
 //! ([`answer`]). Weights only break ties. A node moves only after a grant, when it knows the
 //! [`Standing`] of both sides ([`follow`]): nobody moves down, and seeds do not carry keys between two
 //! clusters. If it stays and the other side may move, it *invites* that side.
 
+use crate::message::Claim;
 use crate::voting::Standing;
-
-/// The highest weight of nodes that have not formed a cluster.
-const UNFORMED_WEIGHT_MAX: u32 = 1;
-
-/// The weight that a node states in its requests. A new node weighs 0, so that no number of them draws
-/// members out of a cluster. It weighs 1 once it `has_entered` a cluster with another id, so that other
-/// new nodes do not draw it back.
-pub(super) fn weight(is_new: bool, has_entered: bool, members: u32) -> u32 {
-    match is_new {
-        true => UNFORMED_WEIGHT_MAX * u32::from(has_entered),
-        false => members,
-    }
-}
-
-/// The weight of an invitation, to which a side with this many members yields.
-pub(super) fn invitation_weight(members: u32) -> u32 {
-    members.max(UNFORMED_WEIGHT_MAX).saturating_add(1)
-}
 
 /// A request that discovery has sent from another side.
 #[derive(Clone, Copy, Debug, Default)]
@@ -48,7 +31,7 @@ pub(super) enum Answer {
 pub(super) fn answer(request: &Request) -> Answer {
     let outweighs = (request.weight, request.has_lower_id) > (request.local_weight, false);
     // Without discovery a node stays where it is, unless a whole cluster would have to move instead.
-    let is_formed = request.weight > UNFORMED_WEIGHT_MAX;
+    let is_formed = request.weight > Claim::Entered.weight();
     let may_move = request.has_discovery || (request.is_unattached && is_formed);
     if outweighs && may_move && !request.is_invited {
         Answer::Yield
@@ -124,7 +107,6 @@ mod tests {
     #[test]
     #[rustfmt::skip]
     fn the_lighter_cluster_yields() {
-        assert_eq!([weight(true, false, 9), weight(true, true, 9), weight(false, true, 9)], [0, 1, 9]);
         type Row = (&'static str, fn(&mut Request), Answer);
         let table: [Row; 8] = [
             ("a tie with a higher id", |_| (), Admit),
@@ -141,13 +123,6 @@ mod tests {
             change(&mut request);
             assert_eq!(answer(&request), expected, "{situation}");
         }
-    }
-
-    /// Release 0.1.5 invites a lone node with this weight, and new nodes of every release since 0.1.3
-    /// yield to it.
-    #[test]
-    fn an_invitation_has_the_released_weight() {
-        assert_eq!((UNFORMED_WEIGHT_MAX, invitation_weight(1)), (1, 2));
     }
 
     fn sides() -> impl Iterator<Item = Side> {

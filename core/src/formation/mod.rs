@@ -51,7 +51,6 @@ use std::time::Duration;
 use crate::context::{Context, Timer};
 use crate::hazard::Hazard;
 use crate::local::LocalNode;
-use crate::member::Admission;
 use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::NodeId;
@@ -192,7 +191,7 @@ impl Formation {
         };
         self.was_alone = has_left || has_set == Some(true);
         self.has_run_alone =
-            has_set == Some(true) && !local.is_admitted() && local.life().admission == Admission(1);
+            has_set == Some(true) && !local.is_admitted() && !local.has_left_before();
         self.may_start_alone = !local.is_admitted() && bootstrap.is_met_by(local.profile());
         bootstrap
     }

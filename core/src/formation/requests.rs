@@ -11,7 +11,7 @@ use super::{Formation, Situation};
 use crate::context::Context;
 use crate::local::History;
 use crate::member::State;
-use crate::message::{Contact, Intent, JoinRefused, JoinRequest, Refusal, SeqNo};
+use crate::message::{Claim, Contact, Intent, JoinRefused, JoinRequest, Refusal, SeqNo};
 use crate::name::NodeId;
 use crate::output::Target;
 use crate::time::Instant;
@@ -103,7 +103,7 @@ impl Formation {
         let has_had_turn =
             requests.seeds.is_silent(target.address()) && requests.seeds.has_backlog();
         if may_ask && !is_member && !has_had_turn {
-            requests.ask(cx, target, Cause::Listed, weight(cx));
+            requests.ask(cx, target, Cause::Listed, claim(cx));
         }
     }
 
@@ -123,7 +123,7 @@ impl Formation {
             || Cause::Yielded.may_move(cx) && is_joinable(cx, &Target::Node(from.clone()));
         let answer = meeting::answer(&Request {
             weight: request.size,
-            local_weight: weight(cx),
+            local_weight: claim(cx).weight(),
             has_lower_id: request.cluster < cx.local.cluster(),
             is_invited: self.requests.is_invited(cx, from.id()),
             has_discovery: cx.local.has_discovery(),
@@ -135,7 +135,7 @@ impl Formation {
 
     /// Asks for admission at a node that has made contact first.
     pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
-        (self.requests).ask(cx, Target::Node(to), Cause::Yielded, weight(cx));
+        (self.requests).ask(cx, Target::Node(to), Cause::Yielded, claim(cx));
     }
 
     /// For a member without a voter set: asks the node that admitted it again, if that has gone. It has
@@ -159,7 +159,7 @@ impl Formation {
             None => None,
         };
         if let Some(gone) = gone.filter(|it| !is_asking(&self.requests.proposals, it.address)) {
-            (self.requests).ask(cx, Target::Node(gone), Cause::Stranded, 0);
+            (self.requests).ask(cx, Target::Node(gone), Cause::Stranded, Claim::New);
         }
         true
     }
@@ -213,7 +213,7 @@ impl Formation {
         requests.faults.sweep(cx);
         for target in requests.seeds.sweep(cx) {
             if may_ask && !is_asking(&requests.proposals, target.address()) {
-                requests.ask(cx, target, Cause::Listed, weight(cx));
+                requests.ask(cx, target, Cause::Listed, claim(cx));
             }
         }
     }
@@ -248,7 +248,7 @@ impl Requests {
 
     /// Asks a node for admission, if the local node may move, the other is joinable and not too many
     /// requests are pending.
-    fn ask(&mut self, cx: &mut Context<'_>, target: Target, cause: Cause, stated: u32) {
+    fn ask(&mut self, cx: &mut Context<'_>, target: Target, cause: Cause, claim: Claim) {
         let has_room = self.proposals.len() < PROPOSALS_MAX;
         if cause.may_move(cx) && has_room && is_joinable(cx, &target) {
             let (sent, address) = (cx.now, target.address());
@@ -256,10 +256,10 @@ impl Requests {
                 sent,
                 address,
                 cause,
-                is_invitation: stated > weight(cx),
+                is_invitation: matches!(claim, Claim::Invitation(_)),
             };
             self.seeds.on_asked(sent, address);
-            let seq = cx.request_join_as(target, Intent::Discovered, stated);
+            let seq = cx.request_join_as(target, Intent::Discovered, claim);
             self.proposals.insert(seq, proposal);
         }
     }
@@ -289,7 +289,7 @@ impl Requests {
     ) {
         if self.invited.len() < PROPOSALS_MAX {
             (self.invited).insert(seed.id(), cx.now + cx.config.suspicion_min);
-            let stated = meeting::invitation_weight(members.max(weight(cx)));
+            let stated = Claim::Invitation(members.max(claim(cx).weight()));
             self.ask(cx, Target::Node(seed.clone()), asked.cause, stated);
         }
     }
@@ -349,9 +349,15 @@ impl Cause {
     }
 }
 
-fn weight(cx: &Context<'_>) -> u32 {
-    let has_entered = cx.local.is_admitted() && cx.local.has_moved();
-    meeting::weight(cx.local.is_forming(), has_entered, cx.size_on_wire())
+/// What the local node says about its side in a request.
+pub(crate) fn claim(cx: &Context<'_>) -> Claim {
+    if !cx.local.is_forming() {
+        Claim::Members(cx.size_on_wire())
+    } else if cx.local.is_admitted() && cx.local.has_moved() {
+        Claim::Entered
+    } else {
+        Claim::New
+    }
 }
 
 fn is_asking(proposals: &BTreeMap<SeqNo, Proposal>, address: SocketAddr) -> bool {

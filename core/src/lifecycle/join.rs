@@ -72,7 +72,8 @@ impl Joining {
     pub(super) fn on_confirmation(&self, cx: &mut Context<'_>, granted: &JoinGranted) -> bool {
         cx.timers
             .set(Timer::Join, self.deadline.min(cx.now + UNLISTED_DELAY));
-        Some(granted.floor) >= self.entered
+        self.entered
+            .is_none_or(|entered| granted.lists_joiner(entered))
     }
 
     pub(super) fn seq(&self) -> SeqNo {

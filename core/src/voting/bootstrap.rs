@@ -6,9 +6,6 @@ use std::net::SocketAddr;
 use crate::member::Profile;
 use crate::name::NodeName;
 
-/// The prefix of the name of a [`Seed::unresolved`]. The port follows it.
-const UNRESOLVED: &str = "unresolved-";
-
 /// What a node that has never been in a cluster waits for before it has quorum. Joining a member
 /// that has quorum always ends the wait.
 ///
@@ -122,22 +119,42 @@ impl Seed {
     /// `host:port`. `None` if the host is invalid.
     #[doc(hidden)]
     pub fn unresolved(host: &str, port: u16) -> Option<Self> {
-        let name = format!("{UNRESOLVED}{port}@{host}").parse().ok()?;
-        Some(Self::Name(name))
+        let host = host.to_owned();
+        UnresolvedHost { host, port }.encode().map(Self::Name)
     }
 }
 
 impl fmt::Display for Seed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Name(name) => {
-                let port = name.local_part().strip_prefix(UNRESOLVED);
-                match port.and_then(|port| port.parse::<u16>().ok()) {
-                    Some(port) => write!(f, "{}:{port}", name.host()),
-                    None => name.fmt(f),
-                }
-            }
+            Self::Name(name) => match UnresolvedHost::decode(name) {
+                Some(UnresolvedHost { host, port }) => write!(f, "{host}:{port}"),
+                None => name.fmt(f),
+            },
             Self::Address(address) => address.fmt(f),
         }
+    }
+}
+
+/// A seed of which only the host is known. The public API encodes it as the [`Seed::Name`]
+/// `unresolved-PORT@HOST`, because released callers read its host from that variant.
+struct UnresolvedHost {
+    host: String,
+    port: u16,
+}
+
+impl UnresolvedHost {
+    const PREFIX: &str = "unresolved-";
+
+    fn encode(&self) -> Option<NodeName> {
+        format!("{}{}@{}", Self::PREFIX, self.port, self.host)
+            .parse()
+            .ok()
+    }
+
+    fn decode(name: &NodeName) -> Option<Self> {
+        let port = name.local_part().strip_prefix(Self::PREFIX)?.parse().ok()?;
+        let host = name.host().to_string();
+        Some(Self { host, port })
     }
 }

@@ -6,6 +6,7 @@
 
 use super::fleet::Fleet;
 use super::message::Sender;
+use super::nonce::Nonce;
 use super::round::Answers;
 use super::voters::{Seats, VoterSet};
 use crate::name::NodeId;
@@ -21,7 +22,7 @@ const SLOWED_BACKOFF: u32 = 4;
 /// A series of queries that has not yet confirmed the node.
 #[derive(Debug)]
 pub(super) struct Inquiry {
-    nonce: u64,
+    nonce: Nonce,
     /// When the nonce was drawn.
     began: Instant,
     answers: Answers,
@@ -39,7 +40,7 @@ impl Sender {
 }
 
 impl Inquiry {
-    pub(super) fn new(now: Instant, nonce: u64) -> Self {
+    pub(super) fn new(now: Instant, nonce: Nonce) -> Self {
         Self {
             nonce,
             began: now,
@@ -51,7 +52,7 @@ impl Inquiry {
         }
     }
 
-    pub(super) fn nonce(&self) -> u64 {
+    pub(super) fn nonce(&self) -> Nonce {
         self.nonce
     }
 
@@ -69,7 +70,7 @@ impl Inquiry {
                 } else {
                     fleet.now
                 },
-                ..Self::new(fleet.now, self.nonce.wrapping_add(1))
+                ..Self::new(fleet.now, self.nonce.next())
             };
         }
     }
@@ -144,7 +145,7 @@ mod tests {
     #[test]
     fn a_node_with_an_overdue_vote_does_not_vouch() {
         for overdue in [false, true] {
-            let mut inquiry = Inquiry::new(Instant::ORIGIN, 1);
+            let mut inquiry = Inquiry::new(Instant::ORIGIN, Nonce::Plain(1));
             let sender = Sender {
                 version: Version::default(),
                 confirmed: true,

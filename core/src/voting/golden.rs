@@ -174,8 +174,8 @@ fn packets() -> [VotePacket; 26] {
         overdue: false,
     };
     [
-        packet(confirmed(), Body::Query(300)),
-        packet(confirmed(), Body::Status(Some(300))),
+        packet(confirmed(), Body::Query(300.into())),
+        packet(confirmed(), Body::Status(Some(300.into()))),
         packet(overdue, Body::Status(None)),
         packet(without_set, Body::Fetch),
         packet(confirmed(), Body::Chosen(Arc::new(set_of(2)))),

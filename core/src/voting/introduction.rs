@@ -7,11 +7,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::message::{Body, Sender, Vote, VotePacket};
+use super::nonce::Nonce;
 use super::voters::Version;
 use crate::member::Instance;
 use crate::message::ClusterTag;
-
-pub(super) const NONCE: u64 = u64::MAX;
 
 /// What a side has to lose, from least to most. The order of the variants is also the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -84,17 +83,17 @@ impl VotePacket {
             pending: false,
             overdue: false,
         };
-        let body = Body::Query(NONCE);
+        let body = Body::Query(Nonce::Introduction);
         Self::bare(cluster, Vote { sender, body })
     }
 
     pub(crate) fn is_introduction_request(&self) -> bool {
-        self.vote.body == Body::Query(NONCE)
+        self.vote.body == Body::Query(Nonce::Introduction)
     }
 
     /// The answer to such a request, if this packet is one.
     pub(crate) fn background(&self) -> Option<Background> {
-        (self.vote.body == Body::Status(Some(NONCE))).then(|| Background {
+        (self.vote.body == Body::Status(Some(Nonce::Introduction))).then(|| Background {
             cluster: self.cluster,
             history: self.vote.sender.version.founded,
             has_voted: self.is_from_voted_set(),

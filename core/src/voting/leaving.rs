@@ -13,22 +13,16 @@ use std::time::Duration;
 
 use super::fleet::Fleet;
 use super::message::{Body, Sender};
+use super::nonce::Nonce;
 use crate::name::NodeId;
 use crate::time::Instant;
 
 /// Time between two queries to a neighbor that is silent or voting.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// The upper half of the nonces of a node that is about to join another cluster. Since 0.1.6.
-const MOVING: u64 = 0xffff_fffe;
-
-/// Whether the sender of this message is about to join another cluster.
-pub(super) fn announces_move(body: &Body) -> bool {
-    matches!(body, Body::Query(nonce) if nonce >> 32 == MOVING)
-}
 
 #[derive(Debug)]
 pub(super) struct Leaving {
-    nonce: u64,
+    nonce: Nonce,
     /// `None` until the current neighbors have been asked.
     neighbors: Option<Vec<NodeId>>,
     /// The neighbors that answered at this node's version, and whether each is in a vote.
@@ -37,7 +31,7 @@ pub(super) struct Leaving {
 }
 
 impl Leaving {
-    pub(super) fn new(now: Instant, nonce: u64) -> Self {
+    pub(super) fn new(now: Instant, nonce: Nonce) -> Self {
         Self {
             nonce,
             neighbors: None,
@@ -47,7 +41,7 @@ impl Leaving {
     }
 
     pub(super) fn for_move(now: Instant) -> Self {
-        Self::new(now, MOVING << 32)
+        Self::new(now, Nonce::Moving(0))
     }
 
     pub(super) fn query(&self) -> Body {
@@ -60,7 +54,7 @@ impl Leaving {
 
     /// The voter set changed, so the answers are void.
     pub(super) fn restart(&mut self, now: Instant) {
-        *self = Self::new(now, self.nonce.wrapping_add(1));
+        *self = Self::new(now, self.nonce.next());
     }
 
     /// A member appeared that may be a neighbor.

@@ -9,6 +9,7 @@ use super::disks::DiskReports;
 use super::disputes::Rules;
 use super::introduction::Introduction;
 use super::lease::{Handover, LeaseMessage};
+use super::nonce::Nonce;
 use super::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
 use crate::message::ClusterTag;
@@ -61,8 +62,8 @@ pub(super) struct Sender {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) enum Body {
     /// Asks for a `Status` that echoes this nonce.
-    Query(u64),
-    Status(Option<u64>),
+    Query(Nonce),
+    Status(Option<Nonce>),
     /// Asks for the receiver's voter set.
     Fetch,
     Chosen(Arc<VoterSet>),
@@ -79,6 +80,11 @@ pub(super) enum Body {
 }
 
 impl Body {
+    /// Whether the sender is about to join another cluster.
+    pub(super) fn announces_move(&self) -> bool {
+        matches!(self, Self::Query(Nonce::Moving(_)))
+    }
+
     /// Whether the receiver needs the leases that the sender backs.
     pub(super) fn hands_over(&self) -> bool {
         match self {

@@ -42,6 +42,7 @@ mod leaving;
 mod message;
 #[cfg(test)]
 mod model;
+mod nonce;
 mod outbox;
 mod proposer;
 mod record;

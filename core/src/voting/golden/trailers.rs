@@ -38,7 +38,7 @@ fn the_rules_follow_a_query_and_a_status() {
             split_brain,
             ..Config::lan()
         }));
-        for body in [Body::Query(300), Body::Status(Some(300))] {
+        for body in [Body::Query(300.into()), Body::Status(Some(300.into()))] {
             let plain = packet(confirmed(), body);
             assert_trailer(VotePacket { rules, ..plain }, &trailer);
         }
@@ -62,7 +62,7 @@ fn the_clock_follows_the_rules() {
     let status = VotePacket {
         rules: Some(Rules::of(&Config::lan())),
         clock: Some(300),
-        ..packet(confirmed(), Body::Status(Some(300)))
+        ..packet(confirmed(), Body::Status(Some(300.into())))
     };
     assert_trailer(status, &[0, 0, 0xac, 0x02]);
 }
@@ -80,7 +80,7 @@ fn the_introduction_follows_the_clock() {
             rules: Some(Rules::of(&Config::lan())),
             clock: Some(7),
             introduction: Some(Introduction { standing, ties }),
-            ..packet(confirmed(), Body::Status(Some(300)))
+            ..packet(confirmed(), Body::Status(Some(300.into())))
         };
         assert_trailer(status, &[0, 0, 7, bytes[0], bytes[1]]);
     }

@@ -18,7 +18,7 @@ impl VotingState {
 
     /// The node has announced its leave.
     pub(crate) fn on_leaving(&mut self, fleet: Fleet<'_>) {
-        self.per_cluster.leaving = Some(Leaving::new(fleet.now, self.rng.u64(..)));
+        self.per_cluster.leaving = Some(Leaving::new(fleet.now, self.rng.u64(..).into()));
     }
 
     /// A member has acknowledged the leave, and so starts no more votes that seat this node.

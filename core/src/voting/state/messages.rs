@@ -7,9 +7,9 @@ use crate::time::Instant;
 use crate::voting::confirm::Inquiry;
 use crate::voting::disputes::Rules;
 use crate::voting::fleet::Fleet;
-use crate::voting::introduction::{self, Introduction};
-use crate::voting::leaving::announces_move;
+use crate::voting::introduction::Introduction;
 use crate::voting::message::{Body, Sender, Vote, VotePacket};
+use crate::voting::nonce::Nonce;
 use crate::voting::voters::Voter;
 
 impl VotingState {
@@ -21,13 +21,13 @@ impl VotingState {
             // If this node lacks the amendment's base set, treat the message as a query, which only
             // compares the versions.
             let full = self.record.set().and_then(|set| amendment.apply(set));
-            packet.vote.body = full.unwrap_or(Body::Query(0));
+            packet.vote.body = full.unwrap_or(Body::Query(Nonce::UNUSED));
         }
         if !self.per_cluster.non_voting.is_empty() || !packet.vote.is_consistent() {
             return;
         }
         let (Vote { sender, body }, before) = (packet.vote, self.record.version());
-        if announces_move(&body) {
+        if body.announces_move() {
             // The answer is a promise not to seat the sender, so that has to be listed first.
             if fleet.state(from.id()).is_none() {
                 return;
@@ -141,7 +141,7 @@ impl VotingState {
 
     /// Answers such a request, also while voting is suspended.
     pub(crate) fn introduce(&mut self, fleet: Fleet<'_>, to: &Contact, introduction: Introduction) {
-        let (sender, body) = (self.sender(fleet), Body::Status(Some(introduction::NONCE)));
+        let (sender, body) = (self.sender(fleet), Body::Status(Some(Nonce::Introduction)));
         let packet = VotePacket {
             rules: Some(Rules::of(fleet.config)),
             clock: Some(fleet.now.as_micros()),
@@ -152,7 +152,11 @@ impl VotingState {
     }
 
     pub(super) fn query(&mut self, fleet: Fleet<'_>, targets: Vec<NodeId>) {
-        let nonce = self.per_set.inquiry.as_ref().map_or(0, Inquiry::nonce);
+        let nonce = self
+            .per_set
+            .inquiry
+            .as_ref()
+            .map_or(Nonce::UNUSED, Inquiry::nonce);
         self.send(fleet, targets, &Body::Query(nonce));
     }
 

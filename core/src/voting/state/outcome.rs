@@ -138,7 +138,7 @@ impl VotingState {
             let inquiry = self
                 .per_set
                 .inquiry
-                .get_or_insert_with(|| Inquiry::new(fleet.now, self.rng.u64(..)));
+                .get_or_insert_with(|| Inquiry::new(fleet.now, self.rng.u64(..).into()));
             inquiry.expire(fleet);
             inquiry.on_answer(fleet.me(), me);
             confirmed = inquiry.confirms(fleet, set, base);

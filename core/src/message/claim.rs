@@ -1,0 +1,40 @@
+//! What a join request says about its side.
+//!
+//! A claim travels as a *weight* in [`JoinRequest::size`](super::JoinRequest::size). The receiver sees only
+//! that number, and the lighter side yields.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Claim {
+    /// It has formed no cluster. No number of such nodes draws members out of one.
+    New,
+    /// It is new, but has entered a cluster with another id. Other new nodes do not draw it back.
+    Entered,
+    /// It has this many live members.
+    Members(u32),
+    /// It stays, and makes a side of up to this many members ask for admission instead.
+    Invitation(u32),
+}
+
+impl Claim {
+    pub(crate) fn weight(self) -> u32 {
+        match self {
+            Self::New => 0,
+            Self::Entered => 1,
+            Self::Members(members) => members,
+            Self::Invitation(members) => members.max(Self::Entered.weight()).saturating_add(1),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Claim::{self, *};
+
+    /// Release 0.1.5 invites a lone node with the weight 2, and new nodes of every release since 0.1.3
+    /// yield to it.
+    #[test]
+    fn claims_have_the_released_weights() {
+        assert_eq!([New, Entered, Members(9)].map(Claim::weight), [0, 1, 9]);
+        assert_eq!([0, 1, 9].map(Invitation).map(Claim::weight), [2, 2, 10]);
+    }
+}

@@ -1,0 +1,51 @@
+//! The nonce of a query, which the answer echoes.
+//!
+//! It is a `u64` on the wire. Release 0.1.6 gave some values a meaning, and earlier releases answer those
+//! like any other.
+
+use serde::{Deserialize, Serialize};
+
+/// The upper half of a [`Nonce::Moving`].
+const MOVING: u64 = 0xffff_fffe;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(from = "u64", into = "u64")]
+pub(super) enum Nonce {
+    /// It only tells this query from earlier ones.
+    Plain(u64),
+    /// The sender is about to join another cluster, and must not be seated again.
+    Moving(u32),
+    /// The sender asks for an [`Introduction`](super::Introduction).
+    Introduction,
+}
+
+impl Nonce {
+    /// For a query whose answer nobody waits for.
+    pub(super) const UNUSED: Self = Self::Plain(0);
+
+    pub(super) fn next(self) -> Self {
+        u64::from(self).wrapping_add(1).into()
+    }
+}
+
+impl From<u64> for Nonce {
+    fn from(number: u64) -> Self {
+        if number == u64::MAX {
+            Self::Introduction
+        } else if number >> 32 == MOVING {
+            Self::Moving(number as u32)
+        } else {
+            Self::Plain(number)
+        }
+    }
+}
+
+impl From<Nonce> for u64 {
+    fn from(nonce: Nonce) -> Self {
+        match nonce {
+            Nonce::Plain(number) => number,
+            Nonce::Moving(round) => MOVING << 32 | Self::from(round),
+            Nonce::Introduction => Self::MAX,
+        }
+    }
+}
