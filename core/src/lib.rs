@@ -120,6 +120,7 @@ mod lifecycle;
 mod limit;
 mod local;
 pub mod marker;
+mod meeting;
 pub mod member;
 mod members;
 pub mod message;

@@ -9,11 +9,10 @@ use super::{Departure, Engine};
 use crate::case::What;
 use crate::context::Timer;
 use crate::dissemination::Cause;
-use crate::lifecycle::{Applicant, Grant, Prepared, leave};
-use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile, Standing, State};
-use crate::message::{
-    Claim, ClusterId, Contact, Intent, JoinGranted, JoinRefused, JoinRequest, Message, Rumor,
-};
+use crate::lifecycle::{Applicant, Prepared, leave};
+use crate::meeting::Grant;
+use crate::member::{Admission, Incarnation, Life, Profile, Standing, State};
+use crate::message::{Claim, ClusterId, Contact, Intent, JoinRefused, JoinRequest, Message, Rumor};
 use crate::name::NodeId;
 use crate::output::{Change, Class, Event, JoinError, LeaveError, MemberEvent, Signal, Target};
 use crate::time::Instant;
@@ -89,19 +88,6 @@ impl Engine {
         self.update_formation(now);
     }
 
-    pub(super) fn on_join_granted(
-        &mut self,
-        now: Instant,
-        from: &Contact,
-        fingerprint: Fingerprint,
-        granted: JoinGranted,
-    ) {
-        let cx = &mut self.shared.at(now);
-        if let Some(grant) = self.lifecycle.on_granted(cx, from, fingerprint, granted) {
-            self.on_grant(now, grant);
-        }
-    }
-
     /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
     pub(super) fn apply_grant(&mut self, now: Instant, grant: &Grant) {
         // An operator has merged the two clusters after all.
@@ -134,7 +120,7 @@ impl Engine {
 
     fn switch_cluster(&mut self, now: Instant, grant: &Grant) {
         let next = grant.message.members.iter().map(|member| member.id());
-        let former = grant.moves_alone.then(|| self.move_out(now, next));
+        let former = grant.terms.moves_alone.then(|| self.move_out(now, next));
         if self.size() > 1 {
             self.emit_about_local(now, Event::MemberLeft);
             self.flush_before_leaving(now);
@@ -207,6 +193,7 @@ impl Engine {
         if let Some(applicant) = self.lifecycle.on_join_request(
             &mut self.shared.at(now),
             &mut self.formation,
+            &self.meetings,
             from,
             request,
             closed,
@@ -478,7 +465,7 @@ impl Engine {
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();
-        (self.lifecycle, self.roll_call) = Default::default();
+        (self.lifecycle, self.meetings, self.roll_call) = Default::default();
         self.formation.reset(now, is_discovered);
         self.partitions.reset(&mut self.shared.at(now));
         self.quorum.reset(&mut self.shared.at(now));

@@ -167,7 +167,9 @@ impl Engine {
             return false;
         }
         // The target of a join must not merge with this side before the node has moved out of it.
-        if self.lifecycle.may_move_to(id) {
+        if self.lifecycle.is_moving_to(id)
+            || self.meetings.holds(id, self.lifecycle.awaited_request())
+        {
             return false;
         }
         match cx.roster.acquaintance(id).map(|entry| entry.standing) {
@@ -396,6 +398,7 @@ impl Engine {
                 if let Some(applicant) = self.lifecycle.on_name_check_timer(
                     cx,
                     &mut self.formation,
+                    &self.meetings,
                     id,
                     self.quorum.is_closed_to(id),
                 ) {

@@ -94,6 +94,7 @@ impl Engine {
             .try_for_each(check)?;
         let limits = self.formation.limits();
         limits.into_iter().try_for_each(check)?;
+        check(self.meetings.limit())?;
         check(self.lifecycle.limit())
     }
 

@@ -1,65 +1,73 @@
-//! Keeps the local side apart from another one until formation has compared the two.
+//! Routes grants to [`crate::meeting`], and keeps two sides apart until it has compared them.
 //!
 //! Clusters with one name usually have one id, so any gossip between them would merge them.
 
 use super::Engine;
 use crate::config::QuorumRule;
-use crate::context::Timer;
-use crate::formation::{Situation, Verdict, may_mix_keys};
-use crate::lifecycle::Grant;
 use crate::local::History;
-use crate::message::{Contact, Intent, Message, Packet, Rumor};
+use crate::meeting::{self, Grant, Question, Reply, Situation, Step};
+use crate::member::Fingerprint;
+use crate::message::{Contact, Intent, JoinGranted, Message, Packet, Rumor};
 use crate::name::NodeId;
-use crate::release::Capability;
 use crate::time::Instant;
-use crate::voting::{Background, VotePacket, VotingState};
+use crate::voting::{VotePacket, VotingState};
 
 impl Engine {
-    /// Decides on a grant, or first asks the seed for its background.
-    pub(super) fn on_grant(&mut self, now: Instant, grant: Grant) {
+    pub(super) fn on_join_granted(
+        &mut self,
+        now: Instant,
+        from: &Contact,
+        fingerprint: Fingerprint,
+        granted: JoinGranted,
+    ) {
+        let cx = &mut self.shared.at(now);
+        if let Some(grant) = self.lifecycle.on_granted(cx, from, fingerprint, granted) {
+            let can_ask = self.quorum.voting().is_some() && grant.seed_replies();
+            let reply = if can_ask {
+                Reply::NotAsked
+            } else {
+                Reply::Missing
+            };
+            self.meet(now, grant, reply);
+        }
+    }
+
+    pub(super) fn sweep_meetings(&mut self, now: Instant) {
+        let awaited = self.lifecycle.awaited_request();
+        let (questions, unanswered) = self.meetings.sweep(&mut self.shared.at(now), awaited);
+        for question in questions {
+            self.ask_for_background(now, question);
+        }
+        if let Some(grant) = unanswered {
+            self.meet(now, grant, Reply::Missing);
+        }
+    }
+
+    fn meet(&mut self, now: Instant, grant: Grant, reply: Reply) {
         let situation = self.situation(grant.seed.id());
-        // A member of 0.1.0 suspends voting, and an earlier release then does not answer.
-        let is_suspended = grant
-            .message
-            .members
-            .iter()
-            .any(|it| it.announcement().supports(Capability::Voting).is_no());
-        let can_ask = self.quorum.voting().is_some() && (introduces(&grant) || !is_suspended);
-        let cx = &self.shared.at(now);
-        let may_move_alone = grant.is_explicit() && may_mix_keys(cx, &grant.message);
-        if can_ask
-            && (may_move_alone
-                || (self.formation).needs_background(cx, &grant.seed, &grant.message, situation))
-        {
-            self.ask_for_background(now, &grant);
-            self.lifecycle.held.insert(now, grant);
-        } else {
-            self.weigh(now, grant, None);
+        let cx = &mut self.shared.at(now);
+        match (self.meetings).on_grant(cx, &mut self.formation, situation, grant, reply) {
+            Some(Step::Ask(question)) => self.ask_for_background(now, question),
+            Some(Step::Join(grant)) => self.follow_grant(now, grant),
+            Some(Step::Stay) => self.update_formation(now),
+            None => {}
         }
     }
 
-    fn ask_for_background(&mut self, now: Instant, grant: &Grant) {
-        self.vote(now, |voting, _| {
-            voting.request_introduction(&grant.seed, grant.message.cluster.tag());
-        });
+    fn ask_for_background(&mut self, now: Instant, (seed, cluster): Question) {
+        self.vote(now, |voting, _| voting.request_introduction(&seed, cluster));
     }
 
-    /// Asks the silent seeds again, because an earlier release answers by datagram. In the end, the side
-    /// of such a release is inferred, and any other seed is left to the next discovery pass.
-    pub(super) fn sweep_held_grants(&mut self, now: Instant) {
-        let patience = self.config().suspicion_min;
-        for (since, grant) in self.lifecycle.held.take_all() {
-            if now.since(since) < patience {
-                self.ask_for_background(now, &grant);
-                self.lifecycle.held.insert(since, grant);
-            } else if !introduces(&grant) {
-                // The remaining grants are outdated if this one is used.
-                return self.weigh(now, grant, None);
-            } else if self.lifecycle.awaits(&grant) {
-                // The seed may have moved, so the join asks for a new grant.
-                self.shared.timers.set(Timer::Join, now);
-            }
+    fn follow_grant(&mut self, now: Instant, grant: Grant) {
+        let (seed, mixes_keys) = (grant.seed.name.clone(), grant.terms.mixes_keys);
+        let own = self.lifecycle.follow(&mut self.shared.at(now), grant);
+        if mixes_keys && (own.is_some() || self.lifecycle.is_preparing_join()) {
+            self.vote(now, |voting, fleet| voting.on_keys_mixed(fleet, &seed));
         }
+        if let Some(grant) = own {
+            self.apply_grant(now, &grant);
+        }
+        self.update_formation(now);
     }
 
     /// Handles the voting packets that concern a meeting. Returns whether voting is to see the packet.
@@ -71,14 +79,15 @@ impl Engine {
     ) -> bool {
         let is_local = packet.cluster == self.shared.local.cluster().tag();
         if let Some(background) = packet.background() {
-            if let Some(grant) = self.lifecycle.held.take(from.id(), background.cluster) {
-                self.weigh(now, grant, Some(background));
+            if let Some(grant) = self.meetings.take_held(from.id(), background.cluster) {
+                self.meet(now, grant, Reply::Given(background));
             }
             return is_local && self.shared.roster.is_present(from.id());
         }
         if is_local && packet.is_introduction_request() {
             let situation = self.situation(from.id());
-            let introduction = (self.formation).introduce(&self.shared.at(now), from, situation);
+            let introduction =
+                meeting::introduce(&self.shared.at(now), &self.formation, situation, from);
             self.vote(now, |voting, fleet| {
                 voting.introduce(fleet, from, introduction);
             });
@@ -129,38 +138,6 @@ impl Engine {
         }
     }
 
-    fn weigh(&mut self, now: Instant, mut grant: Grant, background: Option<Background>) {
-        let is_outdated = grant.is_explicit() && !self.lifecycle.awaits(&grant);
-        if self.shared.local.is_leaving() || is_outdated {
-            return;
-        }
-        let situation = self.situation(grant.seed.id());
-        let (facts, cx) = ((situation, background), &mut self.shared.at(now));
-        grant.moves_alone = grant.is_explicit()
-            && may_mix_keys(cx, &grant.message)
-            && situation.is_foreign_to(background)
-            && !cx.roster.is_present(grant.seed.id());
-        let verdict = (self.formation).on_granted(cx, &grant.seed, &grant.message, facts);
-        let seed = grant.seed.name.clone();
-        let own = self.lifecycle.on_verdict(cx, grant, verdict);
-        let is_used = own.is_some() || self.lifecycle.is_preparing_join();
-        if is_used
-            && matches!(
-                verdict,
-                Verdict::Accept {
-                    mixes_keys: true,
-                    ..
-                }
-            )
-        {
-            self.vote(now, |voting, fleet| voting.on_keys_mixed(fleet, &seed));
-        }
-        if let Some(grant) = own {
-            self.apply_grant(now, &grant);
-        }
-        self.update_formation(now);
-    }
-
     fn situation(&self, other: NodeId) -> Situation {
         let voting = self.quorum.voting();
         let is_here = |id| id == self.shared.local.id() || self.shared.roster.is_healthy(id);
@@ -172,16 +149,7 @@ impl Engine {
             is_confirmed: is_confirmed.unwrap_or_else(|| self.shared.roster.missing() == 0),
             history: voting.and_then(|it| it.record().founded()),
             is_idle: self.lifecycle.is_idle(),
+            awaited: self.lifecycle.awaited_request(),
         }
     }
-}
-
-/// Whether the seed runs a release that always answers, and with an introduction.
-fn introduces(grant: &Grant) -> bool {
-    let seed = grant.message.members.first();
-    seed.is_some_and(|it| {
-        it.announcement()
-            .supports(Capability::Introductions)
-            .is_yes()
-    })
 }

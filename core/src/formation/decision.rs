@@ -43,23 +43,85 @@ pub(super) fn stage(node: &NewNode) -> Stage {
     let may_found_here = node.is_expected_to_found && node.has_peers && !node.is_learning;
     // Without a vote, a node that has gained discovery would count as new at every later start too.
     let needs_no_vote = node.is_untouched && node.suffices && !node.has_gained_discovery;
-    match node.has_discovery {
-        _ if node.was_alone && (node.is_withdrawn || keeps_its_role) => Stage::Alone,
-        _ if node.is_withdrawn => Stage::Removed,
-        true if node.awaits_discovery => Stage::Discovering,
-        true if node.awaits_seeds => Stage::Asking,
-        true if node.awaits_dial && !node.has_peers => Stage::ListeningAlone,
-        true if node.awaits_probe => Stage::Listening,
-        _ if needs_no_vote && !node.has_peers => Stage::Alone,
-        _ if node.is_join_only || (node.has_moved_in && !may_found_here) => Stage::Following,
-        _ => Stage::Founding,
+    if node.was_alone && (node.is_withdrawn || keeps_its_role) {
+        Stage::Alone
+    } else if node.is_withdrawn {
+        Stage::Removed
+    } else if let Some(wait) = wait(node).filter(|_| node.has_discovery) {
+        wait
+    } else if needs_no_vote && !node.has_peers {
+        Stage::Alone
+    } else if node.is_join_only || (node.has_moved_in && !may_found_here) {
+        Stage::Following
+    } else {
+        Stage::Founding
     }
+}
+
+/// The first of the ways in which a running cluster may still turn up.
+fn wait(node: &NewNode) -> Option<Stage> {
+    let waits = [
+        (node.awaits_discovery, Stage::Discovering),
+        (node.awaits_seeds, Stage::Asking),
+        (node.awaits_dial && !node.has_peers, Stage::ListeningAlone),
+        (node.awaits_probe, Stage::Listening),
+    ];
+    waits
+        .into_iter()
+        .find_map(|(holds, stage)| holds.then_some(stage))
 }
 
 #[cfg(test)]
 mod tests {
     use super::Stage::*;
     use super::*;
+
+    #[rustfmt::skip]
+    fn all_nodes() -> impl Iterator<Item = NewNode> {
+        (0..1 << 15).map(|bits| {
+            let bit = |place: u32| bits >> place & 1 == 1;
+            NewNode {
+                was_alone: bit(0), has_gained_discovery: bit(1), is_withdrawn: bit(2), has_discovery: bit(3),
+                awaits_discovery: bit(4), awaits_seeds: bit(5), awaits_probe: bit(6), awaits_dial: bit(7),
+                has_peers: bit(8), is_join_only: bit(9), suffices: bit(10), is_untouched: bit(11),
+                has_moved_in: bit(12), is_expected_to_found: bit(13), is_learning: bit(14),
+            }
+        })
+    }
+
+    #[test]
+    fn no_node_forms_a_cluster_while_one_may_be_near_and_none_waits_without_a_reason() {
+        for node in all_nodes() {
+            let searches = node.has_discovery && !node.is_withdrawn;
+            let may_be_dialed = node.awaits_probe || (node.awaits_dial && !node.has_peers);
+            let may_find =
+                searches && (node.awaits_discovery || node.awaits_seeds || may_be_dialed);
+            let is_free = !may_find && !node.is_withdrawn;
+            let knows_its_peers = node.has_peers && !node.is_learning;
+            let may_propose = !node.is_join_only
+                && (!node.has_moved_in || (node.is_expected_to_found && knows_its_peers));
+            let is_justified = match stage(&node) {
+                Discovering => searches && node.awaits_discovery,
+                Asking => searches && node.awaits_seeds,
+                Listening | ListeningAlone => searches && may_be_dialed,
+                Removed => node.is_withdrawn && !node.was_alone,
+                Alone if node.was_alone => node.is_withdrawn || !node.has_gained_discovery,
+                Alone => is_free && node.suffices && node.is_untouched && !node.has_peers,
+                Founding => is_free && may_propose,
+                Following => is_free && !may_propose,
+                Reaching | Reached => false,
+            };
+            assert!(is_justified, "{:?} {node:?}", stage(&node));
+        }
+    }
+
+    #[test]
+    fn a_cluster_of_one_restarts_without_a_wait() {
+        for node in all_nodes().filter(|it| it.was_alone && it.suffices && !it.has_gained_discovery)
+        {
+            assert_eq!(stage(&node), Alone, "{node:?}");
+        }
+    }
 
     type Row = (&'static str, fn(&mut NewNode), Stage);
 

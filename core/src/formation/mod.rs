@@ -34,13 +34,12 @@
 //! 1. A node takes part in the [vote on a first voter set](crate::voting) only in `Founding` and `Following`.
 //! 2. A node that has a voter set starts in `Reaching`, unless it was alone and now has a cluster to find.
 //! 3. A node in `Reached` that has quorum is certain: a ready node answers.
-//! 4. Discovery never moves a node that has quorum to nodes that have none: see [`meeting`].
+//!
+//! Formation asks the seeds. [`crate::meeting`] decides what to do with their grants.
 
 mod certainty;
 mod decision;
 mod faults;
-mod grants;
-mod meeting;
 mod requests;
 mod restarts;
 mod secret;
@@ -50,20 +49,19 @@ use std::time::Duration;
 
 use crate::context::{Context, Timer};
 use crate::hazard::Hazard;
-use crate::local::LocalNode;
+use crate::local::{History, LocalNode};
 use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::NodeId;
 use crate::output::Membership;
 use crate::time::Instant;
 use crate::uncertainty::{Support, Uncertainty};
-use crate::voting::{Bootstrap, Founding, NoQuorum, VotingState};
+use crate::voting::{Bootstrap, Founding, NoQuorum, Ties, VotingState};
 use certainty::Certainty;
 use decision::NewNode;
-pub(crate) use grants::{Situation, Verdict, may_mix_keys};
 use requests::Requests;
 pub use requests::SeedFault;
-pub(crate) use requests::is_member;
+pub(crate) use requests::{Cause, PROPOSALS_MAX, Proposal, claim, is_joinable, is_member, missing};
 use restarts::Restarts;
 pub(crate) use secret::SecretState;
 
@@ -345,6 +343,25 @@ impl Formation {
             Stage::Alone | Stage::Following | Stage::Reaching | Stage::Reached => Founding::Accept,
             _ => Founding::Abstain,
         }
+    }
+
+    /// The node's ties towards a side of which it knows no member.
+    pub(crate) fn ties(&self, cx: &Context<'_>) -> Ties {
+        let has_members = cx.roster.cluster_size() > 1;
+        let may_list_own = (self.is_asking && has_members)
+            || (cx.now < self.discovery_due && cx.roster.has_unseen());
+        let lists_own = self.requests.faults.has_own_seed() || may_list_own;
+        match cx.local.history() {
+            History::None | History::Unvoted => Ties::Free,
+            _ if has_members && !cx.local.has_discovery() => Ties::Bound,
+            _ if !lists_own => Ties::Free,
+            History::Founded => Ties::Founder,
+            History::Joined => Ties::Bound,
+        }
+    }
+
+    pub(crate) fn has_run_alone(&self) -> bool {
+        self.has_run_alone
     }
 
     pub(crate) fn starts_alone(&self) -> bool {

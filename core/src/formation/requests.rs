@@ -4,20 +4,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::Formation;
 use super::faults::SeedFaults;
-use super::meeting::{self, Answer, Request};
 use super::seeds::Seeds;
-use super::{Formation, Situation};
 use crate::context::Context;
-use crate::local::History;
 use crate::member::State;
-use crate::message::{Claim, Contact, Intent, JoinRefused, JoinRequest, Refusal, SeqNo};
-use crate::name::NodeId;
+use crate::message::{Claim, Contact, Intent, JoinRefused, Refusal, SeqNo};
 use crate::output::Target;
 use crate::time::Instant;
 
 /// Maximum number of pending requests, and of invitations.
-pub(super) const PROPOSALS_MAX: usize = 64;
+pub(crate) const PROPOSALS_MAX: usize = 64;
 /// Members that are met this soon after another are the same sign of a working network.
 const SAME_MEETING: Duration = Duration::from_secs(1);
 
@@ -38,8 +35,6 @@ pub enum SeedFault {
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     proposals: BTreeMap<SeqNo, Proposal>,
-    /// The seeds that were told to ask this node, and until when it expects their requests.
-    invited: BTreeMap<NodeId, Instant>,
     /// Whether discovery has named the local node.
     pub(super) lists_local: bool,
     pub(super) seeds: Seeds,
@@ -52,7 +47,7 @@ pub(super) struct Requests {
 
 /// Why the node asks a seed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cause {
+pub(crate) enum Cause {
     /// Its own discovery named the seed.
     Listed,
     /// The seed made contact first.
@@ -63,11 +58,11 @@ pub(super) enum Cause {
 
 /// A pending request.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Proposal {
+pub(crate) struct Proposal {
     sent: Instant,
     address: SocketAddr,
-    pub(super) cause: Cause,
-    pub(super) is_invitation: bool,
+    pub(crate) cause: Cause,
+    pub(crate) is_invitation: bool,
 }
 
 impl Formation {
@@ -107,32 +102,6 @@ impl Formation {
         }
     }
 
-    /// Whether to refuse a request that discovery sent from another side, and to ask that side instead.
-    ///
-    /// Sides with one id need not move to merge. An unattached node yields all the same, so that it
-    /// decides for itself and is not drawn into two clusters at once.
-    pub(crate) fn yields_to(
-        &self,
-        cx: &Context<'_>,
-        from: &Contact,
-        request: &JoinRequest,
-    ) -> bool {
-        let is_unattached = cx.local.is_forming()
-            || (cx.local.history() == History::Unvoted && !cx.local.is_admitted());
-        let may_ask =
-            || Cause::Yielded.may_move(cx) && is_joinable(cx, &Target::Node(from.clone()));
-        let answer = meeting::answer(&Request {
-            weight: request.size,
-            local_weight: claim(cx).weight(),
-            has_lower_id: request.cluster < cx.local.cluster(),
-            is_invited: self.requests.is_invited(cx, from.id()),
-            has_discovery: cx.local.has_discovery(),
-            is_unattached,
-        });
-        answer == Answer::Yield
-            && (request.cluster != cx.local.cluster() || (is_unattached && may_ask()))
-    }
-
     /// Asks for admission at a node that has made contact first.
     pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
         (self.requests).ask(cx, Target::Node(to), Cause::Yielded, claim(cx));
@@ -166,7 +135,7 @@ impl Formation {
 
     pub(crate) fn on_refused(&mut self, cx: &Context<'_>, from: &Contact, refused: &JoinRefused) {
         let (requests, now) = (&mut self.requests, cx.now);
-        let Some(asked) = requests.take_proposal(refused.seq) else {
+        let Some(asked) = requests.proposals.remove(&refused.seq) else {
             return;
         };
         (requests.seeds).on_refused(now, asked.address, &refused.refusal);
@@ -174,7 +143,7 @@ impl Formation {
             Refusal::NameInUse { address } => requests.faults.on_same_name(now, address),
             // New nodes yield to each other all the time.
             Refusal::SmallerCluster | Refusal::Removed { .. } if !cx.local.is_forming() => {
-                requests.on_apart(cx, from, asked);
+                self.on_apart(cx, from, asked);
             }
             Refusal::Withdrawn | Refusal::ClusterName { .. } => {
                 requests.is_abandoned |= asked.cause == Cause::Stranded;
@@ -209,7 +178,6 @@ impl Formation {
         // transport, and their seeds would count as silent before they were dialed.
         let is_pending = |it: &Proposal| cx.now.since(it.sent) < cx.config.join_timeout;
         requests.proposals.retain(|_, it| is_pending(it));
-        requests.invited.retain(|_, until| cx.now < *until);
         requests.faults.sweep(cx);
         for target in requests.seeds.sweep(cx) {
             if may_ask && !is_asking(&requests.proposals, target.address()) {
@@ -219,19 +187,74 @@ impl Formation {
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn limits(&self) -> [crate::limit::Limit; 3] {
-        let Requests {
-            proposals,
-            invited,
-            seeds,
-            ..
-        } = &self.requests;
-        let proposals = ("proposals", proposals.len(), PROPOSALS_MAX);
-        [
-            proposals,
-            ("invitations", invited.len(), PROPOSALS_MAX),
-            seeds.limit(),
-        ]
+    pub(crate) fn limits(&self) -> [crate::limit::Limit; 2] {
+        let proposals = ("proposals", self.requests.proposals.len(), PROPOSALS_MAX);
+        [proposals, self.requests.seeds.limit()]
+    }
+
+    // ---- granted requests ----
+
+    pub(crate) fn proposal(&self, seq: SeqNo) -> Option<Proposal> {
+        self.requests.proposals.get(&seq).copied()
+    }
+
+    pub(crate) fn take_proposal(&mut self, seq: SeqNo) -> Option<Proposal> {
+        self.requests.proposals.remove(&seq)
+    }
+
+    /// Whether discovery has named this seed, and it has stayed in another cluster.
+    pub(crate) fn is_foreign(&self, seed: &Contact) -> bool {
+        self.requests.faults.is_foreign(&seed.name)
+    }
+
+    /// See [`Seeds::prefers_another`].
+    pub(crate) fn prefers_another(&self, cx: &Context<'_>, asked: Proposal) -> bool {
+        self.requests.seeds.prefers_another(cx, asked.address)
+    }
+
+    /// A seed has offered its cluster to this new node.
+    pub(crate) fn on_offer(&mut self, now: Instant) {
+        self.requests.seeds.on_offer(now);
+    }
+
+    /// A seed has answered, and neither side has moved yet.
+    pub(crate) fn on_apart(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
+        if asked.cause == Cause::Listed {
+            self.requests.faults.on_foreign_seed(cx.now, &seed.name);
+        }
+    }
+
+    /// The node stays apart from a seed whose keys it would overwrite.
+    pub(crate) fn on_foreign_keys(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
+        self.on_apart(cx, seed, asked);
+        self.requests.faults.on_foreign_keys(cx.now, &seed.name);
+    }
+
+    /// A seed is in the local cluster. It `is_met` unless the node is too busy to use its grant.
+    pub(crate) fn on_own_seed(&mut self, cx: &Context<'_>, asked: Proposal, is_met: bool) {
+        self.requests.faults.on_own_seed(cx.now);
+        if is_met {
+            self.requests.seeds.on_met(asked.address);
+        } else {
+            self.reopen(asked);
+        }
+    }
+
+    /// A seed has answered, and has to be asked again.
+    pub(crate) fn reopen(&mut self, asked: Proposal) {
+        self.requests.seeds.reopen(asked.address);
+    }
+
+    /// Makes a seed whose side has `members` ask this node for admission. Earlier releases do so too.
+    pub(crate) fn invite(
+        &mut self,
+        cx: &mut Context<'_>,
+        seed: &Contact,
+        asked: Proposal,
+        members: u32,
+    ) {
+        let invitation = Claim::Invitation(members.max(claim(cx).weight()));
+        (self.requests).ask(cx, Target::Node(seed.clone()), asked.cause, invitation);
     }
 }
 
@@ -239,7 +262,7 @@ impl Requests {
     /// Forgets the state of the current cluster. `is_discovered` is true if discovery found the
     /// next cluster, which therefore contains one of the seeds.
     pub(super) fn reset(&mut self, now: Instant, is_discovered: bool) {
-        (self.proposals, self.invited, self.faults, self.is_abandoned) = Default::default();
+        (self.proposals, self.faults, self.is_abandoned) = Default::default();
         self.seeds.reset(now);
         if is_discovered {
             self.faults.on_own_seed(now);
@@ -264,65 +287,6 @@ impl Requests {
         }
     }
 
-    pub(super) fn proposal(&self, seq: SeqNo) -> Option<Proposal> {
-        self.proposals.get(&seq).copied()
-    }
-
-    pub(super) fn take_proposal(&mut self, seq: SeqNo) -> Option<Proposal> {
-        self.proposals.remove(&seq)
-    }
-
-    /// A seed has answered, and neither side has moved yet.
-    pub(super) fn on_apart(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
-        if asked.cause == Cause::Listed {
-            self.faults.on_foreign_seed(cx.now, &seed.name);
-        }
-    }
-
-    /// Makes a seed whose side has `members` ask this node for admission. Earlier releases do so too.
-    pub(super) fn invite(
-        &mut self,
-        cx: &mut Context<'_>,
-        seed: &Contact,
-        asked: Proposal,
-        members: u32,
-    ) {
-        if self.invited.len() < PROPOSALS_MAX {
-            (self.invited).insert(seed.id(), cx.now + cx.config.suspicion_min);
-            let stated = Claim::Invitation(members.max(claim(cx).weight()));
-            self.ask(cx, Target::Node(seed.clone()), asked.cause, stated);
-        }
-    }
-
-    pub(super) fn is_invited(&self, cx: &Context<'_>, id: NodeId) -> bool {
-        self.invited.get(&id).is_some_and(|&until| cx.now < until)
-    }
-
-    /// Returns whether to use a grant that the node may follow.
-    pub(super) fn take_offer(
-        &mut self,
-        cx: &Context<'_>,
-        seed: &Contact,
-        asked: Proposal,
-        (has_other_id, has_cluster): (bool, bool),
-        situation: Situation,
-    ) -> bool {
-        let has_choice = asked.cause == Cause::Listed || has_other_id;
-        let is_offer = cx.local.is_forming() && has_cluster && has_choice;
-        if is_offer && self.seeds.prefers_another(cx, asked.address) {
-            self.seeds.reopen(asked.address);
-            return false;
-        }
-        if !has_other_id {
-            self.faults.on_own_seed(cx.now);
-        }
-        match !has_other_id && (situation.is_idle || cx.roster.is_present(seed.id())) {
-            true => self.seeds.on_met(asked.address),
-            false => self.seeds.reopen(asked.address),
-        }
-        true
-    }
-
     /// A member is running at this address. `is_new` is true if its name was not met before.
     pub(super) fn on_met(&mut self, now: Instant, address: SocketAddr, is_new: bool) {
         self.seeds.on_met(address);
@@ -339,7 +303,7 @@ impl Requests {
 
 impl Cause {
     /// Without discovery, a node moves only if it has yielded and has never had a peer, or is stranded.
-    pub(super) fn may_move(self, cx: &Context<'_>) -> bool {
+    pub(crate) fn may_move(self, cx: &Context<'_>) -> bool {
         let has_no_ties = !cx.local.is_admitted() && !cx.local.is_withdrawn();
         match self {
             Self::Listed => cx.local.has_discovery(),
@@ -372,13 +336,13 @@ pub(crate) fn is_member(cx: &Context<'_>, target: &Target) -> bool {
 }
 
 /// Whether discovery may ask the target for admission.
-pub(super) fn is_joinable(cx: &Context<'_>, target: &Target) -> bool {
+pub(crate) fn is_joinable(cx: &Context<'_>, target: &Target) -> bool {
     let is_failed = || missing(cx, target) == Some(State::Failed);
     !cx.local.is(target) && !is_member(cx, target) && (cx.config.autoheal || !is_failed())
 }
 
 /// The last known state of the target, if it is a failed member or one unseen since the restart.
-pub(super) fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
+pub(crate) fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
     if cx.roster.missing() == 0 {
         return None;
     }

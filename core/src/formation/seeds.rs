@@ -150,12 +150,16 @@ impl Seeds {
         }
     }
 
+    pub(super) fn on_offer(&mut self, now: Instant) {
+        self.first_offer.get_or_insert(now);
+    }
+
     /// Whether to pass over this seed's offer, because one with a lower address may still answer.
     ///
     /// New nodes that have met must enter the same cluster. Otherwise each would bring the other
     /// into its own cluster, and two clusters with one id would merge through them.
-    pub(super) fn prefers_another(&mut self, cx: &Context<'_>, address: SocketAddr) -> bool {
-        let since = *self.first_offer.get_or_insert(cx.now);
+    pub(super) fn prefers_another(&self, cx: &Context<'_>, address: SocketAddr) -> bool {
+        let since = self.first_offer.unwrap_or(cx.now);
         let mut lower = self.seeds.range(..address).map(|(_, seed)| seed);
         cx.roster.present() > 1
             && cx.now.since(since) < PREFERENCE_WAIT

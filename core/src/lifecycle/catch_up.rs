@@ -217,7 +217,7 @@ mod tests {
             },
             seed: contact(1),
             latency: Duration::ZERO,
-            moves_alone: false,
+            terms: Default::default(),
             fingerprint: Fingerprint(1),
             deadline: None,
         };

@@ -16,7 +16,6 @@
 
 mod admit;
 mod catch_up;
-mod held;
 mod join;
 pub(crate) mod leave;
 mod name_check;
@@ -27,14 +26,12 @@ mod tests;
 use std::time::Duration;
 
 use crate::context::Context;
-use crate::member::Fingerprint;
-use crate::message::{Contact, JoinGranted};
+use crate::meeting::Grant;
+use crate::message::SeqNo;
 use crate::name::NodeId;
 use crate::output::{JoinError, Signal};
-use crate::time::Instant;
 pub(crate) use admit::Applicant;
 use catch_up::CatchUp;
-use held::HeldGrants;
 use join::Joining;
 pub use leave::Departure;
 use leave::Leaving;
@@ -44,7 +41,6 @@ use name_check::NameChecks;
 pub(crate) struct Lifecycle {
     phase: Phase,
     name_checks: NameChecks,
-    pub(crate) held: HeldGrants,
 }
 
 #[derive(Debug, Default)]
@@ -56,28 +52,6 @@ enum Phase {
     CatchingUp(Box<CatchUp>),
     PreparingLeave,
     Leaving(Leaving),
-}
-
-/// A granted join request.
-#[derive(Debug)]
-pub(crate) struct Grant {
-    pub(crate) message: JoinGranted,
-    pub(crate) seed: Contact,
-    /// How long the seed took to answer.
-    pub(crate) latency: Duration,
-    /// Both clusters have keys and were formed separately, so the node moves without its side.
-    pub(crate) moves_alone: bool,
-    /// The seed's fingerprint when it answered.
-    fingerprint: Fingerprint,
-    /// The deadline of an explicit join.
-    deadline: Option<Instant>,
-}
-
-impl Grant {
-    /// Whether an operator or the application asked for it.
-    pub(crate) fn is_explicit(&self) -> bool {
-        self.deadline.is_some()
-    }
 }
 
 /// The change that the application has prepared for.
@@ -110,15 +84,17 @@ impl Lifecycle {
         matches!(self.phase, Phase::Joining(_))
     }
 
-    /// Whether the explicit join that asked for this grant can still use it.
-    pub(crate) fn awaits(&self, grant: &Grant) -> bool {
-        matches!(&self.phase, Phase::Joining(joining) if joining.seq() == grant.message.seq && joining.awaited().is_none())
+    /// The request whose grant an explicit join can still use.
+    pub(crate) fn awaited_request(&self) -> Option<SeqNo> {
+        match &self.phase {
+            Phase::Joining(joining) if joining.awaited().is_none() => Some(joining.seq()),
+            _ => None,
+        }
     }
 
-    /// Whether the node is about to move alone to the cluster of `seed`, or is deciding on that.
-    pub(crate) fn may_move_to(&self, seed: NodeId) -> bool {
-        matches!(&self.phase, Phase::PreparingJoin(grant) if grant.moves_alone && grant.seed.id() == seed)
-            || self.held.get(seed).is_some_and(|grant| self.awaits(grant))
+    /// Whether the node is about to move alone to the cluster of `seed`.
+    pub(crate) fn is_moving_to(&self, seed: NodeId) -> bool {
+        matches!(&self.phase, Phase::PreparingJoin(grant) if grant.terms.moves_alone && grant.seed.id() == seed)
     }
 
     pub(crate) fn is_idle(&self) -> bool {

@@ -1,11 +1,13 @@
 use super::*;
 use crate::context::Timer;
 use crate::context::fixture::{CLUSTER, Fixture, contact, id, profile};
-use crate::formation::{Formation, Verdict};
-use crate::member::{Admission, Incarnation, Instance};
+use crate::formation::Formation;
+use crate::meeting::Meetings;
+use crate::member::{Admission, Fingerprint, Incarnation, Instance};
 use crate::message::ClusterId;
-use crate::message::{Intent, JoinRequest, Message, SeqNo};
+use crate::message::{Intent, JoinGranted, JoinRequest, Message, SeqNo};
 use crate::output::{Change, LeaveError, Target};
+use crate::time::Instant;
 
 fn idle() -> Lifecycle {
     Lifecycle::default()
@@ -60,7 +62,14 @@ fn a_node_that_has_admitted_its_target_ignores_the_grant_of_that_target() {
         ..request(1)
     };
     let cx = &mut node.cx();
-    let applicant = lifecycle.on_join_request(cx, &mut formation(), &contact(1), request, false);
+    let applicant = lifecycle.on_join_request(
+        cx,
+        &mut formation(),
+        &Meetings::default(),
+        &contact(1),
+        request,
+        false,
+    );
     let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted(seq));
     assert!(applicant.is_some() && grant.is_none());
     lifecycle.on_member_added(cx, id(1));
@@ -73,7 +82,7 @@ fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
     for (seq, prepares) in [(SeqNo(seq.0 + 1), false), (seq, true)] {
         let cx = &mut node.cx();
         let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted(seq));
-        let own = grant.and_then(|it| lifecycle.on_verdict(cx, it, Verdict::Unrelated));
+        let own = grant.and_then(|it| lifecycle.follow(cx, it));
         assert!(own.is_none());
         assert_eq!(lifecycle.is_preparing_join(), prepares);
     }
@@ -101,7 +110,7 @@ fn a_join_blocks_other_commands_until_it_times_out() {
 fn only_an_accepted_command_ends_an_automatic_catch_up() {
     let (mut node, mut lifecycle) = (Fixture::new(2), idle());
     let grant = Grant {
-        moves_alone: false,
+        terms: Default::default(),
         message: JoinGranted {
             seq: SeqNo(1),
             cluster: CLUSTER,
@@ -140,6 +149,7 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
                 .on_join_request(
                     &mut node.cx(),
                     &mut formation(),
+                    &Meetings::default(),
                     &contact(1),
                     request,
                     false
@@ -149,8 +159,13 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
         if answers {
             lifecycle.on_name_check_ack(&mut node.cx(), &contact(1));
         }
-        let applicant =
-            lifecycle.on_name_check_timer(&mut node.cx(), &mut formation(), id(1), false);
+        let applicant = lifecycle.on_name_check_timer(
+            &mut node.cx(),
+            &mut formation(),
+            &Meetings::default(),
+            id(1),
+            false,
+        );
         assert_eq!(applicant.is_none(), answers);
     }
 }
@@ -167,12 +182,25 @@ fn a_repeated_request_neither_postpones_a_name_check_nor_displaces_an_explicit_j
         let moved = std::sync::Arc::make_mut(&mut request.profile);
         (moved.instance, moved.address) = (Instance::new(2, 2), contact(9).address);
         let cx = &mut node.cx();
-        lifecycle.on_join_request(cx, &mut formation(), &contact(1), request, false);
+        lifecycle.on_join_request(
+            cx,
+            &mut formation(),
+            &Meetings::default(),
+            &contact(1),
+            request,
+            false,
+        );
         ends.push(cx.timers.at(Timer::NameCheck(id(1))).unwrap());
         node.now += Duration::from_millis(400);
     }
     assert_eq!(ends, [ends[0]; 3]);
-    let applicant = lifecycle.on_name_check_timer(&mut node.cx(), &mut formation(), id(1), false);
+    let applicant = lifecycle.on_name_check_timer(
+        &mut node.cx(),
+        &mut formation(),
+        &Meetings::default(),
+        id(1),
+        false,
+    );
     assert_eq!(applicant.unwrap().request.intent, Intent::Explicit);
 }
 
@@ -184,6 +212,7 @@ fn a_node_that_is_down_admits_only_known_members() {
             .on_join_request(
                 &mut node.cx(),
                 &mut formation(),
+                &Meetings::default(),
                 &contact(n),
                 request(n),
                 true,

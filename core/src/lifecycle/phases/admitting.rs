@@ -4,6 +4,7 @@ use crate::context::Context;
 use crate::formation::Formation;
 use crate::lifecycle::admit::{Applicant, Conditions};
 use crate::lifecycle::{Lifecycle, Phase};
+use crate::meeting::Meetings;
 use crate::message::{Contact, Intent, JoinRequest, Message, Refusal};
 use crate::name::NodeId;
 use crate::output::Class;
@@ -14,6 +15,7 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         formation: &mut Formation,
+        meetings: &Meetings,
         from: &Contact,
         request: JoinRequest,
         closed: bool,
@@ -23,7 +25,13 @@ impl Lifecycle {
             return None;
         }
         let contact = from.clone();
-        let applicant = self.screen(cx, formation, Applicant { contact, request }, closed)?;
+        let applicant = self.screen(
+            cx,
+            formation,
+            meetings,
+            Applicant { contact, request },
+            closed,
+        )?;
         if applicant.request.intent == Intent::Return
             && applicant.request.cluster != cx.local.cluster()
         {
@@ -49,11 +57,12 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         formation: &mut Formation,
+        meetings: &Meetings,
         id: NodeId,
         closed: bool,
     ) -> Option<Applicant> {
         let applicant = self.name_checks.take(id)?;
-        self.screen(cx, formation, applicant, closed)
+        self.screen(cx, formation, meetings, applicant, closed)
     }
 
     /// Refuses the applicant if there is a reason to, and otherwise returns it.
@@ -61,6 +70,7 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         formation: &mut Formation,
+        meetings: &Meetings,
         applicant: Applicant,
         closed: bool,
     ) -> Option<Applicant> {
@@ -82,7 +92,7 @@ impl Lifecycle {
         };
         let yields = match request.intent {
             Intent::Discovered if request.cluster == cx.local.cluster() && !self.is_idle() => false,
-            Intent::Discovered => formation.yields_to(cx, contact, request),
+            Intent::Discovered => meetings.yields_to(cx, contact, request),
             Intent::Explicit => yields,
             Intent::Return => false,
         };

@@ -1,9 +1,10 @@
 //! From a join request to its grant or refusal.
 
 use crate::context::{Context, Timer};
-use crate::formation::{Verdict, is_member};
+use crate::formation::is_member;
 use crate::lifecycle::join::Joining;
-use crate::lifecycle::{Grant, Lifecycle, Phase, stays_apart};
+use crate::lifecycle::{Lifecycle, Phase, stays_apart};
+use crate::meeting::{Grant, Terms};
 use crate::member::Fingerprint;
 use crate::message::{Contact, JoinGranted, JoinRefused, Refusal, SeqNo};
 use crate::name::NodeId;
@@ -93,33 +94,21 @@ impl Lifecycle {
             message,
             seed: from.clone(),
             latency: cx.now.since(request.sent),
-            moves_alone: false,
+            terms: Terms::default(),
             fingerprint,
         })
     }
 
     /// Returns a grant for the current cluster, to be applied at once. A grant for another cluster
     /// waits for [`Self::on_prepared`].
-    pub(crate) fn on_verdict(
-        &mut self,
-        cx: &mut Context<'_>,
-        grant: Grant,
-        verdict: Verdict,
-    ) -> Option<Grant> {
-        let (is_found, is_other_history) = match verdict {
-            Verdict::Decline => return None,
-            Verdict::Unrelated => (false, false),
-            Verdict::Accept {
-                is_other_history, ..
-            } => (true, is_other_history),
-        };
-        let explicit = grant.is_explicit();
-        let changes_sides = grant.moves_alone || (explicit && is_from_removed_side(cx, &grant));
+    pub(crate) fn follow(&mut self, cx: &mut Context<'_>, grant: Grant) -> Option<Grant> {
+        let (explicit, terms) = (grant.is_explicit(), grant.terms);
+        let changes_sides = terms.moves_alone || (explicit && is_from_removed_side(cx, &grant));
         if grant.message.cluster == cx.local.cluster() && !changes_sides {
-            let may_merge = explicit || is_other_history || !stays_apart(cx, grant.seed.id());
+            let may_merge = explicit || terms.is_other_history || !stays_apart(cx, grant.seed.id());
             return may_merge.then_some(grant);
         }
-        if explicit || (is_found && self.is_idle()) {
+        if explicit || (terms.is_discovered && self.is_idle()) {
             self.phase = Phase::PreparingJoin(Box::new(grant));
             cx.timers.stop(Timer::Join);
             cx.signal(Signal::Prepare(Change::Join));

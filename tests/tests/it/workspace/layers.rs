@@ -55,7 +55,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["local", "members"],
             &["context", "voting"],
             &["codec", "formation", "remedy", "roll_call"],
-            &["anti_entropy::exchange", "anti_entropy::trigger"],
+            &["anti_entropy::exchange", "anti_entropy::trigger", "meeting"],
             &[
                 "anti_entropy",
                 "detector",

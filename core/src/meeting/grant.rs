@@ -1,0 +1,46 @@
+//! A granted join request, on its way from the packet to the join.
+
+use std::time::Duration;
+
+use super::Terms;
+use crate::member::Fingerprint;
+use crate::message::{Contact, JoinGranted, SeqNo};
+use crate::release::Capability;
+use crate::time::Instant;
+
+#[derive(Debug)]
+pub(crate) struct Grant {
+    pub(crate) message: JoinGranted,
+    pub(crate) seed: Contact,
+    /// How long the seed took to answer.
+    pub(crate) latency: Duration,
+    /// The seed's fingerprint when it answered.
+    pub(crate) fingerprint: Fingerprint,
+    /// The deadline of an explicit join.
+    pub(crate) deadline: Option<Instant>,
+    /// Set by the decision to join.
+    pub(crate) terms: Terms,
+}
+
+impl Grant {
+    /// Whether an operator or the application asked for it.
+    pub(crate) fn is_explicit(&self) -> bool {
+        self.deadline.is_some()
+    }
+
+    /// Whether the seed can be asked for its background. An earlier release does not answer while a member
+    /// that cannot vote suspends its voting.
+    pub(crate) fn seed_replies(&self) -> bool {
+        let mut members = self.message.members.iter().map(|it| it.announcement());
+        self.seed_introduces() || !members.any(|it| it.supports(Capability::Voting).is_no())
+    }
+
+    pub(super) fn seed_introduces(&self) -> bool {
+        let seed = self.message.members.first().map(|it| it.announcement());
+        seed.is_some_and(|seed| seed.supports(Capability::Introductions).is_yes())
+    }
+
+    pub(super) fn answers(&self, request: Option<SeqNo>) -> bool {
+        request == Some(self.message.seq)
+    }
+}
