@@ -1,7 +1,5 @@
 //! The rows of the table: what each simulates and shows, and its targets.
 
-use convoke_core::sim::baseline;
-
 use super::reading::Reading::{self, *};
 use crate::harness::record::Limit::{self, AtMost, Below};
 
@@ -121,8 +119,8 @@ impl Case {
 
     /// Convoke alone, with the minimum suspicion timeout that the models have at this size on a LAN.
     fn tolerant(mut self) -> Self {
-        let timeout = baseline::Config::lifeguard().suspicion_min(self.size.nodes);
-        self.scenario += &format!(" --set tolerate_pause={}ms", timeout.as_millis());
+        let timeout = model_suspicion_ms(self.size.nodes);
+        self.scenario += &format!(" --set tolerate_pause={timeout}ms");
         self.with_model_seeds(0)
     }
 
@@ -425,4 +423,22 @@ fn regions(plan: &mut Plan) {
     let (what, mut case) = plan.loss(2);
     case.scenario += " --net wan";
     plan.row(what, case, FalseFailures, ZERO);
+}
+
+/// The models' minimum suspicion timeout. The benchmarks are built without the simulator.
+fn model_suspicion_ms(nodes: usize) -> u128 {
+    4 * ((nodes as f64).log10().max(1.0) * 1000.0) as u128
+}
+
+#[cfg(test)]
+mod tests {
+    use convoke_core::sim::baseline::Config;
+
+    #[test]
+    fn the_tolerant_rows_have_the_timeout_of_the_models() {
+        for nodes in 1..=10_000 {
+            let expected = Config::lifeguard().suspicion_min(nodes).as_millis();
+            assert_eq!(super::model_suspicion_ms(nodes), expected, "{nodes}");
+        }
+    }
 }
