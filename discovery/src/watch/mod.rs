@@ -5,6 +5,7 @@
 //! with backoff, and logged only when they begin and end, so a long outage does not flood the log.
 
 mod clock;
+mod mode;
 mod poller;
 mod requests;
 mod rest;

@@ -1,5 +1,6 @@
 //! The discovery task: schedules passes, proposes their seeds and records the results.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info, warn};
 
+use super::mode::{Action, Input, Mode, Need, step};
 use super::requests::{Request, Requests};
 use super::rest::Rest;
 use super::{Clock, Counters, Found, Pass, Registration, SEEDS_MAX, Status, WatchOptions};
@@ -42,6 +44,10 @@ pub(super) struct Poller {
     /// The task that waits for [`Strategy::changed`], between the passes of an enabled loop.
     changes: JoinSet<()>,
     rest: Rest,
+    /// When the last pass ended, or the renewal that replaced it.
+    last_pass: Instant,
+    /// When the next is due. `None` if only a change or a request triggers it.
+    next: Option<Instant>,
 }
 
 impl Poller {
@@ -66,95 +72,131 @@ impl Poller {
             register_failures: 0,
             changes: JoinSet::new(),
             rest,
+            last_pass: Instant::now(),
+            next: None,
         }
     }
 
     pub(super) async fn run(mut self, mut requests: Requests) {
-        let mut last_pass = Instant::now();
-        let mut next = Some(last_pass);
-        let mut was_enabled = true;
+        self.last_pass = Instant::now();
+        self.next = Some(self.last_pass);
+        let mut mode = Mode::Polling;
         loop {
-            let enabled = *self.enabled.borrow_and_update();
-            if enabled && !was_enabled {
-                next = Some(Instant::now());
-            }
-            was_enabled = enabled;
-            if !enabled {
-                self.withdraw().await;
-            }
-            let due = next.filter(|_| enabled);
-            self.show_next(due.filter(|_| !self.rest.has_begun()));
+            mode = self.enter_mode(mode).await;
+            let due = self.next.filter(|_| mode != Mode::Disabled);
+            self.show_next(due.filter(|_| mode == Mode::Polling));
             tokio::select! {
                 // A pass that is due runs before any request, so the sequence of passes does not
                 // depend on a race between them.
                 biased;
-                () = sleep_until(due.unwrap_or(last_pass)), if due.is_some() => {
-                    if self.keeps_resting() {
-                        self.renew().await;
-                        self.await_change();
-                    } else {
-                        // The outcome is recorded in the status, and logged if it has changed.
-                        let _ = self.pass(false).await;
-                    }
-                    last_pass = Instant::now();
-                    next = self.wait().map(|wait| last_pass + wait);
+                () = sleep_until(due.unwrap_or(self.last_pass)), if due.is_some() => {
+                    self.handle(mode, Input::Due).await;
                 }
                 changed = self.enabled.changed() => if changed.is_err() { return },
                 changed = self.rest.changed() => match changed {
+                    Ok(()) => self.handle(mode, Input::Permission).await,
                     Err(_) => return,
-                    Ok(()) if self.rest.has_begun() && !self.rest.is_allowed() => {
-                        next = Some(last_pass + CHANGE_GAP);
-                    }
-                    Ok(()) if !self.rest.has_begun() && enabled && self.may_rest() => {
-                        self.begin_rest().await;
-                        next = next.or(self.wait().map(|wait| last_pass + wait));
-                    }
-                    Ok(()) => {}
                 },
-                request = requests.recv() => match request {
-                    Some(Request::Pass(reply)) => {
-                        let others = requests.take_passes();
-                        let outcome = self.pass(true).await;
-                        for reply in others.into_iter().chain([reply]) {
-                            // The pass counts even if the caller has stopped waiting.
-                            let _ = reply.send(outcome.clone());
-                        }
-                        last_pass = Instant::now();
-                        next = self.wait().map(|wait| last_pass + wait);
-                    }
-                    Some(Request::SetAddress(address)) => {
-                        self.strategy.set_local_address(address);
-                        self.rest.end();
-                        next = Some(Instant::now());
-                    }
-                    Some(Request::End(reply)) => {
-                        self.withdraw().await;
-                        let _ = reply.send(());
-                        return;
-                    }
-                    None => return,
+                request = requests.recv() => if self.serve(request, &mut requests).await.is_break() {
+                    return;
                 },
                 Some(changes) = self.changes.join_next() => match changes {
-                    // The next wait for a change begins only after a delay, or it could return at once.
-                    Ok(()) if self.keeps_resting() => {
-                        self.renew().await;
-                        next = next.into_iter().chain([Instant::now() + self.register_wait()]).min();
-                    }
-                    Ok(()) => {
-                        let delayed = Instant::now() + self.rest.change_delay(self.options.interval);
-                        next = next.into_iter().chain([delayed.max(last_pass + CHANGE_GAP)]).min();
-                    }
-                    Err(error) => {
-                        next = next.or(Some(last_pass + self.options.interval));
-                        warn!(
-                            strategy = self.strategy.name(),
-                            error = %panicked(error),
-                            "discovery watch failed; changes will be picked up on the next run"
-                        );
-                    }
+                    Ok(()) => self.handle(mode, Input::Change).await,
+                    Err(error) => self.on_watch_failed(error),
                 },
             }
         }
+    }
+
+    async fn enter_mode(&mut self, before: Mode) -> Mode {
+        if !*self.enabled.borrow_and_update() {
+            self.withdraw().await;
+            return Mode::Disabled;
+        }
+        if before == Mode::Disabled {
+            self.next = Some(Instant::now());
+        }
+        if self.rest.has_begun() {
+            Mode::Resting
+        } else {
+            Mode::Polling
+        }
+    }
+
+    async fn handle(&mut self, mode: Mode, input: Input) {
+        match step(mode, input, self.need()) {
+            Action::Wait => {}
+            Action::Pass => {
+                // The outcome is recorded in the status, and logged if it has changed.
+                let _ = self.pass(false).await;
+                self.begin_interval();
+            }
+            Action::Wake => self.next = Some(self.last_pass + CHANGE_GAP),
+            Action::FollowChange => {
+                let delayed = Instant::now() + self.rest.change_delay(self.options.interval);
+                self.run_by(delayed.max(self.last_pass + CHANGE_GAP));
+            }
+            Action::BeginRest => {
+                self.begin_rest().await;
+                self.next = self.next.or(self.wait().map(|wait| self.last_pass + wait));
+            }
+            Action::Renew => {
+                self.renew().await;
+                self.await_change();
+                self.begin_interval();
+            }
+            Action::Restore => {
+                self.renew().await;
+                // The next wait for a change begins only after a delay, or it could return at once.
+                let delay = self.register_wait();
+                self.run_by(Instant::now() + delay);
+            }
+        }
+    }
+
+    async fn serve(&mut self, request: Option<Request>, queue: &mut Requests) -> ControlFlow<()> {
+        match request {
+            Some(Request::Pass(reply)) => {
+                let others = queue.take_passes();
+                let outcome = self.pass(true).await;
+                for reply in others.into_iter().chain([reply]) {
+                    // The pass counts even if the caller has stopped waiting.
+                    let _ = reply.send(outcome.clone());
+                }
+                self.begin_interval();
+            }
+            Some(Request::SetAddress(address)) => {
+                self.strategy.set_local_address(address);
+                self.rest.end();
+                self.next = Some(Instant::now());
+            }
+            Some(Request::End(reply)) => {
+                self.withdraw().await;
+                let _ = reply.send(());
+                return ControlFlow::Break(());
+            }
+            None => return ControlFlow::Break(()),
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn on_watch_failed(&mut self, error: tokio::task::JoinError) {
+        self.next
+            .get_or_insert(self.last_pass + self.options.interval);
+        warn!(
+            strategy = self.strategy.name(),
+            error = %panicked(error),
+            "discovery watch failed; changes will be picked up on the next run"
+        );
+    }
+
+    fn begin_interval(&mut self) {
+        self.last_pass = Instant::now();
+        self.next = self.wait().map(|wait| self.last_pass + wait);
+    }
+
+    fn run_by(&mut self, latest: Instant) {
+        self.next = Some(self.next.map_or(latest, |next| next.min(latest)));
     }
 
     /// Runs one pass. A disabled loop does not register, and proposes seeds only if the pass was
@@ -181,7 +223,7 @@ impl Poller {
             self.propose_all(&found.seeds, requested).await;
             self.counters.send_modify(|counters| counters.proposed += 1);
         }
-        if enabled && self.may_rest() {
+        if enabled && self.need() == Need::Routine {
             self.begin_rest().await;
         } else if enabled {
             self.await_change();
@@ -196,14 +238,18 @@ impl Poller {
         }
     }
 
-    fn may_rest(&self) -> bool {
+    fn need(&self) -> Need {
         let has_succeeded =
             (self.status.borrow().last.as_ref()).is_some_and(|it| it.outcome.is_ok());
-        has_succeeded && self.rest.is_allowed() && self.strategy.may_rest()
-    }
-
-    fn keeps_resting(&self) -> bool {
-        !self.rest.is_over(self.options.interval) && self.may_rest()
+        if !self.rest.is_allowed() {
+            Need::Node
+        } else if !has_succeeded || !self.strategy.may_rest() {
+            Need::Strategy
+        } else if self.rest.is_over(self.options.interval) {
+            Need::Routine
+        } else {
+            Need::None
+        }
     }
 
     /// Closes the strategy's watch. It may still report a lost registration, or new settings.

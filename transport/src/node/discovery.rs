@@ -367,7 +367,8 @@ impl Discovery {
             if std::mem::replace(&mut registered, address) != address {
                 self.watch.set_local_address(address).await;
             }
-            self.watch.set_resting(may_rest(&published.view.load()));
+            self.watch
+                .set_resting(size_if_spare(&published.view.load()));
             self.watch
                 .set_settled(settled_size(&published.view.load()).unwrap_or(0));
             let wanted = published.discovery.load(Ordering::Relaxed);
@@ -400,7 +401,7 @@ impl fmt::Debug for Discovery {
 
 /// The size of the cluster, if the node is in it and enough other members look out for new nodes. Each
 /// side of a partition has its own. Quorum does not matter, or overload would wake all members at once.
-fn may_rest(view: &View) -> Option<usize> {
+fn size_if_spare(view: &View) -> Option<usize> {
     let lower = view
         .members
         .unordered()
