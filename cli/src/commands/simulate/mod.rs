@@ -276,8 +276,23 @@ mod tests {
             );
         }
         let text = simulate("");
-        let row = text.lines().find(|it| it.starts_with("97 nodes"));
-        assert_eq!(row.map(|it| it.matches("no").count()), Some(3), "{text}");
+        // Whether each cell of a side's row has a time, in the order of the keys above.
+        let has_times = |side: &str| -> Vec<bool> {
+            let row = text
+                .lines()
+                .find_map(|it| it.strip_prefix(side))
+                .expect(&text);
+            let cells = row.split("  ").map(str::trim).filter(|it| !it.is_empty());
+            cells
+                .map(|cell| {
+                    let is_time = cell.starts_with(char::is_numeric) && cell.ends_with('s');
+                    assert!(is_time || cell == "no", "{text}");
+                    is_time
+                })
+                .collect()
+        };
+        assert_eq!(has_times("97 nodes"), [false, false, true, true], "{text}");
+        assert_eq!(has_times("3 nodes"), [true; 4], "{text}");
     }
 
     #[test]

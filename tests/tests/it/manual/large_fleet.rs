@@ -44,23 +44,27 @@ fn wait_until_ready(nodes: &[Node]) {
     eventually("all are ready", || nodes.iter().try_for_each(Node::ready));
 }
 
+/// Five voters and 43 workers, and the names of those that rest. The load on etcd stops growing at 32.
+fn start_fleet(fleet: &Fleet) -> (Etcd, Vec<Node>, Vec<String>) {
+    let etcd = Etcd::start(fleet);
+    let mut nodes = start(fleet, &etcd, 0, 1..=5);
+    wait_until_ready(&nodes);
+    let mut resting = Vec::new();
+    for hosts in [6..=32, 33..=48] {
+        nodes.extend(start(fleet, &etcd, 1, hosts));
+        wait_until_ready(&nodes);
+        resting = wait_until_resting(&nodes);
+        wait_for_watchers(&etcd, LOOKOUTS);
+    }
+    nodes[0].wait_for_metric("convoke_voters", 5..=5);
+    (etcd, nodes, resting)
+}
+
 #[test]
 #[ignore = "starts 48 processes; tests/run --long runs it"]
-fn five_voters_carry_a_fleet_of_workers() {
+fn five_voters_and_workers_register_again_while_they_rest() {
     let fleet = Fleet::new();
-    let mut etcd = Etcd::start(&fleet);
-    let mut nodes = start(&fleet, &etcd, 0, 1..=5);
-    wait_until_ready(&nodes);
-    nodes.extend(start(&fleet, &etcd, 1, 6..=32));
-    wait_until_ready(&nodes);
-    wait_until_resting(&nodes);
-    wait_for_watchers(&etcd, LOOKOUTS);
-    nodes.extend(start(&fleet, &etcd, 1, 33..=48));
-    wait_until_ready(&nodes);
-    let resting = wait_until_resting(&nodes);
-    wait_for_watchers(&etcd, LOOKOUTS);
-    nodes[0].wait_for_metric("convoke_voters", 5..=5);
-
+    let (etcd, _nodes, resting) = start_fleet(&fleet);
     let key = format!("convokecl/shop/nodes/{}", resting[0]);
     let entry: serde_json::Value =
         serde_json::from_str(&etcd.ctl(&["get", &key, "-w", "json"])).expect("JSON");
@@ -70,26 +74,48 @@ fn five_voters_carry_a_fleet_of_workers() {
         let keys = etcd.keys(&key);
         keys.contains(&key).then_some(()).ok_or(format!("{keys:?}"))
     });
+}
 
+#[test]
+#[ignore = "starts 48 processes; tests/run --long runs it"]
+fn five_voters_and_workers_replace_the_lookouts_that_crash() {
+    let fleet = Fleet::new();
+    let (etcd, mut nodes, resting) = start_fleet(&fleet);
     let mut workers = nodes.split_off(5);
     workers.sort_by_key(|node| !resting.contains(&node.name));
     workers.split_off(33).iter_mut().for_each(Node::kill);
     nodes.extend(workers);
-    let resting = wait_until_resting(&nodes);
+    wait_until_resting(&nodes);
     wait_for_watchers(&etcd, LOOKOUTS);
+}
 
+#[test]
+#[ignore = "starts 48 processes; tests/run --long runs it"]
+fn five_voters_stay_ready_without_etcd_and_without_any_worker() {
+    let fleet = Fleet::new();
+    let (mut etcd, mut nodes, resting) = start_fleet(&fleet);
+    let last_event = |node: &Node| node.events().last().expect("an event").seq;
+    let marks: Vec<_> = nodes[..5].iter().map(last_event).collect();
     etcd.kill(0);
     let lookout = nodes.iter().find(|node| !resting.contains(&node.name));
     (lookout.expect("a lookout")).wait_for_status_line(&["discovery_failing"]);
 
     nodes.split_off(5).iter_mut().for_each(Node::kill);
     eventually("the workers are reaped", || {
+        assert_eq!(nodes.iter().try_for_each(Node::ready), Ok(()));
         let listed = nodes[0].status()?.members.len();
         (listed == 5)
             .then_some(())
             .ok_or(format!("{listed} members"))
     });
-    wait_until_ready(&nodes);
+    // The events also show a gap between two polls.
+    for (node, mark) in nodes.iter().zip(marks) {
+        let events = node.events_since(mark);
+        assert!(
+            events.iter().all(|it| it.event != "quorum_lost"),
+            "{events:?}"
+        );
+    }
 }
 
 #[test]

@@ -245,14 +245,22 @@ fn a_node_joins_among_five_thousand_registrations() {
     let fleet = Fleet::new();
     let etcd = Etcd::start(&fleet);
     let mut nodes = start_at_once(launches(&etcd, &fleet, 1..=2));
-    // They all have the address of a member, so that every seed runs.
-    let value = serde_json::json!({"address": nodes[0].view().members[0].address}).to_string();
+    // Most have the address of a member. One of each batch has its own, so a lost page changes the count.
+    let member = nodes[0].view().members[0].address.to_string();
     for batch in 0..40 {
-        let put = |n| format!("put {} {value:?}\n", key(&format!("n{n}@127.1.{batch}.1")));
+        let own = format!("{}:{}", fleet.address(9), 4400 + batch);
+        let put = |n| {
+            let address = if n == 0 { &own } else { &member };
+            let value = serde_json::json!({"address": address}).to_string();
+            format!(
+                "put {} {value:?}\n",
+                key(&format!("n{batch:02}-{n}@127.1.0.1"))
+            )
+        };
         etcd.transaction(&(0..125).map(put).collect::<String>());
     }
     start_another(&mut nodes, by(&etcd, fleet.launch(3)));
     for node in &nodes {
-        node.wait_for_status_line(&["etcd, 3 seeds found"]);
+        node.wait_for_status_line(&["etcd, 43 seeds found"]);
     }
 }
