@@ -8,10 +8,10 @@ mod trailers;
 
 use std::sync::Arc;
 
-use super::amendment::Amendment;
 use super::lease::{Grantor, Lease, LeaseMessage, Ledger, Refusal, Request};
 use super::message::{Body, Sender, Vote, VotePacket};
-use super::record::{Ballot, Proposal};
+use super::paxos::amendment::Amendment;
+use super::paxos::record::{Ballot, Proposal};
 use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
 use crate::codec::{DecodeError, HEADER_BYTES, decode, decode_vote, encode_vote};
 use crate::member::{Admission, Incarnation, Instance, Life};

@@ -26,6 +26,7 @@
 //! "The Chubby lock service", §2.4.
 
 mod campaign;
+pub(super) mod clocks;
 mod consents;
 mod detour;
 mod floor;

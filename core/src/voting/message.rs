@@ -1,16 +1,19 @@
 //! Voting messages. Each travels alone in a packet, as a message kind that version 0.1.0 skips.
 
+pub(super) mod nonce;
+pub(super) mod outbox;
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::amendment::Amendment;
-use super::disks::DiskReports;
-use super::disputes::Rules;
-use super::introduction::Introduction;
+use super::counting::disks::DiskReports;
+use super::counting::disputes::Rules;
+use super::first_set::introduction::Introduction;
 use super::lease::{Handover, LeaseMessage};
-use super::nonce::Nonce;
-use super::record::{Ballot, Proposal};
+use super::message::nonce::Nonce;
+use super::paxos::amendment::Amendment;
+use super::paxos::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
 use crate::message::ClusterTag;
 use crate::name::NodeId;

@@ -8,15 +8,15 @@
 //! Invariants:
 //!
 //! 1. Any two quorums of one voter set share a voter (`voters`).
-//! 2. A set has at most one successor, chosen by single-decree Paxos (`record`, `round`). A side
+//! 2. A set has at most one successor, chosen by single-decree Paxos (`paxos::record`, `paxos::round`). A side
 //!    that holds a quorum of a replaced set therefore holds a voter that knows of the replacement.
 //! 3. A vote leaves the node only after it has reached the disk.
-//! 4. A node loses quorum on the failure detector's evidence (`tally`), but gains it only through
-//!    a fresh round trip (`confirm`).
+//! 4. A node loses quorum on the failure detector's evidence (`counting::tally`), but gains it only through
+//!    a fresh round trip (`counting::confirm`).
 //! 5. If a set may have been replaced without a node's knowledge, it gives that node quorum only for
-//!    a bounded time (`renewal`).
+//!    a bounded time (`reconfiguration::renewal`).
 //! 6. A node's version never falls, and a history without quorum never displaces one with quorum.
-//! 7. Only an operator's assertion can exclude a voter from the count without a vote (`tally`).
+//! 7. Only an operator's assertion can exclude a voter from the count without a vote (`counting::tally`).
 //! 8. New nodes do not form a first set if they can reach a node that has a set (`state::founding`).
 //!
 //! An idle cluster sends no voting messages. Sources: Jajodia and Mutchler, "Dynamic Voting";
@@ -25,43 +25,24 @@
 //! A driver opts in with [`Engine::with_voting`](crate::Engine::with_voting). The same voters grant
 //! the leases of leader elections: see [`Engine::campaign`](crate::Engine::campaign).
 
-mod amendment;
-mod bootstrap;
-mod change;
-mod clocks;
-mod confirm;
-mod disks;
-mod disputes;
+mod counting;
+mod first_set;
 mod fleet;
 #[cfg(test)]
 mod golden;
-mod hand_over;
-mod introduction;
 mod lease;
-mod leaving;
 mod message;
 #[cfg(test)]
 mod model;
-mod nonce;
-mod outbox;
-mod proposer;
-mod record;
-mod removals;
-mod renewal;
-mod review;
-mod round;
-mod seats;
-mod selection;
-mod spread;
+mod paxos;
+mod reconfiguration;
 mod state;
 mod status;
-mod tally;
 mod voters;
-mod yielding;
 
-pub use bootstrap::{Bootstrap, Seed};
+pub use first_set::bootstrap::{Bootstrap, Seed};
+pub(crate) use first_set::introduction::{Background, Introduction, Standing, Ties};
 pub(crate) use fleet::{Fleet, Founding};
-pub(crate) use introduction::{Background, Introduction, Standing, Ties};
 pub(crate) use lease::Handover;
 pub use lease::{
     Candidacy, CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, ElectionNameError,
@@ -69,8 +50,8 @@ pub use lease::{
 };
 pub(crate) use message::Vote;
 pub use message::VotePacket;
-pub use record::VoteRecord;
-pub use removals::Removal;
+pub use paxos::record::VoteRecord;
+pub use reconfiguration::removals::Removal;
 pub(crate) use state::{Outcome, VotingState};
 pub use status::{NoQuorum, QuorumStatus, UnsafeStop};
 pub use voters::VOTERS_MAX;

@@ -12,22 +12,22 @@ mod paxos;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::bootstrap::Bootstrap;
-use super::change::Change;
-use super::clocks::Clocks;
-use super::confirm::Inquiry;
-use super::disks::Disks;
-use super::disputes::Disputes;
+use super::counting::confirm::Inquiry;
+use super::counting::disks::Disks;
+use super::counting::disputes::Disputes;
+use super::counting::tally::Tally;
+use super::first_set::bootstrap::Bootstrap;
 use super::fleet::{Fleet, Founding};
-use super::leaving::Leaving;
+use super::lease::clocks::Clocks;
 use super::message::VotePacket;
-use super::outbox::Outbox;
-use super::proposer::Proposer;
-use super::record::{Basis, VoteRecord};
-use super::removals::Removals;
-use super::renewal::Renewal;
-use super::spread::Spread;
-use super::tally::Tally;
+use super::message::outbox::Outbox;
+use super::paxos::proposer::Proposer;
+use super::paxos::record::{Basis, VoteRecord};
+use super::paxos::spread::Spread;
+use super::reconfiguration::change::Change;
+use super::reconfiguration::leaving::Leaving;
+use super::reconfiguration::removals::Removals;
+use super::reconfiguration::renewal::Renewal;
 use super::voters::{Version, Voter, VoterSet};
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::hazard::Hazard;
@@ -143,7 +143,11 @@ impl VotingState {
         let record = like.unwrap_or_else(|| {
             let version = Version::default().found(fleet.now, seed).next();
             let keep_oldest = fleet.config.split_brain == SplitBrain::KeepOldest;
-            let set = VoterSet::new(version, keep_oldest, super::selection::first(fleet));
+            let set = VoterSet::new(
+                version,
+                keep_oldest,
+                super::reconfiguration::selection::first(fleet),
+            );
             VoteRecord::new(Default::default(), Basis::Voters(Arc::new(set)))
         });
         let mut voting = Self::new(fleet, Some(record), Bootstrap::Alone, false, seed);

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::bootstrap::{Bootstrap, Seed};
+use super::first_set::bootstrap::{Bootstrap, Seed};
 use super::voters::{Seats, VoterSet};
 use crate::config::Config;
 use crate::members::Roster;

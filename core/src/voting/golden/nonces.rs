@@ -3,9 +3,9 @@
 use super::{confirmed, packet};
 use crate::message::ClusterTag;
 use crate::time::Instant;
-use crate::voting::leaving::Leaving;
+use crate::voting::message::nonce::Nonce;
 use crate::voting::message::{Body, VotePacket};
-use crate::voting::nonce::Nonce;
+use crate::voting::reconfiguration::leaving::Leaving;
 use crate::voting::voters::Version;
 
 #[test]

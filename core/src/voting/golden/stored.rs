@@ -8,7 +8,7 @@ use super::{HIGHER_BALLOT, STARTED_MS, ill_formed_sets, proposal, set_of};
 use crate::member::Incarnation;
 use crate::voting::lease::{Lease, Ledger};
 use crate::voting::message::Body;
-use crate::voting::record::{Basis, Origin, VoteRecord};
+use crate::voting::paxos::record::{Basis, Origin, VoteRecord};
 
 const RECORDS: &str = include_str!("records.json");
 

@@ -16,7 +16,7 @@ use crate::name::NodeId;
 use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
-use crate::voting::seats;
+use crate::voting::reconfiguration::seats;
 use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
 /// The part of a term that the holder relies on, in tenths. This is safe even if the holder's clock

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use crate::config::QuorumTie;
 use crate::member::Incarnation;
 use crate::name::NodeId;
-use crate::voting::round::Answers;
+use crate::voting::paxos::round::Answers;
 use crate::voting::voters::{Version, VoterSet};
 
 /// The consent of a node that has the requester's voter set.

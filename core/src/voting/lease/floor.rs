@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use crate::name::NodeId;
 use crate::time::Instant;
-use crate::voting::record::VoteRecord;
+use crate::voting::paxos::record::VoteRecord;
 use crate::voting::voters::{CLOCK_SECONDS_MAX, TOKENS_PER_SET};
 
 /// The highest floor that an operator can set. Between it and 2⁵³ there is room for the tokens of a

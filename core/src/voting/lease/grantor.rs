@@ -8,8 +8,8 @@ use super::{
 };
 use crate::message::Contact;
 use crate::time::Instant;
-use crate::voting::outbox::Outbox;
-use crate::voting::record::VoteRecord;
+use crate::voting::message::outbox::Outbox;
+use crate::voting::paxos::record::VoteRecord;
 
 /// Maximum number of releases that are remembered. Forgetting one can only delay the next grant.
 const RELEASES_MAX: usize = 4 * ELECTIONS_MAX;

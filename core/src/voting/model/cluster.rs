@@ -6,8 +6,8 @@ use std::sync::Arc;
 use super::scope::{Defect, Nodes, Scope, each, voter};
 use crate::name::NodeId;
 use crate::voting::message::Body;
-use crate::voting::record::{Ballot, Basis, VoteRecord};
-use crate::voting::round::{Answers, Progress, Round};
+use crate::voting::paxos::record::{Ballot, Basis, VoteRecord};
+use crate::voting::paxos::round::{Answers, Progress, Round};
 use crate::voting::voters::VoterSet;
 
 /// The part of a state that belongs to no node.

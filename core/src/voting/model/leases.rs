@@ -30,7 +30,7 @@ use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::lease::{Consent, Consents, ElectionName, Lease, Ledger, clock_floor};
 use crate::voting::message::Body;
-use crate::voting::record::{Ballot, Basis, Proposal, VoteRecord};
+use crate::voting::paxos::record::{Ballot, Basis, Proposal, VoteRecord};
 use crate::voting::voters::VoterSet;
 
 const NODES: usize = 3;

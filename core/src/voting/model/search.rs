@@ -11,8 +11,8 @@ use super::cluster::{Answer, Cluster, History, Status, Violation, Witness};
 use super::scope::{NODES_MAX, Scope};
 use super::table::{Id, Map, Table};
 use crate::voting::message::Body;
-use crate::voting::record::{Proposal, VoteRecord};
-use crate::voting::round::Round;
+use crate::voting::paxos::record::{Proposal, VoteRecord};
+use crate::voting::paxos::round::Round;
 use crate::voting::voters::VoterSet;
 
 /// Bounds memory. A larger scope fails the test; a search is never cut short.

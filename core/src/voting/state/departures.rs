@@ -7,10 +7,10 @@ use crate::name::NodeId;
 use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
-use crate::voting::hand_over::{self, Facts, HandOver};
-use crate::voting::leaving::Leaving;
-use crate::voting::record::{Basis, Origin};
-use crate::voting::renewal::Renewal;
+use crate::voting::paxos::record::{Basis, Origin};
+use crate::voting::reconfiguration::hand_over::{self, Facts, HandOver};
+use crate::voting::reconfiguration::leaving::Leaving;
+use crate::voting::reconfiguration::renewal::Renewal;
 use crate::voting::voters::Voter;
 
 impl VotingState {

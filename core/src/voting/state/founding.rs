@@ -15,9 +15,9 @@ use crate::name::NodeId;
 use crate::release::Capability;
 use crate::time::Instant;
 use crate::uncertainty::Support;
-use crate::voting::bootstrap::Bootstrap;
+use crate::voting::first_set::bootstrap::Bootstrap;
 use crate::voting::fleet::{Fleet, Founding};
-use crate::voting::record::{Basis, Origin};
+use crate::voting::paxos::record::{Basis, Origin};
 use crate::voting::voters::{VOTERS_MAX, VoterSet};
 
 impl VotingState {

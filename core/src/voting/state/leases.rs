@@ -21,7 +21,7 @@ use crate::voting::lease::{
     Grantor, Handover, LEASE_MAX, LEASE_MIN, Leader, Lease, LeaseMessage, WaitReason, Watch,
     Watchers, clock_floor, clock_seconds, recipients,
 };
-use crate::voting::record::VoteRecord;
+use crate::voting::paxos::record::VoteRecord;
 use floors::Wish;
 use releases::LateRelease;
 use succession::Succession;

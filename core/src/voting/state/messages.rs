@@ -4,12 +4,12 @@ use super::VotingState;
 use crate::message::{ClusterTag, Contact};
 use crate::name::NodeId;
 use crate::time::Instant;
-use crate::voting::confirm::Inquiry;
-use crate::voting::disputes::Rules;
+use crate::voting::counting::confirm::Inquiry;
+use crate::voting::counting::disputes::Rules;
+use crate::voting::first_set::introduction::Introduction;
 use crate::voting::fleet::Fleet;
-use crate::voting::introduction::Introduction;
+use crate::voting::message::nonce::Nonce;
 use crate::voting::message::{Body, Sender, Vote, VotePacket};
-use crate::voting::nonce::Nonce;
 use crate::voting::voters::Voter;
 
 impl VotingState {

@@ -6,11 +6,11 @@ use super::VotingState;
 use crate::config::Config;
 use crate::members::Roster;
 use crate::name::NodeId;
-use crate::voting::confirm::Inquiry;
+use crate::voting::counting::confirm::Inquiry;
 use crate::voting::fleet::Fleet;
-use crate::voting::record::{Basis, Origin};
-use crate::voting::renewal::Renewal;
-use crate::voting::seats;
+use crate::voting::paxos::record::{Basis, Origin};
+use crate::voting::reconfiguration::renewal::Renewal;
+use crate::voting::reconfiguration::seats;
 use crate::voting::status::{NoQuorum, QuorumStatus};
 use crate::voting::voters::{Seats, VOTERS_MAX, Version};
 

@@ -7,14 +7,14 @@ use super::VotingState;
 use crate::name::NodeId;
 use crate::release::Capability;
 use crate::time::Instant;
-use crate::voting::amendment::Amendment;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::Handover;
 use crate::voting::message::{Body, Sender};
-use crate::voting::proposer::Attempt;
-use crate::voting::renewal::Renewal;
-use crate::voting::review::{self, Facts, Review};
-use crate::voting::round::Progress;
+use crate::voting::paxos::amendment::Amendment;
+use crate::voting::paxos::proposer::Attempt;
+use crate::voting::paxos::round::Progress;
+use crate::voting::reconfiguration::renewal::Renewal;
+use crate::voting::reconfiguration::review::{self, Facts, Review};
 use crate::voting::voters::{Voter, VoterSet};
 
 impl VotingState {

@@ -8,7 +8,7 @@ use crate::voting::lease::{
     Campaign, DERIVED_FLOOR_MAX, ElectionError, LEASE_MIN, LeaseMessage, TOKEN_FLOOR_MAX,
     clock_seconds, parting_floor,
 };
-use crate::voting::record::VoteRecord;
+use crate::voting::paxos::record::VoteRecord;
 use crate::voting::voters::VoterSet;
 
 /// What this node wants of the next voter set.

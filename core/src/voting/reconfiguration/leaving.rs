@@ -11,17 +11,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::fleet::Fleet;
-use super::message::{Body, Sender};
-use super::nonce::Nonce;
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::message::nonce::Nonce;
+use crate::voting::message::{Body, Sender};
 
 /// Time between two queries to a neighbor that is silent or voting.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
-pub(super) struct Leaving {
+pub(in crate::voting) struct Leaving {
     nonce: Nonce,
     /// `None` until the current neighbors have been asked.
     neighbors: Option<Vec<NodeId>>,
@@ -31,7 +31,7 @@ pub(super) struct Leaving {
 }
 
 impl Leaving {
-    pub(super) fn new(now: Instant, nonce: Nonce) -> Self {
+    pub(in crate::voting) fn new(now: Instant, nonce: Nonce) -> Self {
         Self {
             nonce,
             neighbors: None,
@@ -40,30 +40,30 @@ impl Leaving {
         }
     }
 
-    pub(super) fn for_move(now: Instant) -> Self {
+    pub(in crate::voting) fn for_move(now: Instant) -> Self {
         Self::new(now, Nonce::Moving(0))
     }
 
-    pub(super) fn query(&self) -> Body {
+    pub(in crate::voting) fn query(&self) -> Body {
         Body::Query(self.nonce)
     }
 
-    pub(super) fn retry_at(&self) -> Instant {
+    pub(in crate::voting) fn retry_at(&self) -> Instant {
         self.retry_at
     }
 
     /// The voter set changed, so the answers are void.
-    pub(super) fn restart(&mut self, now: Instant) {
+    pub(in crate::voting) fn restart(&mut self, now: Instant) {
         *self = Self::new(now, self.nonce.next());
     }
 
     /// A member appeared that may be a neighbor.
-    pub(super) fn on_member_added(&mut self, now: Instant) {
+    pub(in crate::voting) fn on_member_added(&mut self, now: Instant) {
         (self.neighbors, self.retry_at) = (None, now);
     }
 
     /// Discards an answer that a neighbor may have given before it knew of the leave.
-    pub(super) fn ask_again(&mut self, now: Instant, id: NodeId) {
+    pub(in crate::voting) fn ask_again(&mut self, now: Instant, id: NodeId) {
         if self.answers.get(&id) == Some(&false) {
             self.answers.remove(&id);
             self.retry_at = now;
@@ -71,7 +71,11 @@ impl Leaving {
     }
 
     /// The query to send now, and to whom.
-    pub(super) fn retry(&mut self, now: Instant, neighbors: &[NodeId]) -> (Body, Vec<NodeId>) {
+    pub(in crate::voting) fn retry(
+        &mut self,
+        now: Instant,
+        neighbors: &[NodeId],
+    ) -> (Body, Vec<NodeId>) {
         (self.neighbors, self.retry_at) = (Some(neighbors.to_vec()), now + RETRY_INTERVAL);
         self.answers.retain(|id, _| neighbors.contains(id));
         let mut targets = neighbors.to_vec();
@@ -80,24 +84,24 @@ impl Leaving {
     }
 
     /// Handles a message from a node with the same voter set.
-    pub(super) fn on_message(&mut self, from: NodeId, sender: Sender, body: &Body) {
+    pub(in crate::voting) fn on_message(&mut self, from: NodeId, sender: Sender, body: &Body) {
         if *body == Body::Status(Some(self.nonce)) {
             self.answers
                 .insert(from, sender.pending && sender.confirmed);
         }
     }
 
-    pub(super) fn sees_vote(&self) -> bool {
+    pub(in crate::voting) fn sees_vote(&self) -> bool {
         self.answers.values().any(|&is_voting| is_voting)
     }
 
     /// Whether `id` is a neighbor that has not answered.
-    pub(super) fn awaits(&self, id: NodeId) -> bool {
+    pub(in crate::voting) fn awaits(&self, id: NodeId) -> bool {
         let is_neighbor = |neighbors: &Vec<NodeId>| neighbors.contains(&id);
         self.neighbors.as_ref().is_none_or(is_neighbor) && !self.answers.contains_key(&id)
     }
 
-    pub(super) fn is_answered(&self, fleet: Fleet<'_>) -> bool {
+    pub(in crate::voting) fn is_answered(&self, fleet: Fleet<'_>) -> bool {
         let is_done = |id: &NodeId| self.answers.contains_key(id) || !fleet.is_healthy(*id);
         self.neighbors
             .as_ref()

@@ -6,11 +6,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::message::{Body, Sender, Vote, VotePacket};
-use super::nonce::Nonce;
-use super::voters::Version;
 use crate::member::Instance;
 use crate::message::ClusterTag;
+use crate::voting::message::nonce::Nonce;
+use crate::voting::message::{Body, Sender, Vote, VotePacket};
+use crate::voting::voters::Version;
 
 /// What a side has to lose, from least to most. The order of the variants is also the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -75,7 +75,7 @@ impl Standing {
 
 impl VotePacket {
     /// The request for a node in `cluster`.
-    pub(super) fn introduction_request(cluster: ClusterTag) -> Self {
+    pub(in crate::voting) fn introduction_request(cluster: ClusterTag) -> Self {
         let sender = Sender {
             version: Version::default(),
             confirmed: false,

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use super::record::VoteRecord;
 use crate::member::Life;
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::paxos::record::VoteRecord;
 
 /// The progress of [`Engine::remove`](crate::Engine::remove).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,31 +28,34 @@ pub enum Removal {
 
 /// At most one entry per voter: the version to remove, and when to give up.
 #[derive(Debug, Default)]
-pub(super) struct Removals(BTreeMap<NodeId, (Life, Instant)>);
+pub(in crate::voting) struct Removals(BTreeMap<NodeId, (Life, Instant)>);
 
 impl Removals {
-    pub(super) fn insert(&mut self, id: NodeId, life: Life, deadline: Instant) {
+    pub(in crate::voting) fn insert(&mut self, id: NodeId, life: Life, deadline: Instant) {
         self.0.insert(id, (life, deadline));
     }
 
-    pub(super) fn contains(&self, id: NodeId) -> bool {
+    pub(in crate::voting) fn contains(&self, id: NodeId) -> bool {
         self.0.contains_key(&id)
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(in crate::voting) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
         self.0.values().map(|&(_, deadline)| deadline).min()
     }
 
-    pub(super) fn expire(&mut self, now: Instant) {
+    pub(in crate::voting) fn expire(&mut self, now: Instant) {
         self.0.retain(|_, (_, deadline)| now < *deadline);
     }
 
     /// Takes a member that is no longer in the voter set.
-    pub(super) fn take_unseated(&mut self, record: &VoteRecord) -> Option<(NodeId, Life)> {
+    pub(in crate::voting) fn take_unseated(
+        &mut self,
+        record: &VoteRecord,
+    ) -> Option<(NodeId, Life)> {
         let id = *self.0.keys().find(|&&id| !record.may_seat(id))?;
         self.0.remove(&id).map(|(life, _)| (id, life))
     }

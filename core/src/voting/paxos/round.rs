@@ -3,35 +3,40 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::message::Body;
 use super::record::{Ballot, Proposal};
-use super::voters::{Seats, VoterSet};
 use crate::config::QuorumTie;
 use crate::name::NodeId;
+use crate::voting::message::Body;
+use crate::voting::voters::{Seats, VoterSet};
 
 /// The nodes that answered a request, and whether each one's record is intact.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Answers(BTreeMap<NodeId, bool>);
+pub(in crate::voting) struct Answers(BTreeMap<NodeId, bool>);
 
 impl Answers {
-    pub(super) fn insert(&mut self, id: NodeId, intact: bool) {
+    pub(in crate::voting) fn insert(&mut self, id: NodeId, intact: bool) {
         self.0.insert(id, intact);
     }
 
-    pub(super) fn contains(&self, id: NodeId) -> bool {
+    pub(in crate::voting) fn contains(&self, id: NodeId) -> bool {
         self.0.contains_key(&id)
     }
 
     /// A voter that lost its record may have forgotten a vote. It counts only if every voter
     /// answered, because the answers then include any other voter that cast the same vote.
-    pub(super) fn are_quorum(&self, set: &VoterSet, base: Seats, tie: QuorumTie) -> bool {
+    pub(in crate::voting) fn are_quorum(
+        &self,
+        set: &VoterSet,
+        base: Seats,
+        tie: QuorumTie,
+    ) -> bool {
         let intact = set.seats(|voter| self.0.get(&voter.id()) == Some(&true));
         set.is_quorum(intact, base, tie) || set.seated(base).all(|voter| self.contains(voter.id()))
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Round {
+pub(in crate::voting) struct Round {
     ballot: Ballot,
     phase: Phase,
     answers: Answers,
@@ -45,7 +50,7 @@ enum Phase {
 }
 
 /// What follows when a quorum has answered.
-pub(super) enum Progress {
+pub(in crate::voting) enum Progress {
     /// Phase 2 began: send the new request.
     Proposed,
     Chosen(Arc<VoterSet>),
@@ -54,7 +59,7 @@ pub(super) enum Progress {
 }
 
 impl Round {
-    pub(super) fn new(ballot: Ballot) -> Self {
+    pub(in crate::voting) fn new(ballot: Ballot) -> Self {
         Self {
             ballot,
             phase: Phase::Prepare(None),
@@ -62,21 +67,21 @@ impl Round {
         }
     }
 
-    pub(super) fn ballot(&self) -> Ballot {
+    pub(in crate::voting) fn ballot(&self) -> Ballot {
         self.ballot
     }
 
     /// Whether the proposer is still free to choose a set, as far as it knows.
-    pub(super) fn is_open(&self) -> bool {
+    pub(in crate::voting) fn is_open(&self) -> bool {
         self.phase == Phase::Prepare(None)
     }
 
     /// Who has answered the current request.
-    pub(super) fn answers(&self) -> &Answers {
+    pub(in crate::voting) fn answers(&self) -> &Answers {
         &self.answers
     }
 
-    pub(super) fn request(&self) -> Body {
+    pub(in crate::voting) fn request(&self) -> Body {
         match &self.phase {
             Phase::Prepare(_) => Body::Prepare(self.ballot),
             Phase::Accept(set) => Body::Accept(Proposal {
@@ -87,7 +92,7 @@ impl Round {
     }
 
     /// Counts an answer to the current request, and ignores any other.
-    pub(super) fn on_answer(&mut self, from: NodeId, intact: bool, answer: Body) {
+    pub(in crate::voting) fn on_answer(&mut self, from: NodeId, intact: bool, answer: Body) {
         match (&mut self.phase, answer) {
             (Phase::Prepare(highest), Body::Promise(ballot, accepted)) if ballot == self.ballot => {
                 *highest = highest
@@ -104,7 +109,10 @@ impl Round {
 
     /// Call once a quorum has answered. An earlier proposal may have been chosen, so it takes
     /// precedence over `wanted`.
-    pub(super) fn advance(&mut self, wanted: impl FnOnce() -> Option<VoterSet>) -> Progress {
+    pub(in crate::voting) fn advance(
+        &mut self,
+        wanted: impl FnOnce() -> Option<VoterSet>,
+    ) -> Progress {
         let earlier = match &mut self.phase {
             Phase::Accept(set) => return Progress::Chosen(set.clone()),
             Phase::Prepare(highest) => highest.take().map(|proposal| proposal.set),

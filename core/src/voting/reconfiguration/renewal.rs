@@ -6,11 +6,11 @@
 //! milliseconds. A side that cannot complete a vote within `suspicion_max` gives up quorum. A node
 //! also asks for such a vote if nearly all of its probes go unanswered.
 
-use super::fleet::Fleet;
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Renewal {
+pub(in crate::voting) enum Renewal {
     #[default]
     Unneeded,
     /// Needed since this moment.
@@ -21,17 +21,17 @@ pub(super) enum Renewal {
 }
 
 impl Renewal {
-    pub(super) fn require(&mut self, since: Instant) {
+    pub(in crate::voting) fn require(&mut self, since: Instant) {
         if *self == Self::Unneeded {
             *self = Self::Needed(since);
         }
     }
 
-    pub(super) fn is_overdue(self) -> bool {
+    pub(in crate::voting) fn is_overdue(self) -> bool {
         matches!(self, Self::Overdue(_) | Self::Expired)
     }
 
-    pub(super) fn deadline(self, fleet: Fleet<'_>) -> Option<Instant> {
+    pub(in crate::voting) fn deadline(self, fleet: Fleet<'_>) -> Option<Instant> {
         match self {
             Self::Needed(since) => Some(since + fleet.config.suspicion_min),
             Self::Overdue(since) => Some(since + fleet.config.suspicion_max),
@@ -40,7 +40,7 @@ impl Renewal {
     }
 
     /// Call at the deadline.
-    pub(super) fn escalate(&mut self) {
+    pub(in crate::voting) fn escalate(&mut self) {
         *self = match *self {
             Self::Needed(since) => Self::Overdue(since),
             _ => Self::Expired,

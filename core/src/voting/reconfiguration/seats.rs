@@ -4,15 +4,18 @@
 
 use std::cell::LazyCell;
 
-use super::voters::{Voter, VoterSet};
 use crate::member::{Member, State};
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::release::{Announcement, Capability};
+use crate::voting::voters::{Voter, VoterSet};
 
 /// Returns whether a member may have a seat. A worker may only beside an earlier release, or if the
 /// `current` set rests on workers. The roster is read at most once, however many members are tested.
-pub(super) fn may_sit(roster: &Roster, current: Option<&VoterSet>) -> impl Fn(NodeId) -> bool {
+pub(in crate::voting) fn may_sit(
+    roster: &Roster,
+    current: Option<&VoterSet>,
+) -> impl Fn(NodeId) -> bool {
     let seats_workers = LazyCell::new(move || {
         has_earlier_release(roster) || current.is_some_and(|set| rests_on_workers(roster, set))
     });
@@ -21,7 +24,7 @@ pub(super) fn may_sit(roster: &Roster, current: Option<&VoterSet>) -> impl Fn(No
 
 /// Whether one of these voters would seat workers again, because it takes a remembered member for an
 /// earlier release.
-pub(super) fn would_reseat(roster: &Roster, set: &VoterSet) -> bool {
+pub(in crate::voting) fn would_reseat(roster: &Roster, set: &VoterSet) -> bool {
     let is_mistaken = |id| {
         roster.is_present(id)
             && !roster

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::message::{Body, VotePacket};
+use super::{Body, VotePacket};
 use crate::message::Contact;
 use crate::name::NodeId;
 
 #[derive(Debug, Default)]
-pub(super) struct Outbox {
+pub(in crate::voting) struct Outbox {
     /// Counts the changes of the record.
     revision: u64,
     stored: u64,
@@ -18,24 +18,24 @@ pub(super) struct Outbox {
 
 impl Outbox {
     /// Returns the new revision.
-    pub(super) fn on_record_changed(&mut self) -> u64 {
+    pub(in crate::voting) fn on_record_changed(&mut self) -> u64 {
         self.revision += 1;
         self.revision
     }
 
-    pub(super) fn revision(&self) -> u64 {
+    pub(in crate::voting) fn revision(&self) -> u64 {
         self.revision
     }
 
-    pub(super) fn is_stored(&self, revision: u64) -> bool {
+    pub(in crate::voting) fn is_stored(&self, revision: u64) -> bool {
         self.stored >= revision
     }
 
-    pub(super) fn unstored(&self) -> Option<u64> {
+    pub(in crate::voting) fn unstored(&self) -> Option<u64> {
         (self.stored < self.revision).then_some(self.revision)
     }
 
-    pub(super) fn on_stored(&mut self, revision: u64) {
+    pub(in crate::voting) fn on_stored(&mut self, revision: u64) {
         self.stored = self.stored.max(revision.min(self.revision));
         let released = self
             .held
@@ -44,7 +44,7 @@ impl Outbox {
             .extend(released.map(|(_, (_, to, packet))| (to, packet)));
     }
 
-    pub(super) fn push(&mut self, to: Contact, packet: VotePacket) {
+    pub(in crate::voting) fn push(&mut self, to: Contact, packet: VotePacket) {
         match (&packet.vote.body, self.unstored()) {
             (Body::Promise(..) | Body::Accepted(_), Some(revision)) => {
                 self.held.insert(to.id(), (revision, to, packet));
@@ -53,22 +53,22 @@ impl Outbox {
         }
     }
 
-    pub(super) fn pop(&mut self) -> Option<(Contact, VotePacket)> {
+    pub(in crate::voting) fn pop(&mut self) -> Option<(Contact, VotePacket)> {
         self.ready.pop_front()
     }
 
-    pub(super) fn has_own(&self, me: NodeId) -> bool {
+    pub(in crate::voting) fn has_own(&self, me: NodeId) -> bool {
         self.ready.iter().any(|(to, _)| to.id() == me)
     }
 
     /// Takes a message that the node addressed to itself.
-    pub(super) fn pop_own(&mut self, me: NodeId) -> Option<(Contact, VotePacket)> {
+    pub(in crate::voting) fn pop_own(&mut self, me: NodeId) -> Option<(Contact, VotePacket)> {
         let position = self.ready.iter().position(|(to, _)| to.id() == me)?;
         self.ready.remove(position)
     }
 
     /// Drops the votes on a set that has been replaced.
-    pub(super) fn drop_held(&mut self) {
+    pub(in crate::voting) fn drop_held(&mut self) {
         self.held.clear();
     }
 }

@@ -12,45 +12,45 @@ const FOUNDERS_AT_ONCE_MAX: usize = 16;
 
 /// What a node knows when it compares its voter set with the member list.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Facts {
+pub(in crate::voting) struct Facts {
     /// A member cannot vote.
-    pub(super) is_suspended: bool,
+    pub(in crate::voting) is_suspended: bool,
     /// The node would propose another set.
-    pub(super) wants_change: bool,
+    pub(in crate::voting) wants_change: bool,
     /// It has accepted a proposal that it has not seen chosen.
-    pub(super) is_vote_unfinished: bool,
+    pub(in crate::voting) is_vote_unfinished: bool,
     /// Enough nodes can answer to decide a vote.
-    pub(super) can_decide: bool,
+    pub(in crate::voting) can_decide: bool,
     /// A vote is needed even if the voters stay the same.
-    pub(super) is_renewing: bool,
+    pub(in crate::voting) is_renewing: bool,
     /// Its set has one voter, and no other member is known to have that set.
-    pub(super) is_unshared_lone_voter: bool,
+    pub(in crate::voting) is_unshared_lone_voter: bool,
     /// Its set was chosen by a vote, and this side's quorum of it is not confirmed.
-    pub(super) is_unconfirmed: bool,
+    pub(in crate::voting) is_unconfirmed: bool,
 
     /// An operator asked this node for a change.
-    pub(super) is_commanded: bool,
+    pub(in crate::voting) is_commanded: bool,
     /// The node is about to join another cluster, or only it knows that elections need a new set.
-    pub(super) has_own_need: bool,
+    pub(in crate::voting) has_own_need: bool,
     /// It has refused a set of another history, which the next set must outrank.
-    pub(super) has_rival: bool,
+    pub(in crate::voting) has_rival: bool,
     /// The vote is on a first set.
-    pub(super) is_first_vote: bool,
+    pub(in crate::voting) is_first_vote: bool,
     /// The node is new, or elections need a new range of tokens.
-    pub(super) is_need_hidden: bool,
+    pub(in crate::voting) is_need_hidden: bool,
     /// Number of live members.
-    pub(super) members: usize,
+    pub(in crate::voting) members: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Review {
+pub(in crate::voting) enum Review {
     Rest(Reason),
     Propose(Turn),
 }
 
 /// Why a node starts no vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reason {
+pub(in crate::voting) enum Reason {
     Suspended,
     Unchanged,
     /// The members that a lone voter meets may belong to a cluster whose set is on its way.
@@ -61,7 +61,7 @@ pub(super) enum Reason {
 
 /// When a node proposes, relative to the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Turn {
+pub(in crate::voting) enum Turn {
     /// No other node knows of the need.
     First,
     /// The nodes ranked before this one may not know of the rival.
@@ -73,7 +73,7 @@ pub(super) enum Turn {
     ByRank,
 }
 
-pub(super) fn decide(facts: &Facts) -> Review {
+pub(in crate::voting) fn decide(facts: &Facts) -> Review {
     match obstacle(facts) {
         Some(reason) => Review::Rest(reason),
         None => Review::Propose(turn(facts)),
@@ -81,7 +81,7 @@ pub(super) fn decide(facts: &Facts) -> Review {
 }
 
 /// Why the node may not change its set, although it may finish a vote that has begun.
-pub(super) fn restraint(facts: &Facts) -> Option<Reason> {
+pub(in crate::voting) fn restraint(facts: &Facts) -> Option<Reason> {
     if facts.is_renewing {
         None
     } else if facts.is_unshared_lone_voter && !facts.is_commanded && !facts.has_rival {
@@ -118,7 +118,7 @@ fn turn(facts: &Facts) -> Turn {
 
 impl Turn {
     /// How many turns a node of this rank lets pass.
-    pub(super) fn place(self, rank: usize) -> usize {
+    pub(in crate::voting) fn place(self, rank: usize) -> usize {
         match self {
             Self::First => 0,
             Self::AgainstRival => rank.min(RIVAL_RANK_MAX),

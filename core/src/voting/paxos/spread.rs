@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use super::fleet::Fleet;
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
 
 /// Number of neighbors that are queried even though the proposer has sent them the new set. Each
 /// follows this node on a different ring, so a voter that the proposer cannot reach still hears from
@@ -13,7 +13,7 @@ use crate::time::Instant;
 const CHECKED: usize = 2;
 
 #[derive(Debug, Default)]
-pub(super) struct Spread {
+pub(in crate::voting) struct Spread {
     /// Peers known to have this node's version.
     agreed: BTreeSet<NodeId>,
     /// Peers to which the proposer has also sent this version.
@@ -24,26 +24,26 @@ pub(super) struct Spread {
 }
 
 impl Spread {
-    pub(super) fn due(&self) -> Option<Instant> {
+    pub(in crate::voting) fn due(&self) -> Option<Instant> {
         self.due
     }
 
     /// Schedules a query to all neighbours, because this node's voting state has changed.
-    pub(super) fn announce(&mut self, at: Instant) {
+    pub(in crate::voting) fn announce(&mut self, at: Instant) {
         self.agreed.clear();
         self.told.clear();
         self.due = Some(at);
     }
 
-    pub(super) fn on_agreed(&mut self, id: NodeId) {
+    pub(in crate::voting) fn on_agreed(&mut self, id: NodeId) {
         self.agreed.insert(id);
     }
 
-    pub(super) fn on_told(&mut self, ids: impl Iterator<Item = NodeId>) {
+    pub(in crate::voting) fn on_told(&mut self, ids: impl Iterator<Item = NodeId>) {
         self.told = ids.collect();
     }
 
-    pub(super) fn may_fetch(&mut self, fleet: Fleet<'_>) -> bool {
+    pub(in crate::voting) fn may_fetch(&mut self, fleet: Fleet<'_>) -> bool {
         let may = fleet.now >= self.fetch_after;
         if may {
             self.fetch_after = fleet.now + fleet.config.gossip_interval;
@@ -52,7 +52,7 @@ impl Spread {
     }
 
     /// The neighbours to query now.
-    pub(super) fn targets(&mut self, neighbours: &[NodeId]) -> Vec<NodeId> {
+    pub(in crate::voting) fn targets(&mut self, neighbours: &[NodeId]) -> Vec<NodeId> {
         self.due = None;
         self.agreed.retain(|id| neighbours.contains(id));
         let unchecked = neighbours.get(CHECKED..).unwrap_or_default();

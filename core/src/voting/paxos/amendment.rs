@@ -8,25 +8,25 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::message::Body;
 use super::record::{Ballot, Proposal};
-use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
+use crate::voting::message::Body;
+use crate::voting::voters::{VOTERS_MAX, Version, Voter, VoterSet};
 
 /// Stands for a [`Body::Accept`] or a [`Body::Chosen`]. Since 0.1.2.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Amendment {
+pub(in crate::voting) struct Amendment {
     /// `None` for a chosen set.
     ballot: Option<Ballot>,
     version: Version,
     keep_oldest: bool,
     /// The seats in the previous set of the voters that are dropped.
     dropped: Vec<u8>,
-    pub(super) added: Vec<Voter>,
+    pub(in crate::voting) added: Vec<Voter>,
 }
 
 impl Amendment {
     /// The short form of `body` for a node that has `base`, if most of the set stays the same.
-    pub(super) fn of(body: &Body, base: &VoterSet) -> Option<Self> {
+    pub(in crate::voting) fn of(body: &Body, base: &VoterSet) -> Option<Self> {
         let (ballot, set) = match body {
             Body::Accept(proposal) => (Some(proposal.ballot), &proposal.set),
             Body::Chosen(set) => (None, set),
@@ -46,12 +46,12 @@ impl Amendment {
         (amendment.added.len() * 2 < set.voters.len()).then_some(amendment)
     }
 
-    pub(super) fn is_chosen(&self) -> bool {
+    pub(in crate::voting) fn is_chosen(&self) -> bool {
         self.ballot.is_none()
     }
 
     /// Rebuilds the full message. `None` if the sender assumed a different `base`.
-    pub(super) fn apply(&self, base: &VoterSet) -> Option<Body> {
+    pub(in crate::voting) fn apply(&self, base: &VoterSet) -> Option<Body> {
         if self.added.len().max(self.dropped.len()) > VOTERS_MAX {
             return None;
         }

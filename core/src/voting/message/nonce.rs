@@ -10,20 +10,20 @@ const MOVING: u64 = 0xffff_fffe;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
-pub(super) enum Nonce {
+pub(in crate::voting) enum Nonce {
     /// It only tells this query from earlier ones.
     Plain(u64),
     /// The sender is about to join another cluster, and must not be seated again.
     Moving(u32),
-    /// The sender asks for an [`Introduction`](super::Introduction).
+    /// The sender asks for an [`Introduction`](crate::voting::Introduction).
     Introduction,
 }
 
 impl Nonce {
     /// For a query whose answer nobody waits for.
-    pub(super) const UNUSED: Self = Self::Plain(0);
+    pub(in crate::voting) const UNUSED: Self = Self::Plain(0);
 
-    pub(super) fn next(self) -> Self {
+    pub(in crate::voting) fn next(self) -> Self {
         u64::from(self).wrapping_add(1).into()
     }
 }

@@ -97,7 +97,7 @@ impl Bootstrap {
     }
 
     /// How many seeds or nodes `node` counts as. It may be listed twice: by name and by address.
-    pub(super) fn weight(&self, node: &Profile) -> usize {
+    pub(in crate::voting) fn weight(&self, node: &Profile) -> usize {
         match self.seeds() {
             [] => usize::from(
                 !(matches!(self, Self::Expect(_)) && node.announcement().words.is_worker),
@@ -108,7 +108,7 @@ impl Bootstrap {
 }
 
 impl Seed {
-    pub(super) fn is(&self, node: &Profile) -> bool {
+    pub(in crate::voting) fn is(&self, node: &Profile) -> bool {
         match self {
             Self::Name(name) => *name == node.name,
             Self::Address(address) => *address == node.address,

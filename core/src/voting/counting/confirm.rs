@@ -4,13 +4,13 @@
 //! node queries its ring neighbours, and becomes confirmed if any of them is confirmed and has
 //! no overdue vote. The first-ranked voters also query all voters, in case no node is confirmed yet.
 
-use super::fleet::Fleet;
-use super::message::Sender;
-use super::nonce::Nonce;
-use super::round::Answers;
-use super::voters::{Seats, VoterSet};
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::message::Sender;
+use crate::voting::message::nonce::Nonce;
+use crate::voting::paxos::round::Answers;
+use crate::voting::voters::{Seats, VoterSet};
 
 /// Voters ranked after this never query all voters. This bounds the load while no node can be confirmed.
 const POLLING_RANK_MAX: usize = 10;
@@ -21,7 +21,7 @@ const SLOWED_BACKOFF: u32 = 4;
 
 /// A series of queries that has not yet confirmed the node.
 #[derive(Debug)]
-pub(super) struct Inquiry {
+pub(in crate::voting) struct Inquiry {
     nonce: Nonce,
     /// When the nonce was drawn.
     began: Instant,
@@ -34,13 +34,13 @@ pub(super) struct Inquiry {
 
 impl Sender {
     /// A node whose vote is overdue is about to lose quorum, and must not pass it on with a new deadline.
-    pub(super) fn vouches(self) -> bool {
+    pub(in crate::voting) fn vouches(self) -> bool {
         self.confirmed && !self.overdue
     }
 }
 
 impl Inquiry {
-    pub(super) fn new(now: Instant, nonce: Nonce) -> Self {
+    pub(in crate::voting) fn new(now: Instant, nonce: Nonce) -> Self {
         Self {
             nonce,
             began: now,
@@ -52,16 +52,16 @@ impl Inquiry {
         }
     }
 
-    pub(super) fn nonce(&self) -> Nonce {
+    pub(in crate::voting) fn nonce(&self) -> Nonce {
         self.nonce
     }
 
-    pub(super) fn retry_at(&self) -> Instant {
+    pub(in crate::voting) fn retry_at(&self) -> Instant {
         self.retry_at
     }
 
     /// Discards the answers, and those in flight, once they are too old to count.
-    pub(super) fn expire(&mut self, fleet: Fleet<'_>) {
+    pub(in crate::voting) fn expire(&mut self, fleet: Fleet<'_>) {
         if fleet.now.since(self.began) >= fleet.config.suspicion_min {
             *self = Self {
                 attempts: self.attempts,
@@ -76,13 +76,13 @@ impl Inquiry {
     }
 
     /// Whether this inquiry has queried all voters.
-    pub(super) fn has_polled(&self) -> bool {
+    pub(in crate::voting) fn has_polled(&self) -> bool {
         self.polled
     }
 
     /// The nodes to query now. `alone` means that `force-leave` has changed which voters this node
     /// counts. No other node can then confirm it, so it queries all voters.
-    pub(super) fn retry(
+    pub(in crate::voting) fn retry(
         &mut self,
         fleet: Fleet<'_>,
         set: &VoterSet,
@@ -125,14 +125,19 @@ impl Inquiry {
     }
 
     /// Counts an answer from a node with the same voter set.
-    pub(super) fn on_answer(&mut self, from: NodeId, sender: Sender) {
+    pub(in crate::voting) fn on_answer(&mut self, from: NodeId, sender: Sender) {
         self.vouched |= sender.vouches();
         if !sender.pending {
             self.answers.insert(from, sender.intact);
         }
     }
 
-    pub(super) fn confirms(&self, fleet: Fleet<'_>, set: &VoterSet, base: Seats) -> bool {
+    pub(in crate::voting) fn confirms(
+        &self,
+        fleet: Fleet<'_>,
+        set: &VoterSet,
+        base: Seats,
+    ) -> bool {
         self.vouched || self.answers.are_quorum(set, base, fleet.config.quorum_tie)
     }
 }

@@ -9,13 +9,13 @@
 
 use std::time::Duration;
 
-use super::fleet::Fleet;
-use super::voters::{Seats, Voter, VoterSet};
 use crate::member::State;
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::voters::{Seats, Voter, VoterSet};
 
 #[derive(Debug, Default)]
-pub(super) struct Tally {
+pub(in crate::voting) struct Tally {
     /// The voters that count: all, unless `overridden`.
     base: Seats,
     reachable: Seats,
@@ -35,7 +35,7 @@ pub(super) struct Tally {
 
 impl Tally {
     /// The tally of the next set. An override lasts until the removed voters are out of the set.
-    pub(super) fn next(&self, fleet: Fleet<'_>, set: Option<&VoterSet>) -> Self {
+    pub(in crate::voting) fn next(&self, fleet: Fleet<'_>, set: Option<&VoterSet>) -> Self {
         let mut voters = set.iter().flat_map(|set| &set.voters);
         let mut tally = Self {
             overridden: self.overridden && voters.any(|voter| fleet.is_removed(voter)),
@@ -46,50 +46,50 @@ impl Tally {
         tally
     }
 
-    pub(super) fn base(&self) -> Seats {
+    pub(in crate::voting) fn base(&self) -> Seats {
         self.base
     }
 
-    pub(super) fn healthy(&self) -> Seats {
+    pub(in crate::voting) fn healthy(&self) -> Seats {
         self.healthy
     }
 
-    pub(super) fn is_overridden(&self) -> bool {
+    pub(in crate::voting) fn is_overridden(&self) -> bool {
         self.overridden
     }
 
-    pub(super) fn override_base(&mut self, fleet: Fleet<'_>, set: &VoterSet) {
+    pub(in crate::voting) fn override_base(&mut self, fleet: Fleet<'_>, set: &VoterSet) {
         self.overridden = true;
         self.recount(fleet, Some(set));
     }
 
-    pub(super) fn since(&self) -> Instant {
+    pub(in crate::voting) fn since(&self) -> Instant {
         self.since
     }
 
-    pub(super) fn expires(&self) -> Option<Instant> {
+    pub(in crate::voting) fn expires(&self) -> Option<Instant> {
         self.expires
     }
 
-    pub(super) fn side(&self, fleet: Fleet<'_>, set: &VoterSet) -> Seats {
+    pub(in crate::voting) fn side(&self, fleet: Fleet<'_>, set: &VoterSet) -> Seats {
         match fleet.isolated {
             true => set.seats(|voter| voter.id() == fleet.me()),
             false => self.reachable,
         }
     }
 
-    pub(super) fn missing(&self) -> Seats {
+    pub(in crate::voting) fn missing(&self) -> Seats {
         self.base.without(self.reachable)
     }
 
-    pub(super) fn recount(&mut self, fleet: Fleet<'_>, set: Option<&VoterSet>) {
+    pub(in crate::voting) fn recount(&mut self, fleet: Fleet<'_>, set: Option<&VoterSet>) {
         self.expires = None;
         for (seat, voter) in set.iter().flat_map(|set| &set.voters).enumerate() {
             self.count(fleet, seat, voter);
         }
     }
 
-    pub(super) fn count(&mut self, fleet: Fleet<'_>, seat: usize, voter: &Voter) {
+    pub(in crate::voting) fn count(&mut self, fleet: Fleet<'_>, seat: usize, voter: &Voter) {
         let config = fleet.config;
         let reachable = match fleet.roster.member(voter.id()) {
             Some(member) if member.is_healthy() || voter.id() == fleet.me() => true,
@@ -113,7 +113,7 @@ impl Tally {
     }
 
     /// Whether the member list or the voter set may still be on its way to this node.
-    pub(super) fn is_learning(&mut self, fleet: Fleet<'_>) -> bool {
+    pub(in crate::voting) fn is_learning(&mut self, fleet: Fleet<'_>) -> bool {
         let since = match fleet.catching_up {
             true => fleet.now,
             false => self.since,

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::fleet::Fleet;
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::hazard::Hazard;
 use crate::member::Instance;
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
 
 /// How long the hazard is reported after a node of another history was last seen.
 const REPORT_FOR: Duration = Duration::from_secs(3600);
@@ -23,7 +23,7 @@ const DIFFERING_MAX: usize = 16;
 pub(crate) struct Rules(u64, u64);
 
 #[derive(Debug, Default)]
-pub(super) struct Disputes {
+pub(in crate::voting) struct Disputes {
     /// The first node that was seen in another history, and when such a node was last seen.
     history: Option<(NodeName, Instant)>,
     /// The members with other rules, and their processes.
@@ -31,7 +31,7 @@ pub(super) struct Disputes {
 }
 
 impl Rules {
-    pub(super) fn of(config: &Config) -> Self {
+    pub(in crate::voting) fn of(config: &Config) -> Self {
         let quorum = match config.quorum {
             QuorumRule::Majority => 0,
             QuorumRule::None => 1,
@@ -49,11 +49,11 @@ impl Rules {
 }
 
 impl Disputes {
-    pub(super) fn on_other_history(&mut self, now: Instant, peer: &NodeName) {
+    pub(in crate::voting) fn on_other_history(&mut self, now: Instant, peer: &NodeName) {
         self.history.get_or_insert_with(|| (peer.clone(), now)).1 = now;
     }
 
-    pub(super) fn on_rules(&mut self, fleet: Fleet<'_>, from: NodeId, theirs: Rules) {
+    pub(in crate::voting) fn on_rules(&mut self, fleet: Fleet<'_>, from: NodeId, theirs: Rules) {
         if theirs == Rules::of(fleet.config) {
             self.differing.remove(&from);
         } else if let Some(member) = fleet.roster.member(from)
@@ -65,7 +65,7 @@ impl Disputes {
 
     /// Drops the report of another history once it is old. Also forgets each member with other rules
     /// once its process has ended.
-    pub(super) fn sweep(&mut self, fleet: Fleet<'_>) {
+    pub(in crate::voting) fn sweep(&mut self, fleet: Fleet<'_>) {
         self.history
             .take_if(|(_, at)| fleet.now.since(*at) >= REPORT_FOR);
         self.differing.retain(|&id, instance| {
@@ -74,7 +74,7 @@ impl Disputes {
         });
     }
 
-    pub(super) fn hazards(&self, fleet: Fleet<'_>) -> impl Iterator<Item = Hazard> {
+    pub(in crate::voting) fn hazards(&self, fleet: Fleet<'_>) -> impl Iterator<Item = Hazard> {
         let history = self.history.clone().map(|(peer, _)| peer);
         let differing = self.differing.keys().find_map(|&id| fleet.name(id));
         let history = history.map(Hazard::TwoHistories).into_iter();

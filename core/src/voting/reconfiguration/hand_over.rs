@@ -15,38 +15,38 @@ const CONCURRENT_LEAVES_MAX: usize = 3;
 /// What a departing node knows. The facts about voters are false or zero unless it is a voter on a
 /// side that may have quorum.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Facts {
+pub(in crate::voting) struct Facts {
     /// No other member is live.
-    pub(super) is_alone: bool,
+    pub(in crate::voting) is_alone: bool,
     /// A node that this one has admitted may still appear in the member list.
-    pub(super) expects_joiner: bool,
+    pub(in crate::voting) expects_joiner: bool,
     /// A vote is due or under way, here or on a neighbor.
-    pub(super) is_vote_pending: bool,
+    pub(in crate::voting) is_vote_pending: bool,
     /// The other healthy voters cannot serve without this node.
-    pub(super) is_needed: bool,
+    pub(in crate::voting) is_needed: bool,
     /// They cannot serve without a restarted voter that has not answered yet.
-    pub(super) needs_restarted_voter: bool,
+    pub(in crate::voting) needs_restarted_voter: bool,
     /// Whether the next voter set has a seat for this node. `None` if it would propose no set.
-    pub(super) is_in_next_set: Option<bool>,
+    pub(in crate::voting) is_in_next_set: Option<bool>,
     /// Number of voters that have left.
-    pub(super) voters_left: usize,
+    pub(in crate::voting) voters_left: usize,
     /// The node is the only voter, and is changing clusters together with other members.
-    pub(super) is_last_of_movers: bool,
+    pub(in crate::voting) is_last_of_movers: bool,
     /// A neighbor has yet to say whether it is voting.
-    pub(super) awaits_neighbors: bool,
+    pub(in crate::voting) awaits_neighbors: bool,
     /// The node is changing clusters, and no other member is known to have its voter set.
-    pub(super) holds_only_copy: bool,
+    pub(in crate::voting) holds_only_copy: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum HandOver {
+pub(in crate::voting) enum HandOver {
     Done,
     Wait(Reason),
 }
 
 /// What a departing node waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reason {
+pub(in crate::voting) enum Reason {
     /// The member that is about to appear, which would otherwise be left without quorum.
     Joiner,
     /// The end of a vote that has begun.
@@ -68,7 +68,7 @@ pub(super) enum Reason {
     SetSpreading,
 }
 
-pub(super) fn decide(facts: &Facts) -> HandOver {
+pub(in crate::voting) fn decide(facts: &Facts) -> HandOver {
     HandOver::Wait(match () {
         _ if facts.is_alone && facts.expects_joiner => Reason::Joiner,
         _ if facts.is_alone => return HandOver::Done,
@@ -86,7 +86,7 @@ pub(super) fn decide(facts: &Facts) -> HandOver {
 
 impl HandOver {
     /// How long the node stays at most, counted from when its departure began.
-    pub(super) fn limit(self, config: &Config) -> Duration {
+    pub(in crate::voting) fn limit(self, config: &Config) -> Duration {
         match self {
             Self::Done => Duration::ZERO,
             Self::Wait(Reason::Joiner | Reason::Neighbors) => config.leave_linger,

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::fleet::Fleet;
 use crate::name::NodeId;
+use crate::voting::fleet::Fleet;
 
 /// Maximum number of members in the reports, so that a message fits a datagram. Those with the
 /// lowest ids are kept.
@@ -25,33 +25,33 @@ impl DiskReports {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Disks {
+pub(in crate::voting) struct Disks {
     reports: DiskReports,
     local_fails: bool,
 }
 
 impl Disks {
-    pub(super) fn reports(&self) -> &DiskReports {
+    pub(in crate::voting) fn reports(&self) -> &DiskReports {
         &self.reports
     }
 
-    pub(super) fn fails(&self, id: NodeId) -> bool {
+    pub(in crate::voting) fn fails(&self, id: NodeId) -> bool {
         self.reports.0.get(&id).is_some_and(|count| count % 2 == 1)
     }
 
-    pub(super) fn failing(&self) -> impl Iterator<Item = NodeId> {
+    pub(in crate::voting) fn failing(&self) -> impl Iterator<Item = NodeId> {
         self.reports.0.keys().copied().filter(|&id| self.fails(id))
     }
 
     /// Returns whether the reports changed.
-    pub(super) fn set_local(&mut self, fleet: Fleet<'_>, fails: bool) -> bool {
+    pub(in crate::voting) fn set_local(&mut self, fleet: Fleet<'_>, fails: bool) -> bool {
         self.local_fails = fails;
         self.merge(fleet, &DiskReports::default())
     }
 
     /// Merges a peer's reports, drops the reports about absent members, and corrects the report
     /// about this node. Returns whether the reports changed.
-    pub(super) fn merge(&mut self, fleet: Fleet<'_>, theirs: &DiskReports) -> bool {
+    pub(in crate::voting) fn merge(&mut self, fleet: Fleet<'_>, theirs: &DiskReports) -> bool {
         let mut merged = BTreeMap::<NodeId, u32>::new();
         for (&id, &count) in self.reports.0.iter().chain(&theirs.0) {
             if id == fleet.me() || fleet.roster.is_present(id) {

@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use super::fleet::Fleet;
-use super::message::Body;
 use super::record::Ballot;
 use super::round::Round;
-use super::voters::VOTERS_MAX;
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::message::Body;
+use crate::voting::voters::VOTERS_MAX;
 
 /// Batching delay per voter.
 const BATCH_PER_VOTER: Duration = Duration::from_millis(10);
@@ -34,7 +34,7 @@ const BUSY_RANK_MAX: usize = 4;
 const GROWTH_VOTERS_MIN: usize = 12;
 
 #[derive(Debug, Default)]
-pub(super) struct Proposer {
+pub(in crate::voting) struct Proposer {
     growth: Option<Growth>,
     /// Since when the voter set may differ from the member list, and when to compare them.
     review: Option<(Instant, Instant)>,
@@ -54,16 +54,16 @@ struct Growth {
 }
 
 #[derive(Debug)]
-pub(super) struct Attempt {
-    pub(super) round: Round,
+pub(in crate::voting) struct Attempt {
+    pub(in crate::voting) round: Round,
     /// The nodes whose votes count.
-    pub(super) electorate: Vec<NodeId>,
+    pub(in crate::voting) electorate: Vec<NodeId>,
     began: Instant,
     resend_at: Instant,
 }
 
 impl Proposer {
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
         match &self.attempt {
             Some(attempt) => Some(attempt.resend_at.min(self.highest.1)),
             None => self
@@ -73,12 +73,12 @@ impl Proposer {
         }
     }
 
-    pub(super) fn is_attempting(&self) -> bool {
+    pub(in crate::voting) fn is_attempting(&self) -> bool {
         self.attempt.is_some()
     }
 
     /// Schedules a comparison of the voter set with the member list.
-    pub(super) fn review_soon(&mut self, fleet: Fleet<'_>, urgent: bool) {
+    pub(in crate::voting) fn review_soon(&mut self, fleet: Fleet<'_>, urgent: bool) {
         self.urgent |= urgent;
         let soon = fleet.now + self.batch(fleet);
         let (_, at) = self.review.get_or_insert((fleet.now, soon));
@@ -86,30 +86,30 @@ impl Proposer {
     }
 
     /// Postpones the review until `at`, although it is this node's turn to start the vote.
-    pub(super) fn postpone(&mut self, at: Instant) {
+    pub(in crate::voting) fn postpone(&mut self, at: Instant) {
         self.review = self.review.map(|(since, _)| (since, at));
     }
 
     /// The comparison found nothing to propose.
-    pub(super) fn rest(&mut self) {
+    pub(in crate::voting) fn rest(&mut self) {
         (self.review, self.growth, self.urgent) = (None, None, false);
     }
 
     /// For how long the node has wanted a vote.
-    pub(super) fn waited(&self, now: Instant) -> Duration {
+    pub(in crate::voting) fn waited(&self, now: Instant) -> Duration {
         self.review
             .map_or(Duration::ZERO, |(since, _)| now.since(since))
     }
 
     /// Resets the time that `waited` returns, because another node is not ready to vote.
-    pub(super) fn restart_wait(&mut self, fleet: Fleet<'_>) {
+    pub(in crate::voting) fn restart_wait(&mut self, fleet: Fleet<'_>) {
         if let Some((since, _)) = &mut self.review {
             *since = fleet.now;
         }
     }
 
     /// Whether a vote that removes no unhealthy voter should still wait for more joins.
-    pub(super) fn defers_growth(&mut self, fleet: Fleet<'_>, voters: usize) -> bool {
+    pub(in crate::voting) fn defers_growth(&mut self, fleet: Fleet<'_>, voters: usize) -> bool {
         if voters < GROWTH_VOTERS_MIN {
             return false;
         }
@@ -133,7 +133,7 @@ impl Proposer {
 
     /// Whether the nodes ranked before this one have had their time to propose. If not, schedules
     /// another review for this node's turn.
-    pub(super) fn is_turn(&mut self, fleet: Fleet<'_>, rank: usize) -> bool {
+    pub(in crate::voting) fn is_turn(&mut self, fleet: Fleet<'_>, rank: usize) -> bool {
         let since = self.review.map_or(fleet.now, |(since, _)| since);
         let steps = rank.min(VOTERS_MAX) as u32 * fleet.slowdown;
         let stagger = fleet.config.probe_timeout_max * steps.min(STAGGER_STEPS_MAX);
@@ -143,7 +143,7 @@ impl Proposer {
         fleet.now >= turn
     }
 
-    pub(super) fn begin(
+    pub(in crate::voting) fn begin(
         &mut self,
         fleet: Fleet<'_>,
         above: Ballot,
@@ -163,7 +163,7 @@ impl Proposer {
     }
 
     /// Yields to a higher ballot. Later rounds get more time, so that slow disks can finish one.
-    pub(super) fn on_ballot(&mut self, fleet: Fleet<'_>, ballot: Ballot) {
+    pub(in crate::voting) fn on_ballot(&mut self, fleet: Fleet<'_>, ballot: Ballot) {
         if ballot > self.highest.0 {
             self.highest = (ballot, fleet.now + timeout(fleet, ballot));
             self.attempt
@@ -172,12 +172,12 @@ impl Proposer {
     }
 
     /// Stops waiting for the current ballot, which lacked a quorum until an operator removed voters.
-    pub(super) fn abandon(&mut self, now: Instant) {
+    pub(in crate::voting) fn abandon(&mut self, now: Instant) {
         (self.attempt, self.highest.1) = (None, now);
     }
 
     /// A ballot that is still running completed a phase or a write, and gets its full time again.
-    pub(super) fn on_progress(&mut self, fleet: Fleet<'_>) {
+    pub(in crate::voting) fn on_progress(&mut self, fleet: Fleet<'_>) {
         let (ballot, deadline) = &mut self.highest;
         if fleet.now < *deadline {
             *deadline = fleet.now + timeout(fleet, *ballot);
@@ -185,12 +185,12 @@ impl Proposer {
     }
 
     /// Takes the attempt in progress, unless it has timed out.
-    pub(super) fn take(&mut self, now: Instant) -> Option<Attempt> {
+    pub(in crate::voting) fn take(&mut self, now: Instant) -> Option<Attempt> {
         self.attempt.take().filter(|_| now < self.highest.1)
     }
 
     /// Continues an attempt that was taken.
-    pub(super) fn resume(&mut self, attempt: Attempt) {
+    pub(in crate::voting) fn resume(&mut self, attempt: Attempt) {
         self.attempt = Some(attempt);
     }
 
@@ -217,7 +217,7 @@ fn busy_allowance(fleet: Fleet<'_>) -> Duration {
 
 impl Attempt {
     /// The current request, and the nodes that have yet to answer it.
-    pub(super) fn requests(&mut self, fleet: Fleet<'_>) -> (Body, Vec<NodeId>) {
+    pub(in crate::voting) fn requests(&mut self, fleet: Fleet<'_>) -> (Body, Vec<NodeId>) {
         self.resend_at =
             fleet.now + fleet.config.gossip_interval * fleet.slowdown + fleet.now.since(self.began);
         let silent = |id: &NodeId| fleet.may_answer(*id) && !self.round.answers().contains(*id);
@@ -228,7 +228,7 @@ impl Attempt {
     }
 
     /// Adds nodes to the electorate, up to its limit. Returns whether any is new.
-    pub(super) fn extend(&mut self, mut nodes: Vec<NodeId>) -> bool {
+    pub(in crate::voting) fn extend(&mut self, mut nodes: Vec<NodeId>) -> bool {
         nodes.retain(|id| !self.electorate.contains(id));
         nodes.truncate(VOTERS_MAX.saturating_sub(self.electorate.len()));
         self.electorate.extend(&nodes);

@@ -12,18 +12,18 @@
 //!
 //! The price is that an unseated voter that returns cannot restore a lost quorum.
 
-use super::fleet::Fleet;
-use super::voters::{VOTERS_MAX, Voter, VoterSet};
 use crate::config::SplitBrain;
 use crate::member::Member;
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::fleet::Fleet;
+use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
 /// A smaller set survives no failure, so nobody gains if a failed voter leaves a set of this size.
 const SEATS_MIN: usize = 3;
 
 /// Whether failed voters can lose their seats before they are reaped.
-pub(super) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
+pub(in crate::voting) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
     let policy = fleet.config.split_brain;
     let counts_missing =
         set.keep_oldest || matches!(policy, SplitBrain::KeepOldest | SplitBrain::DownAll);
@@ -33,7 +33,7 @@ pub(super) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
 
 /// Those of the `staying` voters of `set` that lose their seats. `working` has the running members that
 /// may be in the next set.
-pub(super) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
+pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     fleet: Fleet<'_>,
     set: &VoterSet,
     staying: &[Voter],
@@ -68,7 +68,11 @@ pub(super) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
 /// Whether a fifth of the members have failed, and `wanted` gives over an eighth of its seats to new voters.
 /// That vote must not wait for more joins. The survivors of a wave hold all seats until then, so the next wave
 /// would take more than its share of the voters.
-pub(super) fn are_successors_due(fleet: Fleet<'_>, set: &VoterSet, wanted: &VoterSet) -> bool {
+pub(in crate::voting) fn are_successors_due(
+    fleet: Fleet<'_>,
+    set: &VoterSet,
+    wanted: &VoterSet,
+) -> bool {
     let new = || wanted.seats(|voter| set.seat(voter.id()).is_none());
     fleet.roster.failed() * 4 >= fleet.roster.present()
         && applies(fleet, set)

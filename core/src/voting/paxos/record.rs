@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::lease::{Earlier, Lease, Ledger, Refusal};
-use super::message::Body;
-use super::voters::{Version, VoterSet};
 use crate::member::Incarnation;
 use crate::name::{NodeId, NodeName};
+use crate::voting::lease::{Earlier, Lease, Ledger, Refusal};
+use crate::voting::message::Body;
+use crate::voting::voters::{Version, VoterSet};
 
 /// The voting state that must survive a restart. Store it atomically with the
 /// [`Membership`](crate::Membership), and pass it to the next
@@ -33,7 +33,7 @@ pub struct VoteRecord {
 /// How a node got its history. Since 0.1.3.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Origin {
+pub(in crate::voting) enum Origin {
     /// It has heard of no other node's set, or an earlier release wrote the record.
     #[default]
     Unknown,
@@ -52,7 +52,7 @@ impl Origin {
 /// What a node counts quorum against.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Basis {
+pub(in crate::voting) enum Basis {
     /// Nothing yet: the node is new, and waits for its bootstrap condition.
     Bootstrap,
     /// Nothing yet: the node joined a cluster, and waits for that cluster's voter set, or for every
@@ -67,21 +67,21 @@ pub(super) enum Basis {
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
-pub(super) struct Ballot {
-    pub(super) round: u32,
+pub(in crate::voting) struct Ballot {
+    pub(in crate::voting) round: u32,
     /// Random, so that ballots differ between proposers and across restarts.
-    pub(super) nonce: u64,
+    pub(in crate::voting) nonce: u64,
 }
 
 /// A successor to the current voter set.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub(super) struct Proposal {
-    pub(super) ballot: Ballot,
-    pub(super) set: Arc<VoterSet>,
+pub(in crate::voting) struct Proposal {
+    pub(in crate::voting) ballot: Ballot,
+    pub(in crate::voting) set: Arc<VoterSet>,
 }
 
 impl VoteRecord {
-    pub(super) fn new(since: Incarnation, basis: Basis) -> Self {
+    pub(in crate::voting) fn new(since: Incarnation, basis: Basis) -> Self {
         Self {
             since,
             generation: 0,
@@ -93,23 +93,23 @@ impl VoteRecord {
         }
     }
 
-    pub(super) fn origin(&self) -> Origin {
+    pub(in crate::voting) fn origin(&self) -> Origin {
         self.origin
     }
 
-    pub(super) fn set_origin(&mut self, origin: Origin) {
+    pub(in crate::voting) fn set_origin(&mut self, origin: Origin) {
         self.origin = origin;
     }
 
-    pub(super) fn basis(&self) -> &Basis {
+    pub(in crate::voting) fn basis(&self) -> &Basis {
         &self.basis
     }
 
-    pub(super) fn since(&self) -> Incarnation {
+    pub(in crate::voting) fn since(&self) -> Incarnation {
         self.since
     }
 
-    pub(super) fn set(&self) -> Option<&Arc<VoterSet>> {
+    pub(in crate::voting) fn set(&self) -> Option<&Arc<VoterSet>> {
         match &self.basis {
             Basis::Voters(set) => Some(set),
             _ => None,
@@ -122,24 +122,24 @@ impl VoteRecord {
     }
 
     /// The bounds on the tokens that the earlier sets of this history gave.
-    pub(super) fn earlier(&self) -> Earlier {
+    pub(in crate::voting) fn earlier(&self) -> Earlier {
         self.ledger.earlier(&self.version().tokens())
     }
 
-    pub(super) fn version(&self) -> Version {
+    pub(in crate::voting) fn version(&self) -> Version {
         self.set()
             .map_or(Version::none(self.generation), |set| set.version)
     }
 
-    pub(super) fn promised(&self) -> Ballot {
+    pub(in crate::voting) fn promised(&self) -> Ballot {
         self.promised
     }
 
-    pub(super) fn ledger(&self) -> &Ledger {
+    pub(in crate::voting) fn ledger(&self) -> &Ledger {
         &self.ledger
     }
 
-    pub(super) fn ledger_mut(&mut self) -> &mut Ledger {
+    pub(in crate::voting) fn ledger_mut(&mut self) -> &mut Ledger {
         &mut self.ledger
     }
 
@@ -155,48 +155,48 @@ impl VoteRecord {
     }
 
     /// A successor that may have been chosen without this node hearing of it.
-    pub(super) fn accepted(&self) -> Option<&Proposal> {
+    pub(in crate::voting) fn accepted(&self) -> Option<&Proposal> {
         self.accepted.as_ref()
     }
 
     /// Whether this record holds every vote that `me` has cast in its seat. False after the node
     /// lost its data directory, until it is voted in again.
-    pub(super) fn is_intact(&self, me: NodeId) -> bool {
+    pub(in crate::voting) fn is_intact(&self, me: NodeId) -> bool {
         let voter = self.set().and_then(|set| set.voter(me));
         voter.is_none_or(|voter| voter.life.incarnation >= self.since)
     }
 
     /// Whether `me` may have voted for a successor that has already been chosen. If so, the node asks
     /// for a vote to settle that. Otherwise it may restart without a new vote.
-    pub(super) fn needs_successor(&self, me: NodeId) -> bool {
+    pub(in crate::voting) fn needs_successor(&self, me: NodeId) -> bool {
         self.accepted.is_some() || !self.is_intact(me)
     }
 
     /// Whether a member is in the set, or in a successor that may have been chosen.
-    pub(super) fn may_seat(&self, id: NodeId) -> bool {
+    pub(in crate::voting) fn may_seat(&self, id: NodeId) -> bool {
         let accepted = self.accepted.as_ref().map(|proposal| &proposal.set);
         let mut sets = self.set().into_iter().chain(accepted);
         sets.any(|set| set.seat(id).is_some())
     }
 
     /// Whether the node has had a voted set, or has granted a lease alone.
-    pub(super) fn has_acted(&self) -> bool {
+    pub(in crate::voting) fn has_acted(&self) -> bool {
         self.version().epoch > 0 || self.ledger.has_tokens()
     }
 
     /// Whether it has acted, or has taken part in a vote.
-    pub(super) fn has_voted(&self) -> bool {
+    pub(in crate::voting) fn has_voted(&self) -> bool {
         self.promised().round > 0 || self.has_acted()
     }
 
     /// Whether `me` is a voter of `set`, and was voted in after this record was created.
-    pub(super) fn is_known_to(&self, set: &VoterSet, me: NodeId) -> bool {
+    pub(in crate::voting) fn is_known_to(&self, set: &VoterSet, me: NodeId) -> bool {
         set.voter(me)
             .is_some_and(|voter| voter.life.incarnation >= self.since)
     }
 
     /// Answers a `Prepare` or an `Accept` for this record's version. `None` for other messages.
-    pub(super) fn vote(&mut self, request: &Body) -> Option<Body> {
+    pub(in crate::voting) fn vote(&mut self, request: &Body) -> Option<Body> {
         let (Body::Prepare(ballot) | Body::Accept(Proposal { ballot, .. })) = *request else {
             return None;
         };
@@ -213,7 +213,11 @@ impl VoteRecord {
 
     /// Decides on a claim or a renewal made under this record's version: see [`Ledger::consent`].
     /// While a successor is accepted, a consent is provisional.
-    pub(super) fn consent(&mut self, lease: &Lease, floor: u64) -> Result<bool, Refusal> {
+    pub(in crate::voting) fn consent(
+        &mut self,
+        lease: &Lease,
+        floor: u64,
+    ) -> Result<bool, Refusal> {
         match self.accepted {
             Some(_) if !lease.granted => Err(Refusal::Replaced),
             _ => self.ledger.consent(lease, self.version().tokens(), floor),
@@ -221,7 +225,7 @@ impl VoteRecord {
     }
 
     /// The ledger that `me` starts with in its next cluster. `floor` bounds the tokens of this one.
-    pub(super) fn ledger_to_move(&self, me: &NodeName, floor: u64) -> Ledger {
+    pub(in crate::voting) fn ledger_to_move(&self, me: &NodeName, floor: u64) -> Ledger {
         let mut ledger = self.ledger.held_by(me);
         if self.ledger.is_used() {
             ledger.raise_floor(floor);
@@ -230,7 +234,7 @@ impl VoteRecord {
     }
 
     /// Moves to a chosen set. False if it is not newer.
-    pub(super) fn adopt(&mut self, set: Arc<VoterSet>) -> bool {
+    pub(in crate::voting) fn adopt(&mut self, set: Arc<VoterSet>) -> bool {
         let newer = set.version > self.version();
         if newer {
             (self.generation, self.basis) = (set.version.generation, Basis::Voters(set));
@@ -241,7 +245,7 @@ impl VoteRecord {
     }
 
     /// Falls back to counting members. Sets of earlier generations are never adopted again.
-    pub(super) fn suspend(&mut self, generation: u32) {
+    pub(in crate::voting) fn suspend(&mut self, generation: u32) {
         if self.ledger.is_used() {
             self.ledger.raise_floor(self.version().tokens().end);
         }

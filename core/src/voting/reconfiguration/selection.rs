@@ -1,15 +1,15 @@
 //! Which voters the cluster should have next. Safety does not depend on this choice.
 
 use super::change::Change;
-use super::fleet::Fleet;
-use super::record::VoteRecord;
 use super::seats::{may_sit, would_reseat};
-use super::tally::Tally;
-use super::voters::{VOTERS_MAX, Voter, VoterSet};
 use super::yielding;
 use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
+use crate::voting::counting::tally::Tally;
+use crate::voting::fleet::Fleet;
+use crate::voting::paxos::record::VoteRecord;
+use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 
 /// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
 /// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
@@ -18,12 +18,12 @@ const KEEPING_VOTERS_MIN: usize = 12;
 
 /// The members with the lowest ids, failed ones included. Ids are hashes, so this is a random
 /// sample on which all nodes with the same member list agree.
-pub(super) fn founders(fleet: Fleet<'_>) -> Vec<Voter> {
+pub(in crate::voting) fn founders(fleet: Fleet<'_>) -> Vec<Voter> {
     lowest(fleet, |_| true)
 }
 
 /// The voters of a first set.
-pub(super) fn first(fleet: Fleet<'_>) -> Vec<Voter> {
+pub(in crate::voting) fn first(fleet: Fleet<'_>) -> Vec<Voter> {
     lowest(fleet, may_sit(fleet.roster, None))
 }
 
@@ -37,7 +37,7 @@ fn lowest(fleet: Fleet<'_>, fits: impl Fn(NodeId) -> bool) -> Vec<Voter> {
 }
 
 /// The successor of `set`. `seat` builds a `VoterSet` from a list of voters.
-pub(super) fn successor(
+pub(in crate::voting) fn successor(
     change: &Change<'_>,
     set: &VoterSet,
     seat: impl Fn(Vec<Voter>) -> VoterSet,

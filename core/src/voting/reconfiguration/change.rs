@@ -3,52 +3,52 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::bootstrap::Bootstrap;
-use super::clocks::Clocks;
-use super::disks::Disks;
-use super::fleet::Fleet;
-use super::record::{Basis, VoteRecord};
 use super::removals::Removals;
-use super::round::{Answers, Round};
 use super::selection;
-use super::tally::Tally;
-use super::voters::{Seats, VOTERS_MAX, Version, Voter, VoterSet};
 use super::yielding;
 use crate::config::SplitBrain;
 use crate::member::State;
 use crate::name::NodeId;
 use crate::time::Instant;
+use crate::voting::counting::disks::Disks;
+use crate::voting::counting::tally::Tally;
+use crate::voting::first_set::bootstrap::Bootstrap;
+use crate::voting::fleet::Fleet;
+use crate::voting::lease::clocks::Clocks;
+use crate::voting::paxos::record::{Basis, VoteRecord};
+use crate::voting::paxos::round::{Answers, Round};
+use crate::voting::voters::{Seats, VOTERS_MAX, Version, Voter, VoterSet};
 
 /// The first vote stops waiting for silent members after this multiple of `suspicion_max`.
 const SILENT_TIMEOUTS: u32 = 3;
 
-pub(super) struct Change<'a> {
-    pub(super) fleet: Fleet<'a>,
-    pub(super) record: &'a VoteRecord,
-    pub(super) tally: &'a Tally,
-    pub(super) bootstrap: &'a Bootstrap,
-    pub(super) disks: &'a Disks,
-    pub(super) removals: &'a Removals,
+pub(in crate::voting) struct Change<'a> {
+    pub(in crate::voting) fleet: Fleet<'a>,
+    pub(in crate::voting) record: &'a VoteRecord,
+    pub(in crate::voting) tally: &'a Tally,
+    pub(in crate::voting) bootstrap: &'a Bootstrap,
+    pub(in crate::voting) disks: &'a Disks,
+    pub(in crate::voting) removals: &'a Removals,
     /// A version of another history that the next set must outrank.
-    pub(super) rival: Option<Version>,
+    pub(in crate::voting) rival: Option<Version>,
     /// The node is about to join another cluster.
-    pub(super) resigning: bool,
+    pub(in crate::voting) resigning: bool,
     /// The other members that are about to do so.
-    pub(super) movers: &'a BTreeMap<NodeId, Instant>,
+    pub(in crate::voting) movers: &'a BTreeMap<NodeId, Instant>,
     /// The node may propose a first set.
-    pub(super) may_found: bool,
+    pub(in crate::voting) may_found: bool,
     /// Members that keep restarting, and so never get to vote on a first set.
-    pub(super) restarting: &'a [NodeId],
-    pub(super) clocks: &'a Clocks,
+    pub(in crate::voting) restarting: &'a [NodeId],
+    pub(in crate::voting) clocks: &'a Clocks,
     /// For how long the node has wanted a vote.
-    pub(super) waited: Duration,
+    pub(in crate::voting) waited: Duration,
     /// A vote is needed even if the voters stay the same.
-    pub(super) renewing: bool,
+    pub(in crate::voting) renewing: bool,
 }
 
 impl Change<'_> {
     /// The set to propose, if it differs from the current one and this side is a quorum of it.
-    pub(super) fn wanted(&self, random: u64) -> Option<VoterSet> {
+    pub(in crate::voting) fn wanted(&self, random: u64) -> Option<VoterSet> {
         let (fleet, current) = (self.fleet, self.record.set());
         let policy = fleet.config.split_brain;
         // Only the first-ranked voter applies its policy, or mixed configurations would alternate.
@@ -100,7 +100,7 @@ impl Change<'_> {
     /// Whether the change to `wanted` only admits new voters, and nothing else calls for a vote.
     /// A few failed voters do not, since a large fleet always has some. Nor do those that yield their
     /// seats, while waiting costs at most a quarter of the margin.
-    pub(super) fn is_growth(&self, wanted: &VoterSet) -> bool {
+    pub(in crate::voting) fn is_growth(&self, wanted: &VoterSet) -> bool {
         let (fleet, policy) = (self.fleet, self.fleet.config.split_brain);
         let may_yield_later = self.record.set().is_some_and(|set| {
             let margins = || self.margin(set).zip(self.margin(wanted));
@@ -127,7 +127,7 @@ impl Change<'_> {
     }
 
     /// Whether this node wants a member voted out whatever its state.
-    pub(super) fn dismisses(&self, id: NodeId) -> bool {
+    pub(in crate::voting) fn dismisses(&self, id: NodeId) -> bool {
         (self.resigning && (id == self.fleet.me() || self.takes_along(id)))
             || self.removals.contains(id)
     }
@@ -140,22 +140,22 @@ impl Change<'_> {
     }
 
     /// Whether a member is healthy and can store a vote.
-    pub(super) fn works(&self, id: NodeId) -> bool {
+    pub(in crate::voting) fn works(&self, id: NodeId) -> bool {
         self.fleet.is_healthy(id) && !self.disks.fails(id)
     }
 
     /// The healthy voters that are to stay.
-    pub(super) fn healthy(&self, set: &VoterSet) -> Seats {
+    pub(in crate::voting) fn healthy(&self, set: &VoterSet) -> Seats {
         set.seats(|voter| self.fleet.is_healthy(voter.id()) && !self.dismisses(voter.id()))
     }
 
     /// How many working voters a set could lose. `None` if it already has too few.
-    pub(super) fn margin(&self, set: &VoterSet) -> Option<usize> {
+    pub(in crate::voting) fn margin(&self, set: &VoterSet) -> Option<usize> {
         set.margin(set.seats(|voter| self.works(voter.id())), self.fleet.config)
     }
 
     /// The nodes that vote. `None` if too few of them can answer to decide the vote.
-    pub(super) fn electorate(&self) -> Option<Vec<NodeId>> {
+    pub(in crate::voting) fn electorate(&self) -> Option<Vec<NodeId>> {
         let fleet = self.fleet;
         let electorate: Vec<_> = match self.record.basis() {
             Basis::Voters(set) => set.seated(self.tally.base()).map(Voter::id).collect(),
@@ -177,7 +177,7 @@ impl Change<'_> {
     }
 
     /// Whether a round has the answers for its next step.
-    pub(super) fn may_advance(&self, electorate: &[NodeId], round: &Round) -> bool {
+    pub(in crate::voting) fn may_advance(&self, electorate: &[NodeId], round: &Round) -> bool {
         self.is_decided(electorate, round.answers())
             && (!round.is_open() || !self.needs_promises(round.answers()))
     }

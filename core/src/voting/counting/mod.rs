@@ -1,0 +1,6 @@
+//! Which voters count for this side, and whether that count can be trusted.
+
+pub(super) mod confirm;
+pub(super) mod disks;
+pub(super) mod disputes;
+pub(super) mod tally;
