@@ -6,7 +6,7 @@
 pub use convoke_discovery::*;
 
 pub use crate::node::discovery::Discovery;
-pub use crate::node::seed_list::SeedList;
+pub use crate::node::discovery::seed_list::SeedList;
 
 /// The key that authenticates the multicast beacons of a cluster, as the `convoke` agent derives it.
 #[cfg(feature = "mcast")]

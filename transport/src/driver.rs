@@ -10,15 +10,14 @@
 //! handles queued inputs before expired timers, and after a stall it first lets the socket readers
 //! catch up, so a local delay is not mistaken for a peer's failure.
 
-pub(crate) mod absent;
 mod callbacks;
 mod commands;
 mod outputs;
+pub(crate) mod reaped;
 mod removals;
 mod replies;
 mod roles;
 mod routing;
-mod seed_dials;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -29,8 +28,8 @@ use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
 use crate::crash_hints::Observer;
-use crate::driver::absent::AbsentRecord;
 use crate::driver::callbacks::CallbackRunner;
+use crate::driver::reaped::ReapedRecord;
 use crate::driver::replies::Replies;
 use crate::elections::Campaigns;
 use crate::health::{Beat, Health};
@@ -38,11 +37,12 @@ use crate::options::Options;
 use crate::quic::checker::PeerChecker;
 use crate::quic::datagrams::Datagrams;
 use crate::quic::dial::Dials;
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
 use crate::runtime::timer::Timer;
 use crate::seeds::bootstrap::BootstrapSeeds;
+use crate::seeds::dials::SeedDials;
 use crate::seeds::status::SeedTable;
+use crate::shared::Shared;
+use crate::shared::input::Input;
 use crate::storage::checkpoint::Checkpointer;
 use crate::view::publish::Publisher;
 use crate::view::serving::LocalState;
@@ -70,14 +70,14 @@ pub(crate) struct Driver {
     engine: Engine,
     datagrams: Datagrams,
     dials: Dials,
-    seed_dials: seed_dials::SeedDials,
+    seed_dials: SeedDials,
     checker: Arc<PeerChecker>,
     observer: Observer,
     pub(crate) seeds: Arc<SeedTable>,
     bootstrap: BootstrapSeeds,
     publisher: Publisher,
     checkpointer: Checkpointer,
-    absent: AbsentRecord,
+    absent: ReapedRecord,
     caller: CallbackRunner,
     deadline: Option<Instant>,
     swept: Instant,
@@ -96,7 +96,7 @@ impl Driver {
         engine: Engine,
         publisher: Publisher,
         checkpointer: Checkpointer,
-        absent: AbsentRecord,
+        absent: ReapedRecord,
         campaigns: Arc<Campaigns>,
         options: &Options,
     ) -> Self {
@@ -107,7 +107,7 @@ impl Driver {
         shared.heartbeat.renew(beat);
         Self {
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
-            seed_dials: seed_dials::SeedDials::default(),
+            seed_dials: SeedDials::default(),
             seeds: Arc::default(),
             bootstrap: BootstrapSeeds::new(options.first_quorum()),
             caller: CallbackRunner::start(options.callbacks.clone(), shared.clone(), campaigns),

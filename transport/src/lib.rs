@@ -81,9 +81,7 @@
 //! `Node::endpoints`, a `tower::discover::Discover` of the members with given tags. `testing` adds
 //! the module of that name.
 
-mod absent;
 mod address;
-mod command;
 #[cfg(test)]
 mod compatibility;
 mod crash_hints;
@@ -113,10 +111,12 @@ pub mod port_map;
 pub mod ports;
 mod quic;
 mod reachability;
+mod reaped;
 mod rpc;
 mod runtime;
 pub mod seeds;
 pub mod services;
+mod shared;
 pub mod stats;
 mod storage;
 #[cfg(feature = "testing")]
@@ -142,7 +142,6 @@ pub use convoke_core::{
     NodeName, Profile, Uncertainty,
 };
 
-pub use absent::ReapedMember;
 pub use address::{AddressError, Interface, InterfaceError};
 pub use convoke_core::Redial;
 pub use credentials::identity::Identity;
@@ -161,6 +160,7 @@ pub use node::{HeldTags, Maintenance, Node, OwnerWatch, Unconfirmed};
 pub use options::{Callbacks, Options};
 pub use peer::{Peer, ResolveError};
 pub use port_map::{PortError, PortMap, PortRule};
+pub use reaped::ReapedMember;
 pub use services::{
     Call, CallError, Key, KvChange, Lifecycle, Payload, Phase, QueryOptions, QueryUpdate,
     ServiceError, UserEvent,

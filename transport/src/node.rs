@@ -2,7 +2,6 @@
 //!
 //! Reads use published snapshots and never wait. Changes are queued for the protocol task.
 
-mod absent;
 mod bind;
 mod check;
 mod credentials;
@@ -16,12 +15,11 @@ mod maintenance;
 mod measure;
 mod membership;
 mod messaging;
-mod missing_seeds;
 mod monitor;
 mod owners;
 mod predecessors;
+mod reaped;
 mod rotation;
-pub(crate) mod seed_list;
 mod services;
 mod start;
 mod tags;
@@ -37,15 +35,15 @@ use tokio::time::timeout;
 
 pub use self::owners::OwnerWatch;
 pub use self::tags::{HeldTags, Unconfirmed};
-use crate::command::{Command, Reply};
 use crate::error::{StartError, StoreError};
 use crate::events::Subscription;
 use crate::health::Health;
 use crate::node::start::{Started, start};
 use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
-use crate::quic::input::Input;
 use crate::rpc::RpcClient;
+use crate::shared::command::{Command, Reply};
+use crate::shared::input::Input;
 pub use crate::storage::maintenance::Maintenance;
 use crate::view::View;
 

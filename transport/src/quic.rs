@@ -2,7 +2,7 @@
 //!
 //! Every packet is attributed to the name in its connection's certificate. Sending never blocks,
 //! and every queue is bounded. Nothing here calls the engine: results reach the driver as
-//! [`input::Input`]s.
+//! [`Input`](crate::shared::input::Input)s.
 
 pub(crate) mod accept;
 pub(crate) mod attempt;
@@ -14,13 +14,10 @@ pub(crate) mod drain;
 pub(crate) mod errors;
 pub(crate) mod gate;
 pub(crate) mod hello;
-pub(crate) mod input;
 pub(crate) mod link;
 mod liveness;
-pub(crate) mod node_state;
 pub(crate) mod peers;
-mod pool;
-pub(crate) mod recent_calls;
+pub(crate) mod pool;
 
 use std::net::{IpAddr, SocketAddr};
 

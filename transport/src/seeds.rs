@@ -4,6 +4,8 @@
 //! with [`Node::locate`](crate::Node::locate).
 
 pub(crate) mod bootstrap;
+pub(crate) mod dials;
+pub(crate) mod probes;
 mod resolve;
 pub(crate) mod status;
 mod target;

@@ -4,7 +4,6 @@
 //! [`mod@file`] defines the format. The driver never waits for the disk, an incarnation is never
 //! reused after a crash, and a vote is sent only once it is durable.
 
-pub(crate) mod absent;
 pub(crate) mod cadence;
 pub(crate) mod checkpoint;
 mod damaged;
@@ -14,6 +13,7 @@ pub(crate) mod health;
 pub(crate) mod kv_backup;
 pub(crate) mod kv_log;
 pub(crate) mod maintenance;
+pub(crate) mod reaped;
 pub(crate) mod tags;
 mod whole_file;
 pub(crate) mod writer;

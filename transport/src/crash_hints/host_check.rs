@@ -10,10 +10,10 @@ use convoke_core::Contact;
 use socket2::SockRef;
 
 use super::{bind, descriptor};
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
 use crate::reachability::socket::source;
 use crate::runtime::timeout::within;
+use crate::shared::Shared;
+use crate::shared::input::Input;
 
 /// Allows for one lost packet, which TCP sends again after a second.
 const TIMEOUT: Duration = Duration::from_secs(2);

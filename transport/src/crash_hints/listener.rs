@@ -15,8 +15,8 @@ use tokio::sync::{SemaphorePermit, mpsc, oneshot, watch};
 
 use super::proof::{Key, Proof, Role};
 use super::{BANNER, OPEN_TIMEOUT, bind, descriptor, digest, is_closed_in_order};
-use crate::quic::node_state::Shared;
 use crate::runtime::timeout::within;
+use crate::shared::Shared;
 
 /// Limit on connections that have sent a valid proof, and separately on those that have not. At the
 /// limit, a new connection evicts the oldest of its kind, so unauthenticated clients can neither

@@ -14,10 +14,10 @@ use tokio::time::{Instant, sleep};
 
 use super::proof::{Key, Proof, Role};
 use super::{OPEN_TIMEOUT, Proxied, connect, descriptor, is_closed_in_order};
-use crate::quic::input::Input;
 use crate::quic::link::Link;
-use crate::quic::node_state::Shared;
 use crate::runtime::timeout::within;
+use crate::shared::Shared;
+use crate::shared::input::Input;
 
 /// The wait before the next attempt grows by [`RETRY_FACTOR`] between these bounds.
 const RETRY_MIN: Duration = Duration::from_millis(250);

@@ -23,7 +23,7 @@ use crate::credentials::store::CredentialStore;
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::port_map::PortMap;
-use crate::quic::node_state::Shared;
+use crate::shared::Shared;
 use crate::view::View;
 use diagnoser::Diagnoser;
 

@@ -13,8 +13,8 @@ use tokio::time::timeout;
 
 use crate::elections::Campaigns;
 use crate::options::{BoxFuture, Callbacks};
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
+use crate::shared::Shared;
+use crate::shared::input::Input;
 
 /// Time limit of one callback. It leaves room within the 10 s limit of a join.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(8);

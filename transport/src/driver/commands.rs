@@ -3,10 +3,10 @@
 use convoke_core::voting::Removal;
 use convoke_core::{Instant, NodeName, SeedFault};
 
-use super::{Driver, absent};
-use crate::command::{Command, RemovalReply};
+use super::{Driver, reaped};
 use crate::driver::replies::answer;
 use crate::quic::address_of;
+use crate::shared::command::{Command, RemovalReply};
 
 impl Driver {
     pub(super) fn on_command(&mut self, now: Instant, command: Command) {
@@ -86,7 +86,7 @@ impl Driver {
             }
             Command::KeysReplaced(moves) => self.checkpointer.on_keys_replaced(&self.engine, moves),
             Command::ListMissing(seeds, reply) => {
-                answer(reply, absent::missing_seeds(&self.engine, seeds));
+                answer(reply, reaped::missing_seeds(&self.engine, seeds));
             }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {

@@ -7,11 +7,11 @@ use convoke_core::remedy::{self, Circumstances};
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
-use super::seed_dials::is_request_of_discovery;
 use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
-use crate::quic::input::Input;
 use crate::quic::link::Close;
+use crate::seeds::dials::is_request_of_discovery;
+use crate::shared::input::Input;
 
 /// How long connections to a departed member stay open for packets in transit.
 const LINGER_MIN: Duration = Duration::from_millis(500);

@@ -6,8 +6,8 @@ use convoke_core::output::{JoinError, LeaveError};
 use convoke_core::voting::Removal;
 use convoke_core::{Departure, Engine, NodeName};
 
-use crate::command::{RemovalReply, Reply};
 use crate::runtime::tasks::Tasks;
+use crate::shared::command::{RemovalReply, Reply};
 use crate::storage::writer::StateWriter;
 
 /// How long a reply waits for the disk.

@@ -7,7 +7,7 @@ use convoke_core::release::Announcement;
 use convoke_core::voting::Removal;
 use convoke_core::{Engine, NodeId, State};
 
-use crate::absent::{Absentee, Absentees};
+use crate::reaped::{Absentee, Absentees};
 
 /// Maximum number of recorded members. A full record takes no more until a member is reaped.
 const RECORDED_MAX: usize = 256;

@@ -13,9 +13,9 @@ use tokio::sync::{RwLock, RwLockReadGuard, Semaphore, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::leadership::{Grant, Leadership, Loss, Term};
-use crate::command::{Command, Reply};
-use crate::quic::node_state::Shared;
 use crate::runtime::clock::Awake;
+use crate::shared::Shared;
+use crate::shared::command::{Command, Reply};
 use crate::view::publish::Published;
 
 /// Maximum number of campaigns on one node, including those that wait behind another for the same name.

@@ -14,7 +14,7 @@ use crate::address::{Choice, Interfaces, Policy};
 use crate::error::StartError;
 use crate::network::Network;
 use crate::options::Options;
-use crate::quic::node_state::Bound;
+use crate::shared::Bound;
 use crate::storage::file::StoredState;
 
 type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);

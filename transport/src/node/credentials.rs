@@ -16,11 +16,11 @@ use crate::file_watch::FileWatch;
 use crate::identity::following::Following;
 use crate::identity::pki::Pki;
 use crate::options::Options;
-use crate::quic::node_state::Shared;
 use crate::runtime::tasks::Tasks;
 use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };
+use crate::shared::Shared;
 
 /// After the node's certificate changes, the starts of its connections' drains are spread over this time.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);

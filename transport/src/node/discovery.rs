@@ -3,6 +3,8 @@
 //! The engine decides whether discovery is on: a leave turns it off, even across restarts. The loop that runs
 //! the strategy is enabled and disabled to match, and is told when the node's address changes or it may rest.
 
+pub(crate) mod seed_list;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
@@ -15,17 +17,17 @@ use convoke_core::{DiscoveryStep, Host, Uncertainty};
 use convoke_discovery::{Me, Seed, Strategy, Watch, WatchOptions, watch};
 use tokio::time::sleep;
 
-use super::missing_seeds::can_probe;
 use super::{Node, WeakNode};
-use crate::command::Command;
 use crate::error::StartError;
 use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
 use crate::seeds::Target;
+use crate::seeds::probes::can_probe;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
+use crate::shared::Shared;
+use crate::shared::command::Command;
+use crate::shared::input::Input;
 use crate::view::View;
 use crate::view::publish::Published;
 

@@ -9,12 +9,12 @@ use futures_util::{Stream, StreamExt, stream};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::{Node, answer_or_end};
-use crate::command::Command;
 use crate::elections::{
     CandidacyState, ElectionError, ElectionName, Elections, Leader, Leadership, WaitReason,
 };
 use crate::health::Health;
-use crate::quic::input::Input;
+use crate::shared::command::Command;
+use crate::shared::input::Input;
 
 /// How long a non-voter keeps polling a voter after the application last asked for the leaders.
 const OBSERVE_TIME: Duration = Duration::from_secs(30);

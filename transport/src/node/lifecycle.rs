@@ -7,12 +7,12 @@ use futures_util::FutureExt as _;
 use tokio::time::timeout;
 
 use super::Node;
-use crate::command::Command;
 use crate::elections::Loss;
 use crate::error::StoreError;
 use crate::health::Health;
 use crate::quic::link::Close;
 use crate::services::{Abandoned, Lifecycle, Phase, Unreplicated};
+use crate::shared::command::Command;
 
 /// How long a shutdown waits for the engine's leave after `leave_max` has passed.
 const LEAVE_MARGIN: Duration = Duration::from_secs(1);

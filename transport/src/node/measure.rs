@@ -13,9 +13,9 @@ use futures_util::{StreamExt, stream};
 use tokio::time::sleep;
 
 use super::Node;
-use crate::command::Command;
 use crate::measure::{MeasureError, MeasureOptions, Measurement, MemberTimes};
 use crate::runtime::random;
+use crate::shared::command::Command;
 use crate::view::{MemberState, MemberView, View};
 
 /// Pause after sending each marker.

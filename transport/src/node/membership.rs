@@ -9,12 +9,12 @@ use convoke_core::{Departure, NodeName, Uncertainty};
 use tokio::sync::oneshot;
 
 use super::{Node, answer_or_end};
-use crate::command::{Command, Reply};
 use crate::elections::Loss;
 use crate::error::{ForceLeaveError, JoinError, LeaveError, RemoveError};
 use crate::peer::Peer;
-use crate::quic::input::Input;
 use crate::seeds::{Target, TargetError};
+use crate::shared::command::{Command, Reply};
+use crate::shared::input::Input;
 use crate::view::{MemberState, View};
 
 /// How long a join waits for the voters to confirm the member list. Until they do, the node's view

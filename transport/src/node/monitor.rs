@@ -13,16 +13,16 @@ use tokio::sync::watch;
 
 use super::bind::{Ports, Sockets};
 use crate::address::{Changes, Choice, Interfaces, Policy, SLOW_EVERY, Tracker};
-use crate::command::Command;
 use crate::crash_hints::Listener;
 use crate::error::StartError;
 use crate::identity::{self, GOSSIP_ALPN};
 use crate::quic::attempt::connect;
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
 use crate::setting_names::renamed;
+use crate::shared::Shared;
+use crate::shared::command::Command;
+use crate::shared::input::Input;
 use crate::view::publish::Published;
 
 /// Time limit of the check for a cloned node in `is_taken`. Behind NAT, it can delay the start by

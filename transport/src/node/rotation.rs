@@ -6,7 +6,7 @@
 //!
 //! Invariant: a node that was admitted and not removed either gets the new secret or is named in the
 //! outcome, provided that some participating member has that node in its member list or in its record
-//! of [absent members](crate::absent). To find such nodes, every survey (a round of status requests)
+//! of [absent members](crate::reaped). To find such nodes, every survey (a round of status requests)
 //! asks all participating members.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,15 +18,15 @@ use tokio::time::{sleep, timeout};
 
 use super::Node;
 use super::credentials::{ASKED_MAX, RENEW_SPREAD};
-use crate::absent::{Absentees, RECORDED_MAX};
-use crate::command::Command;
 use crate::credentials::store::{Step, StepError};
 use crate::error::RpcError;
 use crate::identity::fingerprint;
+use crate::reaped::{Absentees, RECORDED_MAX};
 use crate::rpc::{Answer, running_digest};
 use crate::secret::Secret;
 use crate::security::{CredentialStatus, Mode, Obstacle, Progress, Rotated, RotationError, Stage};
 use crate::setting_names::either;
+use crate::shared::command::Command;
 use crate::view::{MemberState, MemberView, View};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);

@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::crash_hints::Listener;
 use crate::driver::Driver;
-use crate::driver::absent::AbsentRecord;
+use crate::driver::reaped::ReapedRecord;
 use crate::elections::Campaigns;
 use crate::error::StartError;
 use crate::events::Subscription;
@@ -25,23 +25,24 @@ use crate::node::maintenance::LocalMaintenance;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::node::predecessors::Claim;
 use crate::node::tags::LocalTags;
-use crate::node::{absent, credentials, missing_seeds};
+use crate::node::{credentials, reaped};
 use crate::options::Options;
 use crate::port_map::PortMap;
 use crate::quic::accept;
-use crate::quic::input::{INPUTS_MAX, Input};
-use crate::quic::node_state::{Endpoints, Shared};
 use crate::rpc;
 use crate::runtime::random;
 use crate::runtime::tasks::Tasks;
 use crate::seeds::bootstrap::BootstrapSeeds;
+use crate::seeds::probes;
 use crate::seeds::status::SeedTable;
 use crate::services;
 use crate::setting_names::renamed;
-use crate::storage::absent::{AbsentWriter, StoredAbsentees};
+use crate::shared::input::{INPUTS_MAX, Input};
+use crate::shared::{Endpoints, Shared};
 use crate::storage::checkpoint::Checkpointer;
 use crate::storage::file::{Store, StoredState};
 use crate::storage::kv_log::{KvLog, Opened};
+use crate::storage::reaped::{ReapedWriter, StoredAbsentees};
 use crate::storage::tags::StoredTags;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::{Published, Publisher};
@@ -201,9 +202,9 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         services.acceptor(),
     ));
     let writer = checkpointer.writer();
-    let start_writer = |dir| AbsentWriter::start(dir, &shared.tasks, shared.disk.clone());
+    let start_writer = |dir| ReapedWriter::start(dir, &shared.tasks, shared.disk.clone());
     let absent_writer = options.data_dir.clone().map(start_writer);
-    let record = AbsentRecord::new(shared.clone(), &mut engine, reaped, absent_writer);
+    let record = ReapedRecord::new(shared.clone(), &mut engine, reaped, absent_writer);
     let campaigns = Campaigns::new(
         shared.clone(),
         published.clone(),
@@ -222,8 +223,8 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let seeds = driver.seeds.clone();
     shared
         .tasks
-        .spawn(absent::follow(shared.clone(), published.clone()));
-    shared.tasks.spawn(missing_seeds::probe(
+        .spawn(reaped::follow(shared.clone(), published.clone()));
+    shared.tasks.spawn(probes::probe(
         shared.clone(),
         published.clone(),
         seeds.clone(),

@@ -10,10 +10,10 @@ use quinn::ConnectionError;
 use crate::quic::errors;
 use crate::quic::gate::Arrival;
 use crate::quic::hello;
-use crate::quic::input::Input;
 use crate::quic::link::{Close, Link};
-use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
+use crate::shared::Shared;
+use crate::shared::input::Input;
 use crate::view::publish::Published;
 
 /// Accepts connections until the endpoint closes.

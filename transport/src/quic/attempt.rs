@@ -20,12 +20,12 @@ use crate::identity::server_name;
 use crate::quic::checker::PeerChecker;
 use crate::quic::errors::Refused;
 use crate::quic::link::{Close, Link};
-use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
 use crate::quic::{accept, address_of, as_family_of, canonical, errors};
 use crate::reachability::reset_probe::ProbePolicy;
 use crate::reachability::route::RouteProblem;
 use crate::runtime::timeout::within;
+use crate::shared::Shared;
 
 /// Time limit of a handshake with a bare address. Such an address is a seed, which may have hundreds of
 /// joiners waiting. The limit is long because a new attempt would go to the end of the seed's queue.

@@ -8,11 +8,11 @@ use std::time::Duration;
 use convoke_core::Contact;
 use tokio::sync::Semaphore;
 
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
 use crate::reachability::port_check::is_refused;
 use crate::reachability::reset_probe::ResetProbe;
 use crate::reachability::socket::ProbeSocket;
+use crate::shared::Shared;
+use crate::shared::input::Input;
 
 /// Maximum number of concurrent port checks. Further checks are dropped and counted, so the failure of
 /// their targets is detected only by timeouts.

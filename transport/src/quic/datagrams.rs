@@ -12,9 +12,9 @@ use std::sync::Arc;
 use futures_util::stream::{BoxStream, SelectAll};
 use futures_util::{FutureExt, StreamExt, stream};
 
-use crate::quic::input::Input;
 use crate::quic::link::Link;
-use crate::quic::node_state::Shared;
+use crate::shared::Shared;
+use crate::shared::input::Input;
 
 /// The incoming datagrams of all connections. Each connection buffers a bounded number of bytes.
 pub(crate) struct Datagrams(SelectAll<BoxStream<'static, Input>>);

@@ -20,10 +20,10 @@ use crate::identity::GOSSIP_ALPN;
 use crate::port_map::PortMap;
 use crate::quic::attempt::{Attempt, Waiting};
 use crate::quic::checker::PeerChecker;
-use crate::quic::input::Input;
 use crate::quic::link::Link;
-use crate::quic::node_state::Shared;
 use crate::reachability::reset_probe::ProbePolicy;
+use crate::shared::Shared;
+use crate::shared::input::Input;
 
 /// Concurrent outgoing handshakes. Each costs about a millisecond of CPU time.
 const DIALS_MAX: usize = 64;

@@ -14,9 +14,9 @@ use tokio::time::timeout;
 
 use crate::identity::{self, GOSSIP_ALPN, HELLO_ALPN};
 use crate::quic::canonical;
-use crate::quic::node_state::Shared;
 use crate::reachability::reset_probe::ResetProbe;
 use crate::reachability::socket::ProbeSocket;
+use crate::shared::Shared;
 use crate::view::publish::Published;
 
 /// Size limit of a received hello. Later versions may append fields.

@@ -13,11 +13,11 @@ use futures_util::{Stream, stream};
 use quinn::{ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::time::timeout;
 
-use crate::quic::input::Input;
 use crate::quic::liveness::Liveness;
-use crate::quic::node_state::Shared;
 use crate::quic::peers::Admitted;
 use crate::quic::{address_of, errors};
+use crate::shared::Shared;
+use crate::shared::input::Input;
 
 /// Time limit for writing or reading one packet on a stream.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(5);

@@ -15,9 +15,9 @@ use tokio::time::timeout;
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::error::RpcError;
 use crate::identity::{RPC_ALPN, server_name};
-use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
 use crate::quic::{as_family_of, canonical, errors};
+use crate::shared::Shared;
 use crate::view::{MemberView, View};
 use crate::why::{self, Testimony, Witness};
 

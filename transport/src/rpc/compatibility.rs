@@ -3,9 +3,9 @@
 use convoke_core::{Admission, ClusterId, Fingerprint, Incarnation, Life, NodeName};
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
-use crate::absent::{Absentee, Absentees};
 use crate::compatibility::golden::{assert_golden, golden};
 use crate::credentials::store::{Step, StepError};
+use crate::reaped::{Absentee, Absentees};
 use crate::security::{CertificateStatus, CredentialStatus, Mode};
 
 const CLUSTER: ClusterId = ClusterId(0x3132_3334_3536_3738_393a_3b3c_3d3e_3f40);

@@ -11,8 +11,8 @@ use super::client::malformed;
 use super::wire::{Request, Response};
 use crate::credentials::store::{Step, StepError};
 use crate::error::RpcError;
-use crate::quic::node_state::Shared;
 use crate::security::CredentialStatus;
+use crate::shared::Shared;
 use crate::view::{MemberView, View};
 
 impl RpcClient {

@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::RpcClient;
 use super::client::malformed;
 use super::wire::{Request, Response};
-use crate::command::Command;
 use crate::error::RpcError;
 use crate::measure::Reading;
-use crate::quic::node_state::Shared;
+use crate::shared::Shared;
+use crate::shared::command::Command;
 use crate::view::{MemberView, View};
 
 impl RpcClient {

@@ -11,12 +11,12 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
-use super::{absent, credentials, markers};
+use super::{credentials, markers, reaped};
 use crate::identity::SERVICES_ALPN;
 use crate::quic::accept::authenticate;
 use crate::quic::hello;
-use crate::quic::node_state::Shared;
 use crate::quic::peers::{Admitted, Port};
+use crate::shared::Shared;
 use crate::view::View;
 use crate::view::publish::Published;
 use crate::why;
@@ -128,7 +128,7 @@ async fn respond(
         }
         Ok(Request::Draining) => credentials::draining(shared, &view),
         Ok(Request::Absent { known, after }) => {
-            let Some(response) = absent::page(shared, &view, peer, known, after).await else {
+            let Some(response) = reaped::page(shared, &view, peer, known, after).await else {
                 return;
             };
             response

@@ -8,8 +8,8 @@ use convoke_core::{ClusterId, Fingerprint, Life, NodeId, NodeName};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::absent::Absentees;
 use crate::credentials::store::{Step, StepError};
+use crate::reaped::Absentees;
 use crate::security::CredentialStatus;
 
 /// Size limit of a request or response.
@@ -137,7 +137,7 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
     let requests = steps.map(|step| postcard::to_stdvec(&Request::Rotate { cluster, step }));
     let (running, status, result) = (1, Box::default(), Err(StepError::Failed(text())));
     let mut page = Absentees::default();
-    page.insert(crate::absent::Absentee {
+    page.insert(crate::reaped::Absentee {
         name: "a@192.0.2.1".parse().expect("a valid name"),
         admission: convoke_core::Admission(1),
         listed: 1,

@@ -13,8 +13,8 @@ use tokio::task::JoinHandle;
 
 use super::error::ServiceError;
 use crate::error::StoreError;
-use crate::quic::node_state::Shared;
 use crate::setting_names::Setting;
+use crate::shared::Shared;
 use crate::storage::health::DataFile;
 use crate::storage::kv_backup::BACKUPS_MAX;
 use crate::storage::kv_log::KvLog;

@@ -14,7 +14,7 @@ use super::error::ServiceError;
 use super::handle::Handle;
 use super::lock;
 use super::task::Task;
-use crate::command::Command;
+use crate::shared::command::Command;
 
 /// How long a read waits for the cluster's keys.
 const READ_WAIT: Duration = Duration::from_secs(15);

@@ -28,9 +28,9 @@ use super::listener::{Feed, Missed};
 use super::lock;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use super::undialed::Mark;
-use crate::command::Command;
-use crate::quic::input::Input as DriverInput;
-use crate::quic::node_state::Shared;
+use crate::shared::Shared;
+use crate::shared::command::Command;
+use crate::shared::input::Input as DriverInput;
 use crate::view::serving::KeyState;
 use crate::view::{MemberState, View};
 

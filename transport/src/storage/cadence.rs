@@ -24,7 +24,7 @@ pub(super) fn outdated_delay(entries: usize) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::absent::RECORDED_MAX;
+    use crate::reaped::RECORDED_MAX;
 
     #[test]
     fn routine_changes_cost_less_than_200_megabytes_a_day_up_to_20_000_members() {

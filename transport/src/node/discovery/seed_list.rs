@@ -10,12 +10,12 @@ use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 
-use super::{Node, WeakNode};
-use crate::command::Command;
+use crate::node::{Node, WeakNode};
 use crate::peer::Peer;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
+use crate::shared::command::Command;
 use crate::view::publish::Published;
 use crate::view::{MemberView, View};
 

@@ -8,11 +8,11 @@ use tokio::sync::oneshot;
 use super::RpcClient;
 use super::client::malformed;
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
-use crate::absent::Absentees;
-use crate::command::Command;
 use crate::error::RpcError;
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
+use crate::reaped::Absentees;
+use crate::shared::Shared;
+use crate::shared::command::Command;
+use crate::shared::input::Input;
 use crate::view::{MemberView, View};
 
 /// Room for the entries of a page.

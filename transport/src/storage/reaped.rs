@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use super::health::{DataFile, DiskHealth};
 use super::writer::{RETRY_INTERVAL, attempt};
 use super::{damaged, whole_file};
-use crate::absent::Absentees;
 use crate::error::StoreError;
+use crate::reaped::Absentees;
 use crate::runtime::tasks::Tasks;
 use crate::warning::Warning;
 
@@ -59,12 +59,12 @@ impl StoredAbsentees {
 }
 
 /// Writes the newest record in the background. Records are numbered from 1.
-pub(crate) struct AbsentWriter {
+pub(crate) struct ReapedWriter {
     newest: watch::Sender<(u64, Arc<StoredAbsentees>)>,
     attempted: watch::Receiver<u64>,
 }
 
-impl AbsentWriter {
+impl ReapedWriter {
     pub(crate) fn start(dir: PathBuf, tasks: &Tasks, health: DiskHealth) -> Self {
         let (newest, records) = watch::channel(Default::default());
         let (progress, attempted) = watch::channel(0);

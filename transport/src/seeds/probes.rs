@@ -20,13 +20,13 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::names::Names;
-use crate::command::Command;
 use crate::quic::address_of;
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
 use crate::reachability::reset_probe::ResetProbe;
 use crate::reachability::socket::ProbeSocket;
 use crate::seeds::status::SeedTable;
+use crate::shared::Shared;
+use crate::shared::command::Command;
+use crate::shared::input::Input;
 use crate::view::publish::Published;
 use crate::view::{MemberState, MemberView, View};
 
@@ -44,7 +44,7 @@ const REQUESTS_MAX: u32 = 8;
 const PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs until the node ends.
-pub(super) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds: Arc<SeedTable>) {
+pub(crate) async fn probe(shared: Arc<Shared>, published: Arc<Published>, seeds: Arc<SeedTable>) {
     let (mut probed, mut names) = (BTreeMap::new(), Names::default());
     loop {
         let (changed, listed) = (published.changed.notified(), seeds.listed.notified());
@@ -107,7 +107,7 @@ struct Round {
 }
 
 /// Whether a member runs a release that probes, and is not suspected.
-pub(super) fn can_probe(member: &MemberView) -> bool {
+pub(crate) fn can_probe(member: &MemberView) -> bool {
     member.state == MemberState::Alive && !member.supports(Capability::SeedProbes).is_no()
 }
 

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use super::SEEDS_MAX;
 use crate::address::{lookup_host, serves_family};
 use crate::quic::address_of;
-use crate::quic::node_state::Shared;
 use crate::seeds::status::SeedTable;
+use crate::shared::Shared;
 
 /// For how long a missing seed's name is looked up as often as the seed is probed.
 const LOOK_UP_FOR: Duration = Duration::from_secs(60);

@@ -11,13 +11,13 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Node;
-use crate::absent::{Absentees, ReapedMember};
-use crate::command::{Command, Reply};
-use crate::quic::input::Input;
-use crate::quic::node_state::Shared;
+use crate::reaped::{Absentees, ReapedMember};
 use crate::rpc::{Answer, RpcClient};
 use crate::runtime::random;
 use crate::security::Secrets;
+use crate::shared::Shared;
+use crate::shared::command::{Command, Reply};
+use crate::shared::input::Input;
 use crate::view::publish::Published;
 use crate::view::{MemberView, View};
 

@@ -10,11 +10,11 @@ use convoke_core::{Acquaintance, ClusterId, Engine, Instant, Member, NodeId};
 
 use super::replies::answer;
 use super::roles::Roles;
-use crate::absent::{Absentee, Absentees, RECORDED_MAX, ReapedMember};
-use crate::command::Reply;
-use crate::quic::node_state::Shared;
-use crate::storage::absent::{AbsentWriter, StoredAbsentees};
+use crate::reaped::{Absentee, Absentees, RECORDED_MAX, ReapedMember};
+use crate::shared::Shared;
+use crate::shared::command::Reply;
 use crate::storage::cadence;
+use crate::storage::reaped::{ReapedWriter, StoredAbsentees};
 
 /// How soon a change is written.
 #[derive(Clone, Copy)]
@@ -55,22 +55,22 @@ impl Schedule {
 }
 
 /// The members of the current cluster that the engine no longer lists and that were not removed.
-pub(crate) struct AbsentRecord {
+pub(crate) struct ReapedRecord {
     shared: Arc<Shared>,
     cluster: ClusterId,
     reaped: Absentees,
     roles: Roles,
     schedule: Schedule,
     /// `None` without a data directory.
-    writer: Option<AbsentWriter>,
+    writer: Option<ReapedWriter>,
 }
 
-impl AbsentRecord {
+impl ReapedRecord {
     pub(crate) fn new(
         shared: Arc<Shared>,
         engine: &mut Engine,
         stored: StoredAbsentees,
-        writer: Option<AbsentWriter>,
+        writer: Option<ReapedWriter>,
     ) -> Self {
         let cluster = engine.membership().cluster;
         let (reaped, voters) = stored.of(cluster);
@@ -226,7 +226,7 @@ impl AbsentRecord {
         if self.due().is_some() {
             self.write(now);
         }
-        let Some(attempted) = self.writer.as_ref().map(AbsentWriter::attempted) else {
+        let Some(attempted) = self.writer.as_ref().map(ReapedWriter::attempted) else {
             return answer(reply, ());
         };
         self.shared.tasks.spawn(async move {

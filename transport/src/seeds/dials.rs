@@ -20,7 +20,7 @@ const LIST_WAIT: Duration = Duration::from_secs(2);
 
 /// The engine limits the number of pending requests, and so the length of the queue.
 #[derive(Default)]
-pub(super) struct SeedDials {
+pub(crate) struct SeedDials {
     waiting: VecDeque<(Target, Packet)>,
     /// The number of requests that were sent at once, and when the first of them was.
     burst: (usize, Instant),
@@ -42,7 +42,7 @@ enum Stage {
 
 impl SeedDials {
     /// Returns a packet for a peer without a connection, unless it has to wait.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         &mut self,
         now: Instant,
         to: Target,
@@ -60,13 +60,13 @@ impl SeedDials {
         None
     }
 
-    pub(super) fn on_connected(&mut self, now: Instant) {
+    pub(crate) fn on_connected(&mut self, now: Instant) {
         if self.stage == Stage::Silent {
             self.stage = Stage::Connected(now + ANSWER_WAIT);
         }
     }
 
-    pub(super) fn on_packet(&mut self, now: Instant, packet: &Packet) {
+    pub(crate) fn on_packet(&mut self, now: Instant, packet: &Packet) {
         self.stage = match (self.stage, packet.messages.first()) {
             (Stage::Granted(_), _) => return,
             (_, Some(Message::JoinGranted(granted))) if granted.quorum => {
@@ -78,7 +78,7 @@ impl SeedDials {
     }
 
     /// When [`Self::take_due`] has something to do.
-    pub(super) fn due(&self) -> Option<Instant> {
+    pub(crate) fn due(&self) -> Option<Instant> {
         let due = match self.stage {
             Stage::Silent | Stage::Unpaused => self.next,
             Stage::Connected(until) | Stage::Granted(until) => self.next.max(until),
@@ -87,7 +87,7 @@ impl SeedDials {
     }
 
     /// The requests to send now. Those to members are dropped.
-    pub(super) fn take_due(
+    pub(crate) fn take_due(
         &mut self,
         now: Instant,
         is_member: impl Fn(&Target) -> bool,
@@ -104,6 +104,6 @@ impl SeedDials {
     }
 }
 
-pub(super) fn is_request_of_discovery(packet: &Packet) -> bool {
+pub(crate) fn is_request_of_discovery(packet: &Packet) -> bool {
     matches!(packet.messages.first(), Some(Message::JoinRequest(request)) if request.intent == Intent::Discovered)
 }

@@ -12,7 +12,7 @@ use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal, Seed
 use convoke_core::{ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName, Target};
 use tokio::sync::oneshot;
 
-use crate::absent::{Absentees, ReapedMember};
+use crate::reaped::{Absentees, ReapedMember};
 use crate::storage::writer::StateWriter;
 use crate::view::serving::{KeyState, NotServing};
 

@@ -6,9 +6,9 @@ use convoke_core::marker::MarkerPacket;
 use convoke_core::voting::VotePacket;
 use convoke_core::{Class, Contact, NodeId, Packet, Target};
 
-use crate::command::Command;
 use crate::quic::attempt::DialError;
 use crate::quic::link::Link;
+use crate::shared::command::Command;
 
 /// Capacity of the queue. When it is full, streams and commands wait. Datagrams bypass it and are
 /// buffered by their connections.

@@ -3,6 +3,10 @@
 //!
 //! It holds no membership state. After [`Shared::abort`], the sockets close with the last task.
 
+pub(crate) mod command;
+pub(crate) mod input;
+pub(crate) mod recent_calls;
+
 use std::future::{Future, ready};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,19 +20,19 @@ use futures_util::future::Either;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Notify, Semaphore, mpsc, oneshot, watch};
 
-use super::recent_calls::RecentCalls;
-use crate::command::{Command, Reply};
 use crate::credentials::store::CredentialStore;
 use crate::health::{Health, Heartbeat};
 use crate::identity::Identity;
 use crate::network::Network;
 use crate::quic::errors::LogLimit;
-use crate::quic::input::Input;
 use crate::quic::peers::Peers;
 use crate::quic::pool::Pool;
 use crate::runtime::clock::Clock;
 use crate::runtime::tasks::Tasks;
 use crate::security::Limits;
+use crate::shared::command::{Command, Reply};
+use crate::shared::input::Input;
+use crate::shared::recent_calls::RecentCalls;
 use crate::stats::Counters;
 use crate::storage::health::DiskHealth;
 
