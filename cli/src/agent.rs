@@ -1,15 +1,24 @@
 //! The agent: a node with its discovery and its HTTP API, from startup through reloads to shutdown.
 
+pub(crate) mod api;
 mod banner;
+pub(crate) mod borrowed_port;
+pub(crate) mod checks;
+pub(crate) mod conditions;
 pub(crate) mod credentials;
+pub(crate) mod dashboard;
+pub(crate) mod discovery;
+pub(crate) mod dns;
+pub(crate) mod epmd;
+pub(crate) mod events;
 mod expected_size;
-mod file_access;
+pub(crate) mod handlers;
+pub(crate) mod holders;
 pub(crate) mod preflight;
-mod renaming;
 mod reread;
-mod service_state;
 mod start;
-mod unnamed;
+pub(crate) mod stored_state;
+pub(crate) mod systemd;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,29 +32,25 @@ use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tracing::{error, info, warn};
 
+use self::api::{Api, Service, tcp};
+use self::conditions::{NextStart, Outgrown, UnusedDirectories};
 use self::credentials::Credentials;
-use crate::api::{Api, Service, tcp};
-use crate::borrowed_port;
-use crate::checks;
-use crate::conditions::{NextStart, Outgrown, UnusedDirectories};
+use self::discovery::Discovery;
+use self::epmd::Epmd;
+use self::events::journal::Journal;
+use self::events::leaders;
+use self::holders::Holders;
+use self::systemd::Notifier;
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
-use crate::discovery::Discovery;
-use crate::dns;
-use crate::environment::Environment;
-use crate::epmd::Epmd;
-use crate::events::journal::Journal;
-use crate::events::leaders;
 use crate::exit::{Code, Exit};
-use crate::handlers;
-use crate::holders::Holders;
-use crate::logging::{self, LevelHandle};
+use crate::host::environment::Environment;
+use crate::host::logging::{self, LevelHandle};
+use crate::host::paths::Places;
+use crate::host::registry::{Entry, Registry};
+use crate::host::signals::{SignalRequest, Signals};
 use crate::model::Details;
 use crate::model::health::PANICKED;
 use crate::model::holds::show_tags;
-use crate::paths::Places;
-use crate::registry::{Entry, Registry};
-use crate::signals::{SignalRequest, Signals};
-use crate::systemd::Notifier;
 
 /// How long open responses may take to finish after the node has ended.
 const ANSWERS_WAIT: Duration = Duration::from_millis(500);
@@ -138,10 +143,10 @@ impl Agent {
         let data_dir = settings.node.data_dir.clone();
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
-        unnamed::refuse_remote_seeds(effective, &data_dir)?;
+        preflight::unnamed::refuse_remote_seeds(effective, &data_dir)?;
         let unused_directories =
             UnusedDirectories::follow(&settings.node.name, &settings.cluster.name.0, &data_dir);
-        service_state::refuse_second_secret(&places, effective, &data_dir)?;
+        preflight::second_secret::refuse_second_secret(&places, effective, &data_dir)?;
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
             Some(address) => Some(borrowed_port::retry(|| dns::Sockets::bind(address)).await?),

@@ -20,7 +20,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::{Flag, Parse as _, Tag, cli_duration};
 use crate::member_filter::NamePattern;
-use crate::target::Target;
+use crate::text::target::Target;
 pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use groups::with_grouped_help;

@@ -4,7 +4,6 @@ mod channel;
 pub(crate) mod elements;
 mod local;
 mod remote;
-mod tls;
 mod url;
 
 use std::time::Duration;
@@ -20,13 +19,12 @@ use serde::de::DeserializeOwned;
 pub(crate) use self::channel::{Channel, NoResponse};
 pub(crate) use self::local::{any_runs, running_names};
 use self::remote::Remote;
-pub(crate) use self::tls::Connector;
 pub(crate) use self::url::Url;
 use crate::args::RemoteArgs;
-use crate::environment::Environment;
 use crate::exit::{Code, Exit};
+use crate::host::environment::Environment;
+use crate::host::paths::Places;
 use crate::model::Details;
-use crate::paths::Places;
 
 /// The node that the flags and the environment select, or else the only one on this host.
 ///

@@ -6,7 +6,8 @@ use std::io;
 use std::process::ExitCode;
 
 use crate::config::ConfigError;
-use crate::{escape, logging};
+use crate::host::logging;
+use crate::text::escape;
 
 /// The exit codes. Scripts and service managers depend on these numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,10 @@
 
 use convoke_core::services::Record;
 
+use crate::commands::key_backup::{Backup, Choices, STATE_BYTES_MAX};
 pub use crate::config::fuzzing::{configuration, hocon};
-use crate::key_backup::{Backup, Choices, STATE_BYTES_MAX};
-use crate::{escape, exit};
+use crate::exit;
+use crate::text::escape;
 
 /// Reads `input` as a file for `kv import`, both unchanged and converted to UTF-16. If `input` is a
 /// stored record, also reads the backup that a node would write for that record.

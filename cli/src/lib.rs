@@ -1,60 +1,37 @@
 //! The `convoke` program: the agent, API and commands around a [`convoke::Node`].
 //!
 //! A command line (`args`) either runs a node in the foreground (`agent`) or sends a request to a
-//! running one (`client`). Requests use HTTP, on the node's control socket or TCP port (`api`).
+//! running one (`client`). Requests use HTTP, on the node's control socket or TCP port (`agent::api`).
 //!
 //! Architecture Invariant: this crate uses only the public API of the other crates, so a program
 //! that embeds a node can do everything that this one can.
 
 mod agent;
-mod api;
 mod args;
-mod borrowed_port;
-mod checks;
 mod client;
 mod commands;
 #[cfg(test)]
 mod compatibility;
-mod conditions;
 mod config;
-mod dashboard;
-mod discovery;
-mod distribution;
-mod dns;
-mod encoding;
-mod environment;
-mod epmd;
-mod escape;
-mod events;
 mod exit;
 #[doc(hidden)]
 pub mod fuzzing;
-mod handlers;
-mod holders;
-mod key_backup;
-mod logging;
+mod host;
 mod member_filter;
 mod model;
-mod orphans;
-mod paths;
-mod registry;
-mod signals;
-mod stored_state;
-mod supervision;
-mod systemd;
-mod target;
-mod token;
+mod text;
 
 use std::process::ExitCode;
 
 use clap::Parser;
 
 #[doc(hidden)]
-pub use dns::LoneZone;
+pub use agent::dns::LoneZone;
 #[doc(hidden)]
-pub use events::journal::Journal;
+pub use agent::events::journal::Journal;
 
 use self::commands::job;
+use self::host::{logging, supervision};
 
 /// Runs the command line of this process. The exit codes are: 0 success, 1 refused or failed, 2
 /// usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a configuration error at

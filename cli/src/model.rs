@@ -6,6 +6,7 @@ pub(crate) mod credentials;
 mod details;
 pub(crate) mod diagnosis;
 pub(crate) mod elections;
+mod event_filter;
 mod events;
 pub(crate) mod health;
 pub(crate) mod holds;
@@ -16,6 +17,7 @@ mod operations;
 pub(crate) mod problem;
 pub(crate) mod report;
 pub(crate) mod role;
+pub(crate) mod serf_events;
 pub(crate) mod services;
 mod status;
 pub(crate) mod voting;
@@ -26,6 +28,7 @@ use std::time::SystemTime;
 use jiff::Timestamp;
 
 pub(crate) use self::details::{Details, DiscoveryState, EpmdState, Trouble};
+pub(crate) use self::event_filter::{EventFilter, Interest};
 pub(crate) use self::events::{Detail, EventObject};
 pub(crate) use self::operations::{
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,

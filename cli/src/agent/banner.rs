@@ -6,9 +6,10 @@ use tracing::warn;
 
 use super::Agent;
 use crate::config::Effective;
+use crate::host::logging;
 use crate::model::DiscoveryState;
 use crate::model::credentials::Credentials;
-use crate::{escape, logging};
+use crate::text::escape;
 
 /// Prints to stdout, and logs the startup warnings. A closed stdout does not stop the node.
 pub(super) fn print(agent: &Agent, effective: &Effective) {

@@ -5,6 +5,13 @@
 //! read here is only a warning, unless this host's agent cannot read it either. If the configuration does not set `node.name`, a certificate or
 //! data directory that does not match the default name is also only a warning.
 
+mod dbus;
+pub(super) mod file_access;
+mod leftovers;
+pub(super) mod renaming;
+pub(super) mod second_secret;
+pub(super) mod unnamed;
+
 use std::io::ErrorKind::PermissionDenied;
 use std::path::Path;
 
@@ -14,12 +21,12 @@ use convoke::{Options, SecretError, StoreError};
 use rustix::fs::{Access, access};
 
 use super::credentials::is_pipe;
-use super::{file_access, renaming, service_state, unnamed};
-use crate::api::tls::{FileError, Tls};
+use crate::agent::api::tls::{FileError, Tls};
+use crate::agent::{api, discovery};
 use crate::config::http::Listen;
-use crate::config::{Discovery, Effective, Origin, Problem};
-use crate::paths::Places;
-use crate::{api, discovery, escape};
+use crate::config::{Discovery, Effective, Origin, Problem, SYSTEM_FILE};
+use crate::host::paths::Places;
+use crate::text::escape;
 
 #[derive(Default)]
 pub(crate) struct Findings {
@@ -95,8 +102,8 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
     }
     let places = Places::of_process();
     let of_host = [
-        service_state::left_behind(&places),
-        service_state::check_without_bus(&places, effective),
+        leftovers::left_behind(&places),
+        dbus::check_without_bus(&places, effective),
         renaming::warning(effective, &data_dir),
     ];
     for warning in of_host.into_iter().flatten() {
@@ -193,4 +200,8 @@ impl Findings {
 
 pub(super) fn is_readable(path: &Path) -> bool {
     access(path, Access::READ_OK).is_ok()
+}
+
+fn is_for_service(places: &Places, effective: &Effective) -> bool {
+    places.has_service() && effective.file.as_deref() == Some(SYSTEM_FILE.as_ref())
 }

@@ -5,8 +5,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 
 use super::preflight;
-use crate::api::tcp;
-use crate::conditions::NextStart;
+use crate::agent::api::tcp;
+use crate::agent::conditions::NextStart;
 use crate::config::{self, ConfigError, Effective, Settings, Sources};
 
 /// `file` is the file that the agent started with. If that can no longer be seen, the defaults must not

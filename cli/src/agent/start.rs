@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use convoke::{Node, Options, StartError, Subscription};
 use tracing::warn;
 
-use crate::borrowed_port;
+use crate::agent::borrowed_port;
 use crate::exit::{Code, Exit};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);

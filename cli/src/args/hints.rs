@@ -7,7 +7,8 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Command, CommandFactory, Error};
 
 use super::Cli;
-use crate::{escape, logging};
+use crate::host::logging;
+use crate::text::escape;
 
 /// Commands of Serf and Consul, and common synonyms, with their equivalents.
 const EQUIVALENTS: &[(&str, &[&str])] = &[

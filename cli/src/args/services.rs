@@ -11,8 +11,8 @@ use convoke_core::services::check_name;
 
 use super::MemberArg;
 use crate::config::{Tag, cli_duration};
-use crate::events::EventFilter;
-use crate::supervision::Program;
+use crate::host::supervision::Program;
+use crate::model::EventFilter;
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct MonitorArgs {

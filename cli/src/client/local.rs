@@ -9,11 +9,11 @@ use convoke_core::NodeName;
 
 use super::Channel;
 use crate::config::{self, Settings, Sources};
-use crate::environment::Environment;
 use crate::exit::{Code, Exit};
-use crate::paths::{Places, SYSTEM_RUN_DIR, control_socket};
-use crate::registry::{Entry, Liveness, REPAIR_INTERVAL, Registry, liveness};
-use crate::target::local_name;
+use crate::host::environment::Environment;
+use crate::host::paths::{Places, SYSTEM_RUN_DIR, control_socket};
+use crate::host::registry::{Entry, Liveness, REPAIR_INTERVAL, Registry, liveness};
+use crate::text::target::local_name;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -208,7 +208,7 @@ mod tests {
     /// A run directory with a listening node for each name.
     struct Fleet {
         folder: tempfile::TempDir,
-        _nodes: Vec<(UnixListener, crate::registry::Registration)>,
+        _nodes: Vec<(UnixListener, crate::host::registry::Registration)>,
     }
 
     impl Fleet {
@@ -227,7 +227,7 @@ mod tests {
             folder: &Path,
             registry: &Registry,
             name: &str,
-        ) -> (UnixListener, crate::registry::Registration) {
+        ) -> (UnixListener, crate::host::registry::Registration) {
             let entry = Entry {
                 name: name.parse().unwrap(),
                 pid: 1,

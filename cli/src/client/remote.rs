@@ -11,10 +11,10 @@ use hyper::Uri;
 use hyper::header::HeaderValue;
 use tokio::net::{TcpStream, lookup_host};
 
-use super::tls::Connector;
 use crate::args::RemoteArgs;
-use crate::environment::Environment;
-use crate::token::Token;
+use crate::host::environment::Environment;
+use crate::host::tls::Connector;
+use crate::host::token::Token;
 
 /// Delay before the next address of a host is tried in parallel (RFC 8305 §5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

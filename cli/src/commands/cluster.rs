@@ -7,8 +7,8 @@ use anyhow::ensure;
 use super::{Wanted, force_leave, join, listing, status};
 use crate::args::{ClusterCommand, DiscoveryArg, MemberArg};
 use crate::client::Client;
-use crate::escape;
 use crate::model::{DiscoveryAction, DiscoveryRequest, Done, SeedStanding, SeedState, Status};
+use crate::text::escape;
 
 pub(super) async fn run(
     command: &ClusterCommand,

@@ -8,10 +8,10 @@ use anyhow::Context as _;
 use crate::agent::preflight;
 use crate::args::{ConfigCommand, StartArgs};
 use crate::config::{self, ConfigError, Effective, Problem, Sources};
-use crate::environment::Environment;
 use crate::exit::Exit;
-use crate::logging::print_error;
-use crate::paths::Places;
+use crate::host::environment::Environment;
+use crate::host::logging::print_error;
+use crate::host::paths::Places;
 
 pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Result<()> {
     match command {

@@ -3,8 +3,8 @@
 use std::io::Write;
 
 use super::{Wanted, print_json, table};
-use crate::escape;
 use crate::model::credentials::MemberCredentials;
+use crate::text::escape;
 
 pub(super) async fn run(json: bool, wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<()> {
     let members: Vec<MemberCredentials> = wanted

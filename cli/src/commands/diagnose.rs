@@ -12,16 +12,16 @@ use convoke::diagnose::Check;
 use super::short_names::Names;
 use super::{Wanted, config, print_json};
 use crate::agent::credentials::Credentials;
+use crate::agent::epmd::Epmd;
 use crate::args::{DiagnoseArgs, StartArgs};
 use crate::client::Client;
 use crate::config::Settings;
-use crate::environment::Environment;
-use crate::epmd::Epmd;
-use crate::escape;
 use crate::exit::{Code, Exit};
+use crate::host::environment::Environment;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::{Details, NodeRequest};
-use crate::target::Target;
+use crate::text::escape;
+use crate::text::target::Target;
 
 pub(super) async fn run(
     args: &DiagnoseArgs,

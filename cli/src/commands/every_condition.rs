@@ -8,9 +8,9 @@ use prometheus_client::registry::Registry;
 use serde_json::json;
 
 use super::{status, top};
-use crate::api::register_conditions;
+use crate::agent::api::register_conditions;
+use crate::agent::conditions::{Kind, examples, list};
 use crate::args::Cli;
-use crate::conditions::{Kind, examples, list};
 use crate::model::{Details, Status};
 
 fn printed(status: &Status, warnings: &[&str]) -> String {

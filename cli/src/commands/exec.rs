@@ -7,13 +7,14 @@ use convoke::services::PAYLOAD_BYTES_MAX;
 use tokio::sync::oneshot;
 
 use super::payload;
+use crate::agent::handlers::{Dispatcher, Local, Report};
 use crate::args::MonitorArgs;
 use crate::client::{Channel, Client, Url};
-use crate::handlers::{Dispatcher, Handler, Limits, Local, Report, Style};
-use crate::logging;
+use crate::config::handler::{Handler, Limits, Style};
+use crate::host::logging;
+use crate::host::supervision::Program;
 use crate::model::EventObject;
 use crate::model::services::QUERY;
-use crate::supervision::Program;
 
 pub(super) struct Exec {
     client: Client,

@@ -9,8 +9,8 @@ use convoke::ports::{declared, instance_key};
 use tokio::time::{sleep, timeout};
 
 use super::{Wanted, report};
+use crate::agent::conditions::Kind;
 use crate::args::HealthArgs;
-use crate::conditions::Kind;
 use crate::config::Tag;
 use crate::exit::{Code, Exit};
 use crate::model::Status;

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::monitor::Events;
 use super::stale_token::StaleToken;
 use super::{Wanted, is_refusal, report};
-use crate::checks::Reports;
+use crate::agent::checks::Reports;
 use crate::client::{Channel, Client, NoResponse, Url};
 use crate::exit::problem;
 use crate::model::holds::{CheckReport, EXPIRY_GRACE, HoldEvent, HoldRequest, HoldUpdate};

@@ -11,10 +11,10 @@ use tokio::time::{sleep, timeout};
 use super::diagnose;
 use crate::client::Client;
 use crate::exit::{Code, Exit};
-use crate::logging::print_error;
+use crate::host::logging::print_error;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::{Done, NodeRequest};
-use crate::target::Target;
+use crate::text::target::Target;
 
 /// A join that takes this long is diagnosed while it continues, so that a silent target is
 /// explained within 10 s.

@@ -14,11 +14,11 @@ use super::monitor::{Events, Interrupt};
 use super::{Wanted, payload, print_json};
 use crate::args::{KvCommand, MemberArg};
 use crate::client::{Client, Url};
-use crate::escape;
-use crate::key_backup::{Backup, Choices, STATE_BYTES_MAX};
-use crate::logging::print_error;
+use crate::commands::key_backup::{Backup, Choices, STATE_BYTES_MAX};
+use crate::host::logging::print_error;
 use crate::model::Details;
 use crate::model::services::{Accepted, KvConflict, KvEntry, KvEvent};
+use crate::text::escape;
 
 /// Characters of a value that a list shows.
 const PREVIEW_CHARS_MAX: usize = 120;

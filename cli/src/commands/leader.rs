@@ -12,8 +12,9 @@ use super::{Wanted, print_json, table};
 use crate::args::LeaderArgs;
 use crate::client::{Client, Url};
 use crate::exit::{Code, Exit, problem};
+use crate::host::logging;
 use crate::model::elections::{Leader, Leaders, TokenFloor};
-use crate::{escape, logging};
+use crate::text::escape;
 
 /// The string that `--json` prints if the node cannot tell who leads.
 const UNKNOWN: &str = "unknown";

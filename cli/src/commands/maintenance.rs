@@ -10,10 +10,10 @@ use convoke::Maintenance;
 use super::{Wanted, config, report};
 use crate::args::{MaintenanceCommand, StartArgs, StoppedNodeArgs};
 use crate::client::{self, Client};
-use crate::escape;
 use crate::exit::{Code, Exit};
+use crate::host::paths::Places;
 use crate::model::maintenance::{MaintenanceRequest, MaintenanceState};
-use crate::paths::Places;
+use crate::text::escape;
 
 pub(super) async fn run(
     command: MaintenanceCommand,

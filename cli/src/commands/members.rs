@@ -197,7 +197,7 @@ mod tests {
 
     #[test]
     fn the_voters_of_an_older_agent_are_listed_only_if_its_counts_identify_them() {
-        let mut status = crate::conditions::examples::healthy();
+        let mut status = crate::agent::conditions::examples::healthy();
         let states = [("a@h", "alive"), ("b@h", "failed"), ("c@h", "left")];
         status.members = states.map(|(name, state)| member(name, state, &[])).into();
         status.running_nodes = vec![status.local.clone()];

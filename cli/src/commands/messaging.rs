@@ -12,8 +12,8 @@ use super::{Wanted, payload};
 use crate::args::{CallArgs, EventArgs, QueryArgs};
 use crate::client::Url;
 use crate::config::show_duration;
-use crate::escape;
 use crate::model::services::QueryEvent;
+use crate::text::escape;
 
 /// How long after a query's timeout the node may take to send the summary.
 const SUMMARY_WAIT: Duration = Duration::from_secs(10);

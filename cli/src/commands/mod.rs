@@ -15,6 +15,7 @@ mod health;
 mod hold;
 pub(crate) mod job;
 mod join;
+pub(crate) mod key_backup;
 mod kv;
 mod lead;
 mod leader;
@@ -47,8 +48,8 @@ use tokio::runtime::{self, Runtime};
 
 use crate::args::{Cli, Command, RemoteArgs};
 use crate::client::{self, Channel, Client};
-use crate::escape;
 use crate::exit::{Code, Exit, problem};
+use crate::text::escape;
 
 /// How long the exit of a node waits for the threads of each runtime.
 const THREADS_WAIT: Duration = Duration::from_secs(1);
@@ -175,12 +176,12 @@ fn many_threads() -> anyhow::Result<Runtime> {
 
 /// Prints a line on standard error.
 fn report(message: &str) {
-    crate::logging::print_error(&format!("convoke: {}\n", escape::line(message)));
+    crate::host::logging::print_error(&format!("convoke: {}\n", escape::line(message)));
 }
 
 /// Like [`report`], with the priority of a warning in the journal.
 fn report_problem(message: &str) {
-    crate::logging::print_warning(&format!("convoke: {}\n", escape::line(message)));
+    crate::host::logging::print_warning(&format!("convoke: {}\n", escape::line(message)));
 }
 
 /// Whether the node has answered with an error that waiting does not cure.

@@ -13,9 +13,10 @@ use super::exec::Exec;
 use super::{Wanted, payload};
 use crate::args::MonitorArgs;
 use crate::client::{Client, Url};
+use crate::host::orphans;
 use crate::model::services::USER_EVENTS_MISSED;
 use crate::model::{Detail, EventObject};
-use crate::{escape, orphans};
+use crate::text::escape;
 
 /// Size limit of one line of the event stream.
 const LINE_BYTES_MAX: usize = 16 << 20;

@@ -5,8 +5,9 @@ use std::io::{self, IsTerminal as _, Read as _, Write};
 
 use anyhow::{Context as _, ensure};
 
+use crate::host::logging;
 use crate::model::services::Accepted;
-use crate::{escape, logging};
+use crate::text::escape;
 
 /// The bytes of an argument, or of standard input for `-`. Reading stops at the limit.
 pub(super) fn read(argument: Option<&OsStr>, what: &str, limit: usize) -> anyhow::Result<Vec<u8>> {

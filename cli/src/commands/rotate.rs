@@ -7,8 +7,8 @@ use anyhow::{Context as _, bail};
 
 use super::{Wanted, listing, print_json};
 use crate::args::RotateArgs;
-use crate::escape;
 use crate::model::credentials::{RotateRequest, Rotation, RotationState};
+use crate::text::escape;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time between two lines about a stage that has not ended.

@@ -16,12 +16,12 @@ use tokio::time::{sleep, timeout};
 use super::hold::Hold;
 use super::job::{Job, Order, Outcome, Received, Signals, Stage, status_after};
 use super::{Wanted, is_refusal, report, report_problem};
+use crate::agent::checks::{Group, verify_ca_files};
 use crate::args::RunArgs;
-use crate::checks::{Group, verify_ca_files};
 use crate::config::checks::{Check, add_tags};
 use crate::config::show_duration;
 use crate::exit::{Code, Exit, Status};
-use crate::logging;
+use crate::host::logging;
 use crate::model::holds::{CheckReport, CheckState};
 
 /// Time between the stop signal and SIGKILL for processes that outlive the command's own process,

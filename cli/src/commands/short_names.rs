@@ -14,12 +14,12 @@ use serde::Deserialize;
 use tokio::time::timeout;
 
 use super::{Wanted, one_thread};
+use crate::agent::conditions::name_some;
 use crate::args::{Cli, ClusterCommand, Command, KvCommand, MemberArg};
 use crate::client::{self, Channel};
-use crate::conditions::name_some;
-use crate::escape;
 use crate::exit::{self, Code, Exit};
-use crate::target::{Target, local_name};
+use crate::text::escape;
+use crate::text::target::{Target, local_name};
 
 /// How long a command that has already failed waits for the member list.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);

@@ -3,8 +3,9 @@
 use tokio::runtime::Handle;
 
 use super::config;
+use crate::agent;
 use crate::args::StartArgs;
-use crate::{agent, orphans};
+use crate::host::orphans;
 
 pub(super) async fn run(args: &StartArgs, thread: &Handle) -> anyhow::Result<()> {
     let sources = config::sources(args);

@@ -7,6 +7,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::listing::join;
 use super::print_json;
+use crate::agent::conditions;
 use crate::args::StatusArgs;
 use crate::client::{Channel, NoResponse};
 use crate::exit::{Code, Exit};
@@ -16,7 +17,7 @@ use crate::model::health::Health;
 use crate::model::holds::{CheckStatus, show_tags};
 use crate::model::voting::Voting;
 use crate::model::{Details, DiscoveryState, Fingerprints, Member, Status};
-use crate::{conditions, escape};
+use crate::text::escape;
 
 /// The polling interval while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);

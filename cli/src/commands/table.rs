@@ -4,7 +4,7 @@ use std::io::{self, BufWriter, Write};
 
 use tabwriter::TabWriter;
 
-use crate::escape;
+use crate::text::escape;
 
 /// Prints a header and one line per row. Control characters in cells are escaped.
 pub(super) fn print<const COLUMNS: usize>(

@@ -9,8 +9,8 @@ use convoke::services::ZONE_TAG;
 use super::{Wanted, print_json};
 use crate::args::{OwnerArgs, TagsCommand};
 use crate::client::Url;
-use crate::escape;
 use crate::model::services::{Owner, TagsRequest};
+use crate::text::escape;
 
 pub(super) async fn run(
     command: TagsCommand,

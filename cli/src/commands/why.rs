@@ -9,11 +9,11 @@ use super::short_names::Names;
 use super::{Wanted, print_json, status};
 use crate::args::{MemberArg, WhyArgs};
 use crate::client::Client;
-use crate::escape;
 use crate::exit::problem;
 use crate::model::Member;
 use crate::model::why::describe::{describe, list};
 use crate::model::why::{Account, Asked, Found};
+use crate::text::escape;
 
 pub(super) async fn run(
     args: &WhyArgs,

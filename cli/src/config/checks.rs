@@ -13,8 +13,8 @@ use super::kinds::Tag;
 use super::mismatch;
 use super::syntax::{self, toml::TABLE};
 use super::value::{Parse, Raw, show_duration};
+use crate::host::supervision::Program;
 use crate::model::holds::{CHECKS_MAX, check_name};
-use crate::supervision::Program;
 
 /// The range of an interval and of a timeout.
 const TIMES: RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(3600);

@@ -6,7 +6,7 @@ use convoke_core::Config as EngineConfig;
 use convoke_core::config::{ProbeTargets, QuorumTie};
 
 use super::value::{Parse, Raw};
-use crate::logging::LogFormat;
+use crate::host::logging::LogFormat;
 
 /// An enum that is written as a keyword. Parsing ignores case, and treats `_` as `-`.
 pub(crate) trait Choice: Copy + PartialEq + 'static {

@@ -8,7 +8,7 @@ use super::key;
 use super::origin::Origin;
 use super::value::{Parse, Raw};
 use super::{Assignment, Effective, emqx, service_links};
-use crate::environment::Environment;
+use crate::host::environment::Environment;
 
 const PREFIX: &str = "CONVOKE_";
 /// The variable that names the configuration file.

@@ -5,7 +5,7 @@ use std::fmt;
 use convoke::excerpt;
 
 use super::origin::Origin;
-use crate::escape;
+use crate::text::escape;
 
 /// How many problems are reported before checking stops.
 pub(super) const PROBLEMS_MAX: usize = 20;

@@ -14,7 +14,7 @@ use super::path::expand_home;
 use super::syntax::{self, Entry, SyntaxError};
 use super::value::Raw;
 use super::{Assignment, unknown_key, unknown_table};
-use crate::encoding;
+use crate::text::encoding;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Maximum number of times that a file in the flat form may set one key.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::file::{self, Document};
 use super::{Origin, check, import, show};
-use crate::paths::Places;
+use crate::host::paths::Places;
 
 /// Reads any bytes as a configuration file. Panics unless the result is a configuration that the
 /// engine accepts, or an error with a non-empty message.

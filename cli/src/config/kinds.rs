@@ -9,7 +9,7 @@ use convoke_core::config::QuorumRule;
 use convoke_discovery::etcd::Server;
 
 use super::value::{Caveat, Parse, Raw, parse_duration};
-use crate::target::{Target, local_name};
+use crate::text::target::{Target, local_name};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterName(pub(crate) String);
@@ -253,7 +253,7 @@ impl Parse for LogLevel {
         };
         let directives: Vec<_> = text.split(',').map(log_directive).collect();
         let text = directives.join(",");
-        crate::logging::filter(&text)
+        crate::host::logging::filter(&text)
             .map(|_| Self(text.clone()))
             .map_err(|_| String::new())
     }

@@ -17,6 +17,7 @@ mod error;
 mod file;
 mod founder;
 pub(crate) mod fuzzing;
+pub(crate) mod handler;
 pub(crate) mod http;
 mod import;
 mod key;
@@ -47,8 +48,8 @@ pub(crate) use settings::Settings;
 pub(crate) use template::{show, template};
 pub(crate) use value::{Parse, Raw, show_duration};
 
-use crate::environment::Environment;
-use crate::target::HOSTNAME;
+use crate::host::environment::Environment;
+use crate::text::target::HOSTNAME;
 use file::Document;
 pub(crate) use file::SYSTEM_FILE;
 use key::Key;

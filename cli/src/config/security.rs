@@ -7,7 +7,7 @@ use convoke::security::{self as library, Mode, NameBinding, PkiFiles, Secrets};
 use super::choice::SecurityMode;
 use super::key::{Key, key};
 use super::value::{Parse, Raw};
-use crate::paths::Places;
+use crate::host::paths::Places;
 
 /// The settings hold only the paths of credential files, never a credential.
 #[derive(Clone, Debug, Default)]

@@ -2,8 +2,8 @@
 
 use super::key::{Key, key};
 use super::value::{Parse, Raw};
-use crate::handlers::Handler;
-use crate::supervision::Program;
+use crate::config::handler::Handler;
+use crate::host::supervision::Program;
 
 pub(super) const HANDLERS_MAX: usize = 64;
 

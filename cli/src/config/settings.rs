@@ -21,10 +21,10 @@ use super::http::Http;
 use super::kinds::{ApiServer, Autoclean, ClusterName, Hidden, LogLevel, Suffix, Tag};
 use super::security::Security;
 use super::services::HandlerList;
-use crate::handlers::Limits;
-use crate::logging::LogFormat;
-use crate::supervision::Program;
-use crate::target::Target;
+use crate::config::handler::Limits;
+use crate::host::logging::LogFormat;
+use crate::host::supervision::Program;
+use crate::text::target::Target;
 
 /// All settings. [`super::key::all`] has the key and description of each field.
 #[derive(Clone, Debug)]

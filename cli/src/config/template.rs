@@ -10,7 +10,7 @@ use super::key::{self, Key};
 use super::settings::{Node, Settings};
 use super::value::Parse;
 use super::{Effective, is_reloadable};
-use crate::paths::Places;
+use crate::host::paths::Places;
 
 use convoke_core::name::{GOSSIP_PORT_BASE, RPC_PORT_BASE};
 use convoke_core::{Host, NodeName};

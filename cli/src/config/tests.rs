@@ -12,7 +12,7 @@ use std::time::Duration;
 use convoke_core::Config as EngineConfig;
 
 use super::*;
-use crate::paths::Places;
+use crate::host::paths::Places;
 
 const FILE: &str = "c.toml";
 

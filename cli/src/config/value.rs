@@ -11,7 +11,7 @@ use convoke::excerpt;
 use convoke_core::NodeName;
 use jiff::SignedDuration;
 
-use crate::target::local_name;
+use crate::text::target::local_name;
 
 /// A value before parsing.
 #[derive(Clone, Debug, PartialEq)]

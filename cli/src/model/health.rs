@@ -4,7 +4,7 @@ use convoke::Node;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::logging;
+use crate::host::logging;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Health {

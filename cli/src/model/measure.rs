@@ -8,7 +8,7 @@ use convoke_core::services::ZONE_TAG;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::distribution::{Distribution, Percentiles, millis};
+use crate::text::distribution::{Distribution, Percentiles, millis};
 
 /// Length of [`Convergence::slowest`].
 const SLOWEST_MAX: usize = 5;

@@ -8,7 +8,7 @@ use convoke::Uncertainty;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::escape;
+use crate::text::escape;
 
 pub(crate) const CONTENT_TYPE: &str = "application/problem+json";
 

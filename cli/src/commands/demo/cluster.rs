@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::watch::Known;
-use crate::paths::Places;
+use crate::host::paths::Places;
 
 /// The values of the `zone` tag, by which the dashboard groups the nodes.
 pub(super) const ZONES: [&str; 3] = ["a", "b", "c"];

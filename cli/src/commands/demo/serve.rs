@@ -14,16 +14,16 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::cluster::Cluster;
 use super::controls::{Action, Controls, Faults};
-use crate::api::Service;
-use crate::api::tcp::Endpoint;
+use crate::agent::api::Service;
+use crate::agent::api::tcp::Endpoint;
+use crate::agent::discovery::Discovery;
+use crate::agent::events::journal::Journal;
 use crate::args::DemoArgs;
 use crate::config::Settings;
 use crate::config::http::Listen;
-use crate::discovery::Discovery;
-use crate::events::journal::Journal;
+use crate::host::signals::Signals;
 use crate::model::Details;
 use crate::model::problem::Problem;
-use crate::signals::Signals;
 
 /// Actions run on the main task, so a client that disconnects cannot cancel one halfway.
 #[derive(Clone)]

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use super::watch::Known;
-use crate::logging::colour;
+use crate::host::logging::colour;
 
 /// Width of the timeline, in characters.
 const AXIS_COLUMNS: usize = 56;

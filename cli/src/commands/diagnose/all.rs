@@ -6,10 +6,10 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::client::Client;
 use crate::commands::print_json;
-use crate::escape;
 use crate::exit::{Code, Exit};
 use crate::model::diagnosis::Diagnosis;
 use crate::model::{Member, NodeRequest};
+use crate::text::escape;
 
 /// Maximum number of concurrent checks. Checking an unreachable member takes about three seconds.
 const CHECKS_MAX: usize = 16;

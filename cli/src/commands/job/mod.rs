@@ -29,7 +29,7 @@ use self::supervisor::ARGUMENT;
 use self::system::Timer;
 pub(super) use self::system::now;
 use super::report_problem;
-use crate::supervision::{Descendants, this_program};
+use crate::host::supervision::{Descendants, this_program};
 
 const SEND_TIMEOUT: Duration = Duration::from_millis(10);
 const LEFT_PROCESSES: &str = "the command has exited, so the processes that it left in the background \

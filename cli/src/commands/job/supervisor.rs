@@ -23,7 +23,7 @@ use super::link::{Link, Order, Outcome, Report, Stop};
 use super::signals::Signals;
 use super::system::{self, Timer};
 use super::terminal::Terminal;
-use crate::supervision::{Descendants, unblock_signals};
+use crate::host::supervision::{Descendants, unblock_signals};
 
 /// The first argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-leader";

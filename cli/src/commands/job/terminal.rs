@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr, tcsetpgrp};
 use tokio::signal::unix::{self, SignalKind};
 
-use crate::supervision::Descendants;
+use crate::host::supervision::Descendants;
 
 /// How often a command that waits for the terminal checks whether `lead` has become the foreground
 /// job. A shell's `fg` sends no signal to a job that it believes to be running.

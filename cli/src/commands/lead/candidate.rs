@@ -10,8 +10,8 @@ use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::campaign::{self, Grant};
+use crate::agent::checks::{Group, Reports, verify_ca_files};
 use crate::args::LeadArgs;
-use crate::checks::{Group, Reports, verify_ca_files};
 use crate::client::Client;
 use crate::commands::hold::Hold;
 use crate::commands::job::Resignation;

@@ -20,10 +20,10 @@ use self::campaign::{Grant, Update};
 use self::candidate::Candidate;
 use super::job::{self, Job, Order, Outcome, Received, Signals, status_after};
 use super::{Wanted, report, report_problem};
+use crate::agent::checks::Reports;
 use crate::args::LeadArgs;
-use crate::checks::Reports;
 use crate::exit::{Code, Status};
-use crate::logging;
+use crate::host::logging;
 
 const NOT_RENEWED: &str = "the lease was not renewed in time";
 

@@ -9,9 +9,9 @@ use crate::commands::simulate::plot::theme::{
     self, Area, BODY, FAINT, HEADING, TEXT, TITLE, bold, fitted, regular,
 };
 use crate::commands::simulate::words::{count, counted};
-use crate::distribution::Distribution;
-use crate::escape;
 use crate::model::measure::Convergence;
+use crate::text::distribution::Distribution;
+use crate::text::escape;
 
 const SIZE: (u32, u32) = (1200, 440);
 const MARGIN: u32 = 32;

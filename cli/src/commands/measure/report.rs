@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use crate::commands::simulate::words::{count, counted, human_duration};
 use crate::commands::table;
-use crate::escape;
 use crate::model::measure::{Convergence, MarkerSummary, MemberMarkers};
+use crate::text::escape;
 
 /// Maximum number of members in one list. The JSON has all.
 const NAMED_MAX: usize = 20;

@@ -8,7 +8,7 @@ use convoke_core::sim::report::{Contender, Outcome, Run, Scenario, Setup};
 use super::row::{Row, Traffic, has_sides};
 use super::sides::Sides;
 use super::words::{count, counted, human_duration};
-use crate::distribution::Distribution;
+use crate::text::distribution::Distribution;
 
 /// Failed runs that are reported in detail.
 const FAULTS_MAX: usize = 20;

@@ -29,7 +29,7 @@ use convoke_core::sim::report::Script;
 use super::print_json;
 use crate::args::SimulateArgs;
 use crate::exit::{Code, Exit};
-use crate::logging::colour;
+use crate::host::logging::colour;
 use figures::Figures;
 pub(super) use plan::Plan;
 use plot::Target;

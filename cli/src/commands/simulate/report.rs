@@ -9,7 +9,7 @@ use super::figures::{Figures, Never};
 use super::plan::Plan;
 use super::row::{Row, Traffic, millis};
 use super::sides::SideReport;
-use crate::distribution::Percentiles;
+use crate::text::distribution::Percentiles;
 
 /// The JSON report. Scripts depend on its keys, so keys may only be added.
 #[derive(Clone, Debug, Serialize)]

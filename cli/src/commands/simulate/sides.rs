@@ -4,7 +4,7 @@ use convoke_core::sim::report::SideTimes;
 use serde::Serialize;
 
 use super::words::{count, counted, human_duration};
-use crate::distribution::{Distribution, Percentiles};
+use crate::text::distribution::{Distribution, Percentiles};
 
 const HEADINGS: [&str; 4] = [
     "LOST QUORUM",

@@ -20,7 +20,7 @@ use tokio::sync::mpsc;
 use super::Wanted;
 use crate::client::Client;
 use crate::exit::{Code, Exit};
-use crate::signals::Signals;
+use crate::host::signals::Signals;
 use state::{Effect, State};
 
 /// Queue length for updates and for keys. A full queue makes its producer wait.

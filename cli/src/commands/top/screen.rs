@@ -9,11 +9,12 @@ use ratatui::text::{Line, Span};
 use ratatui::widgets::{Block, Borders, Paragraph, Row, Table, TableState, Wrap};
 
 use super::state::{Mode, Sort, State, tags};
+use crate::agent::conditions;
 use crate::commands::monitor;
 use crate::model::conditions::Condition;
 use crate::model::holds::CheckStatus;
 use crate::model::{EventObject, Member, Status};
-use crate::{conditions, escape};
+use crate::text::escape;
 
 /// Minimum terminal width at which addresses and versions are shown.
 const WIDE: u16 = 110;

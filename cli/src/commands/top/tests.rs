@@ -138,7 +138,7 @@ fn peer_text_is_escaped_at_every_terminal_size() {
     let mut status = status(3, 0);
     status.members[0].tags.insert("a".into(), "\x1b[2J".into());
     let mut state = State::new(status);
-    assert_shows(&mut state, &crate::escape::line("a=\x1b[2J"));
+    assert_shows(&mut state, &crate::text::escape::line("a=\x1b[2J"));
     for (width, height) in [(1, 1), (20, 4), (80, 24), (200, 60)] {
         let screen = render(&mut state, width, height);
         assert!(!screen.contains('\x1b'));

@@ -19,8 +19,8 @@ use super::key::Key;
 use super::syntax::hocon::NULL;
 use super::value::{parse_duration, show_duration, unquote};
 use super::{Discovery, Origin, Parse, Raw, Settings, emqx, key, unused};
-use crate::escape;
-use crate::target::Target;
+use crate::text::escape;
+use crate::text::target::Target;
 
 /// How many sections outside `node` and `cluster` the report names.
 const SECTIONS_MAX: usize = 100;

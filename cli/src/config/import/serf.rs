@@ -15,7 +15,7 @@ use crate::config::file::Document;
 use crate::config::services::HANDLERS_MAX;
 use crate::config::value::LIST_MAX;
 use crate::config::{Origin, Parse as _, Raw, key};
-use crate::target::HOSTNAME;
+use crate::text::target::HOSTNAME;
 
 const FILES_MAX: usize = 32;
 /// Maximum number of keys and list entries in all files together.

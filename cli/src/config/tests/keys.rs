@@ -7,7 +7,7 @@ use convoke_core::config::{ProbeTargets, QuorumTie};
 use super::*;
 use crate::config::choice::{AddressType, Profile, RecordType, SecurityMode, SplitBrain, word};
 use crate::config::value::parse_duration;
-use crate::logging::LogFormat;
+use crate::host::logging::LogFormat;
 
 #[test]
 fn a_day_has_24_hours() {

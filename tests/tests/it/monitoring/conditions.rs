@@ -11,7 +11,7 @@ const SIZE: &[&str] = &["no_margin", "members_missing"];
 
 /// One of each kind, as the agent's unit tests derive them from their causes.
 pub(crate) fn examples() -> Vec<Value> {
-    let recorded = include_str!("../../../../cli/src/conditions/examples.json");
+    let recorded = include_str!("../../../../cli/src/agent/conditions/examples.json");
     serde_json::from_str(recorded).expect("a list")
 }
 

@@ -9,7 +9,7 @@ use std::path::Path;
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
 /// Each crate's layers, lowest first. A module may use only modules of lower layers. If one child
-/// of a module is listed, all its children must be listed.
+/// of a module is listed, all its children must be listed. Modules that `&` joins may use each other.
 const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
@@ -27,12 +27,12 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["credentials::security"],
             &["credentials::identity"],
             &["credentials::ca", "credentials::store"],
-            &["absent", "address", "credentials"],
+            &["address", "credentials", "reaped"],
             &["faults", "peer", "stats"],
             &["error", "options", "reachability", "view"],
             &["measure", "storage", "why"],
-            &["command"],
-            &["quic"],
+            &["shared::command", "shared::recent_calls"],
+            &["quic & shared & shared::input"],
             &["crash_hints"],
             &["diagnose"],
             &["seeds"],
@@ -73,22 +73,49 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "cli",
         &[
-            &["dashboard", "encoding", "environment", "escape", "token"],
-            &["distribution"],
-            &["orphans", "registry", "signals", "stored_state"],
-            &["logging", "paths", "target"],
+            &["text"],
+            &[
+                "host::environment",
+                "host::logging",
+                "host::orphans",
+                "host::registry",
+                "host::signals",
+                "host::tls",
+                "host::token",
+            ],
+            &["host::paths", "host::supervision"],
+            &["host"],
             &["model"],
-            &["events", "holders", "systemd"],
-            &["supervision"],
-            &["handlers"],
             &["config"],
-            &["conditions", "discovery", "exit", "member_filter"],
-            &["borrowed_port"],
-            &["args", "dns", "epmd"],
-            &["api", "client"],
-            &["checks"],
-            &["agent", "key_backup"],
-            &["commands", "fuzzing"],
+            &["exit", "member_filter"],
+            &["args"],
+            &[
+                "agent::borrowed_port",
+                "agent::dashboard",
+                "agent::events",
+                "agent::holders",
+                "agent::stored_state",
+                "agent::systemd",
+            ],
+            &[
+                "agent::checks",
+                "agent::conditions",
+                "agent::discovery",
+                "agent::dns",
+                "agent::epmd",
+                "agent::handlers",
+            ],
+            &[
+                "agent::api",
+                "agent::credentials",
+                "agent::expected_size",
+                "agent::start",
+            ],
+            &["agent::preflight"],
+            &["agent::reread"],
+            &["agent & agent::banner", "client"],
+            &["commands"],
+            &["fuzzing"],
         ],
     ),
 ];
@@ -166,7 +193,11 @@ type Read<'a> = &'a dyn Fn(&str) -> Option<String>;
 fn violations(read: Read<'_>, layers: &[&[&str]]) -> BTreeSet<String> {
     let mut graph = Graph::default();
     graph.scan(read, &[], source(read, "lib"));
-    let listed: BTreeSet<_> = layers.concat().into_iter().map(String::from).collect();
+    let listed = layers
+        .concat()
+        .into_iter()
+        .flat_map(|entry| entry.split(" & "));
+    let listed: BTreeSet<_> = listed.map(String::from).collect();
     let parent = |module: &str| {
         module
             .rsplit_once("::")
@@ -181,12 +212,13 @@ fn violations(read: Read<'_>, layers: &[&[&str]]) -> BTreeSet<String> {
         .symmetric_difference(&listed)
         .map(|module| format!("{module} must be both in the crate and in the table"))
         .collect();
-    // The layer and name of the innermost listed module on a path.
+    // The layer and entry of the innermost listed module on a path.
     let place = |path: &[String]| {
         (1..=path.len()).rev().find_map(|length| {
             let name = path[..length].join("::");
-            let layer = layers.iter().position(|layer| layer.contains(&&*name))?;
-            Some((layer, name))
+            let is_entry = |entry: &&&str| entry.split(" & ").any(|module| module == name);
+            let mut layers = layers.iter().enumerate();
+            layers.find_map(|(layer, entries)| Some((layer, *entries.iter().find(is_entry)?)))
         })
     };
     for (module, path) in &graph.uses {

@@ -13,7 +13,7 @@ use super::theme::{
     self, AXIS, Area, BLUE, BODY, FAINT, GRID, LEFT, RED, RIGHT, SMALL, TEXT, bold, centred,
     heading, regular, right_aligned, width,
 };
-use crate::distribution::Distribution;
+use crate::text::distribution::Distribution;
 
 /// The curve's resolution on each axis. Finer steps would not be visible.
 const STEPS: f64 = 500.0;

@@ -1,0 +1,144 @@
+//! The control socket, and the registry entry through which commands find it.
+//!
+//! Cleanup jobs and the end of a login session can delete either file, so both are recreated.
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, absolute};
+use std::pin::pin;
+use std::time::Duration;
+use std::{fs, io};
+
+use anyhow::Context as _;
+use convoke::file_watch::FileWatch;
+use tokio::net::UnixListener;
+use tracing::warn;
+
+use super::access::{Caller, Role};
+use super::connections::{Connections, Server};
+use super::routes;
+use super::service::Service;
+use crate::exit::{Code, Exit};
+use crate::host::paths::{Places, control_socket, runtime_socket};
+use crate::host::registry::{Entry, REPAIR_INTERVAL, Registration, Registry};
+use crate::model::Details;
+
+/// Lets a cleanup job finish with a directory before files reappear in it.
+const REPAIR_DELAY: Duration = Duration::from_secs(2);
+
+/// The socket's file mode authenticates its clients.
+const OWNER: Caller = Caller {
+    role: Role::Owner,
+    is_local: true,
+};
+
+/// A bound and registered control socket. Dropping it removes both files.
+pub(super) struct ControlSocket {
+    listener: UnixListener,
+    registration: Registration,
+}
+
+impl ControlSocket {
+    pub(super) fn open(places: &Places, node: &Details) -> anyhow::Result<Self> {
+        let failed = |what: &str, path: &Path, error: io::Error| {
+            let message = format!(
+                "cannot {what} {}: {error}: set node.data_dir or XDG_RUNTIME_DIR to a directory \
+                 writable by this user",
+                path.display()
+            );
+            Exit::error(Code::Configuration, message)
+        };
+        let mut run_dir = places.run_dir();
+        if let Err(error) = Registry::new(run_dir.clone()).prepare() {
+            let mut fallbacks = places.fallback_run_dirs(Some(&node.data_dir)).into_iter();
+            let usable = fallbacks.find(|it| Registry::new(it.clone()).prepare().is_ok());
+            run_dir = usable.ok_or_else(|| failed("use the directory", &run_dir, error))?;
+        }
+        let mut socket = absolute(control_socket(&node.name, &node.data_dir, &run_dir))?;
+        let mut bound = bind(&socket);
+        if bound.is_err() {
+            // Some shares cannot hold a socket.
+            socket = absolute(runtime_socket(&node.name, &run_dir))?;
+            bound = bind(&socket);
+        }
+        let listener = bound.map_err(|error| failed("open the control socket", &socket, error))?;
+        let entry = Entry {
+            name: node.name.clone(),
+            pid: node.pid,
+            socket,
+            data_dir: absolute(&node.data_dir)?,
+            gossip: node.gossip,
+        };
+        let registry = Registry::new(run_dir.clone());
+        Ok(Self {
+            listener,
+            registration: registry
+                .register(entry)
+                .map_err(|error| failed("register this node in", &run_dir, error))?,
+        })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        self.registration.socket()
+    }
+
+    pub(super) fn serve(self, service: Service) -> Server {
+        Server::new(tokio::spawn(
+            self.run(Connections::new(routes::control(service))),
+        ))
+    }
+
+    async fn run(mut self, mut connections: Connections) {
+        let mut reported = false;
+        loop {
+            let mut watch = FileWatch::arm([self.path(), self.registration.path()]);
+            let repaired = self.repair();
+            if let (Err(error), false) = (&repaired, reported) {
+                warn!("{error:#}; commands may not find this node");
+            }
+            reported = repaired.is_err();
+            let mut changed = pin!(async {
+                watch.changed(REPAIR_INTERVAL - REPAIR_DELAY).await;
+                tokio::time::sleep(REPAIR_DELAY).await;
+            });
+            loop {
+                tokio::select! {
+                    (stream, _) = connections.accept(&self.listener, || self.listener.accept()) => {
+                        connections.admit(stream, None, OWNER).await;
+                    }
+                    () = &mut changed => break,
+                }
+            }
+        }
+    }
+
+    fn repair(&mut self) -> anyhow::Result<()> {
+        // Restore the registry entry first, because the socket may be in the registry's directory.
+        let registered = self.registration.restore();
+        let path = self.registration.socket();
+        if !path.exists() {
+            self.listener = bind(path).with_context(|| {
+                format!("cannot recreate the control socket {}", path.display())
+            })?;
+            warn!(path = %path.display(), "recreated the deleted control socket");
+        }
+        registered.context("cannot recreate this node's entry in the runtime directory")
+    }
+}
+
+impl Drop for ControlSocket {
+    fn drop(&mut self) {
+        // A leftover file is replaced at the next start.
+        let _ = fs::remove_file(self.path());
+    }
+}
+
+/// Replaces any existing socket file. It is stale, because this process has locked the data directory.
+fn bind(path: &Path) -> io::Result<UnixListener> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let listener = UnixListener::bind(path)?;
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
+    Ok(listener)
+}

@@ -1,0 +1,206 @@
+//! Operator commands that involve other nodes.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use convoke::{JoinError, LeaveError, Node, Peer};
+use convoke_core::output;
+
+use super::extract::Body;
+use super::members::find;
+use super::{Answer, RPC_TIMEOUT};
+use crate::agent::api::service::Service;
+use crate::model::diagnosis::Diagnosis;
+use crate::model::problem::Problem;
+use crate::model::{
+    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
+};
+use crate::text::target::Target;
+
+const MOVED: &str = "Both clusters have keys, so only this node has moved. It has announced its \
+    removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
+    backup of its former keys. If it is a seed of its former cluster, take it off those lists now.";
+
+/// Test connectivity to another node
+#[utoipa::path(post, path = "/v1/diagnose", request_body = NodeRequest, responses(
+    (status = 200, description = "The outcome of each check", body = Diagnosis),
+    (status = 502, description = "The host cannot be resolved"),
+))]
+pub(in crate::agent::api) async fn diagnose(
+    State(service): State<Service>,
+    Body(request): Body<NodeRequest>,
+) -> Answer<Diagnosis> {
+    let peer = locate(&service.node, &request.node).await?;
+    let found = service.node.diagnose(&peer).await;
+    let name = match &peer {
+        Peer::Name(name) => Some(name),
+        Peer::Address(_) => found.answered.as_ref(),
+    };
+    let member = name.and_then(|name| find(&service.node, name));
+    Ok(Json(Diagnosis::of(&found, member)))
+}
+
+/// Ask every running member for its membership fingerprint
+#[utoipa::path(get, path = "/v1/cluster/fingerprints", responses(
+    (status = 200, description = "The answers, and whether all agree", body = Fingerprints),
+))]
+pub(in crate::agent::api) async fn fingerprints(
+    State(service): State<Service>,
+) -> Json<Fingerprints> {
+    let answers = service.node.fingerprints(RPC_TIMEOUT).await;
+    let own = service.node.view().fingerprint();
+    let converged = answers
+        .iter()
+        .all(|(_, answer)| answer.as_ref().is_ok_and(|theirs| *theirs == own));
+    let of = |(name, answer): (_, Result<convoke::Fingerprint, convoke::RpcError>)| match answer {
+        Ok(fingerprint) => FingerprintOf {
+            name,
+            fingerprint: Some(fingerprint.to_string()),
+            error: None,
+        },
+        Err(error) => FingerprintOf {
+            name,
+            fingerprint: None,
+            error: Some(error.to_string()),
+        },
+    };
+    Json(Fingerprints {
+        converged,
+        nodes: answers.into_iter().map(of).collect(),
+    })
+}
+
+/// Join another node's cluster
+#[utoipa::path(post, path = "/v1/cluster/join", request_body = NodeRequest, responses(
+    (status = 200, description = "Joined, unless the target is this node", body = Done),
+    (status = 409, description = "Refused, already a member, or another change is in progress"),
+    (status = 502, description = "The target cannot be resolved or reached"),
+    (status = 503, description = "The node has stopped"),
+    (status = 504, description = "The join timed out"),
+    (status = 507, description = "The change took effect but was not written to disk"),
+))]
+pub(in crate::agent::api) async fn join(
+    State(service): State<Service>,
+    Body(request): Body<NodeRequest>,
+) -> Answer<Done> {
+    let peer = locate(&service.node, &request.node).await?;
+    let _changing = service.begin_change();
+    let moves = service.node.moves();
+    match service.node.join(&peer).await {
+        Ok(()) => {
+            persist(&service.node, "join").await?;
+            let mut notes = Vec::new();
+            if service.node.moves() != moves {
+                notes.push(MOVED.to_owned());
+                notes.extend(service.discovery.stopped_by_move());
+            }
+            Ok(done(true, notes))
+        }
+        Err(JoinError::Cluster(output::JoinError::Myself)) => Ok(done(false, Vec::new())),
+        Err(error) => Err(join_problem(&error)),
+    }
+}
+
+/// Leave the cluster and keep running alone
+#[utoipa::path(post, path = "/v1/cluster/leave", responses(
+    (status = 200, description = "The node has left", body = Done),
+    (status = 409, description = "The node is alone, or another change is in progress"),
+    (status = 503, description = "The node has stopped"),
+    (status = 507, description = "The change took effect but was not written to disk"),
+))]
+pub(in crate::agent::api) async fn leave(State(service): State<Service>) -> Answer<Done> {
+    let _changing = service.begin_change();
+    service
+        .node
+        .leave()
+        .await
+        .map_err(|error| leave_problem(&error))?;
+    let note = service.discovery.stopped_by_leave();
+    persist(&service.node, "leave").await?;
+    Ok(done(true, note.into_iter().collect()))
+}
+
+/// Enable, disable or run discovery
+#[utoipa::path(post, path = "/v1/cluster/discovery", request_body = DiscoveryRequest, responses(
+    (status = 200, description = "The action was carried out", body = Done),
+    (status = 409, description = "Discovery is not configured, or the lookup failed"),
+    (status = 507, description = "The change took effect but was not written to disk"),
+))]
+pub(in crate::agent::api) async fn discovery(
+    State(service): State<Service>,
+    Body(request): Body<DiscoveryRequest>,
+) -> Answer<Done> {
+    let discovery = &service.discovery;
+    let outcome = match request.action {
+        DiscoveryAction::Enable => discovery
+            .enable()
+            .await
+            .map(|note| (vec![note], Vec::new())),
+        DiscoveryAction::Disable => discovery
+            .disable()
+            .await
+            .map(|note| (vec![note], Vec::new())),
+        DiscoveryAction::Run => discovery.run().await,
+    };
+    let refused = |reason| Problem::new(StatusCode::CONFLICT, "discovery-refused", reason);
+    let (notes, seeds) = outcome.map_err(refused)?;
+    persist(&service.node, "discovery command").await?;
+    Ok(Json(Done {
+        changed: true,
+        notes,
+        seeds,
+    }))
+}
+
+async fn locate(node: &Node, target: &str) -> Result<Peer, Problem> {
+    let target: Target = target.parse().map_err(Problem::malformed)?;
+    let peer = node.locate(&target).await;
+    peer.map_err(|reason| Problem::new(StatusCode::BAD_GATEWAY, "unresolvable", reason.to_string()))
+}
+
+/// Fails unless the effect of a command has reached the disk.
+pub(super) async fn persist(node: &Node, change: &str) -> Result<(), Problem> {
+    node.flush().await.map_err(|error| {
+        let detail = format!(
+            "the {change} took effect but was not written to disk, \
+             so a restart may undo it: {error}"
+        );
+        Problem::new(StatusCode::INSUFFICIENT_STORAGE, "not-persisted", detail)
+    })
+}
+
+pub(super) fn done(changed: bool, notes: Vec<String>) -> Json<Done> {
+    Json(Done {
+        changed,
+        notes,
+        seeds: Vec::new(),
+    })
+}
+
+fn join_problem(error: &JoinError) -> Problem {
+    use output::JoinError as Cause;
+    let (status, slug) = match error {
+        JoinError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopped"),
+        JoinError::Resolve(_) => (StatusCode::BAD_GATEWAY, "unresolvable"),
+        JoinError::Cluster(cause) => match cause {
+            Cause::Myself => (StatusCode::CONFLICT, "myself"),
+            Cause::AlreadyInCluster => (StatusCode::CONFLICT, "already-in-the-cluster"),
+            Cause::Busy => (StatusCode::CONFLICT, "busy"),
+            Cause::Refused { .. } => (StatusCode::CONFLICT, "refused"),
+            Cause::Unreachable(_) => (StatusCode::BAD_GATEWAY, "unreachable"),
+            Cause::Timeout(_) => (StatusCode::GATEWAY_TIMEOUT, "timeout"),
+            Cause::Incomplete(_) => (StatusCode::GATEWAY_TIMEOUT, "incomplete"),
+        },
+    };
+    Problem::new(status, slug, error.to_string())
+}
+
+fn leave_problem(error: &LeaveError) -> Problem {
+    use output::LeaveError as Cause;
+    let (status, slug) = match error {
+        LeaveError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopped"),
+        LeaveError::Cluster(Cause::NotInCluster) => (StatusCode::CONFLICT, "not-in-a-cluster"),
+        LeaveError::Cluster(Cause::Busy) => (StatusCode::CONFLICT, "busy"),
+    };
+    Problem::new(status, slug, error.to_string())
+}

@@ -1,0 +1,96 @@
+//! The stream of server-sent events.
+
+use std::time::Duration;
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::{Stream, StreamExt as _};
+use serde::Serialize;
+use tokio::sync::OwnedSemaphorePermit;
+
+use super::parameters::Parameters;
+use crate::agent::api::access::{Caller, Role};
+use crate::agent::api::service::Service;
+use crate::agent::events::feed::{self, Item, Queries};
+use crate::model::EventFilter;
+use crate::model::EventObject;
+use crate::model::problem::Problem;
+
+/// Interval between comments on a stream without events.
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+
+/// Stream membership events, changes of leaders, user events and queries
+#[utoipa::path(get, path = "/v1/events",
+    params(
+        ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained. An ID from another process gets `missed`, and then that replay"),
+        ("filter" = Option<String>, Query, description = "Comma-separated: `*`, `membership` (the default), an event kind, `leader[:NAME]`, `user[:NAME]` or `query[:NAME]`"),
+        ("reply" = Option<bool>, Query, description = "Give each query an `id`, and make its sender wait for `POST /v1/replies/{id}`. Needs the operator token"),
+    ),
+    responses(
+        (status = 200, description = "Server-sent events; the schema describes each `data` field",
+            body = EventObject, content_type = "text/event-stream"),
+        (status = 429, description = "Too many streams are open"),
+    ),
+)]
+pub(in crate::agent::api) async fn events(
+    State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
+    headers: HeaderMap,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    // Unknown parameters are ignored, as in release 0.1.0.
+    let parameters = Parameters::parse(&uri)?;
+    let filter = parameters.one("filter", EventFilter::for_stream)?;
+    let replies = parameters
+        .one("reply", str::parse::<bool>)?
+        .unwrap_or(false);
+    if replies && !matches!(caller.role, Role::Operator | Role::Owner) {
+        let detail = "replying to queries needs the token in http.token_file";
+        return Err(Problem::new(
+            StatusCode::FORBIDDEN,
+            "read-only-token",
+            detail,
+        ));
+    }
+    let permit = service.streams.acquire(caller.role)?;
+    // An ID that is not a number is not from this process either.
+    let number = |id: &HeaderValue| id.to_str().ok()?.parse().ok();
+    let last = headers.get("last-event-id").filter(|id| !id.is_empty());
+    let last = last.map(|id| number(id).unwrap_or(u64::MAX));
+    let holder = replies.then(|| service.held_queries.holder());
+    let filter = filter.unwrap_or_else(EventFilter::membership);
+    let queries = match replies {
+        true => Queries::Forward,
+        false => Queries::Observe,
+    };
+    let items = feed::merged(
+        &service.node,
+        service.journal.read_after(last),
+        filter,
+        queries,
+    );
+    let frames = items.map(move |Item { mut event, query }| {
+        event.detail.id = query.and_then(|query| holder.as_ref()?.hold(query));
+        let frame = Event::default().id(event.seq.to_string());
+        (frame.event(&event.event), event)
+    });
+    Ok(respond(frames, permit))
+}
+
+/// Streams one JSON object in each frame, and holds the permit until the stream ends.
+pub(super) fn respond<T: Serialize>(
+    frames: impl Stream<Item = (Event, T)> + Send + 'static,
+    permit: OwnedSemaphorePermit,
+) -> Response {
+    let frames = frames.map(move |(frame, data)| {
+        let _permit = &permit;
+        frame.json_data(data)
+    });
+    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE);
+    // Otherwise nginx holds events back until its buffer is full.
+    let unbuffered = [("x-accel-buffering", "no")];
+    (unbuffered, Sse::new(frames).keep_alive(keep_alive)).into_response()
+}

@@ -1,0 +1,201 @@
+//! The replicated key-value state.
+
+use std::future::ready;
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::response::sse::Event;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Json};
+use convoke::services::Kv;
+use convoke::{Key, Node};
+use futures_util::StreamExt as _;
+
+use super::Answer;
+use super::extract::Segments;
+use super::messaging::{accepted, binary};
+use super::parameters::Parameters;
+use crate::agent::api::access::Caller;
+use crate::agent::api::service::Service;
+use crate::model::problem::Problem;
+use crate::model::services::{Accepted, KvConflict, KvEntry, KvEvent};
+use crate::text::target::local_name;
+
+/// List keys with their values, sorted by key and owner
+#[utoipa::path(get, path = "/v1/kv",
+    params(
+        ("prefix" = Option<String>, Query, description = "Only keys that start with this"),
+        ("owner" = Option<String>, Query, description = "Only the keys that the named node owns"),
+        ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),
+        ("after" = Option<String>, Query, description = "The last key of the previous page"),
+        ("after_owner" = Option<String>, Query, description = "The owner of that entry, or empty for a cluster-wide one. Without it, all entries of that key are skipped"),
+        ("stale" = Option<bool>, Query, description = "Use the keys that the node has, even if it is not ready"),
+    ),
+    responses(
+        (status = 200, description = "One page of entries", body = Vec<KvEntry>, headers(
+            ("X-Total-Count" = usize, description = "Matching entries on all pages"),
+            ("Link" = String, description = "The next page, if there is one"),
+        )),
+    ),
+)]
+pub(in crate::agent::api) async fn list_keys(
+    State(service): State<Service>,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    super::key_listing::respond(service.node, &uri).await
+}
+
+/// Get the value of a key
+#[utoipa::path(get, path = "/v1/kv/{key}",
+    params(
+        ("key" = String, Path, description = "May contain slashes"),
+        ("owner" = Option<String>, Query, description = "Read the named node's key instead of the cluster-wide one"),
+        ("stale" = Option<bool>, Query, description = "Use the keys that the node has, even if it is not ready"),
+    ),
+    responses(
+        (status = 200, description = "The value, or the whole entry with `Accept: application/json`",
+            content((String = "application/octet-stream"), (KvEntry = "application/json"))),
+        (status = 404, description = "The key has no value"),
+    ),
+)]
+pub(in crate::agent::api) async fn get_key(
+    State(service): State<Service>,
+    Segments(name): Segments<String>,
+    headers: HeaderMap,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    let mut key = Key::from(name);
+    let parameters = Parameters::only(&uri, &["owner", "stale"])?;
+    key.owner = parameters.one("owner", local_name)?;
+    let Some(entry) = reader(&service.node, &parameters)?.get(key.clone()).await? else {
+        let owner = key.owner.map(|owner| format!(" of {owner}"));
+        let detail = format!(
+            "the key {:?}{} has no value",
+            key.name,
+            owner.unwrap_or_default()
+        );
+        return Err(Problem::new(StatusCode::NOT_FOUND, "no-such-key", detail));
+    };
+    match headers.get(header::ACCEPT) {
+        Some(accept) if accept == "application/json" => {
+            Ok(Json(KvEntry::of(&entry)).into_response())
+        }
+        _ => Ok(binary(entry.value())),
+    }
+}
+
+/// Set a key to the request body
+#[utoipa::path(put, path = "/v1/kv/{key}",
+    params(
+        ("key" = String, Path, description = "May contain slashes"),
+        ("owned" = Option<bool>, Query, description = "Write this node's own key instead of the cluster-wide one"),
+    ),
+    request_body(content = String, content_type = "application/octet-stream"),
+    responses(
+        (status = 200, description = "The write is on this node's disk", body = Accepted),
+        (status = 507, description = "The key-value state is full, or the write took effect but is not on the disk"),
+    ),
+)]
+pub(in crate::agent::api) async fn put_key(
+    State(service): State<Service>,
+    Segments(name): Segments<String>,
+    uri: Uri,
+    value: Bytes,
+) -> Answer<Accepted> {
+    let node = &service.node;
+    node.kv()
+        .put(written_key(node, &name, &uri)?, &*value)
+        .await?;
+    Ok(Json(accepted(node)))
+}
+
+/// Delete a key
+#[utoipa::path(delete, path = "/v1/kv/{key}",
+    params(
+        ("key" = String, Path, description = "May contain slashes"),
+        ("owned" = Option<bool>, Query, description = "Delete this node's own key instead of the cluster-wide one"),
+    ),
+    responses(
+        (status = 200, description = "The deletion is on this node's disk", body = Accepted),
+        (status = 507, description = "The deletion took effect, but is not on the disk"),
+    ),
+)]
+pub(in crate::agent::api) async fn delete_key(
+    State(service): State<Service>,
+    Segments(name): Segments<String>,
+    uri: Uri,
+) -> Answer<Accepted> {
+    let node = &service.node;
+    let knows = node.lifecycle().is_synchronized;
+    let existed = node.kv().delete(written_key(node, &name, &uri)?).await?;
+    let existed = (existed || knows).then_some(existed);
+    Ok(Json(Accepted {
+        existed,
+        ..accepted(node)
+    }))
+}
+
+/// Stream the present keys, then every change
+#[utoipa::path(get, path = "/v1/kv-watch",
+    params(
+        ("prefix" = Option<String>, Query, description = "Only keys that start with this"),
+        ("stale" = Option<bool>, Query, description = "Use the keys that the node has, even if it is not ready"),
+    ),
+    responses(
+        (status = 200, description = "Server-sent events; the schema describes each `data` field",
+            body = KvEvent, content_type = "text/event-stream"),
+        (status = 429, description = "Too many streams are open"),
+    ),
+)]
+pub(in crate::agent::api) async fn watch_keys(
+    State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    let parameters = Parameters::only(&uri, &["prefix", "stale"])?;
+    let prefix = prefix(&parameters)?;
+    let permit = service.streams.acquire(caller.role)?;
+    let changes = reader(&service.node, &parameters)?.watch(&prefix).await?;
+    let changes = changes.take_while(|change| ready(change.is_ok()));
+    let events = changes.filter_map(|change| ready(change.ok().as_ref().and_then(KvEvent::of)));
+    let events = events.chain(futures_util::stream::iter([KvEvent::Missed]));
+    Ok(super::events::respond(
+        events.map(|event| (Event::default(), event)),
+        permit,
+    ))
+}
+
+/// List the latest values that concurrent writes overwrote, oldest first
+#[utoipa::path(get, path = "/v1/kv-conflicts", responses(
+    (status = 200, description = "Up to 1,024 conflicts since the node started", body = Vec<KvConflict>),
+))]
+pub(in crate::agent::api) async fn list_conflicts(
+    State(service): State<Service>,
+) -> Result<Response, Problem> {
+    let conflicts = service.node.kv().conflicts().await?;
+    let bytes = conflicts
+        .iter()
+        .map(|(_, it)| it.lost.bytes() + it.kept.bytes());
+    let held_bytes = bytes.sum();
+    let items = (conflicts.into_iter()).map(|(at, conflict)| Ok(KvConflict::of(at, &conflict)));
+    super::listing::respond(futures_util::stream::iter(items), held_bytes).await
+}
+
+pub(super) fn reader<'a>(node: &'a Node, parameters: &Parameters) -> Result<Kv<'a>, Problem> {
+    match parameters.one("stale", str::parse)? {
+        Some(true) => Ok(node.kv().stale()),
+        _ => Ok(node.kv()),
+    }
+}
+
+fn prefix(parameters: &Parameters) -> Result<String, Problem> {
+    Ok(parameters.one("prefix", str::parse)?.unwrap_or_default())
+}
+
+fn written_key(node: &Node, name: &str, uri: &Uri) -> Result<Key, Problem> {
+    match Parameters::only(uri, &["owned"])?.one("owned", str::parse)? {
+        Some(true) => Ok(Key::owned(node.name(), name)),
+        _ => Ok(name.into()),
+    }
+}

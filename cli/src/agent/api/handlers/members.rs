@@ -1,0 +1,153 @@
+//! The member list and single members.
+
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use axum::{Extension, Json};
+use convoke::{MemberView, Node};
+use convoke_core::NodeName;
+use serde::{Serialize, Serializer};
+use utoipa::ToSchema;
+
+use super::extract::Name;
+use super::query::MembersQuery;
+use super::{Answer, RPC_TIMEOUT};
+use crate::agent::api::access::{Caller, Role};
+use crate::agent::api::peer_reports;
+use crate::agent::api::service::Service;
+use crate::model::problem::Problem;
+use crate::model::role::Seats;
+use crate::model::why::Account;
+use crate::model::{Forgotten, Member};
+
+/// The most alternatives that an error suggests for an unknown name.
+const SUGGESTIONS_MAX: usize = 3;
+
+/// A current member or, with `forgotten=true`, a reaped one.
+#[derive(Serialize, ToSchema)]
+#[serde(untagged)]
+pub(in crate::agent::api) enum ListedMember {
+    Current(Member),
+    Forgotten(Forgotten),
+}
+
+/// Serializes items one at a time, so that a large cluster is not copied first.
+struct Array<I>(I);
+
+impl<I: Iterator<Item = ListedMember> + Clone> Serialize for Array<I> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(self.0.clone())
+    }
+}
+
+/// List members, sorted by name
+#[utoipa::path(get, path = "/v1/members",
+    params(
+        ("name" = Option<Vec<String>>, Query, description = "Name or host, with the wildcards `*` and `?`; any must match"),
+        ("state" = Option<Vec<String>>, Query, description = "`alive`, `suspect`, `failed` or `left`; any must match"),
+        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; all must match"),
+        ("forgotten" = Option<bool>, Query, description = "List reaped members instead"),
+        ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),
+        ("after" = Option<String>, Query, description = "The last name of the previous page"),
+    ),
+    responses((status = 200, description = "One page of members", body = Vec<ListedMember>, headers(
+        ("X-Total-Count" = usize, description = "Matching members on all pages"),
+        ("Link" = String, description = "The next page, if there is one"),
+    ))),
+)]
+pub(in crate::agent::api) async fn members(
+    State(service): State<Service>,
+    uri: Uri,
+) -> Result<Response, Problem> {
+    let query = MembersQuery::parse(&uri)?;
+    if query.forgotten {
+        let mut members = service.node.reaped_members().await;
+        members.retain(|member| query.filter.matches_name(&member.name));
+        let headers = query.paginate(&uri, &mut members, |member| &member.name);
+        let members = members
+            .iter()
+            .map(Forgotten::of)
+            .map(ListedMember::Forgotten);
+        return Ok((headers, Json(Array(members))).into_response());
+    }
+    let view = service.node.view();
+    let mut members: Vec<_> = view.members().collect();
+    members.retain(|m| query.filter.matches(&m.name, m.state.as_str(), m.tags()));
+    let headers = query.paginate(&uri, &mut members, |member| &member.name);
+    let (node, seats) = (&service.node, Seats::of(&view));
+    let members = members.iter().map(|it| Member::of(node, &seats, it));
+    Ok((headers, Json(Array(members.map(ListedMember::Current)))).into_response())
+}
+
+/// Get one member
+#[utoipa::path(get, path = "/v1/members/{name}", params(("name" = String, Path)), responses(
+    (status = 200, description = "The member", body = Member),
+    (status = 404, description = "No member has this name"),
+))]
+pub(in crate::agent::api) async fn member(
+    State(service): State<Service>,
+    Name(name): Name,
+) -> Answer<Member> {
+    find(&service.node, &name)
+        .map(Json)
+        .ok_or_else(|| not_a_member(&service.node, &name))
+}
+
+/// Get a member's own conditions and checks, and the failure detector's decisions about it from several nodes
+#[utoipa::path(get, path = "/v1/members/{name}/why", params(("name" = String, Path)), responses(
+    (status = 200, description = "The member's report and the merged decision logs", body = Account),
+    (status = 404, description = "No queried node knows this name"),
+))]
+pub(in crate::agent::api) async fn why(
+    State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
+    Name(name): Name,
+) -> Answer<Account> {
+    let node = &service.node;
+    let is_operator = matches!(caller.role, Role::Operator | Role::Owner);
+    let (witnesses, report) = tokio::join!(
+        node.why(&name, RPC_TIMEOUT),
+        peer_reports::fetch(&service, &name, is_operator)
+    );
+    let account = Account::of(name.clone(), find(node, &name), witnesses);
+    let mut account = account.ok_or_else(|| not_a_member(node, &name))?;
+    match report {
+        _ if account.member.is_none() => {}
+        Ok(report) => account.report = Some(report),
+        Err(error) => account.report_error = Some(error),
+    }
+    Ok(Json(account))
+}
+
+pub(super) fn find(node: &Node, name: &NodeName) -> Option<Member> {
+    let view = node.view();
+    Some(Member::of(node, &Seats::of(&view), view.member(name)?))
+}
+
+fn not_a_member(node: &Node, name: &NodeName) -> Problem {
+    unknown_name(node, name, |_| true)
+}
+
+/// The name may be that of a member that was just removed, so no running member is suggested.
+pub(super) fn not_removable(node: &Node, name: &NodeName) -> Problem {
+    unknown_name(node, name, |member| !member.state.is_running())
+}
+
+/// The error for an unknown name. It suggests members whose names differ only in the host part,
+/// because a name given without a host means `name@127.0.0.1`.
+fn unknown_name(node: &Node, name: &NodeName, may_suggest: fn(&&MemberView) -> bool) -> Problem {
+    let view = node.view();
+    let similar: Vec<&str> = view
+        .members()
+        .filter(may_suggest)
+        .filter(|member| member.name.local_part() == name.local_part())
+        .map(|member| member.name.as_str())
+        .take(SUGGESTIONS_MAX)
+        .collect();
+    let hint = match similar.as_slice() {
+        [] => String::new(),
+        similar => format!("; did you mean {}?", similar.join(" or ")),
+    };
+    let detail = format!("{name} is not in the cluster{hint}");
+    Problem::new(StatusCode::NOT_FOUND, "not-in-the-cluster", detail)
+}

@@ -1,0 +1,129 @@
+//! The liveness and readiness probes.
+
+use std::time::Duration;
+
+use axum::extract::State;
+use axum::http::{StatusCode, Uri};
+use convoke::{ForceLeaveError, Uncertainty};
+use convoke_core::remedy::{self, Circumstances};
+
+use crate::agent::api::service::Service;
+use crate::model::health::Health;
+use crate::model::lifecycle::Lifecycle;
+use crate::model::problem::Problem;
+use crate::model::voting::{self, Voting};
+
+/// How long the engine may take to answer a liveness probe.
+const LIVENESS_WAIT: Duration = Duration::from_secs(1);
+/// How long another member may take to confirm that it holds this node's data.
+const REPLICATION_WAIT: Duration = Duration::from_secs(5);
+
+/// Check liveness
+#[utoipa::path(get, path = "/livez", security(()), responses(
+    (status = 200, description = "The membership engine responds", body = String),
+    (status = 503, description = "The membership engine is stalled or has stopped"),
+))]
+pub(in crate::agent::api) async fn live(
+    State(service): State<Service>,
+) -> Result<&'static str, Problem> {
+    if let Some(reason) = Health::of(&service.node).reason {
+        return Err(Problem::stopped(&reason));
+    }
+    // The engine always refuses this command; the refusal shows that its loop is running.
+    let answer = service.node.force_leave(service.node.name());
+    match tokio::time::timeout(LIVENESS_WAIT, answer).await {
+        Ok(Err(ForceLeaveError::Cluster(_))) => Ok("ok\n"),
+        Ok(_) => Err(Problem::stopped("the node has stopped")),
+        Err(_) => Err(Problem::stopped(
+            "the membership engine did not respond within 1 s",
+        )),
+    }
+}
+
+/// Check readiness
+#[utoipa::path(get, path = "/readyz", security(()), params(
+    ("holds" = Option<bool>, Query, description = "Also require that the clients of `/v1/holds` have reconnected, or had the time to, since the node's start"),
+), responses(
+    (status = 200, description = "The node has reached its cluster, has quorum, the cluster's keys and the first results of its checks, and is not stopping", body = String),
+    (status = 503, description = "The node is not ready; `detail` gives the reason"),
+))]
+pub(in crate::agent::api) async fn ready(
+    State(service): State<Service>,
+    uri: Uri,
+) -> Result<&'static str, Problem> {
+    // Other parameters are ignored, because some probes add their own.
+    let with_clients = uri
+        .query()
+        .is_some_and(|it| it.split('&').any(|it| it == "holds=true"));
+    // Health is read first: the view of a stalled engine is stale.
+    match Health::of(&service.node)
+        .reason
+        .or_else(|| not_ready(&service))
+        .or_else(|| service.holders.awaited(with_clients))
+    {
+        Some(reason) => Err(Problem::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "not-ready",
+            reason,
+        )),
+        None => Ok("ok\n"),
+    }
+}
+
+/// Check that the node may be stopped
+#[utoipa::path(get, path = "/v1/safe-to-stop", responses(
+    (status = 200, description = "The other members would keep quorum and all data", body = String),
+    (status = 503, description = "They might not; `detail` gives the reason"),
+))]
+pub(in crate::agent::api) async fn safe_to_stop(
+    State(service): State<Service>,
+) -> Result<&'static str, Problem> {
+    let refuse = |reason| Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unsafe-to-stop", reason);
+    if let Some(reason) = Health::of(&service.node).reason {
+        return Err(refuse(reason));
+    }
+    // Quorum is checked last, because it may change during the wait.
+    let replicated = service.node.confirm_replicated(REPLICATION_WAIT);
+    let (data, ()) = tokio::join!(replicated, service.next_start.test());
+    let quorum = service.node.view().quorum_status().check_stop();
+    quorum.map_err(|error| refuse(error.to_string()))?;
+    data.map_err(|error| refuse(error.to_string()))?;
+    Ok("ok\n")
+}
+
+fn not_ready(service: &Service) -> Option<String> {
+    if service.is_changing() {
+        return Some("the node is joining or leaving a cluster".into());
+    }
+    let (view, mut reasons) = (service.node.view(), Vec::new());
+    reasons.extend(service.node.storage_problem());
+    if view.down().is_some() {
+        reasons.push(
+            "this node is down: cluster.split_brain downed its side of a partition".to_owned(),
+        );
+    }
+    if !view.quorum() {
+        reasons.push("this side of the cluster has no quorum".to_owned());
+    }
+    reasons.extend(Lifecycle::of(&service.node).reason);
+    if !view.quorum() || view.uncertainty() == Some(Uncertainty::NotReached) {
+        let voting = Voting::of(&view, service.discovery.seed_failures());
+        // A seed that refuses this node is the root cause, and makes the usual remedy wrong.
+        let is_refused = !service.discovery.mismatched_seeds().is_empty();
+        let known = Circumstances {
+            rule: service.quorum_rule,
+            running: view.size(),
+            hazards: view.hazards(),
+            ..Circumstances::default()
+        };
+        reasons.extend(voting::wait(&view).map(|wait| {
+            if is_refused {
+                format!("{wait:#}")
+            } else {
+                remedy::explain(wait, &known)
+            }
+        }));
+        reasons.extend(voting.seed_lines());
+    }
+    (!reasons.is_empty()).then(|| reasons.join("; "))
+}

@@ -1,0 +1,135 @@
+//! `force-leave`, for one member or for many.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use convoke::{MemberState, Node, NodeName, PartitionKind, Removal, RemoveError};
+
+use super::Answer;
+use super::cluster::{done, persist};
+use super::extract::Body;
+use super::members::not_removable;
+use crate::agent::api::service::Service;
+use crate::model::problem::Problem;
+use crate::model::{Done, NodeRequest, RemovalOutcome, RemovalsRequest, UNCONFIRMED};
+use crate::text::target::local_name;
+
+/// How long an asserted removal waits for the vote that follows it.
+const VOTE_WAIT: Duration = Duration::from_secs(2);
+const ASSERTION: &str = "This node had no quorum, so no vote confirmed the removal. You have asserted \
+    that no other side has quorum. If one has, both may now serve: stop the nodes of one side.";
+
+/// Remove a member, whether or not it is running
+#[utoipa::path(post, path = "/v1/cluster/force-leave", request_body = NodeRequest, responses(
+    (status = 200, description = "Removed, unless the target is this node", body = Done),
+    (status = 404, description = "No member has this name"),
+    (status = 409, description = "security.force_leave_by does not include this node"),
+    (status = 503, description = "The voters did not confirm the removal, or the node has stopped"),
+    (status = 507, description = "The change took effect but was not written to disk"),
+))]
+pub(in crate::agent::api) async fn force_leave(
+    State(service): State<Service>,
+    Body(request): Body<NodeRequest>,
+) -> Answer<Done> {
+    let name = local_name(&request.node).map_err(Problem::malformed)?;
+    let mut results = remove(&service.node, &[name]).await?;
+    results.pop().expect("each name has a result")
+}
+
+/// Remove several members, with one vote and a few writes
+#[utoipa::path(post, path = "/v1/cluster/removals", request_body = RemovalsRequest, responses(
+    (status = 200, description = "For each distinct name, the answer of /v1/cluster/force-leave", body = [RemovalOutcome]),
+    (status = 409, description = "security.force_leave_by does not include this node"),
+))]
+pub(in crate::agent::api) async fn remove_members(
+    State(service): State<Service>,
+    Body(request): Body<RemovalsRequest>,
+) -> Answer<Vec<RemovalOutcome>> {
+    let names = request.nodes.iter().map(|name| local_name(name));
+    let mut names: Vec<_> = names
+        .collect::<Result<_, _>>()
+        .map_err(Problem::malformed)?;
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(name.clone()));
+    let results = remove(&service.node, &names).await?;
+    let outcomes = names
+        .into_iter()
+        .zip(results)
+        .map(|(node, result)| RemovalOutcome {
+            node,
+            problem: result.as_ref().err().cloned(),
+            done: result.ok().map(|Json(done)| done),
+        });
+    Ok(Json(outcomes.collect()))
+}
+
+async fn remove(node: &Node, names: &[NodeName]) -> Result<Vec<Answer<Done>>, Problem> {
+    let refused = |detail: String| Problem::new(StatusCode::CONFLICT, "not-permitted", detail);
+    node.check_force_leave()
+        .map_err(|error| refused(error.to_string()))?;
+    let before = node.view();
+    let results = node.remove_members(names).await;
+    let results = results.map_err(|error| refused(error.to_string()))?;
+    if results
+        .iter()
+        .any(|result| matches!(result, Ok(Removal::Asserted)))
+    {
+        // Until the remaining voters have chosen a new set, a crash would cost them quorum again.
+        let is_removed = |voter: &NodeName| voter != node.name() && names.contains(voter);
+        let voted = node.wait_for(|view| {
+            !view.quorum()
+                || view.quorum_status().awaited().is_some()
+                || !view.quorum_status().voters().any(is_removed)
+        });
+        let _ = tokio::time::timeout(VOTE_WAIT, voted).await;
+    }
+    let persisted = if results.iter().any(Result::is_ok) {
+        persist(node, "removal").await
+    } else {
+        Ok(())
+    };
+    let answers = names
+        .iter()
+        .zip(results)
+        .map(|(name, result)| match result {
+            Ok(removal) => {
+                persisted.clone()?;
+                // No warning is needed for a running member: it is told of its removal directly, and
+                // does not come back.
+                let hears = before
+                    .member(name)
+                    .is_some_and(|member| member.state == MemberState::Alive);
+                let note = unpropagated_warning(node).filter(|_| !hears);
+                let warning = (removal == Removal::Asserted).then(|| ASSERTION.to_owned());
+                Ok(done(true, note.into_iter().chain(warning).collect()))
+            }
+            Err(RemoveError::Myself) => Ok(done(false, Vec::new())),
+            Err(RemoveError::Unknown(_)) => Err(not_removable(node, name)),
+            Err(RemoveError::Unconfirmed(_)) => Err(unconfirmed(name)),
+            Err(error) => Err(Problem::stopped(&error.to_string())),
+        });
+    Ok(answers.collect())
+}
+
+fn unconfirmed(name: &NodeName) -> Problem {
+    let detail = format!(
+        "{name} was not removed: {UNCONFIRMED}. This node may be \
+         cut off from them, or their disks may be failing. Check `convoke cluster status` \
+         before you repeat the command: on a node without quorum it takes no vote"
+    );
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unconfirmed", detail)
+}
+
+/// A warning for a removal that cannot propagate yet, because no other member is reachable.
+fn unpropagated_warning(node: &Node) -> Option<String> {
+    let view = node.view();
+    let isolated = |partition: &convoke::Partition| partition.kind == PartitionKind::Isolated;
+    let alone = view.size() == 1 || view.partition().is_some_and(isolated);
+    let words = "The removal is recorded only on this node, because no other member is reachable. It \
+     will propagate once one is. Keep this node in the cluster until then, or repeat the \
+     force-leave on another member.";
+    alone.then(|| words.to_owned())
+}

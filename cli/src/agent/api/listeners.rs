@@ -1,0 +1,105 @@
+//! Starts and stops an agent's two listeners together.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use axum::Router;
+use convoke::Warning;
+use tokio::sync::watch;
+
+use super::connections::Server;
+use super::control::ControlSocket;
+use super::service::Service;
+use super::tcp::Endpoint;
+use super::{peer_reports, report};
+use crate::agent::conditions::Warnings;
+use crate::config::http::Http;
+use crate::host::paths::Places;
+use crate::model::Details;
+
+/// The API of a running agent, on its control socket and, unless that is off, on TCP.
+pub(crate) struct Api {
+    service: Service,
+    socket: PathBuf,
+    http_summary: String,
+    servers: Vec<Server>,
+}
+
+impl Api {
+    /// `warnings` are those of the start so far.
+    ///
+    /// # Errors
+    /// If the control socket, or a configured HTTP address or file, is unusable.
+    pub(crate) fn start(
+        mut service: Service,
+        http: &Http,
+        places: &Places,
+        mut warnings: Vec<Warning>,
+    ) -> anyhow::Result<Self> {
+        let details = Arc::make_mut(&mut service.details);
+        let tcp = Endpoint::open(http, &details.name, &details.data_dir, &mut warnings)?;
+        service.warnings = Warnings::follow(&service.node, warnings);
+        details.http = tcp.as_ref().map(Endpoint::address);
+        service.tls = tcp.as_ref().and_then(Endpoint::tls);
+        details.https = service.tls.is_some();
+        let scheme = if details.https { "https" } else { "http" };
+        let http_summary = match &tcp {
+            Some(tcp) => format!(
+                "{scheme}://{} (token in {})",
+                tcp.address(),
+                tcp.token_file().display()
+            ),
+            None => "off".into(),
+        };
+        let control = ControlSocket::open(places, details)?;
+        let socket = control.path().to_owned();
+        let mut servers = Vec::from_iter(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
+        servers.push(control.serve(service.clone()));
+        peer_reports::serve(&service);
+        Ok(Self {
+            service,
+            socket,
+            http_summary,
+            servers,
+        })
+    }
+
+    /// The node's details, including the HTTP address and warnings.
+    pub(crate) fn details(&self) -> Details {
+        report::details(&self.service)
+    }
+
+    /// The value of `cluster.expect` that the conditions compare with.
+    pub(crate) fn expected(&self) -> &watch::Sender<Option<u32>> {
+        &self.service.expected
+    }
+
+    pub(crate) fn socket(&self) -> &Path {
+        &self.socket
+    }
+
+    /// The URL and token file, for the startup banner.
+    pub(crate) fn http_summary(&self) -> &str {
+        &self.http_summary
+    }
+
+    /// Reads the files of the HTTPS certificate again.
+    pub(crate) fn reload_certificate(&self) {
+        if let Some(tls) = &self.service.tls {
+            tls.reload();
+        }
+    }
+
+    /// Completes after `POST /v1/stop`. Cancel safe.
+    pub(crate) async fn stop_requested(&self) {
+        self.service.stop_requested().await;
+    }
+
+    /// Closes the listeners and their connections, and unregisters the node.
+    pub(crate) async fn close(self) {
+        for server in self.servers {
+            server.abort();
+            let _cancelled = server.await;
+        }
+    }
+}

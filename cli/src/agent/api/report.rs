@@ -1,0 +1,129 @@
+//! Gathers what the node reports about itself: its status with the conditions, and its details.
+
+use std::time::Duration;
+
+use convoke::{MemberView, NotServing, View};
+use convoke_core::NodeName;
+use tokio::time::timeout;
+
+use super::census::Census;
+use super::service::Service;
+use crate::agent::conditions::{self, Expected, Facts};
+use crate::host::logging;
+use crate::model::health::Health;
+use crate::model::role::Seats;
+use crate::model::{Details, Status, voting};
+
+/// How long the engine may take to list the absent members.
+const ABSENT_WAIT: Duration = Duration::from_secs(1);
+
+/// The status with its conditions. Answers even if the engine has stalled. Without `with_members`,
+/// `members` and `running_nodes` are empty.
+pub(super) async fn status(service: &Service, with_members: bool) -> Status {
+    observe(service, |mut status, view, _| {
+        if with_members {
+            status.add_members(&service.node, view);
+        }
+        status
+    })
+    .await
+}
+
+/// Passes the status, without its members, to `read`, with the view and the census that it is based on.
+pub(super) async fn observe<T>(
+    service: &Service,
+    read: impl FnOnce(Status, &View, &Census<'_>) -> T,
+) -> T {
+    let (seeds, checks) = (service.discovery.seed_failures(), service.holders.checks());
+    // Health is read first, so that the view of a stalled engine has no quorum.
+    let (health, view) = (Health::of(&service.node), service.node.view());
+    let mut status = Status::without_members(&service.node, &view, health, seeds, checks);
+    let census = Census::of(&view);
+    let mut facts = facts(service, &view, &census);
+    // These need quorum, so a stalled engine is not asked.
+    if status.cluster.quorum && matches!(facts.expected, Expected::Seeds(_)) {
+        let missing = timeout(ABSENT_WAIT, service.discovery.missing_seeds()).await;
+        facts.missing_seeds = missing.unwrap_or_default();
+    }
+    if conditions::needs_absent_members(&status.cluster, &facts) {
+        let absent = timeout(ABSENT_WAIT, service.node.absent_voters()).await;
+        facts.absent = absent.unwrap_or_default();
+    }
+    // The voters that still have their seats come first.
+    let seated = view.quorum_status().unreachable();
+    facts
+        .absent
+        .retain(|name| seated.binary_search(name).is_err());
+    facts.absent.splice(..0, seated);
+    // A member may have stopped since the view was taken, and must not count twice.
+    let runs = |name: &NodeName| view.member(name).is_some_and(|it| it.state.is_running());
+    facts.absent.retain(|name| !runs(name));
+    status.conditions = Some(conditions::list(&status, &facts));
+    read(status, &view, &census)
+}
+
+/// The details, with the warnings that still hold.
+pub(super) fn details(service: &Service) -> Details {
+    let warnings = service.warnings.current(&service.node);
+    let mut details = Details {
+        warnings: warnings.iter().map(ToString::to_string).collect(),
+        gossip: service.node.gossip_address(),
+        rpc: service.node.rpc_address(),
+        discovery: service.discovery.state(),
+        epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
+        ..Details::clone(&service.details)
+    };
+    let unused = service.unused_directories.current();
+    (details.warnings).extend(unused.iter().map(ToString::to_string));
+    (details.warnings).extend(service.tls.as_ref().and_then(|tls| tls.warning()));
+    details
+}
+
+fn facts(service: &Service, view: &View, census: &Census<'_>) -> Facts {
+    let (node, tls) = (&service.node, service.tls.as_ref());
+    let concerns = node.credential_concerns().into_iter();
+    let stated = *service.expected.borrow();
+    let is_worker = |it: &MemberView| it.state.is_running() && !it.may_vote();
+    let is_seated = |name: &&NodeName| view.member(name).is_some_and(is_worker);
+    let unready = (census.not_serving.iter())
+        .filter(|&&(name, reason)| reason == NotServing::Unready && name != view.local());
+    let remembered = census.failed.iter().find(|it| it.version.is_empty());
+    let mistaken = census.mistaken_voter.zip(remembered);
+    Facts {
+        workers: census.workers,
+        failed_workers: census.failed_workers(&Seats::of(view)),
+        standbys: census.running_standbys.clone(),
+        blocked_peers: view.blocked_peers().to_vec(),
+        still_voting: Vec::from_iter(view.quorum_status().voters().filter(is_seated).cloned()),
+        old_member: census.old.cloned(),
+        mistaken_voter: mistaken.map(|(voter, member)| (voter.clone(), member.name.clone())),
+        expected: match stated {
+            Some(nodes) => Expected::Stated(nodes as usize),
+            None => (service.discovery.seed_count()).map_or(Expected::Unknown, Expected::Seeds),
+        },
+        is_outgrown: service.outgrown.is(stated),
+        absent: census.absent_standbys.clone(),
+        missing_seeds: Vec::new(),
+        seeds: service.discovery.other_seeds(view),
+        mismatched_seeds: service.discovery.mismatched_seeds(),
+        wait: voting::wait(view).cloned(),
+        hazards: view.hazards().to_vec(),
+        unready: unready.map(|&(name, _)| name.clone()).collect(),
+        is_autoheal_off: service.is_autoheal_off,
+        quorum_rule: service.quorum_rule,
+        start_failure: service.next_start.failure(),
+        next_name: service.next_start.name(node.name()),
+        pending_keys: service.next_start.pending_keys(),
+        refused_holds: service.holders.refused(),
+        is_overloaded: node.stats().slowdown > 1,
+        concerns: concerns.map(|it| (it.kind, it.message)).collect(),
+        credentials_error: node.credentials().reload_error,
+        https_warning: tls.and_then(|tls| tls.warning()),
+        https_error: tls.and_then(|tls| tls.reload_error()),
+        is_log_blocked: logging::is_blocked(),
+        discovery: Some(service.discovery.state()),
+        epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
+        unused_directories: service.unused_directories.current(),
+        warnings: service.warnings.current(node),
+    }
+}

@@ -1,0 +1,132 @@
+//! One round of a check: an HTTP request, a TCP connection or a command.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow, ensure};
+use hyper::Uri;
+use tokio::net::TcpStream;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout, timeout_at};
+use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
+
+use super::dialer::Dialer;
+use super::http::{self, Response};
+use crate::config::checks::{Check, Probe};
+use crate::config::show_duration;
+use crate::host::supervision::{Input, Program};
+use crate::host::tls::Connector;
+
+/// Time for a command's supervisor to start and to report. The supervisor enforces the check's
+/// timeout itself.
+const SUPERVISOR_MARGIN: Duration = Duration::from_secs(2);
+/// How much of a command's output is read. A check's report keeps only the first
+/// [`OUTPUT_BYTES_MAX`](crate::model::holds::OUTPUT_BYTES_MAX) bytes.
+const COMMAND_OUTPUT_BYTES_MAX: usize = 64 << 10;
+
+/// Loads the CA files that `checks` name, so that a `convoke` subcommand can reject an unusable
+/// file before it starts anything. Blocks.
+pub(crate) fn verify_ca_files(checks: &[Check]) -> anyhow::Result<()> {
+    for check in checks {
+        if let (Probe::Http(url), Some(ca_file)) = (&check.probe, &check.request.ca_file) {
+            Connector::for_check(&tls_name(url, check), Some(ca_file))?;
+        }
+    }
+    Ok(())
+}
+
+type Stream = Either<TlsStream<TcpStream>, TcpStream>;
+
+/// Runs the probes of one check.
+pub(super) struct Prober {
+    node: Option<String>,
+    dialer: Dialer,
+    /// The system's CAs are slow to load, so they are kept until a handshake fails. A CA file is read
+    /// for every probe, so a change of its content applies at once.
+    system_tls: Option<Connector>,
+}
+
+impl Prober {
+    pub(super) fn new(node: Option<String>) -> Self {
+        Self {
+            node,
+            dialer: Dialer::default(),
+            system_tls: None,
+        }
+    }
+
+    /// Returns the output of a success or of a failure. Cancel safe.
+    pub(super) async fn probe(&mut self, check: &Check) -> Result<String, String> {
+        let limit = check.timing.timeout;
+        let result = match &check.probe {
+            Probe::Http(url) => self.get(url, check).await,
+            Probe::Tcp(address) => {
+                let connected = timeout(limit, self.dialer.connect(address, 0)).await;
+                connected.map(|result| result.map(|_| "connected".into()))
+            }
+            Probe::Command(it) => timeout(limit + SUPERVISOR_MARGIN, self.run(it, limit)).await,
+        };
+        let result = result.map_err(|_| format!("timed out after {}", show_duration(limit)))?;
+        result.map_err(|error| format!("{error:#}"))
+    }
+
+    async fn run(&self, program: &Program, timeout: Duration) -> anyhow::Result<String> {
+        let node = self.node.clone();
+        let input = Input {
+            environment: Vec::from_iter(node.map(|node| ("CONVOKE_NODE_NAME".into(), node))),
+            stdin: Vec::new(),
+            output_bytes_max: COMMAND_OUTPUT_BYTES_MAX,
+            ends_at_output_limit: false,
+            quotes_stdout: true,
+            timeout,
+            is_detached: false,
+        };
+        let output = program.run(input, || ()).await.map_err(|it| anyhow!(it))?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
+    }
+
+    /// Succeeds on a status from 200 to 299. The outer error means that none arrived in time.
+    async fn get(&mut self, url: &Uri, check: &Check) -> Result<anyhow::Result<String>, Elapsed> {
+        let (limit, began) = (check.timing.timeout, Instant::now());
+        let response = timeout(limit, self.request(url, check)).await?;
+        let describe = async {
+            let (mut response, mut start) = (response?, Vec::new());
+            // The body is only quoted in the output, so a stalled or truncated body does not fail
+            // the check.
+            let deadline = (began + limit).min(Instant::now() + limit / 4);
+            let _ = timeout_at(deadline, response.read_start(&mut start)).await;
+            let output = match String::from_utf8_lossy(&start).trim() {
+                "" => format!("HTTP {}", response.status),
+                text => format!("HTTP {}: {text}", response.status),
+            };
+            ensure!(response.status.is_success(), output);
+            Ok(output)
+        };
+        Ok(describe.await)
+    }
+
+    async fn request(&mut self, url: &Uri, check: &Check) -> anyhow::Result<Response<Stream>> {
+        let address = url.authority().expect("the URL of a check has a host");
+        let stream = if check.probe.is_https() {
+            let (name, ca_file) = (tls_name(url, check), check.request.ca_file.clone());
+            let load = move || Connector::for_check(&name, ca_file.as_deref());
+            let tls = match self.system_tls.take() {
+                Some(tls) => tls,
+                None => tokio::task::spawn_blocking(load).await??,
+            };
+            let handshake = tls.probe(self.dialer.connect(address, 443).await?);
+            let stream = handshake.await.context("the TLS handshake failed")?;
+            self.system_tls = check.request.ca_file.is_none().then_some(tls);
+            Either::Left(stream)
+        } else {
+            Either::Right(self.dialer.connect(address, 80).await?)
+        };
+        http::get(stream, url, &check.request).await
+    }
+}
+
+/// The name that the server's certificate must have.
+fn tls_name(url: &Uri, check: &Check) -> String {
+    let name = check.request.server_name.as_deref().or(url.host());
+    name.unwrap_or_default().to_owned()
+}

@@ -1,0 +1,300 @@
+use std::fs;
+use std::path::Path;
+
+use convoke::{BootstrapSeed, Hazard, NoQuorum};
+
+use super::examples::{cause, healthy};
+use super::*;
+
+/// Set this variable to rewrite `examples.json`.
+const UPDATE: &str = "UPDATE_EXAMPLES";
+
+fn ids(status: &Status, facts: &Facts) -> Vec<String> {
+    list(status, facts).into_iter().map(|it| it.id).collect()
+}
+
+#[test]
+fn the_catalogue_is_in_order_and_has_every_hazard() {
+    let kinds = Vec::from_iter(Kind::all());
+    for (index, &kind) in kinds.iter().enumerate() {
+        assert_eq!((kind as usize, Kind::named(kind.id())), (index, Some(kind)));
+    }
+    assert!(kinds.is_sorted_by_key(|kind| kind.severity()));
+    for id in Hazard::KINDS {
+        assert!(Kind::named(id).is_some(), "{id}");
+    }
+}
+
+/// The tests of the dashboard and the alerts read this file.
+#[test]
+fn the_recorded_examples_are_up_to_date() {
+    convoke::setting_names::use_agent_keys();
+    let examples = Kind::all().map(cause);
+    let all = Vec::from_iter(examples.flat_map(|(status, facts)| list(&status, &facts)));
+    let lines = Vec::from_iter(all.iter().map(|it| serde_json::to_string(it).unwrap()));
+    let expected = format!("[\n{}\n]\n", lines.join(",\n"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/agent/conditions/examples.json");
+    if std::env::var_os(UPDATE).is_some() {
+        fs::write(&path, &expected).unwrap();
+    }
+    let found = fs::read_to_string(path).unwrap();
+    assert_eq!(found, expected, "run this test with {UPDATE}=1");
+}
+
+#[test]
+fn the_most_severe_condition_comes_first() {
+    let (mut status, facts) = cause(Kind::StartupWarning);
+    status.maintenance = cause(Kind::Maintenance).0.maintenance;
+    status.cluster = cause(Kind::NoQuorum).0.cluster;
+    assert_eq!(
+        ids(&status, &facts),
+        ["no_quorum", "startup_warning", "maintenance"]
+    );
+}
+
+#[test]
+fn a_condition_ends_with_its_cause_although_a_trace_remains() {
+    assert_eq!(list(&healthy(), &Facts::default()), []);
+    let (status, mut facts) = cause(Kind::LogBlocked);
+    facts.is_log_blocked = false;
+    assert_eq!(list(&status, &facts), []);
+    let (status, mut facts) = cause(Kind::DiscoveryFailing);
+    facts.discovery.as_mut().unwrap().enabled = false;
+    assert_eq!(list(&status, &facts), []);
+}
+
+#[test]
+fn no_remedy_removes_the_members_beyond_a_partition() {
+    let (mut status, facts) = cause(Kind::Partition);
+    status.stopped_nodes = cause(Kind::MembersFailed).0.stopped_nodes;
+    assert_eq!(ids(&status, &facts), ["partition", "members_failed"]);
+    for condition in list(&status, &facts) {
+        assert!(!condition.remedy.contains("force-leave"), "{condition:?}");
+    }
+}
+
+#[test]
+fn the_size_is_judged_against_what_the_cluster_is_meant_to_be() {
+    use Expected::{Seeds, Stated, Unknown};
+    let (none, margin, missing): (&[&str], &[&str], &[&str]) =
+        (&[], &["no_margin"], &["members_missing"]);
+    let both: &[&str] = &["no_margin", "members_missing"];
+    // The expected size, the running members, the voters, and the members that were never removed.
+    for (expected, running, voters, absent, wanted) in [
+        (Unknown, 1, 1, 0, none),
+        (Unknown, 2, 2, 0, none),
+        (Seeds(2), 2, 2, 0, none),
+        (Stated(1), 1, 1, 0, none),
+        (Stated(3), 3, 3, 9, none),
+        (Seeds(3), 5, 5, 0, none),
+        (Stated(2), 1, 1, 1, missing),
+        (Stated(5), 4, 4, 1, missing),
+        // One of three is gone: first as a voter, then after autoclean or a graceful stop.
+        (Unknown, 2, 3, 1, margin),
+        (Unknown, 2, 2, 1, margin),
+        (Seeds(1), 2, 2, 1, margin),
+        (Stated(1), 2, 2, 1, margin),
+        (Seeds(3), 2, 2, 1, both),
+        (Stated(3), 1, 1, 2, both),
+        // The third has never started, or was removed but is still configured.
+        (Seeds(3), 2, 2, 0, both),
+        // The operator has stated that two are enough.
+        (Stated(2), 2, 2, 1, none),
+    ] {
+        let mut status = healthy();
+        let voting = status.cluster.voting.as_mut().unwrap();
+        (status.cluster.size, voting.voters) = (running, voters);
+        voting.margin = Some(running - (voters / 2 + 1));
+        let mut facts = Facts {
+            expected,
+            ..Facts::default()
+        };
+        if needs_absent_members(&status.cluster, &facts) {
+            facts.absent = Vec::from_iter((0..absent).map(|n| format!("n{n}@h").parse().unwrap()));
+        }
+        let case = (expected, running, voters, absent);
+        assert_eq!(ids(&status, &facts), wanted, "{case:?}");
+    }
+}
+
+#[test]
+fn added_hosts_do_not_make_up_for_a_seed_unless_the_stated_size_is_met() {
+    let (status, mut facts) = (healthy(), Facts::default());
+    facts.missing_seeds = vec![BootstrapSeed::Name("c@h".parse().unwrap())];
+    facts.expected = Expected::Seeds(3);
+    assert_eq!(ids(&status, &facts), ["members_missing"]);
+    facts.expected = Expected::Stated(5);
+    assert_eq!(list(&status, &facts), []);
+}
+
+#[test]
+fn a_check_that_fails_during_maintenance_is_no_condition() {
+    let (mut status, facts) = cause(Kind::CheckFailing);
+    status.maintenance = cause(Kind::Maintenance).0.maintenance;
+    assert_eq!(ids(&status, &facts), ["maintenance"]);
+}
+
+#[test]
+fn a_remedy_fits_its_cause() {
+    convoke::setting_names::use_agent_keys();
+    let remedy = |(status, facts): &(Status, Facts)| list(status, facts).remove(0).remedy;
+    let mut unreachable = cause(Kind::NoQuorum);
+    assert!(remedy(&unreachable).contains("`convoke cluster force-leave c@h`"));
+    (unreachable.1.mismatched_seeds).push("192.0.2.1:4370".parse().unwrap());
+    let refused = remedy(&unreachable);
+    assert!(refused.contains("another secret") && !refused.contains("force-leave"));
+
+    let mut only_seed = cause(Kind::NoQuorum);
+    only_seed.1.wait = Some(NoQuorum::OnlySeed);
+    assert!(remedy(&only_seed).starts_with("Wait"));
+
+    for kind in [Kind::Partition, Kind::Downed] {
+        let mut apart = cause(kind);
+        assert!(remedy(&apart).contains("by themselves"));
+        apart.1.is_autoheal_off = true;
+        let manual = remedy(&apart);
+        assert!(manual.contains("`convoke cluster join a@h`") && !manual.contains("by themselves"));
+    }
+}
+
+#[test]
+fn under_a_static_quorum_of_all_members_the_margin_needs_a_lower_one() {
+    convoke::setting_names::use_agent_keys();
+    let (mut status, mut facts) = cause(Kind::NoMargin);
+    (status.cluster.size, facts.quorum_rule) = (3, Some(QuorumRule::Static(3)));
+    let remedy = list(&status, &facts).remove(0).remedy;
+    assert!(remedy.contains("\"static:2\"") && !remedy.contains("force-leave"));
+}
+
+#[test]
+fn a_node_outside_a_working_cluster_does_not_judge_its_size() {
+    for kind in [Kind::NoQuorum, Kind::NotReached, Kind::Withdrawn] {
+        let (status, mut facts) = cause(kind);
+        facts.expected = Expected::Stated(9);
+        assert_eq!(ids(&status, &facts), [kind.id()]);
+    }
+}
+
+#[test]
+fn a_stated_size_that_the_cluster_has_outgrown_excuses_no_absent_member() {
+    for (stated, running) in [(2, 2), (1, 2), (1, 1)] {
+        let (mut status, mut facts) = cause(Kind::NoMargin);
+        status.cluster.size = running;
+        facts
+            .absent
+            .extend((running == 1).then(|| "b@h".parse().unwrap()));
+        (facts.expected, facts.is_outgrown) = (Expected::Stated(stated), true);
+        assert_eq!(ids(&status, &facts), ["no_margin"]);
+        facts.absent.clear();
+        assert_eq!(list(&status, &facts), []);
+    }
+}
+
+/// A side with quorum that misses these many workers, and the `others`.
+fn cut_off(workers: usize, others: &[&str]) -> (Status, Facts) {
+    let (mut status, mut facts) = cause(Kind::Partition);
+    facts.failed_workers = (0..workers)
+        .map(|n| format!("b{n:03}@h").parse().unwrap())
+        .collect();
+    let mut lost = facts.failed_workers.clone();
+    lost.extend(others.iter().map(|name| name.parse::<NodeName>().unwrap()));
+    status.stopped_nodes.clone_from(&lost);
+    status.cluster.partition.as_mut().unwrap().unreachable = lost;
+    (status, facts)
+}
+
+#[test]
+fn a_few_silent_workers_are_no_partition_but_a_rack_or_a_member_that_may_vote_is() {
+    // None of the others has a seat any more.
+    for (running, workers, others, is_partition) in [
+        (5, 2, &[][..], false),
+        (20, 4, &[], false),
+        (20, 5, &[], true),
+        (2000, 39, &[], false),
+        (2000, 40, &[], true),
+        (2000, 1, &["c@h"], true),
+        (5, 0, &["c@h", "d@h"], true),
+    ] {
+        let (mut status, facts) = cut_off(workers, others);
+        status.cluster.size = running;
+        let wanted = &["partition", "members_failed"][usize::from(!is_partition)..];
+        assert_eq!(ids(&status, &facts), wanted, "{workers} beside {running}");
+        assert!(!format!("{:?}", list(&status, &facts)).contains("force-leave"));
+        status.cluster.quorum = false;
+        assert_eq!(ids(&status, &facts)[1], "partition");
+    }
+}
+
+#[test]
+fn lost_voters_are_named_before_other_members() {
+    convoke::setting_names::use_agent_keys();
+    let (mut status, facts) = cut_off(20, &["c@h", "d@h"]);
+    status.cluster.voting.as_mut().unwrap().unreachable = vec!["d@h".parse().unwrap()];
+    let conditions = list(&status, &facts);
+    for condition in &conditions {
+        assert!(
+            condition.message.contains(": d@h, c@h, b000@h"),
+            "{condition:?}"
+        );
+    }
+    assert!(conditions[0].remedy.contains("`convoke diagnose d@h`"));
+}
+
+#[test]
+fn a_lost_quorum_names_the_voters_to_start_and_the_members_that_cannot_help() {
+    convoke::setting_names::use_agent_keys();
+    let (mut status, mut facts) = cause(Kind::NoQuorum);
+    status.stopped_nodes = ["b@h", "c@h"].map(|name| name.parse().unwrap()).into();
+    status.cluster.voting.as_mut().unwrap().unreachable = status.stopped_nodes[1..].to_vec();
+    facts.standbys.push(status.local.clone());
+    let conditions = list(&status, &facts);
+    assert!(conditions[0].details[0].ends_with("cannot restore quorum: a@h"));
+    for condition in conditions {
+        assert!(
+            condition.remedy.contains("force-leave c@h"),
+            "{condition:?}"
+        );
+    }
+}
+
+#[test]
+fn workers_neither_hide_a_lost_voter_nor_ask_for_a_margin() {
+    for expected in [Expected::Unknown, Expected::Seeds(2)] {
+        let (mut status, mut facts) = cause(Kind::NoMargin);
+        (status.cluster.size, facts.workers, facts.expected) = (5002, 5000, expected);
+        assert!(needs_absent_members(&status.cluster, &facts));
+        assert_eq!(
+            list(&status, &facts)[0].details,
+            ["stopped, failed or left: c@h"]
+        );
+        facts.absent.clear();
+        assert_eq!(list(&status, &facts), []);
+    }
+}
+
+#[test]
+fn a_remedy_removes_several_members_with_one_command() {
+    convoke::setting_names::use_agent_keys();
+    let lost: Vec<NodeName> = ["c@h", "d@h"].map(|name| name.parse().unwrap()).into();
+    let (mut status, mut facts) = cause(Kind::NoQuorum);
+    status.stopped_nodes.clone_from(&lost);
+    facts.wait = Some(NoQuorum::VotersUnreachable(lost.clone()));
+    facts.missing_seeds = lost.iter().cloned().map(BootstrapSeed::Name).collect();
+    facts.absent = lost;
+    let others = [
+        remedy::of_down(&status, &facts),
+        remedy::of_missing_seeds(&facts),
+        remedy::of_no_margin(2, &facts).unwrap(),
+    ];
+    let listed = list(&status, &facts).into_iter().map(|it| it.remedy);
+    for text in listed.chain(others) {
+        assert!(text.contains("force-leave c@h d@h`"), "{text}");
+    }
+
+    let rack: Vec<NodeName> = (100..300)
+        .map(|n| format!("w@h{n}").parse().unwrap())
+        .collect();
+    let text = remedy::of_failed(&rack, &status, &facts);
+    assert!(text.ends_with("w@h190` with the other 109 added"), "{text}");
+    assert_eq!(crate::text::escape::message(&text), text);
+}

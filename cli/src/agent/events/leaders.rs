@@ -1,0 +1,89 @@
+//! Turns successive lists of leaders into events.
+
+use convoke::elections::Elections;
+use convoke::{Node, View};
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use tokio_util::task::AbortOnDropHandle;
+use tracing::info;
+
+use crate::model::Interest;
+use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED, Leader};
+use crate::model::{Detail, EventObject};
+
+/// Up to this size, every member that is not a worker has a vote, and so knows the leaders.
+const SMALL_MAX: usize = 127;
+
+/// Keeps the node informed of the leaders as far as `interest` asks, until the node stops.
+pub(crate) async fn observe(node: Node, interest: Interest) {
+    let is_wanted = |view: &View| match interest {
+        Interest::None => false,
+        // The list of a node that is joining or cut off can be short in a large cluster too.
+        Interest::Implied => {
+            view.size() <= SMALL_MAX && view.quorum() && view.uncertainty().is_none()
+        }
+        Interest::Named => true,
+    };
+    while node.wait_for(is_wanted).await.is_some() {
+        tokio::select! {
+            () = node.observe_elections().for_each(|_| async {}) => return,
+            _ = node.wait_for(|view| !is_wanted(view)) => {}
+        }
+    }
+}
+
+/// The leader changes from now on, until the node stops.
+pub(super) fn changes(node: &Node, interest: Interest) -> BoxStream<'static, EventObject> {
+    let mut known = Leader::all(&node.elections().leaders);
+    let observer = (interest != Interest::None)
+        .then(|| AbortOnDropHandle::new(tokio::spawn(observe(node.clone(), interest))));
+    let events = node.election_changes().flat_map(move |now| {
+        let _observer = &observer;
+        stream::iter(update(&mut known, &now))
+    });
+    events.boxed()
+}
+
+/// Logs every change that the node learns of, until it stops.
+pub(crate) fn log(node: &Node) {
+    tokio::spawn(changes(node, Interest::None).for_each(
+        |EventObject { event, detail, .. }| async move {
+            let holder = detail.node.map(tracing::field::display);
+            info!(
+                election = detail.name,
+                holder,
+                token = detail.token,
+                "{}",
+                event.replace('_', " ")
+            );
+        },
+    ));
+}
+
+/// Updates `known` and returns the events for its changes. A leader that is missing from an
+/// incomplete list is not reported as ended.
+fn update(known: &mut Vec<Leader>, now: &Elections) -> Vec<EventObject> {
+    let listed = Leader::all(&now.leaders);
+    let has_ended = |leader: &mut Leader| {
+        let current = listed.iter().find(|it| it.name == leader.name);
+        current.map_or(now.is_complete, |current| current != leader)
+    };
+    let ended = known.extract_if(.., has_ended);
+    let mut events = Vec::from_iter(ended.map(|leader| event(LEADER_ENDED, &leader)));
+    for leader in listed {
+        if !known.contains(&leader) {
+            events.push(event(LEADER_ELECTED, &leader));
+            known.push(leader);
+        }
+    }
+    events
+}
+
+fn event(kind: &str, leader: &Leader) -> EventObject {
+    let detail = Detail {
+        node: Some(leader.holder.clone()),
+        name: Some(leader.name.to_string()),
+        token: Some(leader.token),
+        ..Detail::default()
+    };
+    EventObject::unnumbered(kind, detail)
+}

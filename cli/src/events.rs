@@ -1,8 +1,0 @@
-//! The node's events as one stream, which the API and the handlers read.
-
-pub(crate) mod feed;
-mod filter;
-pub(crate) mod journal;
-pub(crate) mod leaders;
-
-pub(crate) use filter::EventFilter;

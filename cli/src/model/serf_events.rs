@@ -1,0 +1,41 @@
+//! Serf's names for events, and its filters.
+
+use super::EventFilter;
+
+pub(crate) const JOINED: &str = "member_joined";
+pub(crate) const TAGS_CHANGED: &str = "tags_changed";
+pub(crate) const LEFT: &str = "member_left";
+pub(crate) const REMOVED: &str = "member_removed";
+pub(crate) const FORGOTTEN: &str = "member_forgotten";
+/// Each membership event that Serf also has, with Serf's name for it.
+pub(crate) const MEMBER_EVENTS: [(&str, &str); 6] = [
+    (JOINED, "member-join"),
+    (LEFT, "member-leave"),
+    (REMOVED, "member-leave"),
+    ("member_failed", "member-failed"),
+    (TAGS_CHANGED, "member-update"),
+    (FORGOTTEN, "member-reap"),
+];
+
+/// Reads a filter of Serf's, such as `member-join,user:deploy`.
+pub(crate) fn filter(text: &str) -> Result<EventFilter, String> {
+    let mut terms = Vec::new();
+    for term in text.split(',').map(str::trim) {
+        let known = terms.len();
+        let events = MEMBER_EVENTS
+            .iter()
+            .filter(|(_, name)| [*name, "*"].contains(&term));
+        terms.extend(events.map(|(kind, _)| *kind));
+        match term.split(':').next() {
+            _ if term == "*" => terms.extend(["user", "query"]),
+            Some("user" | "query") => terms.push(term.strip_suffix(':').unwrap_or(term)),
+            _ if terms.len() > known => {}
+            _ => {
+                return Err(format!(
+                    "unknown Serf event {term:?}: use *, member-join, member-leave, member-failed, member-update, member-reap, user[:NAME] or query[:NAME]"
+                ));
+            }
+        }
+    }
+    terms.join(",").parse()
+}
