@@ -1,24 +1,24 @@
-//! Keeps `tests/requirements` complete, so that `tests/run` can skip what a machine cannot run.
+//! Keeps `tests/tools/requirements` complete, so that `tests/run` can skip what a machine cannot run.
 
 use std::sync::LazyLock;
 use std::{env, fs, thread};
 
 static TABLE: LazyLock<String> = LazyLock::new(|| {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/requirements");
-    fs::read_to_string(path).expect("tests/requirements is readable")
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/tools/requirements");
+    fs::read_to_string(path).expect("tests/tools/requirements is readable")
 });
 
 /// Declares that the running test needs a program or a privilege. Does nothing outside a test.
 ///
 /// # Panics
-/// If `tests/requirements` does not list the test with this requirement. A missing line thus fails
+/// If `tests/tools/requirements` does not list the test with this requirement. A missing line thus fails
 /// on a machine that has everything.
 #[track_caller]
 pub fn require(requirement: &str) {
     if let Some(test) = running_test() {
         assert!(
             is_listed(&TABLE, &test, requirement),
-            "tests/requirements lacks this line: {requirement} {test}"
+            "tests/tools/requirements lacks this line: {requirement} {test}"
         );
     }
 }

@@ -8,9 +8,9 @@ use std::{env, fs};
 use convoke_tests::run;
 
 const FILES: [&str; 4] = [
-    "tests/requirements",
+    "tests/tools/requirements",
     "tests/run",
-    "tests/wrapper",
+    "tests/tools/wrapper",
     ".config/nextest.toml",
 ];
 

@@ -171,7 +171,7 @@ fn rustdoc_json() -> PathBuf {
     if let Some(path) = std::env::var_os("TESTS_RUSTDOC_JSON") {
         return path.into();
     }
-    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/rustdoc-json"));
+    let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/tools/rustdoc-json"));
     let built = run_within(without_package_variables(&mut script), BUILD_LIMIT);
     built.expect_code(0).stdout.trim_end().into()
 }

@@ -56,7 +56,7 @@ install_missing() {
         have "$requirement" || missing+=("${packages[$requirement]}")
     done
     if [ ${#missing[@]} != 0 ] && have root && have apt-get; then
-        tests/install-packages "${missing[@]}" || echo "$script: continuing without ${missing[*]}" >&2
+        tests/tools/install-packages "${missing[@]}" || echo "$script: continuing without ${missing[*]}" >&2
     fi
     have cc || die "a C compiler named cc is required"
     have cargo || die "cargo is required: https://rustup.rs"
