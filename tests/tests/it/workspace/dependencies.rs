@@ -253,7 +253,7 @@ fn nothing_under_the_engine_brings_a_runtime_a_socket_a_clock_or_randomness() {
 fn the_engine_names_no_input_output_clock_thread_or_unseeded_randomness() {
     let mut sources = rust_files(&root().join("core/src"));
     // Compiled only for tests; reads its search depth from the environment.
-    sources.retain(|path| !path.ends_with("voting/model.rs"));
+    sources.retain(|path| !path.ends_with("voting/model/mod.rs"));
     assert!(
         sources.len() > 5,
         "the engine's sources were found: {sources:?}"

@@ -7,6 +7,7 @@ use std::{env, fs};
 
 use convoke_tests::run;
 
+const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 const FILES: [&str; 4] = [
     "tests/tools/requirements",
     "tests/run",
@@ -55,7 +56,9 @@ fn test_names() -> Vec<String> {
     let own = lines.filter_map(|line| line.strip_suffix(": test"));
     let mut names = Vec::from_iter(own.map(|name| format!("^{name}$")));
     for (directory, module) in OTHER_MODULES {
-        let source = read(&format!("{directory}/{}.rs", module.replace("::", "/")));
+        let path = format!("{directory}/{}", module.replace("::", "/"));
+        let has_folder = Path::new(ROOT).join(&path).is_dir();
+        let source = read(&(path + if has_folder { "/mod.rs" } else { ".rs" }));
         let source = source.replace("#[tokio::test(start_paused = true)]\nasync ", "#[test]\n");
         let tests = source.split("#[test]\n").skip(1);
         let tests = tests.filter_map(|rest| rest.split_once("fn ")?.1.split_once('('));
@@ -92,6 +95,5 @@ fn alternatives(filter: &str) -> Vec<String> {
 }
 
 fn read(path: &str) -> String {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    fs::read_to_string(root.join(path)).expect(path)
+    fs::read_to_string(Path::new(ROOT).join(path)).expect(path)
 }

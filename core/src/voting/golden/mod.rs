@@ -18,7 +18,7 @@ use crate::member::{Admission, Incarnation, Instance, Life};
 use crate::message::{ClusterTag, Message};
 use crate::time::Instant;
 
-const MESSAGES: &str = include_str!("golden/messages.txt");
+const MESSAGES: &str = include_str!("messages.txt");
 
 const KIND: u8 = 17;
 const MALFORMED: DecodeError = DecodeError::Malformed { kind: KIND };

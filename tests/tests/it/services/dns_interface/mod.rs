@@ -15,7 +15,7 @@ use convoke_tests::{Fleet, Launch, Node, eventually, run, throughout};
 use super::held_tags::haproxy::request;
 
 const WAIT: Duration = Duration::from_secs(40);
-const MANUAL: &str = include_str!("../../../../cli/docs/dns.md");
+const MANUAL: &str = include_str!("../../../../../cli/docs/dns.md");
 /// The conventional port of node 1.
 pub(crate) const PORT: u16 = 8601;
 

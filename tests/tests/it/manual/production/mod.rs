@@ -17,7 +17,7 @@ use serde_json::Value;
 use self::site::{MONITOR, MONITOR_PLACE, Program, Site};
 use super::read;
 
-const POSTINST: &str = include_str!("../../../../cli/deploy/debian/postinst");
+const POSTINST: &str = include_str!("../../../../../cli/deploy/debian/postinst");
 
 #[test]
 fn the_production_page_runs_as_printed() {

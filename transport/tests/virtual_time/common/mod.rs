@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 mod log;
-#[path = "../shared/mod.rs"]
+#[path = "../../shared/mod.rs"]
 mod shared;
 
 use std::io;

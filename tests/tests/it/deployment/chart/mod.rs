@@ -45,7 +45,7 @@ fn modes() -> Vec<(&'static str, Value)> {
         ("sidecar", sidecar),
         (
             "the.longest-name-of-a-release-has-fifty-three-letters",
-            serde_saphyr::from_str(include_str!("chart/customized.yaml")).expect("it is YAML"),
+            serde_saphyr::from_str(include_str!("customized.yaml")).expect("it is YAML"),
         ),
     ]
 }
@@ -290,7 +290,7 @@ fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
 
     // The default budget limits the aliases per anchor.
     let options = serde_saphyr::options! { budget: None };
-    let cases = include_str!("../monitoring/alert_cases.yml");
+    let cases = include_str!("../../monitoring/alert_cases.yml");
     let mut cases: Value = serde_saphyr::from_str_with_options(cases, options).unwrap();
     cases["rule_files"] = json!(["rules.json"]);
     for case in cases["tests"].as_array_mut().unwrap() {
