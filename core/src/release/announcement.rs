@@ -54,16 +54,28 @@ impl Announcement {
     /// Reads any text.
     #[inline]
     pub fn parse(version: &str) -> Self {
-        // Most members run the local release.
-        let (release, words) = match version.strip_prefix(LOCAL) {
-            Some("") => (Release::LOCAL, Words::default()),
-            Some(words) if words.starts_with('+') => (Release::LOCAL, Words::parse(words)),
-            _ => {
-                let (release, words) = split(version);
-                (Release::parse(release), Words::parse(words))
-            }
-        };
-        Self { release, words }
+        // This runs for every update, and the general case takes ten times as long.
+        if let [b'0', b'.', b'1', b'.', patch @ b'0'..=b'9', words @ ..] = version.as_bytes()
+            && matches!(words, [] | [b'+', ..])
+        {
+            let release = Release::of_patch((patch - b'0').into());
+            let words = if words.is_empty() {
+                Words::default()
+            } else {
+                Words::parse(words)
+            };
+            return Self { release, words };
+        }
+        Self::parse_any(version)
+    }
+
+    #[cold]
+    fn parse_any(version: &str) -> Self {
+        let (release, words) = split(version);
+        Self {
+            release: Release::parse(release),
+            words: Words::parse(words.as_bytes()),
+        }
     }
 
     /// Whether the member's release has a capability.
@@ -79,14 +91,14 @@ impl Announcement {
 }
 
 impl Words {
-    fn parse(text: &str) -> Self {
+    fn parse(text: &[u8]) -> Self {
         let mut words = Self::default();
-        for word in text.as_bytes().split(|&byte| byte == b'+').skip(1) {
+        for word in text.split(|&byte| byte == b'+').skip(1) {
             let is_named = |status: &Status| status.as_str().as_bytes() == word;
             words.status = words.status.or(Status::ALL.into_iter().find(is_named));
             words.is_worker |= word == &NONVOTER.as_bytes()[1..];
         }
-        words.holds_keys = text.ends_with(KEYS);
+        words.holds_keys = text.ends_with(KEYS.as_bytes());
         words
     }
 

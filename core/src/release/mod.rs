@@ -114,23 +114,29 @@ enum Release {
 }
 
 impl Release {
-    /// The release of this build.
-    const LOCAL: Self = Self::V0_1_7;
-
     fn parse(text: &str) -> Self {
         let mut parts = text.split(['.', '-']).map(|part| part.parse::<u64>().ok());
         let mut numbers = || Some((parts.next()??, parts.next()??, parts.next()??));
         match numbers() {
             None if text.is_empty() => Self::Unknown,
             None | Some((0, 0, _)) => Self::Custom,
-            Some((0, 1, 0)) => Self::V0_1_0,
-            Some((0, 1, 1)) => Self::V0_1_1,
-            Some((0, 1, 2)) => Self::V0_1_2,
-            Some((0, 1, 3)) => Self::V0_1_3,
-            Some((0, 1, 4)) => Self::V0_1_4,
-            Some((0, 1, 5)) => Self::V0_1_5,
-            Some((0, 1, 6)) => Self::V0_1_6,
-            Some(_) => Self::V0_1_7,
+            Some((0, 1, patch)) => Self::of_patch(patch),
+            Some(_) => Self::of_patch(u64::MAX),
+        }
+    }
+
+    /// The release `0.1.patch`.
+    #[inline]
+    fn of_patch(patch: u64) -> Self {
+        match patch {
+            0 => Self::V0_1_0,
+            1 => Self::V0_1_1,
+            2 => Self::V0_1_2,
+            3 => Self::V0_1_3,
+            4 => Self::V0_1_4,
+            5 => Self::V0_1_5,
+            6 => Self::V0_1_6,
+            _ => Self::V0_1_7,
         }
     }
 
@@ -196,7 +202,10 @@ mod tests {
     }
 
     #[test]
-    fn the_local_release_is_that_of_the_crate() {
-        assert_eq!(Release::parse(env!("CARGO_PKG_VERSION")), Release::LOCAL);
+    fn this_build_has_every_capability() {
+        assert_eq!(
+            Release::parse(env!("CARGO_PKG_VERSION")),
+            Release::of_patch(u64::MAX)
+        );
     }
 }
