@@ -143,7 +143,8 @@ impl Engine {
                     return true;
                 }
                 Message::JoinRequest(request) if request.intent == Intent::Discovered => {
-                    let (seq, refusal) = (request.seq, Refusal::Withdrawn);
+                    // With this refusal, the sender reports that its seed stays in another cluster.
+                    let (seq, refusal) = (request.seq, Refusal::SmallerCluster);
                     cx.reply(
                         from,
                         Class::Reliable,
@@ -151,8 +152,18 @@ impl Engine {
                     );
                 }
                 // An operator may have told this node to return.
-                Message::JoinGranted(_) | Message::JoinRefused(_) => {
-                    return self.lifecycle.is_joining();
+                Message::JoinGranted(_) | Message::JoinRefused(_)
+                    if self.lifecycle.is_joining() =>
+                {
+                    return true;
+                }
+                Message::JoinGranted(granted) => {
+                    self.formation.on_former_seed(cx, from, granted.seq);
+                    return false;
+                }
+                Message::JoinRefused(refused) => {
+                    self.formation.on_former_seed(cx, from, refused.seq);
+                    return false;
                 }
                 Message::Rumor(Rumor::Removed { .. }) => knows = true,
                 _ => {}

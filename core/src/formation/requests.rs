@@ -224,6 +224,13 @@ impl Formation {
         }
     }
 
+    /// A seed in the cluster that this node has moved out of has answered.
+    pub(crate) fn on_former_seed(&mut self, cx: &Context<'_>, seed: &Contact, seq: SeqNo) {
+        if let Some(asked) = self.take_proposal(seq) {
+            self.on_apart(cx, seed, asked);
+        }
+    }
+
     /// The node stays apart from a seed whose keys it would overwrite.
     pub(crate) fn on_foreign_keys(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
         self.on_apart(cx, seed, asked);

@@ -183,7 +183,7 @@ impl Driver {
                     self.publisher
                         .on_membership(&membership, is_joining, self.engine.moves());
                 if has_moved_alone {
-                    tracing::warn!(%node, "this node has moved to a cluster with other keys, and has turned discovery off: replace its seeds before you enable that");
+                    tracing::warn!(%node, "this node has moved to a cluster with other keys, and its discovery is off: replace any seeds of its former cluster before you enable that");
                 }
                 self.absent
                     .on_cluster(&self.engine, membership.cluster, has_moved_alone);

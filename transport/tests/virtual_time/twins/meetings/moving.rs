@@ -175,6 +175,24 @@ async fn a_host_that_crashes_before_it_has_stored_its_new_keys_brings_no_old_one
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_moved_host_and_a_former_member_that_list_each_other_both_say_so() {
+    for by_hand in [false, true] {
+        let testbed = two_clusters(by_hand, |_| ()).await;
+        join(&testbed, HOST, PRODUCTION.start).await;
+        restart(&testbed, 0, HOST..HOST + 1).await;
+        testbed.node(HOST).set_discovery(true).await;
+        testbed
+            .wait(secs(30), [0, HOST], |_, view| {
+                matches!(view.hazards(), [Hazard::ForeignSeed(_)])
+            })
+            .await;
+        sleep(secs(205)).await;
+        expect_cluster(&testbed, STAGING, "staging").await;
+        expect_cluster(&testbed, HOST..PRODUCTION.end, "production").await;
+    }
+}
+
 fn set_secret(testbed: &Testbed, hosts: Range<usize>, secret: &Secret) {
     hosts.for_each(|n| testbed[n].configure(|options| options.secret = secret.clone()));
 }
