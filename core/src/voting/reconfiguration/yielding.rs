@@ -6,13 +6,14 @@
 //! 1. One for each running member that gains a seat, beyond the third seat.
 //! 2. One more if the set is even. Each majority of 2k voters contains a majority of any 2k − 1 of them, so
 //!    that costs nothing. It covers a successor that was seated before the failure was declared. If the
-//!    oldest voter breaks ties, half of the set can be a quorum, so this waits until a member has arrived.
+//!    oldest voter breaks ties, half of the set can be a quorum, so this waits until a member has arrived. So it
+//!    does under a static quorum, which counts members and gains nothing from a smaller set.
 //! 3. In a sample of [`VOTERS_MAX`], only after as many members have arrived. A sample always has members
 //!    without a seat, and if they took seats during a partition, the voters would gather on one side.
 //!
 //! The price is that an unseated voter that returns cannot restore a lost quorum.
 
-use crate::config::SplitBrain;
+use crate::config::{QuorumRule, SplitBrain};
 use crate::member::Member;
 use crate::name::NodeId;
 use crate::time::Instant;
@@ -59,7 +60,8 @@ pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     let new = working().take(VOTERS_MAX).filter(is_new).count();
     let failed = failed.into_iter().map(|(_, id)| id);
     let mut count = surplus(staying.len(), new);
-    if fleet.age_decides(set) && arrivals(fleet, working(), first_failure) == 0 {
+    let is_static = matches!(fleet.config.quorum, QuorumRule::Static(_));
+    if (fleet.age_decides(set) || is_static) && arrivals(fleet, working(), first_failure) == 0 {
         count = count.min(new);
     }
     failed.take(count).collect()

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke_core::config::{QuorumTie, SplitBrain};
+use convoke_core::config::{QuorumRule, QuorumTie, SplitBrain};
 use convoke_core::sim::Disk;
 use convoke_core::sim::report::Net;
 use convoke_core::voting::{Bootstrap, LEASE_DEFAULT, NoQuorum};
@@ -289,4 +289,22 @@ fn where_the_oldest_breaks_ties_only_a_successor_makes_an_even_set_odd() {
     world.run_for(s(60));
     assert_eq!(voters(&world), group(0, 4));
     assert_survives(4, 1, s(10), |seed| settled(seed, 3, config.clone()));
+}
+
+#[test]
+fn a_static_quorum_of_fixed_hosts_returns_as_soon_as_enough_of_them_run() {
+    let config = Config {
+        quorum: QuorumRule::Static(3),
+        ..Config::lan()
+    };
+    let mut world = settled(1, 4, config);
+    let steps: [Step<'_>; 3] = [&|it| it.crash(3), &|it| it.shut_down(2), &|it| it.crash(1)];
+    for step in steps {
+        step(&mut world);
+        world.run_for(s(20));
+    }
+    world.start(2);
+    world.start(3);
+    world.run_for(s(5));
+    assert_eq!(with_quorum(&world), [0, 2, 3]);
 }
