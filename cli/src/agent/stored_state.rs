@@ -22,10 +22,10 @@ const FILES_OF_A_START: [&str; 6] = [
     "http.service-token",
 ];
 
-/// Whether the node of this directory has never had a peer, or has never run.
-pub(crate) fn was_always_alone(data_dir: &Path) -> bool {
+/// Whether the node of this directory has never run, or [is blank](is_blank).
+pub(crate) fn is_new_or_blank(data_dir: &Path) -> bool {
     match data_dir.join(STATE_FILE).metadata() {
-        Ok(_) => state_without_peers(data_dir).is_some(),
+        Ok(_) => is_blank(data_dir),
         Err(error) => error.kind() == ErrorKind::NotFound,
     }
 }

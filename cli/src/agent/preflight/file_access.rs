@@ -57,12 +57,12 @@ fn is_mapped(agent: &Metadata, places: &Places) -> bool {
 }
 
 /// Whether this process runs as the unprivileged user of this host's agent.
-pub(in crate::agent) fn is_agent(effective: &Effective, data_dir: &Path) -> bool {
+pub(super) fn is_agent(effective: &Effective, data_dir: &Path) -> bool {
     agent(effective, data_dir).is_some_and(|it| it.uid() == geteuid().as_raw())
 }
 
 /// One message for each such file.
-pub(in crate::agent) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
+pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
     let Some(agent) = agent(effective, data_dir) else {
         return Vec::new();
     };

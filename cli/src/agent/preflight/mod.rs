@@ -6,9 +6,9 @@
 //! data directory that does not match the default name is also only a warning.
 
 mod dbus;
-pub(super) mod file_access;
+mod file_access;
 mod leftovers;
-pub(super) mod renaming;
+mod renaming;
 pub(super) mod second_secret;
 pub(super) mod unnamed;
 
@@ -55,9 +55,11 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
         matches!(&stored, Err(StoreError::Io { cause, .. }) if cause.kind() == PermissionDenied);
     findings.outcome(stored, is_named && !is_denied);
     // A file that is checked by itself may be shared by hosts that get their names elsewhere.
-    if default_secret.is_some() {
-        let joinable = unnamed::refuse_remote_seeds(effective, &data_dir);
-        findings.outcome(joinable.map(|()| None), false);
+    if default_secret.is_some()
+        && let Err(refusal) = unnamed::refuse_remote_seeds(effective, &data_dir)
+    {
+        // It is not fatal, because the agent's command line may have the name.
+        findings.add(refusal.to_string(), false);
     }
 
     let tokens = [

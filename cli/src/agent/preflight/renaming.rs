@@ -18,7 +18,7 @@ const BOOT_NAME_FILE: &str = "/etc/hostname";
 const ENTRIES_MAX: usize = 4096;
 
 /// `None` unless `node.name` contains [`HOSTNAME`], and a node has run here.
-pub(in crate::agent) fn warning(effective: &Effective, data_dir: &Path) -> Option<String> {
+pub(super) fn warning(effective: &Effective, data_dir: &Path) -> Option<String> {
     let template = effective.name_template.as_deref()?;
     let name = effective.settings.node.name.clone();
     let (cause, former, next) = match has_state(data_dir) {

@@ -17,7 +17,7 @@ use crate::host::paths::Places;
 /// # Errors
 /// If root would generate a secret for a data directory that the service owns. One that a flag names
 /// is no accident: the remedy for an unused directory reads it that way.
-pub(in crate::agent) fn refuse_second_secret(
+pub(crate) fn refuse_second_secret(
     places: &Places,
     effective: &Effective,
     data_dir: &Path,

@@ -4,7 +4,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
 use std::path::Path;
 
-use convoke::{BootstrapSeed, Host};
+use convoke::{Bootstrap, BootstrapSeed, Host};
 use convoke_core::name::GOSSIP_PORT_BASE;
 use nix::ifaddrs::getifaddrs;
 
@@ -14,23 +14,21 @@ use crate::exit::{Code, Exit};
 use crate::text::target::Target;
 
 /// # Errors
-/// If the node could never join. A node that has had a peer passes, because it has a cluster on this
-/// host. So does a seed with a host name, which may resolve to this host later.
-pub(in crate::agent) fn refuse_remote_seeds(
-    effective: &Effective,
-    data_dir: &Path,
-) -> Result<(), Exit> {
+/// If the node could never join. A node that has had a peer or data passes, because another name would
+/// leave those behind. So does a seed with a host name, which may resolve to this host later.
+pub(crate) fn refuse_remote_seeds(effective: &Effective, data_dir: &Path) -> Result<(), Exit> {
     let (node, cluster) = (&effective.settings.node, &effective.settings.cluster);
     let is_placed = effective.origin("node.name") != Origin::Default
         || node.listen.is_some()
         || node.advertise.is_some()
         || node.interface.is_some();
-    if is_placed || cluster.discovery != Discovery::Static {
+    let serves_alone = effective.settings.bootstrap() == Bootstrap::Expect(1);
+    if is_placed || serves_alone || cluster.discovery != Discovery::Static {
         return Ok(());
     }
     let seeds: Option<Vec<_>> = cluster.seeds.iter().map(ip_of).collect();
     let seeds = seeds.unwrap_or_default();
-    if seeds.is_empty() || !are_remote(&seeds) || !stored_state::was_always_alone(data_dir) {
+    if seeds.is_empty() || !are_remote(&seeds) || !stored_state::is_new_or_blank(data_dir) {
         return Ok(());
     }
     let (name, local_part) = (&node.name, node.name.local_part());

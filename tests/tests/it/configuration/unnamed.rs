@@ -42,6 +42,7 @@ fn only_a_node_that_could_never_join_is_refused_and_its_advice_works() {
         "--seed 10.77.0.9 --listen 0.0.0.0",
         "--seed 10.77.0.9 --interface eth0",
         "--seed 10.77.0.9 --advertise 10.77.0.2",
+        "--seed 10.77.0.9 --set cluster.expect=1",
         "--discovery manual",
     ] {
         expect_start(flags);
@@ -56,4 +57,20 @@ fn only_a_node_that_could_never_join_is_refused_and_its_advice_works() {
     Node::form_cluster(&pair);
     pair[0].terminate();
     expect_start("--seed 10.77.0.1");
+}
+
+#[test]
+fn a_node_that_has_keys_starts_and_keeps_them() {
+    let network = Network::new(1);
+    let mut node = network.launch_named(1, "convoke@127.0.0.1").start();
+    node.convoke(&["kv", "put", "color", "blue"]).expect_code(0);
+    node.terminate();
+    let default = network.launch_named(1, "convoke@127.0.0.1");
+    let start = default.command(&["start", "--seed", "10.77.0.9"]);
+    let mut agent = Process::start(&mut network.host(1).wrap(&start));
+    agent.wait_for("is started");
+    let found = node.convoke(&["kv", "get", "color"]);
+    assert_eq!(found.expect_code(0).stdout.trim(), "blue");
+    agent.signal(Signal::TERM);
+    assert_eq!(agent.exit_code(), Some(0));
 }

@@ -103,12 +103,46 @@ fn a_token_stays_shared_through_a_reload_a_restart_and_a_package_upgrade() {
             assert_eq!(found.trim(), kept, "{given} after {step}");
         }
     }
+    // The agent writes to its data, so it needs more than the right to read them.
+    host.expect(&format!("systemctl stop convoke; cd /var/lib/convoke; chown -R monitor ./*@*; chmod -R g+rX ./*@*\n{START}"));
     // The target of a link is not the service's.
     host.expect("ln -s /etc/convoke/convoke.toml /var/lib/convoke/link; systemctl reload convoke");
     assert_eq!(
         host.expect("stat -Lc %U:%G /var/lib/convoke/link"),
         "root:root\n"
     );
+}
+
+#[test]
+fn in_an_id_mapped_directory_the_unit_leaves_no_other_owner_or_group() {
+    let site = site();
+    let host = site.host(1);
+    host.expect(&format!(
+        "{COPY}\ncd /var/lib/convoke; chown 65534:65534 .; chown 1000:1000 secret"
+    ));
+    let unit = include_str!("../../../../../cli/deploy/convoke.service");
+    for command in unit
+        .lines()
+        .filter_map(|it| it.strip_prefix("ExecStartPre=-+"))
+    {
+        host.expect(&command.replace("$$", "$").replace("%%", "%"));
+    }
+    assert_eq!(
+        host.expect("stat -c %u:%g /var/lib/convoke/* | sort -u"),
+        "65534:65534\n"
+    );
+}
+
+#[test]
+fn a_reload_passes_if_only_a_flag_names_the_node() {
+    let site = site();
+    let host = site.host(1);
+    host.write(
+        "etc/convoke/convoke.toml",
+        "[cluster]\ndiscovery = \"static\"\nstatic.seeds = [\"10.77.0.9\"]\n",
+    );
+    host.write("etc/systemd/system/convoke.service.d/name.conf", "[Service]\nExecStart=\nExecStart=/usr/local/bin/convoke start --node-name convoke@10.77.0.1\n");
+    host.expect("systemctl daemon-reload && systemctl start convoke && systemctl reload convoke");
 }
 
 #[test]
