@@ -190,7 +190,7 @@ pub(crate) enum ClusterCommand {
     Leave,
     /// Remove NODE from the cluster, whether or not it is running
     ///
-    /// Several nodes are removed in order. The command fails if any of them could not be removed.
+    /// Several nodes are removed together. The command fails if any of them could not be removed.
     ForceLeave {
         /// Node name, such as convoke2@10.0.0.7
         #[arg(value_name = "NODE", required = true)]

@@ -47,6 +47,25 @@ impl fmt::Display for NoResponse {
     }
 }
 
+/// An error response that is not an agent's. It may be a proxy's.
+#[derive(Debug)]
+pub(crate) struct ForeignResponse {
+    server: String,
+    pub(crate) status: StatusCode,
+}
+
+impl fmt::Display for ForeignResponse {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { server, status } = self;
+        write!(
+            f,
+            "{server} answered {status}: check that it is a Convoke node"
+        )
+    }
+}
+
+impl std::error::Error for ForeignResponse {}
+
 /// The route to a node. Displays as the node's name, or as its URL.
 #[derive(Clone, Debug)]
 pub(crate) enum Channel {
@@ -155,8 +174,11 @@ impl Channel {
         if status.is_success() {
             return Ok(body);
         }
-        let problem: Problem = serde_json::from_slice(&self.read(body).await?)
-            .map_err(|_| anyhow!("{self} answered {status}: check that it is a Convoke node"))?;
+        let problem: Problem =
+            serde_json::from_slice(&self.read(body).await?).map_err(|_| ForeignResponse {
+                server: self.to_string(),
+                status,
+            })?;
         let kind = problem.kind.rsplit(':').next();
         let message = match kind {
             Some("missing-token") => format!(

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use convoke_core::NodeName;
 
-use crate::client::Client;
+use crate::client::{Client, ForeignResponse};
 use crate::exit::Exit;
 use crate::model::{Done, NodeRequest, RemovalOutcome, RemovalsRequest, UNCONFIRMED};
 
@@ -49,7 +49,7 @@ pub(super) async fn run(client: &Client, targets: &[NodeName]) -> anyhow::Result
                 Ok(outcomes) => outcomes
                     .into_iter()
                     .for_each(|outcome| results.add_outcome(outcome)),
-                Err(error) if is_from_older_agent(&error) => {
+                Err(error) if is_unknown_route(&error) => {
                     takes_many = false;
                     continue;
                 }
@@ -83,10 +83,13 @@ async fn remove_many(client: &Client, names: &[&NodeName]) -> anyhow::Result<Vec
         .await
 }
 
-/// Agents before 0.1.7 take one name at a time.
-fn is_from_older_agent(error: &anyhow::Error) -> bool {
+/// Agents before 0.1.7 take one name at a time, and a proxy may pass only their routes.
+fn is_unknown_route(error: &anyhow::Error) -> bool {
     let exit = error.downcast_ref::<Exit>();
     exit.is_some_and(|exit| exit.problem.as_deref() == Some("no-such-path"))
+        || error
+            .downcast_ref::<ForeignResponse>()
+            .is_some_and(|it| it.status.is_client_error())
 }
 
 impl Results {

@@ -1,10 +1,11 @@
 //! The page "Large fleets", with 48 processes and a real etcd. `production::fleet` runs its commands.
 
 use std::fs;
+use std::net::TcpStream;
 
 use convoke_tests::discovering::{LOOKOUTS, wait_until_resting};
-use convoke_tests::server::Etcd;
-use convoke_tests::{Fleet, Node, curl, eventually};
+use convoke_tests::server::{Etcd, Haproxy};
+use convoke_tests::{Fleet, Node, curl, eventually, run};
 
 use super::{read, repository};
 use crate::upgrades::rolling::{is_at_least, released_binary};
@@ -180,6 +181,33 @@ fn one_command_removes_several_members_through_a_released_agent() {
         .concat(),
     );
     removed.expect_code(1).expect_complaint(&["\nnobody@h: "]);
+    assert_eq!(nodes[0].view().members.len(), 1);
+}
+
+#[test]
+fn several_members_are_removed_through_a_proxy_that_passes_only_released_routes() {
+    let fleet = Fleet::new();
+    let nodes = fleet.start_cluster(3);
+    wait_until_ready(&nodes);
+    let (agent, proxy) = (
+        nodes[0].http_address(),
+        format!("{}:8080", fleet.address(9)),
+    );
+    let _proxy = Haproxy::start(&format!(
+        "listen api\n mode http\n bind {proxy}\n server agent {agent}\n \
+         http-request deny if {{ path /v1/cluster/removals }}\n"
+    ));
+    eventually("the proxy listens", || {
+        TcpStream::connect(&proxy).map_err(|error| error.to_string())
+    });
+    let mut removal = fleet.command(&[
+        "--url",
+        &format!("http://{proxy}"),
+        "cluster",
+        "force-leave",
+    ]);
+    removal.args([&nodes[1].name, &nodes[2].name]);
+    run(removal.env("CONVOKE_TOKEN", nodes[0].http_token())).expect_code(0);
     assert_eq!(nodes[0].view().members.len(), 1);
 }
 
