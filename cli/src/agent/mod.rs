@@ -184,7 +184,12 @@ impl Agent {
         let mut service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
         service.dns = dns.as_ref().map(|server| server.metrics.clone());
         service.expected.send_replace(settings.cluster.expect);
-        service.outgrown = Outgrown::follow(&node, service.expected.subscribe(), &data_dir);
+        service.outgrown = Outgrown::follow(
+            &node,
+            service.expected.subscribe(),
+            settings.engine().quorum,
+            &data_dir,
+        );
         service.unused_directories = unused_directories;
         let next_start = reread::next_start(sources, effective);
         next_start.set_name_template(effective.name_template.clone());

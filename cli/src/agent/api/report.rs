@@ -46,7 +46,11 @@ pub(super) async fn observe<T>(
         facts.missing_seeds = missing.unwrap_or_default();
     }
     if conditions::needs_absent_members(&status.cluster, &facts) {
-        let absent = timeout(ABSENT_WAIT, service.node.absent_voters()).await;
+        let absent = if conditions::workers_add_margin(facts.quorum_rule) {
+            timeout(ABSENT_WAIT, service.node.absent_members()).await
+        } else {
+            timeout(ABSENT_WAIT, service.node.absent_voters()).await
+        };
         facts.absent = absent.unwrap_or_default();
     }
     // The voters that still have their seats come first.

@@ -34,7 +34,7 @@ pub(crate) use self::kind::Kind;
 use self::kind::Severity;
 pub(crate) use self::next_start::NextStart;
 pub(crate) use self::outgrown::Outgrown;
-pub(crate) use self::size::{Expected, needs_absent_members};
+pub(crate) use self::size::{Expected, needs_absent_members, workers_add_margin};
 pub(crate) use self::unused_directories::{UnusedDirectories, UnusedDirectory};
 pub(crate) use self::warnings::Warnings;
 use crate::model::conditions::Condition;

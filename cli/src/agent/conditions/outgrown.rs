@@ -10,11 +10,12 @@ use std::mem::replace;
 use std::path::{Path, PathBuf};
 
 use convoke::{Node, View};
+use convoke_core::config::QuorumRule;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use super::size::SIZE_WITH_MARGIN_MIN;
+use super::size::{SIZE_WITH_MARGIN_MIN, workers_add_margin};
 
 /// The check of the data directory takes a name with the prefix `state.json` for a node's own file.
 const FILE: &str = "state.json.outgrown";
@@ -28,6 +29,7 @@ impl Outgrown {
     pub(crate) fn follow(
         node: &Node,
         expect: watch::Receiver<Option<u32>>,
+        rule: QuorumRule,
         data_dir: &Path,
     ) -> Self {
         let path = data_dir.join(FILE);
@@ -40,7 +42,7 @@ impl Outgrown {
         let this = Self(watch::Sender::new(
             stored.and_then(|it| it.trim().parse().ok()),
         ));
-        tokio::spawn(this.clone().run(node.clone(), expect, path));
+        tokio::spawn(this.clone().run(node.clone(), expect, rule, path));
         this
     }
 
@@ -48,7 +50,13 @@ impl Outgrown {
         expect.is_some() && *self.0.borrow() == expect
     }
 
-    async fn run(self, node: Node, mut expect: watch::Receiver<Option<u32>>, path: PathBuf) {
+    async fn run(
+        self,
+        node: Node,
+        mut expect: watch::Receiver<Option<u32>>,
+        rule: QuorumRule,
+        path: PathBuf,
+    ) {
         let mut size = 0;
         loop {
             // A larger value asks for a margin by itself.
@@ -60,7 +68,11 @@ impl Outgrown {
             let limit = stated.map_or(usize::MAX, |nodes| nodes as usize);
             // An uncertain view may list only this node.
             let has_grown = |view: &View| {
-                let running = running_voters(view);
+                let running = if workers_add_margin(Some(rule)) {
+                    view.size()
+                } else {
+                    running_voters(view)
+                };
                 view.uncertainty().is_none() && running > replace(&mut size, running).max(limit)
             };
             tokio::select! {

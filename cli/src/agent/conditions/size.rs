@@ -47,6 +47,11 @@ pub(crate) fn needs_absent_members(cluster: &Cluster, facts: &Facts) -> bool {
         && (margin == Some(0) || is_short)
 }
 
+/// A static quorum counts members, and the other rules count voters.
+pub(crate) fn workers_add_margin(rule: Option<QuorumRule>) -> bool {
+    matches!(rule, Some(QuorumRule::Static(_)))
+}
+
 fn may_vote(cluster: &Cluster, facts: &Facts) -> usize {
     cluster.size.saturating_sub(facts.workers)
 }
@@ -70,10 +75,8 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         return Vec::new();
     };
     let running = counted(cluster, facts);
-    // Workers add no margin, except to a static quorum.
-    let is_static = matches!(facts.quorum_rule, Some(QuorumRule::Static(_)));
-    let weighed = if is_static {
-        running
+    let weighed = if workers_add_margin(facts.quorum_rule) {
+        cluster.size
     } else {
         may_vote(cluster, facts)
     };

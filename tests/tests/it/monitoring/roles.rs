@@ -93,3 +93,22 @@ fn a_firewall_between_a_worker_and_the_voters_is_reported_on_both_sides() {
         wait_for_warnings(node, BLOCKED, &[]);
     }
 }
+
+#[test]
+fn a_static_quorum_misses_the_worker_that_was_its_margin() {
+    let network = Network::new(3);
+    let launch = |n| {
+        let launch = network
+            .launch(n)
+            .env("CONVOKE_CLUSTER_VOTER", (n <= 2).to_string());
+        launch.args(&["--set=cluster.quorum=static:2", "--set=cluster.expect=2"])
+    };
+    let mut nodes = Node::start_all((1..=3).map(launch));
+    for node in &nodes[1..] {
+        node.join(&nodes[0].name);
+    }
+    nodes[0].wait_for_status_line(&["Margin:", "1 more"]);
+    nodes[2].terminate();
+    wait_for_warnings(&nodes[0], &["no_margin"], &["no_margin"]);
+    nodes[0].wait_for_status_line(&["stopped, failed or left", &nodes[2].name]);
+}
