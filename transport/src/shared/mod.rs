@@ -199,7 +199,8 @@ impl Shared {
     /// Logs a warning about a peer, rate-limited per address.
     pub(crate) fn log_limited(&self, address: SocketAddr, words: impl FnOnce() -> String) {
         if self.log_limit.allows(self.now(), address) {
-            tracing::warn!(node = %self.name(), "{address} {}", words());
+            // Log filters know these warnings by this path.
+            tracing::warn!(target: "convoke::quic::node_state", node = %self.name(), "{address} {}", words());
         }
     }
 

@@ -18,7 +18,6 @@ const IN_AGENT: [&str; 10] = [
 pub(super) fn current_path(target: &str) -> Option<String> {
     let path = match target {
         "convoke::driver::absent" => "convoke::driver::reaped",
-        "convoke::quic::node_state" => "convoke::shared",
         "convoke_cli::agent::service_state" => "convoke_cli::agent::preflight::second_secret",
         "convoke_cli::token" => "convoke_cli::host::token",
         _ => {
