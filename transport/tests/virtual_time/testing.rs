@@ -52,6 +52,8 @@ async fn a_stop_is_known_first_a_kill_next_and_a_power_failure_last() {
         .wait_for(SECOND / 10, is(4, MemberState::Left))
         .await
         .unwrap();
+    // The leaver's turn to probe stays empty until the others have agreed on new turns.
+    sleep(10 * SECOND).await;
     cluster[3].kill().await;
     cluster
         .wait_for(5 * SECOND / 2, is(3, MemberState::Failed))
