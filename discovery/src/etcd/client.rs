@@ -91,9 +91,9 @@ impl Client {
             some => fastrand::Rng::with_seed(backoff::jitter_seed()).usize(..some),
         };
         Self {
+            login: credentials.map(|credentials| Login::new(credentials, servers.len())),
             servers,
             files,
-            login: credentials.map(Login::new),
             probe: Probe::new(key_prefix),
             key_prefix: key_prefix.to_owned(),
             current: Mutex::new(Current {

@@ -2,8 +2,9 @@
 //!
 //! Checking a password costs etcd about 0.1 s of CPU, and it finishes a check that the client has
 //! abandoned. Impatient clients can thus keep it so busy that no login ends in time. A node therefore
-//! keeps its token across connections, and has one login at a time, which outlives the calls that wait
-//! for it. It logs in only at a server that answers a [`Probe`], and backs off until a token works.
+//! keeps its token across connections, and a login outlives the calls that wait for it. It logs in only at
+//! a server that answers a [`Probe`], and backs off until a token works. Each server has one login at a
+//! time. If it stops answering probes, calls move to the next server, and log in there too.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until};
 
 use super::connection::{Connection, Token};
 use super::error::{ErrorClass, ServerFault};
@@ -44,6 +45,8 @@ impl std::fmt::Debug for Credentials {
 
 pub(super) struct Login {
     credentials: Credentials,
+    /// Whether several servers are configured.
+    can_fail_over: bool,
     /// Never held across an await.
     state: Arc<Mutex<State>>,
 }
@@ -52,8 +55,8 @@ pub(super) struct Login {
 struct State {
     /// `None` if a login is needed.
     token: Option<Token>,
-    /// The latest login's task, and a channel that closes when it ends.
-    task: Option<(AbortHandle, watch::Receiver<()>)>,
+    /// By server index: the latest login's task, and a channel that closes when it ends.
+    tasks: BTreeMap<usize, (AbortHandle, watch::Receiver<()>)>,
     /// By server index, so that one server's fault does not delay a login at the next.
     pauses: BTreeMap<usize, Pause>,
 }
@@ -75,9 +78,10 @@ enum Step {
 }
 
 impl Login {
-    pub(super) fn new(credentials: Credentials) -> Self {
+    pub(super) fn new(credentials: Credentials, servers: usize) -> Self {
         Self {
             credentials,
+            can_fail_over: servers > 1,
             state: Arc::default(),
         }
     }
@@ -86,8 +90,8 @@ impl Login {
         &self.credentials.user
     }
 
-    /// The current token. If there is none, waits until `deadline` for the login in progress, or for
-    /// a new one at `server`. Cancel safe: the login continues.
+    /// The current token. If there is none, waits until `deadline` for a login at `server`, which
+    /// may be in progress already. Cancel safe: the login continues.
     pub(super) async fn token(
         &self,
         server: usize,
@@ -100,11 +104,13 @@ impl Login {
             match step {
                 Step::Use(token) => return Ok(token),
                 Step::Fail(class) => return Err(class),
-                Step::Wait(mut ended) => {
-                    if timeout_at(deadline, ended.changed()).await.is_err() {
-                        return Err(ErrorClass::LoginPending);
+                Step::Wait(mut ended) => tokio::select! {
+                    _ = ended.changed() => {}
+                    () = sleep_until(deadline) => return Err(ErrorClass::LoginPending),
+                    fault = probe.first_fault(connection), if self.can_fail_over => {
+                        return Err(ErrorClass::Server(fault));
                     }
-                }
+                },
                 Step::LogIn => {
                     probe.send(connection).await.map_err(ErrorClass::Server)?;
                     self.start(server, connection.clone());
@@ -147,13 +153,13 @@ impl Login {
             lock(&shared).record(server, outcome, Instant::now(), &mut rng);
             drop(running);
         });
-        state.task = Some((task.abort_handle(), ended));
+        state.tasks.insert(server, (task.abort_handle(), ended));
     }
 }
 
 impl Drop for Login {
     fn drop(&mut self) {
-        if let Some((task, _)) = &lock(&self.state).task {
+        for (task, _) in lock(&self.state).tasks.values() {
             task.abort();
         }
     }
@@ -164,7 +170,7 @@ impl State {
         if let Some(token) = &self.token {
             return Step::Use(token.clone());
         }
-        if let Some((_, ended)) = &self.task
+        if let Some((_, ended)) = self.tasks.get(&server)
             && ended.has_changed().is_ok()
         {
             return Step::Wait(ended.clone());
@@ -183,7 +189,9 @@ impl State {
         now: Instant,
         rng: &mut fastrand::Rng,
     ) {
-        self.token = outcome.as_ref().ok().cloned();
+        if let Ok(token) = &outcome {
+            self.token = Some(token.clone());
+        }
         let cause = outcome.err().unwrap_or(ErrorClass::Token);
         let max = if matches!(cause, ErrorClass::Server(_)) {
             PAUSE_MAX
@@ -240,6 +248,16 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_late_failure_keeps_the_token_from_another_server() {
+        let (mut state, now) = (State::default(), Instant::now());
+        let mut rng = fastrand::Rng::with_seed(1);
+        let stalled = ErrorClass::Server(ServerFault::Stalled(LOGIN_TIMEOUT));
+        state.record(1, Ok(Token::default()), now, &mut rng);
+        state.record(0, Err(stalled), now, &mut rng);
+        assert!(matches!(state.step(1, now), Step::Use(_)));
+    }
 
     #[test]
     fn logins_without_a_usable_token_back_off_at_their_own_server() {

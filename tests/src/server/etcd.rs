@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use super::authority::{Authority, Issued};
@@ -155,6 +156,12 @@ impl Etcd {
         let mut child = self.members[n].child.take().expect("it runs");
         child.kill().expect("the child is ours");
         child.wait().expect("the child is ours");
+    }
+
+    /// Stops member `n` with `SIGSTOP`, so that its connections stay open.
+    pub fn freeze(&self, n: usize) {
+        let child = self.members[n].child.as_ref().expect("it runs");
+        kill_process(Pid::from_child(child), Signal::STOP).expect("the child is ours");
     }
 
     /// Restarts member `n` with its data.

@@ -83,6 +83,31 @@ async fn a_token_from_an_etcd_with_a_longer_history_is_replaced() {
     assert_eq!(found(&one).await, []);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs slow password checks; tests/run --long runs it"]
+async fn a_call_fails_over_if_its_server_freezes_during_the_login() {
+    let fleet = Fleet::new();
+    let mut etcd = with_users(Etcd::start_three(&fleet));
+    etcd.restart_with(&[("ETCD_BCRYPT_COST", "13")]);
+    etcd.set_password("convoke", "secret");
+    // Only followers are listed, so that no election delays the call.
+    let mut options = user(&etcd);
+    options.servers.remove(etcd.leader());
+    let before = [0, 1, 2].map(|n| etcd.calls(n, "Authenticate"));
+    let has_login = |n: usize| etcd.calls(n, "Authenticate") > before[n];
+    let one = Found::new(&me(1), options);
+    let call = tokio::spawn(async move { (one.discover().await, one) });
+    let first = eventually("a login begins", || {
+        (0..3).find(|&n| has_login(n)).ok_or("no login".to_owned())
+    });
+    etcd.freeze(first);
+    let (outcome, one) = call.await.expect("the call does not panic");
+    // On a busy machine, the second login can outlast the call.
+    let has_failed_over = outcome.is_ok() || (0..3).any(|n| n != first && has_login(n));
+    assert!(has_failed_over, "{outcome:?}");
+    found(&one).await;
+}
+
 /// etcd checks the token of a renewal since 3.4.42, 3.5.28 and 3.6.9, and that of a new watch in all versions.
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_over_tls_outlive_their_tokens() {
