@@ -4,17 +4,22 @@
 //! another history whose sender either lacks quorum or is the last voter of that history. Typically
 //! the sender is a host of an earlier cluster that was switched on again. A node adopts a rival only
 //! if it lacks quorum and the rival lists it as a voter. A side with quorum instead votes for a
-//! successor that outranks the rival, and the stale node adopts that successor. A node's version
+//! successor that outranks the rival, and the stale node adopts that successor. A record's version
 //! therefore never falls, and no node returns to a set whose votes it has forgotten.
+//!
+//! That vote is stuck if stale nodes got half of the seats before the proposer knew of their history.
+//! They then discard their records, and count in their old sets like voters with an empty disk.
 
 use std::sync::Arc;
 
 use super::VotingState;
+use crate::member::Incarnation;
 use crate::message::Contact;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::Handover;
 use crate::voting::message::{Body, Sender};
-use crate::voting::voters::{Version, VoterSet};
+use crate::voting::paxos::record::Basis;
+use crate::voting::voters::{Version, Voter, VoterSet};
 
 impl VotingState {
     /// Compares the version in a message with the local one.
@@ -35,6 +40,10 @@ impl VotingState {
             self.disputes.on_other_history(fleet.now, &from.name);
         }
         if theirs <= ours {
+            let is_stuck = theirs.is_foreign_to(ours) && sender.confirmed && sender.overdue;
+            if is_stuck && !self.outcome.confirmed {
+                self.on_stuck_history(fleet, from, body, handover);
+            }
             return;
         }
         if theirs.founded.is_some() {
@@ -55,6 +64,34 @@ impl VotingState {
             _ if self.per_set.spread.may_fetch(fleet) => self.reply(fleet, from, Body::Fetch),
             _ => {}
         }
+    }
+
+    /// A lesser history has quorum, but cannot finish a vote. A stale node that has a seat there takes it.
+    fn on_stuck_history(
+        &mut self,
+        fleet: Fleet<'_>,
+        from: &Contact,
+        body: &Body,
+        handover: Option<&Handover>,
+    ) {
+        let Body::Chosen(set) = body else {
+            if self.per_set.spread.may_fetch(fleet) {
+                self.reply(fleet, from, Body::Fetch);
+            }
+            return;
+        };
+        let is_local = |voter: &Voter| voter.instance == fleet.local.instance;
+        self.per_set.blocks_other_history = set.voter(fleet.me()).is_some_and(is_local);
+        if self.per_set.blocks_other_history && !self.must_exceed(fleet.local.life.incarnation) {
+            self.restart(fleet, Basis::Joined, false);
+            self.adopt(fleet, set.clone(), true, handover);
+        }
+    }
+
+    /// Whether the node needs a higher incarnation before it discards its record. A set that lists
+    /// the `current` one would take the new record for intact.
+    pub(crate) fn must_exceed(&self, current: Incarnation) -> bool {
+        self.per_set.blocks_other_history && self.per_cluster.seated_as >= Some(current)
     }
 
     /// Whether `set` holds only the last voter of an earlier cluster, while this side has quorum in a

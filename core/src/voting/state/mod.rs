@@ -31,7 +31,7 @@ use super::reconfiguration::renewal::Renewal;
 use super::voters::{Version, Voter, VoterSet};
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::hazard::Hazard;
-use crate::member::{Life, State};
+use crate::member::{Incarnation, Life, State};
 use crate::message::Contact;
 use crate::name::{NodeId, NodeName};
 use crate::time::Instant;
@@ -70,6 +70,8 @@ struct PerSet {
     renewal: Renewal,
     /// This node has asked for that renewal, because its neighbors are silent.
     has_demanded: bool,
+    /// This node is stale, and has a seat in another history whose vote is overdue.
+    blocks_other_history: bool,
     proposer: Proposer,
     spread: Spread,
 }
@@ -81,6 +83,8 @@ struct PerCluster {
     non_voting: BTreeSet<NodeId>,
     /// The greatest version of another history that this node has refused to adopt.
     rival: Option<Version>,
+    /// The node's highest incarnation in the sets that this process has held.
+    seated_as: Option<Incarnation>,
     /// The members that have answered a roll call, while it shows that the node is outnumbered.
     answered: Option<BTreeSet<NodeId>>,
     removals: Removals,
@@ -481,6 +485,9 @@ impl VotingState {
         let set = self.record.set().map(Arc::as_ref);
         let mut voters = set.iter().flat_map(|set| &set.voters);
         let leaving = voters.any(|voter| fleet.state(voter.id()) == Some(State::Left));
+        let seat = set.and_then(|set| set.voter(fleet.me()));
+        let seated_as = seat.map(|voter| voter.life.incarnation);
+        self.per_cluster.seated_as = self.per_cluster.seated_as.max(seated_as);
         self.tally = self.tally.next(fleet, set);
         self.per_set = PerSet::default();
         self.outcome.shared = false;

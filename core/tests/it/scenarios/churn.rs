@@ -89,17 +89,27 @@ fn one_replacement_a_second_costs_a_node_under_three_kilobytes_a_second() {
 
 #[test]
 fn dead_members_add_little_to_the_cost_of_churn() {
-    let ratio = limit("times the traffic", 1.25, With(1.0), Without(1.8));
-    let votes = limit("votes", 8.0, With(2.0), Without(18.0));
-    assert_means(2, [ratio, votes], |seed| {
-        let [(usual, _), (bytes, votes)] = [0, 3].map(|dead| {
-            let mut world = settled(seed, SIZE, Config::lan());
-            (SIZE - dead..SIZE).for_each(|node| world.kill(node));
-            world.run_for(s(5));
-            replace_twenty(&mut world)
+    // Without autoclean, the dead keep their seats through all votes.
+    for autoclean in [Config::lan().autoclean, None] {
+        let ratio = limit("times the traffic", 1.25, With(1.0), Without(1.8));
+        let votes = limit("votes", 8.0, With(2.0), Without(18.0));
+        assert_means(2, [ratio, votes], |seed| {
+            let [(usual, _), (bytes, votes)] = [0, 3].map(|dead| {
+                let mut world = settled(
+                    seed,
+                    SIZE,
+                    Config {
+                        autoclean,
+                        ..Config::lan()
+                    },
+                );
+                (SIZE - dead..SIZE).for_each(|node| world.kill(node));
+                world.run_for(s(5));
+                replace_twenty(&mut world)
+            });
+            [bytes / usual, votes as f64]
         });
-        [bytes / usual, votes as f64]
-    });
+    }
 }
 
 #[test]

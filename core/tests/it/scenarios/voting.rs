@@ -90,6 +90,48 @@ fn voters_that_were_just_removed_are_not_seated_again() {
     assert_eq!(report.violation, None, "{}", report.log);
 }
 
+/// Two stale nodes get seats beside two voters, before the proposer hears of their history.
+#[test]
+fn stale_nodes_with_half_of_the_seats_do_not_block_the_vote() {
+    let report = operations(3531, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}
+
+#[test]
+fn a_rebuilt_cluster_keeps_quorum_when_stale_nodes_return_together() {
+    for (rebuilt, stale) in [(2, 2), (2, 4), (3, 3), (3, 6)] {
+        for (seed, are_running) in [(0, false), (1, false), (2, false), (3, true), (4, true)] {
+            let mut world = settled(seed, 13, Config::lan());
+            let cluster = world.nodes[0].engine().membership().cluster;
+            let first_killed = if are_running { stale } else { 0 };
+            (first_killed..13).for_each(|node| world.kill(node));
+            world.run_for(s(30));
+            let new: Vec<_> = (0..rebuilt).map(|_| world.add_down()).collect();
+            world.forget(new[0], cluster);
+            for &node in &new {
+                world.start(node);
+                if node != new[0] {
+                    world.send_join(node, new[0]);
+                }
+                world.run_for(s(2));
+            }
+            for node in 0..stale {
+                if !are_running {
+                    world.start(node);
+                }
+                world.send_join(node, new[rebuilt - 1]);
+            }
+            world.run_for(s(30));
+            let case = format!("{rebuilt} and {stale}, seed {seed}");
+            assert_eq!(with_quorum(&world), world.running(), "{case}");
+            assert!(
+                !new.iter().any(|&node| ever_lost_quorum(&world, node)),
+                "{case}"
+            );
+        }
+    }
+}
+
 #[test]
 fn only_overload_takes_quorum_while_many_stalling_hosts_are_replaced() {
     let report = replacements(3462, Rule::Voting);
