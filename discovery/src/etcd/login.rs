@@ -4,7 +4,8 @@
 //! abandoned. Impatient clients can thus keep it so busy that no login ends in time. A node therefore
 //! keeps its token across connections, and a login outlives the calls that wait for it. It logs in only at
 //! a server that answers a [`Probe`], and backs off until a token works. Each server has one login at a
-//! time. If it stops answering probes, calls move to the next server, and log in there too.
+//! time. A slow one may have been lost with its server or with the leader, so calls move on to the next
+//! server, and log in there too unless it is busy.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,9 +13,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, timeout_at};
 
-use super::connection::{Connection, Token};
+use super::connection::{CALL_TIMEOUT, Connection, Token};
 use super::error::{ErrorClass, ServerFault};
 use super::probe::Probe;
 use super::proto::AuthenticateRequest;
@@ -22,6 +23,8 @@ use crate::backoff;
 
 /// Time limit of a login. HTTP/2 pings detect a dead server sooner.
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// While a login is in progress, another server gets one only if it answers a probe within this time.
+const IDLE_PROBE_MAX: Duration = Duration::from_millis(500);
 /// Longest pause between logins that a server does not complete.
 const PAUSE_MAX: Duration = Duration::from_secs(240);
 
@@ -99,23 +102,36 @@ impl Login {
         probe: &Probe,
         deadline: Instant,
     ) -> Result<Token, ErrorClass> {
+        let mut limit = self.limit_at_one_server(deadline);
         loop {
-            let step = lock(&self.state).step(server, Instant::now());
+            let now = Instant::now();
+            let step = lock(&self.state).step(server, now);
             match step {
                 Step::Use(token) => return Ok(token),
                 Step::Fail(class) => return Err(class),
-                Step::Wait(mut ended) => tokio::select! {
-                    _ = ended.changed() => {}
-                    () = sleep_until(deadline) => return Err(ErrorClass::LoginPending),
-                    fault = probe.first_fault(connection), if self.can_fail_over => {
-                        return Err(ErrorClass::Server(fault));
-                    }
-                },
+                _ if now >= deadline => return Err(ErrorClass::LoginPending),
+                _ if now >= limit => {
+                    return Err(ErrorClass::Server(ServerFault::Stalled(CALL_TIMEOUT)));
+                }
+                Step::Wait(mut ended) => {
+                    let _ = timeout_at(limit, ended.changed()).await;
+                }
                 Step::LogIn => {
                     probe.send(connection).await.map_err(ErrorClass::Server)?;
-                    self.start(server, connection.clone());
+                    if now.elapsed() < IDLE_PROBE_MAX || !lock(&self.state).is_logging_in() {
+                        self.start(server, connection.clone());
+                        limit = self.limit_at_one_server(deadline);
+                    }
                 }
             }
+        }
+    }
+
+    fn limit_at_one_server(&self, deadline: Instant) -> Instant {
+        if self.can_fail_over {
+            deadline.min(Instant::now() + CALL_TIMEOUT)
+        } else {
+            deadline
         }
     }
 
@@ -166,6 +182,12 @@ impl Drop for Login {
 }
 
 impl State {
+    fn is_logging_in(&self) -> bool {
+        self.tasks
+            .values()
+            .any(|(_, ended)| ended.has_changed().is_ok())
+    }
+
     fn step(&self, server: usize, now: Instant) -> Step {
         if let Some(token) = &self.token {
             return Step::Use(token.clone());

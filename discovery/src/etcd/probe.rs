@@ -44,16 +44,6 @@ impl Probe {
         }
     }
 
-    /// Probes the server at intervals, until it fails to answer.
-    pub(super) async fn first_fault(&self, connection: &Connection) -> ServerFault {
-        loop {
-            sleep(STALL_DELAY).await;
-            if let Err(fault) = self.send(connection).await {
-                return fault;
-            }
-        }
-    }
-
     /// Runs a call that carries `token`. If it stalls, and the server answers only without the token,
     /// the error is [`ErrorClass::Token`].
     ///

@@ -85,14 +85,20 @@ async fn a_token_from_an_etcd_with_a_longer_history_is_replaced() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs slow password checks; tests/run --long runs it"]
-async fn a_call_fails_over_if_its_server_freezes_during_the_login() {
+async fn a_call_fails_over_if_its_server_or_the_leader_freezes_during_the_login() {
+    freeze_during_login(|server, _| server).await;
+    freeze_during_login(|_, leader| leader).await;
+}
+
+/// The node lists the two followers. `choose` gets the one that has its login, and the leader.
+async fn freeze_during_login(choose: fn(usize, usize) -> usize) {
     let fleet = Fleet::new();
     let mut etcd = with_users(Etcd::start_three(&fleet));
     etcd.restart_with(&[("ETCD_BCRYPT_COST", "13")]);
     etcd.set_password("convoke", "secret");
-    // Only followers are listed, so that no election delays the call.
+    let leader = etcd.leader();
     let mut options = user(&etcd);
-    options.servers.remove(etcd.leader());
+    options.servers.remove(leader);
     let before = [0, 1, 2].map(|n| etcd.calls(n, "Authenticate"));
     let has_login = |n: usize| etcd.calls(n, "Authenticate") > before[n];
     let one = Found::new(&me(1), options);
@@ -100,10 +106,11 @@ async fn a_call_fails_over_if_its_server_freezes_during_the_login() {
     let first = eventually("a login begins", || {
         (0..3).find(|&n| has_login(n)).ok_or("no login".to_owned())
     });
-    etcd.freeze(first);
+    etcd.freeze(choose(first, leader));
     let (outcome, one) = call.await.expect("the call does not panic");
     // On a busy machine, the second login can outlast the call.
-    let has_failed_over = outcome.is_ok() || (0..3).any(|n| n != first && has_login(n));
+    let has_failed_over =
+        outcome.is_ok() || (0..3).any(|n| n != first && n != leader && has_login(n));
     assert!(has_failed_over, "{outcome:?}");
     found(&one).await;
 }
