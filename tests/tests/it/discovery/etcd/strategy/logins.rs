@@ -94,7 +94,8 @@ async fn a_call_fails_over_if_its_server_or_the_leader_freezes_during_the_login(
 async fn freeze_during_login(choose: fn(usize, usize) -> usize) {
     let fleet = Fleet::new();
     let mut etcd = with_users(Etcd::start_three(&fleet));
-    etcd.restart_with(&[("ETCD_BCRYPT_COST", "13")]);
+    // All three members hash the new password, which must fit in the 7 s that etcd allows a request.
+    etcd.restart_with(&[("ETCD_BCRYPT_COST", "11")]);
     etcd.set_password("convoke", "secret");
     let leader = etcd.leader();
     let mut options = user(&etcd);
