@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 use super::pasts::HOSTS;
 use super::promises::{Party, broken_between, broken_for};
-use super::{Outcome, Past, Side, Testbed, prepare, watch};
+use super::{Outcome, Past, Side, Testbed, compare_with_record, prepare, watch};
 use crate::common::secs;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -172,23 +172,8 @@ async fn check(rule: QuorumRule, file: &str) {
         }
         writeln!(found, "{line}").unwrap();
     }
-    let folder = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/virtual_time/twins/meetings"
-    );
-    let path = format!("{folder}/outcomes/{file}.txt");
-    if only.is_none() && std::env::var_os("UPDATE_EXAMPLES").is_some() {
-        std::fs::write(&path, &found).unwrap();
-    }
-    let recorded = std::fs::read_to_string(&path).unwrap();
-    let is_changed = |line: &&str| !recorded.lines().any(|it| it == *line);
-    let changed = Vec::from_iter(found.lines().filter(is_changed)).join("\n");
     assert!(wrong.is_empty(), "these break a promise:\n{wrong}");
-    assert!(changed.is_empty(), "these differ from {path}:\n{changed}");
-    assert!(
-        only.is_some() || found == recorded,
-        "{path} has other cells"
-    );
+    compare_with_record(file, &found, only.is_none());
 }
 
 #[tokio::test(start_paused = true)]

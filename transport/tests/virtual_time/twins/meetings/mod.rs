@@ -8,6 +8,7 @@ mod matrix;
 mod moving;
 mod pasts;
 mod promises;
+mod slips;
 mod three_sides;
 
 use std::collections::BTreeSet;
@@ -152,4 +153,21 @@ async fn conclude(
                 .extend(has(other.key).await.then_some(other.key));
         }
     }
+}
+
+/// Asserts that a file in `outcomes` has the lines that were `found`, and no others if those are complete.
+fn compare_with_record(file: &str, found: &str, is_complete: bool) {
+    let folder = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/virtual_time/twins/meetings"
+    );
+    let path = format!("{folder}/outcomes/{file}.txt");
+    if is_complete && std::env::var_os("UPDATE_EXAMPLES").is_some() {
+        std::fs::write(&path, found).unwrap();
+    }
+    let recorded = std::fs::read_to_string(&path).unwrap();
+    let is_changed = |line: &&str| !recorded.lines().any(|it| it == *line);
+    let changed = Vec::from_iter(found.lines().filter(is_changed)).join("\n");
+    assert!(changed.is_empty(), "these differ from {path}:\n{changed}");
+    assert!(!is_complete || found == recorded, "{path} has other cells");
 }

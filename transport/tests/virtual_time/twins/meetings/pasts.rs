@@ -175,13 +175,13 @@ pub(super) async fn resume(testbed: &Testbed, side: &Side) {
     testbed.wait(secs(10), running.to_vec(), is_one).await;
 }
 
-async fn start_seeded(testbed: &Testbed, hosts: &[usize], seeds: &[usize]) {
+pub(super) async fn start_seeded(testbed: &Testbed, hosts: &[usize], seeds: &[usize]) {
     let seeds = testbed.names(seeds.to_vec());
     let start = |&n: &usize| testbed.start_seeded(n..n + 1, &seeds, DEFAULT_INTERVAL);
     join_all(hosts.iter().map(start)).await;
 }
 
-async fn start_with_id(testbed: &Testbed, host: usize, is_low: bool) {
+pub(super) async fn start_with_id(testbed: &Testbed, host: usize, is_low: bool) {
     let derived = ClusterId::from_name(&testbed[host].options().cluster_name);
     loop {
         testbed.start([host]).await;
@@ -193,7 +193,7 @@ async fn start_with_id(testbed: &Testbed, host: usize, is_low: bool) {
     }
 }
 
-async fn wait_for_vote(testbed: &Testbed, hosts: &[usize]) {
+pub(super) async fn wait_for_vote(testbed: &Testbed, hosts: &[usize]) {
     let has_voted = |_, view: &View| view.quorum_status().voters().count() == hosts.len();
     testbed.wait(secs(20), hosts.to_vec(), has_voted).await;
 }

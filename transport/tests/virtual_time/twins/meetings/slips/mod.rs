@@ -1,0 +1,4 @@
+//! `cluster join` on every kind of node, including those on which it was not meant to run.
+
+mod scene;
+mod table;
