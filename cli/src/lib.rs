@@ -3,8 +3,8 @@
 //! A command line (`args`) either runs a node in the foreground (`agent`) or sends a request to a
 //! running one (`client`). Requests use HTTP, on the node's control socket or TCP port (`agent::api`).
 //!
-//! Architecture Invariant: this crate uses only the public API of the other crates, so a program
-//! that embeds a node can do everything that this one can.
+//! Architecture Invariant: this crate decides nothing about membership. Besides the public API of the
+//! other crates, it uses a few `#[doc(hidden)]` items, such as `Node::remove_members`.
 
 mod agent;
 mod args;

@@ -109,7 +109,7 @@ Scenario parameters for --set (defaults in brackets):
 To sweep a setting, give a list to --loss or to one --set, such as stop=2s,5s,10s. pause-tolerance
 takes one list for Convoke and one for the models.
 
-Runs are deterministic: a command gives the same results and trace hash on every machine. If a run
+Runs are deterministic: a command gives the same results and trace hash on every 64-bit machine. If a run
 does not converge or violates an invariant, its seed and a replay command are printed and the exit
 code is 1. Ctrl-C prints the results of the completed runs and exits with 130.";
 

@@ -46,7 +46,7 @@ macro_rules! detector_settings {
             /// members after it has healed. Default 3.
             awareness_max: u32 [0, 32],
             /// A node that has received nothing for this long assumes it may be isolated and stops
-            /// declaring members failed.
+            /// declaring members failed. This applies only among five or more live members.
             ///
             /// Default 1.5 s.
             silence_min: Duration [1, 3_600_000],

@@ -18,11 +18,11 @@
 //!
 //! | Origin | Files |
 //! |---|---|
-//! | SWIM §4.1 to §4.3 | `probe`, `relay`, `suspects`, `declarations`, and the round robin in `targets` |
+//! | SWIM §3.1, §4.2 and §4.3 | `probe`, `relay`, `suspects`, `declarations`, and the round robin in `targets` |
 //! | Lifeguard §IV | `awareness`, the shrinking timeout in `suspicion`, and the nack in `relay` |
 //! | Convoke: whom to probe | `schedule`, `paths`, `peers`, `scan`, and the neighbors in `targets` |
 //! | Convoke: quicker evidence | `hints`, `port_check`, `escalation`, `confirm`, `investigations` |
-//! | Convoke: fewer false failures | `expiry`, `flaps`, `history`, `patience` |
+//! | Convoke: fewer false failures | `expiry`, `flaps`, `history`, `merging`, `patience` |
 //! | Convoke: diagnosis only | `blocked` |
 //!
 //! `decision`, `observations` and `report` hold the types that they share.

@@ -3,7 +3,7 @@
 //! A [`World`] runs any number of processes of a [`Protocol`]: the [`Engine`](crate::Engine) or a
 //! [`baseline`]. Its [`Network`] models delay, loss, partitions and bandwidth. Nodes can crash,
 //! restart, pause and have clock drift. A [`Ledger`] counts their events. The same seed reproduces
-//! a run exactly, on any machine.
+//! a run exactly, on any 64-bit machine.
 //!
 //! ```
 //! use std::time::Duration;

@@ -215,7 +215,7 @@ pub enum Anomaly {
 pub struct Run {
     /// The seed that reproduces the run.
     pub seed: u64,
-    /// The [trace hash](super::World::trace). Equal runs have equal hashes on every machine.
+    /// The [trace hash](super::World::trace). Equal runs have equal hashes on every 64-bit machine.
     pub trace: u64,
     /// The time from a change until all nodes knew of it, with one sample per change. For a join
     /// storm or a restart of all nodes, the time until all member lists agreed. For a partition, the

@@ -15,7 +15,7 @@ use crate::output::{Class, Target};
 use crate::time::Instant;
 
 impl<P: Protocol> World<P> {
-    /// A hash of everything that has happened. Equal runs have equal traces, on every machine.
+    /// A hash of everything that has happened. Equal runs have equal traces, on every 64-bit machine.
     pub fn trace(&self) -> u64 {
         let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
         let diagnostics = processes.map(|process| process.engine.diagnostics_hash());

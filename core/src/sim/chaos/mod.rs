@@ -33,7 +33,7 @@ use runner::Runner;
 /// The result of running a schedule.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// The [trace hash](super::World::trace). Equal schedules have equal hashes on every machine.
+    /// The [trace hash](super::World::trace). Equal schedules have equal hashes on every 64-bit machine.
     pub trace: u64,
     /// The violated invariants. The run stops after the first violation.
     pub violations: Vec<Violation>,

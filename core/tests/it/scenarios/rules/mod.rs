@@ -1,4 +1,4 @@
-//! Scenarios that fail without one of the rules listed in `docs/protocol.md`.
+//! Scenarios that fail without one of the rules listed in `../README.md`.
 //!
 //! `tests/without-rule` verifies this. It turns each rule off with an edit from `switches.txt`.
 
