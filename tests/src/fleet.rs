@@ -333,12 +333,12 @@ impl Launch {
         &self.name
     }
 
-    /// The data directory: the value of `CONVOKE_NODE_DATA_DIR`, or the default.
+    /// The data directory: the value of `--data-dir` or `CONVOKE_NODE_DATA_DIR`, or the default.
     pub fn data_dir(&self) -> PathBuf {
         let default = || self.home.join("state/convoke").join(&self.name);
-        self.env
-            .get("CONVOKE_NODE_DATA_DIR")
-            .map_or_else(default, PathBuf::from)
+        let mut from_flag = self.args.iter().skip_while(|arg| *arg != "--data-dir");
+        let chosen = from_flag.nth(1).or(self.env.get("CONVOKE_NODE_DATA_DIR"));
+        chosen.map_or_else(default, PathBuf::from)
     }
 
     /// The file that receives the node's stdout and stderr.

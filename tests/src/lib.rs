@@ -50,3 +50,8 @@ pub use program::{Run, artifact, run, run_within, without_package_variables};
 pub use requirements::require;
 pub use status::{Cluster, Down, Event, Member, Status};
 pub use wait::{TIMEOUT, eventually, throughout};
+
+// Compiles the README's program. A published crate could not include a page from outside its folder.
+#[cfg(doctest)]
+#[doc = include_str!("../../README.md")]
+struct Readme;

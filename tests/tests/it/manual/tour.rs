@@ -3,6 +3,8 @@
 //! `convoke` commands run as printed. The test does the shell's job control, and replaces `sleep`
 //! with the condition that the reader is waiting for. Any other command fails the test.
 
+use std::path::Path;
+
 use convoke_tests::{Fleet, Host, Node, eventually, run};
 use serde_json::{Value, json};
 
@@ -17,6 +19,7 @@ fn the_tour_runs_as_printed() {
 
     let mut shell = Shell {
         jobs: Vec::new(),
+        has_waited: false,
         host: Host::new(),
         fleet: Fleet::new(),
     };
@@ -29,19 +32,32 @@ fn the_tour_runs_as_printed() {
         );
     }
     assert!(shell.jobs.len() > 1, "the tour starts a cluster");
-    for node in &mut shell.jobs {
-        assert!(node.has_ended(), "the tour leaves {} running", node.name);
+    shell.expect_jobs_ended();
+    for folder in shell.jobs.iter().map(Node::data_dir) {
+        assert!(!folder.exists(), "the tour leaves {}", folder.display());
     }
+    assert!(shell.fleet.folder().join("config/convoke/secret").exists());
+
+    // The reader's next node has another name, and must find no trace of the tour.
+    let next = shell.fleet.launch(1).on(&shell.host).start();
+    eventually("the next node reports no condition", || {
+        let status = next.convoke(&["cluster", "status"]).stdout;
+        let is_clean = status.contains("Conditions:  none");
+        is_clean.then_some(()).ok_or(status)
+    });
 }
 
 struct Shell {
     jobs: Vec<Node>,
+    /// Whether `wait` has run. Before that, a stopping node may still write to its directory.
+    has_waited: bool,
     host: Host,
     fleet: Fleet,
 }
 
 impl Shell {
     fn execute(&mut self, line: &str, printed: &str) {
+        let line = &line.replace(" ~/", &format!(" {}/", self.fleet.folder().display()));
         let special = ['\'', '"', '\\', '$', '|', ';', '<', '>', '#', '*', '~'];
         assert!(!line.contains(special), "unsupported shell syntax: {line}");
         match line.split_whitespace().collect::<Vec<_>>().as_slice() {
@@ -66,10 +82,28 @@ impl Shell {
                     assert_eq!(self.job(job).terminate().0, Some(0), "$ {line}");
                 }
             }
+            ["wait"] => {
+                self.expect_jobs_ended();
+                self.has_waited = true;
+            }
+            ["rm", "-r", folders @ ..] => {
+                assert!(self.has_waited, "the nodes may still run: {line}");
+                for folder in folders.iter().map(Path::new) {
+                    let is_own = self.jobs.iter().any(|node| node.data_dir() == folder);
+                    assert!(is_own, "$ {line}");
+                    std::fs::remove_dir_all(folder).expect(line);
+                }
+            }
             // No need to sleep: the steps that start or kill a node have already waited for their
             // effects.
             ["sleep", _] => {}
             _ => panic!("unsupported command: {line}"),
+        }
+    }
+
+    fn expect_jobs_ended(&mut self) {
+        for node in &mut self.jobs {
+            assert!(node.has_ended(), "the tour leaves {} running", node.name);
         }
     }
 

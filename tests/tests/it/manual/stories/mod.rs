@@ -29,8 +29,8 @@ const QUERIES: [&str; 6] = [
 ];
 
 #[test]
-fn the_readme_forms_breaks_and_repairs_a_cluster() {
-    tell("README.md");
+fn three_hosts_form_break_and_repair_a_cluster() {
+    tell("cli/docs/three-hosts.md");
 }
 
 #[test]
