@@ -288,8 +288,9 @@ pub enum JoinError {
     /// Another join or a leave is in progress.
     #[error("another join or leave is in progress: wait for it to finish")]
     Busy,
-    /// The target refused the request.
-    #[error("refused by {by}: {refusal}")]
+    /// The target refused the request. With [`Refusal::SmallerCluster`], the join would have put the keys
+    /// of this node's cluster at risk, and the target has to join this node instead.
+    #[error("{}", describe_refusal(.by, .refusal))]
     Refused {
         /// The node that refused.
         by: NodeName,
@@ -308,6 +309,17 @@ pub enum JoinError {
         "joined, but did not receive the full member list within {0:?}: check the cluster status again shortly"
     )]
     Incomplete(Duration),
+}
+
+fn describe_refusal(by: &NodeName, refusal: &Refusal) -> String {
+    if *refusal == Refusal::SmallerCluster {
+        format!(
+            "nothing has changed: this join would put the cluster's keys at risk, because {by} has keys \
+             of its own or has declined to be added. That node has to join this one instead"
+        )
+    } else {
+        format!("refused by {by}: {refusal}")
+    }
 }
 
 /// Why a leave did not start.

@@ -22,7 +22,8 @@ impl Engine {
     // ---- joining ----
 
     /// Starts to join the cluster of `target`. A [`Signal::JoinEnded`] reports the result within
-    /// [`Config::join_timeout`](crate::Config::join_timeout).
+    /// [`Config::join_timeout`](crate::Config::join_timeout). A member that discovery keeps in its
+    /// cluster adds a single node instead of moving to it.
     ///
     /// # Errors
     /// [`JoinError::Myself`] or [`JoinError::AlreadyInCluster`] if the target is this node or a
@@ -208,6 +209,7 @@ impl Engine {
         let quorum = self.has_quorum() && self.downed().is_none() && is_settled;
         let cx = &mut self.shared.at(now);
         applicant.grant(cx, quorum);
+        self.lifecycle.on_admitted(cx, applicant);
         // Without autoheal, the joiner must not carry this side's rumors to another side.
         let may_gossip = cx.config.autoheal || self.partitions.kind().is_none();
         if may_gossip && !applicant.may_stay_apart(cx) {

@@ -49,6 +49,8 @@ impl Engine {
         match (self.meetings).on_grant(cx, &mut self.formation, situation, grant, reply) {
             Some(Step::Ask(question)) => self.ask_for_background(now, question),
             Some(Step::Join(grant)) => self.follow_grant(now, grant),
+            Some(Step::Invite(target)) => self.lifecycle.invite(cx, &target),
+            Some(Step::Refuse(target)) => self.lifecycle.refuse_join(cx, &target),
             Some(Step::Stay) => self.update_formation(now),
             None => {}
         }
@@ -150,6 +152,7 @@ impl Engine {
             history: voting.and_then(|it| it.record().founded()),
             is_idle: self.lifecycle.is_idle(),
             awaited: self.lifecycle.awaited_request(),
+            is_declined: self.lifecycle.is_declined(),
         }
     }
 }

@@ -360,6 +360,14 @@ impl Formation {
         }
     }
 
+    /// Whether discovery would reunite the node with its running peers, if it moved without them.
+    pub(crate) fn is_held(&self, cx: &Context<'_>) -> bool {
+        // The only seed of a cluster has no ties until its first discovery pass with a peer.
+        let has_voted = matches!(cx.local.history(), History::Founded | History::Joined);
+        let has_own_seed = self.ties(cx) != Ties::Free || (has_voted && self.requests.lists_local);
+        cx.local.has_discovery() && cx.roster.present() > 1 && has_own_seed
+    }
+
     pub(crate) fn has_run_alone(&self) -> bool {
         self.has_run_alone
     }

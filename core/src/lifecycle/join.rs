@@ -3,12 +3,15 @@
 //! A seed that is alone may be about to join another node, and nobody else would know of the joiner. After
 //! its move, the joiner therefore asks such a seed again. That grant confirms the join, or leads to the
 //! seed's new cluster.
+//!
+//! A member may [decide](crate::meeting) to add its target instead of moving. If the target does not come,
+//! the member asks for a new grant, and decides again.
 
 use std::time::Duration;
 
 use crate::context::{Context, Timer};
 use crate::member::Incarnation;
-use crate::message::{Contact, Intent, JoinGranted, JoinRequest, Refusal, SeqNo};
+use crate::message::{Claim, Contact, Intent, JoinGranted, JoinRequest, Refusal, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{JoinError, Target};
 use crate::time::Instant;
@@ -38,6 +41,20 @@ pub(super) struct Joining {
     awaited: Option<NodeId>,
     /// The incarnation with which the node has entered the target's cluster, if it has.
     entered: Option<Incarnation>,
+    reversal: Reversal,
+}
+
+/// How far the node has come in adding its target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Reversal {
+    None,
+    /// The pending request is an invitation.
+    Invited,
+    /// The target asks for admission. It may still decide to stay, and would not say so.
+    Accepted,
+    /// The target runs a join of its own.
+    Crossed,
+    Declined,
 }
 
 impl Joining {
@@ -52,6 +69,7 @@ impl Joining {
             busy: None,
             awaited: None,
             entered: None,
+            reversal: Reversal::None,
         }
     }
 
@@ -97,6 +115,7 @@ impl Joining {
         request: &JoinRequest,
     ) -> bool {
         self.is_mutual(from, request)
+            && !self.is_staying()
             && may_swap(cx, request)
             && (request.cluster, from.id()) < (cx.local.cluster(), cx.me)
     }
@@ -113,6 +132,9 @@ impl Joining {
         if is_moving && self.is_mutual(from, request) {
             cx.requests.close(self.seq);
             self.awaited = Some(from.id());
+            if self.is_staying() {
+                self.on_crossed(cx, from.id());
+            }
         }
     }
 
@@ -191,8 +213,71 @@ impl Joining {
             attempts: self.attempts,
             busy: self.busy.take(),
             entered: self.entered,
+            reversal: match self.reversal {
+                Reversal::Accepted | Reversal::Declined => Reversal::Declined,
+                // The target was busy, or its own join has failed. It may yet accept an invitation.
+                Reversal::None | Reversal::Invited | Reversal::Crossed => Reversal::None,
+            },
             ..Self::begin(cx, self.target.clone(), self.deadline)
         };
+    }
+
+    // ---- adding the target ----
+
+    /// Makes the target ask this node for admission.
+    pub(super) fn invite(&mut self, cx: &mut Context<'_>, target: NodeId) {
+        let claim = Claim::Invitation(cx.size_on_wire());
+        self.seq = cx.request_join_as(self.target.clone(), Intent::Discovered, claim);
+        self.awaited = Some(target);
+        self.reversal = Reversal::Invited;
+    }
+
+    pub(super) fn is_invitation(&self, seq: SeqNo) -> bool {
+        self.reversal == Reversal::Invited && self.seq == seq
+    }
+
+    pub(super) fn is_declined(&self) -> bool {
+        self.reversal == Reversal::Declined
+    }
+
+    /// Returns false if the refusal means the same as for any other request.
+    pub(super) fn on_invitation_refused(
+        &mut self,
+        cx: &mut Context<'_>,
+        refusal: &Refusal,
+    ) -> bool {
+        match (self.reversal, refusal) {
+            (Reversal::Invited, Refusal::SmallerCluster) => {
+                self.reversal = Reversal::Accepted;
+                self.limit_wait(cx);
+            }
+            (Reversal::Invited, Refusal::Withdrawn) => self.on_declined(cx),
+            // The target's own join has overtaken the invitation.
+            (Reversal::Crossed, _) => {}
+            _ => return false,
+        }
+        true
+    }
+
+    pub(super) fn on_declined(&mut self, cx: &mut Context<'_>) {
+        self.reversal = Reversal::Declined;
+        self.retry(cx);
+    }
+
+    pub(super) fn on_crossed(&mut self, cx: &mut Context<'_>, target: NodeId) {
+        self.awaited = Some(target);
+        self.reversal = Reversal::Crossed;
+        self.limit_wait(cx);
+    }
+
+    fn is_staying(&self) -> bool {
+        !matches!(self.reversal, Reversal::None | Reversal::Declined)
+    }
+
+    /// Waits for as long as the target may hold a grant, but leaves time to ask it again.
+    fn limit_wait(&self, cx: &mut Context<'_>) {
+        let wait = cx.config.suspicion_min.min(self.deadline.since(cx.now) / 2);
+        cx.timers.set(Timer::Join, cx.now + wait);
     }
 }
 

@@ -4,6 +4,7 @@
 //!   Idle ─ join ─▶ Joining ─ granted ─▶ PreparingJoin ─ prepared ─▶ CatchingUp ─▶ Idle
 //!                     ▲                                                │ the seed was alone
 //!                     └────────────────────────────────────────────────┘
+//!   Idle ─ join ─▶ Joining ─ the target has come instead ─▶ Idle
 //!   Idle ─ leave ─▶ PreparingLeave ─ prepared ─▶ Leaving ─▶ Idle, alone
 //! ```
 //!
@@ -16,6 +17,7 @@
 
 mod admit;
 mod catch_up;
+mod crossing;
 mod join;
 pub(crate) mod leave;
 mod name_check;
@@ -32,6 +34,7 @@ use crate::name::NodeId;
 use crate::output::{JoinError, Signal};
 pub(crate) use admit::Applicant;
 use catch_up::CatchUp;
+use crossing::Crossings;
 use join::Joining;
 pub use leave::Departure;
 use leave::Leaving;
@@ -41,6 +44,7 @@ use name_check::NameChecks;
 pub(crate) struct Lifecycle {
     phase: Phase,
     name_checks: NameChecks,
+    crossings: Crossings,
 }
 
 #[derive(Debug, Default)]

@@ -1,6 +1,6 @@
 //! The decision on a grant: a pure function of the [facts](super::facts).
 
-use super::facts::{Asker, Discovered, Invitation, Link, Local, Reply, Seed};
+use super::facts::{Asker, Command, Discovered, Invitation, Link, Local, Reply, Seed};
 use super::rule::{self, Follow, Side};
 use crate::formation::Cause;
 use crate::local::History;
@@ -16,6 +16,8 @@ pub(super) enum Decision {
     /// Make the seed's side join the local one.
     Invite,
     Stay,
+    /// Fail an explicit join, which would put the keys of the local cluster at risk.
+    Refuse,
     /// Stay, because the node has a new secret and would bring its old cluster's keys to strangers.
     WithholdKeys,
     /// Discovery may no longer move the node.
@@ -44,13 +46,7 @@ pub(super) fn decide(local: &Local, seed: &Seed, link: &Link) -> Decision {
     let found = match &link.asker {
         Asker::Discovery(found) => found,
         Asker::Rejoin => return Decision::Join(Terms::default()),
-        Asker::Operator => {
-            let moves_alone = has_foreign_keys(local, seed) && !link.is_member;
-            return Decision::Join(Terms {
-                moves_alone,
-                ..Terms::default()
-            });
-        }
+        Asker::Operator(command) => return obey(local, seed, link, *command),
     };
     if !link.is_same_id && !found.may_move {
         return Decision::Ignore;
@@ -85,12 +81,39 @@ pub(super) fn decide(local: &Local, seed: &Seed, link: &Link) -> Decision {
     }
 }
 
+/// An explicit join moves the node, unless it was evidently meant to add the seed.
+fn obey(local: &Local, seed: &Seed, link: &Link, command: Command) -> Decision {
+    let moves_alone = has_foreign_keys(local, seed) && !link.is_member;
+    let join = Decision::Join(Terms {
+        moves_alone,
+        ..Terms::default()
+    });
+    // With a single node, this one would form a second cluster with its own leaders, until discovery
+    // merges the two. A node that moves alone turns discovery off, and one without quorum may be fleeing.
+    let would_return = command.is_held && local.standing == Standing::Established && !moves_alone;
+    let is_single = seed.has_quorum && !seed.has_peers && !link.is_same_id;
+    if !(would_return && is_single) {
+        join
+    } else if link.is_member {
+        // Another member has added the seed since it sent the grant.
+        Decision::Invite
+    } else if command.cluster_has_keys && (seed.has_keys || command.is_declined) {
+        // An invited seed would bring its keys along, and members that move would drop theirs.
+        Decision::Refuse
+    } else if command.is_declined {
+        // No other way leads to the seed, and no key is at stake.
+        join
+    } else {
+        Decision::Invite
+    }
+}
+
 /// Whether the seed's background is worth a round trip. It is whenever it could change who moves.
 fn needs_background(local: &Local, seed: &Seed, link: &Link) -> bool {
     let found = match link.asker {
         Asker::Discovery(found) => found,
         Asker::Rejoin => return false,
-        Asker::Operator => return local.has_voted_with_keys() && seed.has_keys,
+        Asker::Operator(_) => return local.has_voted_with_keys() && seed.has_keys,
     };
     let is_open = if link.is_same_id {
         !link.is_member

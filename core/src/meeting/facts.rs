@@ -25,6 +25,8 @@ pub(crate) struct Situation {
     pub(crate) is_idle: bool,
     /// The request whose grant an explicit join can still use.
     pub(crate) awaited: Option<SeqNo>,
+    /// That join has invited its target, which has not come.
+    pub(crate) is_declined: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -74,10 +76,21 @@ pub(super) struct Link {
 /// Who has asked for the grant.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Asker {
-    Operator,
+    Operator(Command),
     /// A rejoin, or a request that discovery no longer waits for.
     Rejoin,
     Discovery(Discovered),
+}
+
+/// An explicit join.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Command {
+    /// See [`Formation::is_held`].
+    pub(super) is_held: bool,
+    /// Some member has keys, even if the local node has yet to receive them.
+    pub(super) cluster_has_keys: bool,
+    /// See [`Situation::is_declined`].
+    pub(super) is_declined: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -155,13 +168,19 @@ impl Link {
     pub(super) fn read(
         cx: &Context<'_>,
         formation: &Formation,
+        situation: Situation,
         local: &Local,
         grant: &Grant,
         is_invited: bool,
     ) -> Self {
         let mut members = grant.message.members.iter();
         let asker = match formation.proposal(grant.message.seq) {
-            None if grant.is_explicit() => Asker::Operator,
+            None if grant.is_explicit() => Asker::Operator(Command {
+                is_held: formation.is_held(cx),
+                cluster_has_keys: (cx.roster.announcements())
+                    .any(|(member, said)| member.is_present() && said.words.holds_keys),
+                is_declined: situation.is_declined,
+            }),
             None => Asker::Rejoin,
             Some(asked) => Asker::Discovery(Discovered {
                 cause: asked.cause,

@@ -1,7 +1,7 @@
 //! Meetings: what a node does when a seed grants its join request, and which of two sides moves.
 //!
 //! ```text
-//!   grant ─▶ facts ─▶ decide ─▶ Join, Invite or Stay
+//!   grant ─▶ facts ─▶ decide ─▶ Join, Invite, Refuse or Stay
 //!              ▲        │ Ask
 //!              └─ held ◀┘ until the seed replies, or for `suspicion_min`
 //! ```
@@ -9,7 +9,7 @@
 //! Invariants:
 //!
 //! 1. Discovery never moves a node that has quorum to nodes that have none.
-//! 2. A node does not follow a seed that it has invited.
+//! 2. A node does not follow a seed that it has invited, unless that seed has declined.
 //! 3. Only [`decide`] compares the sides. This file carries out its result.
 
 mod decision;
@@ -51,6 +51,10 @@ pub(crate) struct Meetings {
 pub(crate) enum Step {
     Ask(Question),
     Join(Grant),
+    /// Complete an explicit join by making its target join the local cluster.
+    Invite(Contact),
+    /// Fail an explicit join.
+    Refuse(Contact),
     Stay,
 }
 
@@ -71,6 +75,7 @@ impl Meetings {
         let link = Link::read(
             cx,
             formation,
+            situation,
             &local,
             &grant,
             self.is_invited(cx, seed.id()),
@@ -84,7 +89,7 @@ impl Meetings {
         }
         if let Some(asked) = formation.take_proposal(grant.message.seq) {
             match decision {
-                Decision::Ask | Decision::Ignore => {}
+                Decision::Ask | Decision::Ignore | Decision::Refuse => {}
                 Decision::Stay => formation.on_apart(cx, seed, asked),
                 Decision::WithholdKeys => formation.on_foreign_keys(cx, seed, asked),
                 Decision::Invite => self.invite(cx, formation, &grant, asked),
@@ -103,6 +108,8 @@ impl Meetings {
         }
         Some(match decision {
             Decision::Join(terms) => Step::Join(Grant { terms, ..grant }),
+            Decision::Invite if grant.is_explicit() => Step::Invite(grant.seed),
+            Decision::Refuse => Step::Refuse(grant.seed),
             _ => Step::Stay,
         })
     }

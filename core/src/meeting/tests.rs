@@ -1,7 +1,7 @@
 //! Checks the decision for every combination of facts that can occur.
 
 use super::decision::{Decision, decide};
-use super::facts::{Asker, Discovered, Invitation, Link, Local, Reply, Seed};
+use super::facts::{Asker, Command, Discovered, Invitation, Link, Local, Reply, Seed};
 use crate::formation::Cause;
 use crate::local::History;
 use crate::member::Instance;
@@ -94,7 +94,13 @@ fn links(local: &Local) -> Vec<Link> {
                 asker,
             });
         };
-        add(Asker::Operator);
+        for [is_held, cluster_has_keys, is_declined] in flags() {
+            add(Asker::Operator(Command {
+                is_held,
+                cluster_has_keys,
+                is_declined,
+            }));
+        }
         add(Asker::Rejoin);
         let stranded = local.history.is_none().then_some(Cause::Stranded);
         for cause in [Cause::Listed, Cause::Yielded].into_iter().chain(stranded) {
@@ -133,13 +139,27 @@ impl Case<'_> {
     fn found(&self) -> Option<Discovered> {
         match self.link.asker {
             Asker::Discovery(found) => Some(found),
-            Asker::Operator | Asker::Rejoin => None,
+            Asker::Operator(_) | Asker::Rejoin => None,
         }
     }
 
     /// The request of discovery, if it has led to another cluster id.
     fn found_elsewhere(&self) -> Option<Discovered> {
         self.found().filter(|_| !self.link.is_same_id)
+    }
+
+    /// The explicit join, if it leads from a working cluster with discovery to a single node.
+    fn slip(&self) -> Option<Command> {
+        let Asker::Operator(command) = self.link.asker else {
+            return None;
+        };
+        let is_single = self.standing >= Lone && !self.seed.has_peers && !self.link.is_same_id;
+        let is_held = command.is_held && self.local.standing == Established;
+        (is_held && is_single && !self.moves_alone()).then_some(command)
+    }
+
+    fn moves_alone(&self) -> bool {
+        self.has_foreign_keys() && !self.link.is_member
     }
 
     fn joins(&self) -> bool {
@@ -268,9 +288,31 @@ fn a_reused_host_takes_no_keys_to_strangers() {
 #[test]
 fn an_operator_is_obeyed_but_merges_no_clusters_that_both_have_keys() {
     check(|case| {
-        let is_alone = case.has_foreign_keys() && !case.link.is_member;
-        matches!(case.link.asker, Asker::Operator).then_some(
-            matches!(case.decision, Decision::Join(terms) if terms.moves_alone == is_alone),
+        (matches!(case.link.asker, Asker::Operator(_)) && case.slip().is_none()).then_some(
+            matches!(case.decision, Decision::Join(terms) if terms.moves_alone == case.moves_alone()),
         )
+    });
+}
+
+#[test]
+fn a_held_member_moves_to_a_single_node_only_if_that_declines_and_no_key_is_at_stake() {
+    check(|case| {
+        let command = case.slip()?;
+        let may_move = command.is_declined && !command.cluster_has_keys && !case.link.is_member;
+        Some(if may_move {
+            case.joins()
+        } else {
+            matches!(case.decision, Decision::Invite | Decision::Refuse)
+        })
+    });
+}
+
+#[test]
+fn only_a_join_that_risks_the_keys_of_the_cluster_is_refused() {
+    check(|case| {
+        let risks_keys = case.slip().is_some_and(|command| {
+            command.cluster_has_keys && (case.seed.has_keys || command.is_declined)
+        });
+        Some((case.decision == Decision::Refuse) == (risks_keys && !case.link.is_member))
     });
 }

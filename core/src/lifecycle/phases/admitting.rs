@@ -48,6 +48,10 @@ impl Lifecycle {
         None
     }
 
+    pub(crate) fn on_admitted(&mut self, cx: &mut Context<'_>, applicant: &Applicant) {
+        self.crossings.on_answered(cx, applicant);
+    }
+
     pub(crate) fn on_name_check_ack(&mut self, cx: &mut Context<'_>, from: &Contact) {
         self.name_checks.on_ack(cx, from);
     }
@@ -112,6 +116,7 @@ impl Lifecycle {
         let joins_instead =
             refusal == Refusal::SmallerCluster && request.intent == Intent::Discovered;
         applicant.refuse(cx, refusal);
+        self.crossings.on_answered(cx, &applicant);
         if joins_instead && self.is_idle() {
             formation.on_yielded(cx, applicant.contact);
         }

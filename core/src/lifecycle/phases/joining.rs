@@ -63,7 +63,7 @@ impl Lifecycle {
         }
     }
 
-    /// Returns the grant, unless it answers no pending request or only confirms a join.
+    /// Returns the grant, unless it answers no pending request, declines an invitation or only confirms a join.
     pub(crate) fn on_granted(
         &mut self,
         cx: &mut Context<'_>,
@@ -79,6 +79,13 @@ impl Lifecycle {
             cx.stats.unbelieved += 1;
             return None;
         };
+        if let Phase::Joining(joining) = &mut self.phase
+            && joining.is_invitation(message.seq)
+        {
+            // A node that grants an invitation stays where it is.
+            joining.on_declined(cx);
+            return None;
+        }
         if let Phase::Joining(joining) = &self.phase
             && joining.seq() == message.seq
             && joining.has_moved()
@@ -138,6 +145,12 @@ impl Lifecycle {
         refused: JoinRefused,
     ) {
         let JoinRefused { seq, refusal } = refused;
+        if let Phase::Joining(joining) = &mut self.phase
+            && joining.seq() == seq
+            && joining.on_invitation_refused(cx, &refusal)
+        {
+            return;
+        }
         let explicit = self.explicit_deadline(seq).is_some();
         if explicit {
             self.step_join(cx, |joining, cx| joining.on_refused(cx, from, &refusal));

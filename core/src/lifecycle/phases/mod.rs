@@ -2,5 +2,6 @@
 
 mod admitting;
 mod catching_up;
+mod inviting;
 mod joining;
 mod leaving;

@@ -40,7 +40,7 @@ async fn join_at_once(
 }
 
 /// Adds random delay and loss to every link, and returns the delay.
-fn degrade(testbed: &Testbed, rng: &mut Rng) -> Duration {
+pub(super) fn degrade(testbed: &Testbed, rng: &mut Rng) -> Duration {
     let delay = ms(rng.u64(1..40));
     testbed.faults().set_delay(delay);
     testbed.faults().set_loss(rng.f64() * 0.05);

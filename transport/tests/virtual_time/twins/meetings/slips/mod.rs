@@ -1,4 +1,5 @@
 //! `cluster join` on every kind of node, including those on which it was not meant to run.
 
+mod adding;
 mod scene;
 mod table;

@@ -41,7 +41,9 @@ pub(super) enum Target {
     Left,
     /// The last of two that were joined by hand.
     Last,
-    /// The same, but it was its cluster's seed. It accepts an invitation, and then finds that it is bound.
+    /// The same, but it has since become its own seed.
+    Seeded,
+    /// The same, with its peer as a seed too. It accepts an invitation, and then finds that it is bound.
     Bound,
     /// It is its own seed, and so has the cluster ID that discovery derives.
     Solo,
@@ -145,11 +147,12 @@ impl Scene {
                 testbed.kill(side[1]..side[2] + 1).await;
             }
             Target::Left | Target::Removed => self.enter_and_exit(cast, target - 1).await,
-            Target::Last | Target::Bound => {
+            Target::Last | Target::Seeded | Target::Bound => {
                 self.join_by_hand(&side[..2], cast.is_low).await;
-                if cast.target == Target::Bound {
+                if cast.target != Target::Last {
+                    let seeds = if cast.target == Target::Bound { 2 } else { 1 };
                     testbed[target].stop().await;
-                    start_seeded(testbed, &[target], &[target]).await;
+                    start_seeded(testbed, &[target], &side[..seeds]).await;
                     // One discovery pass.
                     sleep(secs(7)).await;
                 }

@@ -8,7 +8,10 @@
 //! | `+` | That side has a key |
 //!
 //! The files `outcomes/joins-*` record the result of the commands, the [clusters](Scene::clusters) in the end,
-//! and whether two leaders ran. `UPDATE_EXAMPLES=1` rewrites them. `MEETINGS=CELL` runs one cell.
+//! and whether two leaders ran, which only the majority rule can show. If a member with discovery moves to a
+//! single ready node, the rest depends on the next discovery pass. Such a line only says that its cluster reunites.
+//!
+//! `UPDATE_EXAMPLES=1` rewrites them. `MEETINGS=CELL` runs one cell.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -40,7 +43,7 @@ fn cells() -> Vec<Cell> {
     use {Asker::*, Target::*};
     let mut cells = Vec::new();
     for asker in [Single, Manual, Seed, Member, Worker] {
-        for target in [Fresh, Left, Last, Bound, Solo, Waiting, Removed, Cluster] {
+        for target in [Fresh, Left, Last, Seeded, Solo, Waiting, Removed, Cluster] {
             let mut ways = vec![(Typed::OnAsker, true)];
             if matches!(target, Fresh | Left) {
                 ways.extend([(Typed::OnBothEnds, true), (Typed::OnBothEnds, false)]);
@@ -87,13 +90,24 @@ impl Cell {
         // The requests cross, although a node with keys first hands those to a member.
         let address = scene.testbed[scene.target].address();
         scene.testbed.faults().set_delay_at(address, ms(20));
+        let asker = scene.testbed.node(ASKER);
+        let id = asker.view().cluster_id();
         let action = async {
             let results = join_all(joins.iter().map(|&(from, to)| scene.join(from, to))).await;
-            (results, final_clusters(&scene).await)
+            let has_strayed = asker.discovery_enabled() && asker.view().cluster_id() != id;
+            (results, has_strayed, final_clusters(&scene).await)
         };
-        let ((results, clusters), terms) = scene.with_job(action).await;
+        let ((results, has_strayed, clusters), terms) = scene.with_job(action).await;
         let results: BTreeSet<_> = results.iter().map(describe).collect();
         let results = results.into_iter().collect::<Vec<_>>().join(", ");
+        let is_reunited = clusters.starts_with(&format!("A{}", "a".repeat(scene.target - 1)));
+        if has_strayed
+            && self.cast.target != Target::Removed
+            && is_reunited
+            && !clusters.contains('!')
+        {
+            return format!("{results:7} | moves, reunites  | two leaders possible");
+        }
         let leaders = if terms.have_overlapped.get() {
             "two leaders"
         } else {
