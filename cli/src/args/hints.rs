@@ -6,9 +6,9 @@ use std::ffi::OsString;
 use clap::error::{ContextKind, ContextValue};
 use clap::{Command, CommandFactory, Error};
 
-use super::Cli;
+use super::{Cli, MemberArg};
 use crate::host::logging;
-use crate::text::escape;
+use crate::text::{escape, shell};
 
 /// Commands of Serf and Consul, and common synonyms, with their equivalents.
 const EQUIVALENTS: &[(&str, &[&str])] = &[
@@ -34,6 +34,20 @@ const EQUIVALENTS: &[(&str, &[&str])] = &[
     ("watch", &["monitor", "kv watch"]),
 ];
 
+/// Words for `force-leave`. By spelling, some are closer to `leave`, which takes out the local node.
+const REMOVALS: &[&str] = &[
+    "del",
+    "delete",
+    "drop",
+    "evict",
+    "forget",
+    "kick",
+    "remove",
+    "remove-node",
+    "remove-peer",
+    "rm",
+];
+
 /// What to do instead of `reload`, which is a signal and not a command.
 const RELOAD: &str = "to reload the configuration, send SIGHUP to the agent: run \
     `systemctl reload convoke`, or `kill -HUP PID` without systemd";
@@ -44,17 +58,20 @@ pub(crate) fn suggest_command(
     mut error: Error,
     arguments: impl Iterator<Item = OsString>,
 ) -> Error {
+    let arguments: Vec<_> = arguments.collect();
+    if let Some(tip) = removal_tip(&error, &arguments) {
+        return with_only_tip(error, tip);
+    }
     let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
         return error;
     };
     if typed == "reload" {
-        error.remove(ContextKind::SuggestedSubcommand);
-        let tips = ContextValue::StyledStrs(vec![RELOAD.into()]);
-        error.insert(ContextKind::Suggested, tips);
-        return error;
+        return with_only_tip(error, RELOAD.into());
     }
     let cli = Cli::command();
-    let mut before = arguments.take_while(|argument| argument != typed.as_str());
+    let mut before = arguments
+        .iter()
+        .take_while(|argument| *argument != typed.as_str());
     let group = before.find_map(|argument| cli.find_subcommand(argument));
     let line = group.map_or(typed.clone(), |group| in_group(group, typed));
     let commands: Vec<_> = match EQUIVALENTS.iter().find(|(foreign, _)| *foreign == line) {
@@ -72,6 +89,59 @@ pub(crate) fn suggest_command(
         );
     }
     error
+}
+
+fn with_only_tip(mut error: Error, tip: String) -> Error {
+    error.remove(ContextKind::SuggestedSubcommand);
+    error.insert(
+        ContextKind::Suggested,
+        ContextValue::StyledStrs(vec![tip.into()]),
+    );
+    error
+}
+
+/// The `force-leave` that a line such as `cluster remove NODE` or `cluster leave NODE` was meant to be.
+fn removal_tip(error: &Error, arguments: &[OsString]) -> Option<String> {
+    let rejected = error.get(ContextKind::InvalidSubcommand);
+    let rejected = rejected.or(error.get(ContextKind::InvalidArg))?.to_string();
+    let words = without_options(arguments);
+    let command = words.strip_prefix(&["cluster"]).unwrap_or(&words);
+    let (verb, nodes) = command.split_first()?;
+    let is_removal = REMOVALS.contains(verb) || (*verb == "leave" && !nodes.is_empty());
+    if !is_removal || !command.contains(&rejected.as_str()) {
+        return None;
+    }
+    let are_names = nodes.iter().all(|node| node.parse::<MemberArg>().is_ok());
+    let nodes: Vec<_> = if are_names && !nodes.is_empty() {
+        nodes.iter().map(|node| shell::quoted(node)).collect()
+    } else {
+        vec!["NODE".into()]
+    };
+    let nodes = escape::message(&nodes.join(" "));
+    Some(format!(
+        "to remove another node, run `convoke cluster force-leave {nodes}`"
+    ))
+}
+
+/// The arguments that are neither options nor the values of global options.
+fn without_options(arguments: &[OsString]) -> Vec<&str> {
+    let cli = Cli::command();
+    let takes_value = |name| {
+        let mut options = cli.get_arguments();
+        options.any(|option| option.get_long() == Some(name) && option.get_action().takes_values())
+    };
+    let mut arguments = arguments
+        .iter()
+        .map(|word| word.to_str().unwrap_or_default());
+    let mut words = Vec::new();
+    while let Some(argument) = arguments.next() {
+        if !argument.starts_with('-') {
+            words.push(argument);
+        } else if argument.strip_prefix("--").is_some_and(takes_value) {
+            arguments.next();
+        }
+    }
+    words
 }
 
 fn in_group(group: &Command, subcommand: &str) -> String {
@@ -112,9 +182,38 @@ mod tests {
     }
 
     #[test]
+    fn attempts_to_remove_another_node_suggest_only_force_leave() {
+        for (line, nodes) in [
+            ("cluster remove b@h", "b@h"),
+            ("cluster leave b@h", "b@h"),
+            ("--node a cluster leave b@h c@h", "b@h c@h"),
+            ("cluster leave --node a b", "b"),
+            ("cluster delete --force b --node=a", "b"),
+            ("leave b@h", "b@h"),
+            ("remove b@h", "b@h"),
+            ("cluster remove", "NODE"),
+            ("cluster remove $(b)\x1b", "NODE"),
+        ] {
+            let text = error(line).unwrap().to_string();
+            let command = format!("cluster force-leave {nodes}");
+            assert!(text.contains(&format!("`convoke {command}`")), "{text}");
+            assert_eq!(text.matches("tip:").count(), 1, "{text}");
+            assert!(error(&command).is_none(), "{command}");
+        }
+        for line in ["kv remove k", "cluster leave --nod a", "leave --node a"] {
+            let text = error(line).unwrap().to_string();
+            assert!(!text.contains("force-leave"), "{text}");
+        }
+    }
+
+    #[test]
     fn the_commands_of_serf_and_consul_suggest_existing_ones() {
         for (foreign, commands) in EQUIVALENTS {
-            let text = error(&format!("--node a {foreign} x")).unwrap().to_string();
+            // With a node, `leave` means `force-leave`.
+            let argument = if *foreign == "leave" { "" } else { " x" };
+            let text = error(&format!("--node a {foreign}{argument}"))
+                .unwrap()
+                .to_string();
             for command in *commands {
                 assert!(text.contains(&format!("'{command}'")), "{text}");
                 let kind = error(command).map(|error| error.kind());

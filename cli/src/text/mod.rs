@@ -3,4 +3,5 @@
 pub(crate) mod distribution;
 pub(crate) mod encoding;
 pub(crate) mod escape;
+pub(crate) mod shell;
 pub(crate) mod target;

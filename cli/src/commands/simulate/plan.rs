@@ -11,6 +11,7 @@ use super::set;
 use super::sweep::{self, Step};
 use crate::args::{NetArg, ProtocolArg, SimulateArgs, word};
 use crate::exit::{Code, Exit};
+use crate::text::shell::quoted;
 
 /// The default packet loss of the loss scenario.
 const LOSS_DEFAULT: f64 = 0.1;
@@ -204,16 +205,6 @@ fn common(args: &SimulateArgs, scenario: &str) -> String {
     command
 }
 
-/// Quotes a word for the shell, if necessary.
-fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "=.,:_-/%+@".contains(c);
-    if word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
@@ -258,12 +249,5 @@ pub(super) mod tests {
         assert!(plan(last).is_ok());
         let exit = plan(&format!("{last}|--seeds|2")).unwrap_err();
         assert_eq!(exit.code, Code::Usage);
-    }
-
-    #[test]
-    fn shell_metacharacters_are_quoted() {
-        assert_eq!(quoted("split=9:1"), "split=9:1");
-        assert_eq!(quoted("a=b c"), "'a=b c'");
-        assert_eq!(quoted("a='$x'"), r"'a='\''$x'\'''");
     }
 }
