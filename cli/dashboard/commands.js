@@ -18,7 +18,10 @@ import { html } from "./dom.js";
 export const COMMANDS = {
   join: (name) => ({
     title: "Join a cluster",
-    text: `${name} will leave its current cluster and join the cluster of the node below.`,
+    text:
+      `${name} will leave its current cluster and join the cluster of the node below, whose keys ` +
+      "replace its own. A member with discovery stays, and adds that node if it is new and alone. " +
+      "To add any other host, run the join on that host.",
     verb: "Join",
     done: "Joined the cluster.",
     asksForNode: true,
@@ -26,7 +29,7 @@ export const COMMANDS = {
   }),
   leave: (name) => ({
     title: "Leave the cluster?",
-    text: `${name} will continue as a single-node cluster, with discovery disabled.`,
+    text: `${name} will continue as a single-node cluster, with discovery disabled. It stays out after a restart.`,
     verb: "Leave",
     done: "Left the cluster.",
     destructive: true,

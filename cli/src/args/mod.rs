@@ -180,6 +180,12 @@ pub(crate) enum Command {
 pub(crate) enum ClusterCommand {
     /// Join the cluster that NODE belongs to
     ///
+    /// Run it on the node that is to move: to add a host, run it on that host. The node leaves its
+    /// current cluster, and the keys of NODE's cluster replace its own, of which it keeps a backup.
+    ///
+    /// A member with discovery adds a single NODE to its own cluster instead, if NODE is new. The
+    /// command fails and changes nothing if that would put the cluster's keys at risk.
+    ///
     /// Several nodes are tried in order, until one of them can be joined.
     Join {
         /// A node name such as convoke2@10.0.0.7, a host, or an address such as 10.0.0.7:4370
@@ -187,6 +193,9 @@ pub(crate) enum ClusterCommand {
         targets: Vec<Target>,
     },
     /// Leave the cluster gracefully and keep running as a single-node cluster
+    ///
+    /// The node stays out after a restart. To stop or restart a member, use `convoke stop`. To remove
+    /// another node, use `convoke cluster force-leave NODE`.
     Leave,
     /// Remove NODE from the cluster, whether or not it is running
     ///

@@ -4,6 +4,7 @@ use std::io::Write;
 
 use anyhow::ensure;
 
+use super::interruption::warn_that_it_continues;
 use super::{Wanted, force_leave, join, listing, status};
 use crate::args::{ClusterCommand, DiscoveryArg, MemberArg};
 use crate::client::Client;
@@ -18,11 +19,13 @@ pub(super) async fn run(
     match command {
         ClusterCommand::Join { targets } => {
             let client = wanted.client().await?;
+            warn_that_it_continues("join")?;
             let done = join::run(&client, targets).await?;
             report(&client, out, &done, "Join the cluster successfully.").await
         }
         ClusterCommand::Leave => {
             let client = wanted.client().await?;
+            warn_that_it_continues("leave")?;
             let done = client
                 .post("/v1/cluster/leave", &serde_json::json!({}))
                 .await?;
@@ -31,6 +34,7 @@ pub(super) async fn run(
         ClusterCommand::ForceLeave { targets } => {
             let targets = &MemberArg::names(targets)?;
             let client = wanted.client().await?;
+            warn_that_it_continues("removal")?;
             let force_leave::Results { done, failures } =
                 force_leave::run(&client, targets).await?;
             if let Some(done) = &done {

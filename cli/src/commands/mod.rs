@@ -13,6 +13,7 @@ mod exec;
 mod force_leave;
 mod health;
 mod hold;
+mod interruption;
 pub(crate) mod job;
 mod join;
 pub(crate) mod key_backup;

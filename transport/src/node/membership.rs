@@ -1,5 +1,6 @@
 //! Joining and leaving a cluster, and removing its members.
 
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -26,6 +27,11 @@ impl Node {
     /// follow only if they have discovery, or both clusters have one ID.
     /// Returns when this node has the peer's member list, or after
     /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
+    ///
+    /// A member with quorum and discovery stays where it is if `peer` is a single node, and adds that
+    /// node instead. If the cluster has keys, and `peer` has keys too or declines, the join is
+    /// [refused](convoke_core::output::JoinError::Refused): call it on `peer`. If the cluster has none
+    /// and `peer` declines, this node moves.
     ///
     /// If the two clusters were formed separately and both have keys, nobody follows. The node announces
     /// its removal to its former cluster, and turns its [discovery](Node::set_discovery) off.
@@ -63,6 +69,14 @@ impl Node {
     #[doc(hidden)]
     pub fn moves(&self) -> u32 {
         self.0.started.published.moves.load(Ordering::Relaxed)
+    }
+
+    /// How many cluster-wide keys a [join](Node::join) has replaced since the node had this view, and
+    /// their backup if that is on the disk.
+    #[doc(hidden)]
+    pub async fn keys_replaced_since(&self, view: &View) -> Option<(usize, Option<PathBuf>)> {
+        let services = &self.0.started.services;
+        services.keys_replaced_after(view.manual_joins).await
     }
 
     /// Finds the peer to [join](Node::join) for a target. If the target's host has several

@@ -6,7 +6,7 @@
 use std::future::pending;
 use std::time::Duration;
 
-use convoke_core::services::{Record, Services};
+use convoke_core::services::Services;
 use convoke_core::{ClusterId, Instant};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -16,7 +16,7 @@ use crate::error::StoreError;
 use crate::setting_names::Setting;
 use crate::shared::Shared;
 use crate::storage::health::DataFile;
-use crate::storage::kv_backup::BACKUPS_MAX;
+use crate::storage::kv_backup::{BACKUPS_MAX, Backup};
 use crate::storage::kv_log::KvLog;
 
 /// Minimum time between two disk writes, unless a caller is waiting for the second.
@@ -45,7 +45,7 @@ enum State {
 pub(super) struct Disk {
     state: State,
     /// Former states that must be stored before the log is overwritten.
-    backups: Vec<Record>,
+    backups: Vec<Backup>,
     is_awaited: bool,
     /// Whether the state machine may have changed since the last round began.
     is_stale: bool,
@@ -74,7 +74,7 @@ impl Disk {
         self.outcome.borrow().failure.is_some()
     }
 
-    pub(super) fn back_up(&mut self, former: Record) {
+    pub(super) fn back_up(&mut self, former: Backup) {
         if !matches!(self.state, State::Absent) && self.backups.len() < BACKUPS_MAX {
             self.backups.push(former);
         }

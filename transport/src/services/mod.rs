@@ -24,6 +24,7 @@ mod link;
 mod links;
 mod listener;
 mod query;
+mod replaced;
 mod task;
 mod undialed;
 

@@ -27,6 +27,7 @@ use super::links::Links;
 use super::listener::{Feed, Missed};
 use super::lock;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
+use super::replaced::Replacements;
 use super::undialed::Mark;
 use crate::shared::Shared;
 use crate::shared::command::Command;
@@ -66,6 +67,7 @@ pub(super) struct Task {
     pub(super) disk: Disk,
     pub(super) feeds: Arc<Feeds>,
     pub(super) conflicts: Conflicts,
+    pub(super) replacements: Replacements,
     pub(super) links: Arc<Links>,
     cluster: ClusterId,
     manual_joins: u32,
@@ -95,6 +97,7 @@ impl Task {
             disk,
             feeds,
             conflicts: Conflicts::default(),
+            replacements: Replacements::default(),
             links,
             cluster: view.cluster_id(),
             manual_joins: view.manual_joins,
@@ -229,7 +232,8 @@ impl Task {
     /// Drops the key-value state, except for the keys that this node owns, and keeps a backup.
     pub(super) fn clear_kv(&mut self) {
         if let Some(former) = self.machine.clear_kv(self.now()) {
-            self.disk.back_up(former);
+            let join = self.links.view().manual_joins;
+            self.disk.back_up(self.replacements.push(join, former));
         }
         let moves = self.links.published.moves.load(Ordering::Relaxed);
         self.replacing = Some((self.disk.flush(), moves));

@@ -4,7 +4,8 @@
 
 use std::fs;
 use std::iter::once;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -17,8 +18,35 @@ use crate::error::{StoreError, failed};
 /// Backups that are kept. The oldest is deleted first.
 pub(crate) const BACKUPS_MAX: usize = 8;
 
+/// A state that waits to be written.
+#[derive(Debug)]
+pub(crate) struct Backup {
+    pub(crate) state: Record,
+    /// Set once the file is on the disk.
+    pub(crate) path: Arc<OnceLock<PathBuf>>,
+}
+
 /// Blocks.
-pub(super) fn write(dir: &Path, state: &Record) -> Result<(), StoreError> {
+pub(super) fn write(dir: &Path, Backup { state, path }: &Backup) -> Result<(), StoreError> {
+    let numbers = numbers(dir)?;
+    let new = next_name(&numbers);
+    whole_file::replace(dir, &new, to_text(state))?;
+    let path = path.get_or_init(|| dir.join(new));
+    tracing::warn!(keys = state.values().count(), backup = %path.display(), "the key-value state was replaced by that of another cluster");
+    for old in numbers.iter().rev().skip(BACKUPS_MAX - 1) {
+        // If a deletion fails, it is tried again after the next backup.
+        let _ = fs::remove_file(dir.join(name(*old)));
+    }
+    Ok(())
+}
+
+/// The file that the next backup would be written to. Blocks.
+pub(super) fn next_file(dir: &Path) -> Result<PathBuf, StoreError> {
+    Ok(dir.join(next_name(&numbers(dir)?)))
+}
+
+/// The numbers of the existing backups, oldest first.
+fn numbers(dir: &Path) -> Result<Vec<u64>, StoreError> {
     let files = fs::read_dir(dir).map_err(failed("read", dir))?;
     let mut numbers: Vec<u64> = files
         .filter_map(|file| {
@@ -28,15 +56,15 @@ pub(super) fn write(dir: &Path, state: &Record) -> Result<(), StoreError> {
         })
         .collect();
     numbers.sort_unstable();
-    let name = |number: u64| format!("kv-backup-{number}.json");
-    let new = name(numbers.last().map_or(1, |last| last.saturating_add(1)));
-    whole_file::replace(dir, &new, to_text(state))?;
-    tracing::warn!(keys = state.values().count(), backup = %dir.join(new).display(), "the key-value state was replaced by that of another cluster");
-    for old in numbers.iter().rev().skip(BACKUPS_MAX - 1) {
-        // If a deletion fails, it is tried again after the next backup.
-        let _ = fs::remove_file(dir.join(name(*old)));
-    }
-    Ok(())
+    Ok(numbers)
+}
+
+fn next_name(numbers: &[u64]) -> String {
+    name(numbers.last().map_or(1, |last| last.saturating_add(1)))
+}
+
+fn name(number: u64) -> String {
+    format!("kv-backup-{number}.json")
 }
 
 /// The file's text, one entry at a time.

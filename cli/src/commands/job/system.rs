@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use rustix::time::clock_gettime;
 
-pub(super) use self::imp::{IgnoredSignals, Timer, ignored_signals};
+pub(in crate::commands) use self::imp::ignored_signals;
+pub(super) use self::imp::{IgnoredSignals, Timer};
 
 /// The time since an arbitrary start.
 pub(in crate::commands) fn now() -> Duration {
@@ -103,7 +104,7 @@ mod imp {
     }
 
     /// Bit `n - 1` is set if signal `n` is ignored.
-    pub(in crate::commands::job) fn ignored_signals() -> u64 {
+    pub(in crate::commands) fn ignored_signals() -> u64 {
         let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
         let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
         mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
@@ -149,7 +150,7 @@ mod imp {
         }
     }
 
-    pub(in crate::commands::job) fn ignored_signals() -> u64 {
+    pub(in crate::commands) fn ignored_signals() -> u64 {
         0
     }
 }

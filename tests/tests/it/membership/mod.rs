@@ -12,3 +12,4 @@ mod overload;
 mod removal;
 mod scale;
 mod short_names;
+mod slips;

@@ -6,6 +6,17 @@ use convoke_tests::{Fleet, Node, Run, eventually, throughout};
 
 #[track_caller]
 fn expect_lines(run: &Run, first: &str, running: &[&str], stopped: &[&str]) {
+    expect_lines_and_notes(run, first, running, stopped, &[]);
+}
+
+#[track_caller]
+fn expect_lines_and_notes(
+    run: &Run,
+    first: &str,
+    running: &[&str],
+    stopped: &[&str],
+    notes: &[&str],
+) {
     run.expect_code(0);
     let status = format!(
         "Cluster status: running_nodes: [{}], stopped_nodes: [{}]",
@@ -17,7 +28,10 @@ fn expect_lines(run: &Run, first: &str, running: &[&str], stopped: &[&str]) {
         .stdout
         .lines()
         .filter(|line| !line.starts_with("Discovery ("));
-    assert!(lines.eq([first, &status]), "no {status:?} in {run:#?}");
+    assert!(
+        lines.eq([&[first, &status], notes].concat()),
+        "no {status:?} in {run:#?}"
+    );
 }
 
 #[track_caller]
@@ -191,11 +205,16 @@ fn a_node_that_leaves_is_seen_as_left_and_continues_alone() {
     let before = nodes[2].view();
 
     let left = nodes[2].convoke(&["cluster", "leave"]);
-    expect_lines(
+    expect_lines_and_notes(
         &left,
         "Leave the cluster successfully.",
         &[&nodes[2].name],
         &[],
+        &[
+            "This node stays out of the cluster after a restart. To stop or restart a member, \
+             use `convoke stop` instead.",
+            &format!("To return, run `convoke cluster join {seed}` on this node."),
+        ],
     );
     assert!(
         left.stdout.contains("iscovery"),

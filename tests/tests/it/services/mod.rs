@@ -36,7 +36,7 @@ fn cluster(fleet: &Fleet, size: u8, change: impl Fn(u8, Launch) -> Launch) -> Ve
 
 /// The output of a command that must succeed.
 #[track_caller]
-fn output(node: &Node, args: &[&str]) -> String {
+pub(crate) fn output(node: &Node, args: &[&str]) -> String {
     node.convoke(args).expect_code(0).stdout.clone()
 }
 
@@ -47,7 +47,7 @@ fn json(node: &Node, args: &[&str]) -> Value {
 
 /// Waits until a command prints exactly this.
 #[track_caller]
-fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
+pub(crate) fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
     eventually(&format!("{args:?} prints {expected:?}"), || {
         let run = node.convoke(args);
         (run.stdout == expected)

@@ -2,5 +2,6 @@
 
 pub(crate) mod compatibility;
 mod generated;
+mod joins;
 pub(crate) mod rolling;
 mod serving;

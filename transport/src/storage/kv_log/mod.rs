@@ -21,7 +21,8 @@ use convoke_core::services::Record;
 
 use self::frame::Frame;
 use super::health::DataFile;
-use super::{damaged, kv_backup, whole_file};
+use super::kv_backup::{self, Backup};
+use super::{damaged, whole_file};
 use crate::error::{StoreError, failed};
 use crate::warning::Warning;
 
@@ -43,7 +44,7 @@ pub(crate) struct KvLog {
     has_failed: bool,
     /// Bytes that may be appended before the next snapshot.
     room: usize,
-    unwritten_backups: Vec<Record>,
+    unwritten_backups: Vec<Backup>,
 }
 
 /// A log and what it held.
@@ -81,6 +82,13 @@ impl KvLog {
         })
     }
 
+    /// What the log holds, if it is readable. A running node may have locked the directory. Blocks.
+    pub(super) fn peek(dir: &Path) -> Option<Record> {
+        let path = dir.join(FILE);
+        let (_, state) = read(&path, File::open(&path).ok()?).ok()?.state?;
+        Some(state)
+    }
+
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
         self.cluster
     }
@@ -94,7 +102,7 @@ impl KvLog {
     pub(crate) fn write(
         &mut self,
         cluster: ClusterId,
-        backups: Vec<Record>,
+        backups: Vec<Backup>,
         record: &Record,
     ) -> Result<(), StoreError> {
         self.has_failed = true;

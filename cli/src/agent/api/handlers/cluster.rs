@@ -4,9 +4,11 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use convoke::{JoinError, LeaveError, Node, Peer};
+use convoke_core::message::Refusal;
 use convoke_core::output;
 
 use super::extract::Body;
+use super::join_notes::{Before, opposite_join, way_back};
 use super::members::find;
 use super::{Answer, RPC_TIMEOUT};
 use crate::agent::api::service::Service;
@@ -15,11 +17,11 @@ use crate::model::problem::Problem;
 use crate::model::{
     DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
 };
+use crate::text::escape;
 use crate::text::target::Target;
 
-const MOVED: &str = "Both clusters have keys, so only this node has moved. It has announced its \
-    removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
-    backup of its former keys. If it is a seed of its former cluster, take it off those lists now.";
+const STAYS_OUT: &str = "This node stays out of the cluster after a restart. To stop or restart a \
+    member, use `convoke stop` instead.";
 
 /// Test connectivity to another node
 #[utoipa::path(post, path = "/v1/diagnose", request_body = NodeRequest, responses(
@@ -85,19 +87,25 @@ pub(in crate::agent::api) async fn join(
 ) -> Answer<Done> {
     let peer = locate(&service.node, &request.node).await?;
     let _changing = service.begin_change();
-    let moves = service.node.moves();
-    match service.node.join(&peer).await {
-        Ok(()) => {
-            persist(&service.node, "join").await?;
-            let mut notes = Vec::new();
-            if service.node.moves() != moves {
-                notes.push(MOVED.to_owned());
-                notes.extend(service.discovery.stopped_by_move());
-            }
-            Ok(done(true, notes))
+    let before = Before::of(&service.node);
+    let outcome = match service.node.join(&peer).await {
+        Ok(()) => persist(&service.node, "join").await,
+        Err(JoinError::Cluster(output::JoinError::Myself)) => return Ok(done(false, Vec::new())),
+        Err(error @ JoinError::Cluster(output::JoinError::Incomplete(_))) => {
+            Err(join_problem(&service.node, &error))
         }
-        Err(JoinError::Cluster(output::JoinError::Myself)) => Ok(done(false, Vec::new())),
-        Err(error) => Err(join_problem(&error)),
+        Err(error) => return Err(join_problem(&service.node, &error)),
+    };
+    // The join has taken effect, even if it reports a failure.
+    let notes = before.notes(&service).await;
+    match outcome {
+        Ok(()) => Ok(done(true, notes)),
+        Err(mut problem) => {
+            if !notes.is_empty() {
+                problem.detail = format!("{}. {}", problem.detail, escape::line(&notes.join(" ")));
+            }
+            Err(problem)
+        }
     }
 }
 
@@ -110,14 +118,17 @@ pub(in crate::agent::api) async fn join(
 ))]
 pub(in crate::agent::api) async fn leave(State(service): State<Service>) -> Answer<Done> {
     let _changing = service.begin_change();
+    let before = service.node.view();
     service
         .node
         .leave()
         .await
         .map_err(|error| leave_problem(&error))?;
-    let note = service.discovery.stopped_by_leave();
+    let mut notes: Vec<_> = service.discovery.stopped_by_leave().into_iter().collect();
+    notes.push(STAYS_OUT.to_owned());
+    notes.extend(way_back(&before, &service.node.view()));
     persist(&service.node, "leave").await?;
-    Ok(done(true, note.into_iter().collect()))
+    Ok(done(true, notes))
 }
 
 /// Enable, disable or run discovery
@@ -177,7 +188,7 @@ pub(super) fn done(changed: bool, notes: Vec<String>) -> Json<Done> {
     })
 }
 
-fn join_problem(error: &JoinError) -> Problem {
+fn join_problem(node: &Node, error: &JoinError) -> Problem {
     use output::JoinError as Cause;
     let (status, slug) = match error {
         JoinError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopped"),
@@ -186,6 +197,13 @@ fn join_problem(error: &JoinError) -> Problem {
             Cause::Myself => (StatusCode::CONFLICT, "myself"),
             Cause::AlreadyInCluster => (StatusCode::CONFLICT, "already-in-the-cluster"),
             Cause::Busy => (StatusCode::CONFLICT, "busy"),
+            Cause::Refused {
+                by,
+                refusal: Refusal::SmallerCluster,
+            } => {
+                let detail = format!("{error}. {}", opposite_join(node.name(), by));
+                return Problem::new(StatusCode::CONFLICT, "refused", detail);
+            }
             Cause::Refused { .. } => (StatusCode::CONFLICT, "refused"),
             Cause::Unreachable(_) => (StatusCode::BAD_GATEWAY, "unreachable"),
             Cause::Timeout(_) => (StatusCode::GATEWAY_TIMEOUT, "timeout"),

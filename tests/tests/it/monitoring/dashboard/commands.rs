@@ -29,6 +29,8 @@ fn commands_need_the_operator_token_and_confirmation() {
     }
 
     page.click_button("Join…");
+    page.sees("#dialog-text", &format!("{} will leave", node.name));
+    page.sees("#dialog-text", "keys replace its own");
     submit(page, "#dialog-node", &peer.name);
     page.sees("#dialog-error", "read-only");
     node.expect_alone();

@@ -1,0 +1,124 @@
+//! Tells the operator what a change of cluster has given up, and the way back.
+
+use std::path::{self, PathBuf};
+use std::sync::Arc;
+
+use convoke::{MemberView, Node, NodeName, View};
+
+use crate::agent::api::service::Service;
+use crate::agent::conditions::name_some;
+use crate::text::shell::quoted;
+
+const MOVED: &str = "Both clusters have keys, so only this node has moved. It has announced its \
+    removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
+    backup of its former keys. If it is a seed of its former cluster, take it off those lists now.";
+
+/// The node at the start of a join.
+pub(super) struct Before {
+    view: Arc<View>,
+    moves: u32,
+}
+
+impl Before {
+    pub(super) fn of(node: &Node) -> Self {
+        Self {
+            view: node.view(),
+            moves: node.moves(),
+        }
+    }
+
+    /// The notes of a join that has taken effect. There are none if it has cost nothing.
+    pub(super) async fn notes(&self, service: &Service) -> Vec<String> {
+        let node = &service.node;
+        let mut notes = Vec::new();
+        if node.moves() != self.moves {
+            notes.push(MOVED.to_owned());
+            notes.extend(service.discovery.stopped_by_move());
+        }
+        notes.extend(self.members_note(node));
+        let replaced = node.keys_replaced_since(&self.view).await;
+        notes.extend(replaced.map(|(count, backup)| keys_note(count, backup)));
+        notes
+    }
+
+    fn members_note(&self, node: &Node) -> Option<String> {
+        let after = node.view();
+        // The members of a node that has stayed may have been reaped or removed in the meantime. Separate
+        // clusters can have one ID, but a move between them gives the node a new admission.
+        let place = |view: &View| {
+            let local = view.member(view.local());
+            (
+                view.cluster_id(),
+                local.map(|local| local.profile().life.admission),
+            )
+        };
+        let way_back =
+            way_back(&self.view, &after).filter(|_| place(&self.view) != place(&after))?;
+        let names: Vec<_> = left_behind(&self.view, &after)
+            .map(|member| &member.name)
+            .collect();
+        let until = if node.discovery_enabled() {
+            ", unless discovery reunites them"
+        } else {
+            ""
+        };
+        Some(format!(
+            "This node has left the cluster of {}. Each cluster elects its own leaders{until}. \
+             {way_back} If you meant to add a host, then run the same command on that host.",
+            name_some(&names)
+        ))
+    }
+}
+
+/// The command that returns the node to the members that it has left behind, if there are any.
+pub(super) fn way_back(before: &View, after: &View) -> Option<String> {
+    let member = left_behind(before, after).min_by_key(|member| !member.state.is_running())?;
+    let when = if member.state.is_running() {
+        ""
+    } else {
+        ", once that member is reachable"
+    };
+    let command = join_command(&member.name);
+    Some(format!("To return, run `{command}` on this node{when}."))
+}
+
+/// The remedy for a join that was refused to protect the cluster's keys.
+pub(super) fn opposite_join(local: &NodeName, target: &NodeName) -> String {
+    format!(
+        "To add it, run `{}` on {target}, which replaces its keys. To move this node, take it off \
+         the seed lists and run `convoke cluster leave` first",
+        join_command(local)
+    )
+}
+
+/// The new cluster may still list such a member as stopped, from an earlier visit.
+fn left_behind<'a>(before: &'a View, after: &'a View) -> impl Iterator<Item = &'a MemberView> {
+    before.members().filter(|member| {
+        let listed = after.member(&member.name);
+        !listed.is_some_and(|listed| listed.state.is_running())
+    })
+}
+
+fn join_command(target: &NodeName) -> String {
+    let name = quoted(target.as_str());
+    let end_of_options = if name.starts_with('-') { "-- " } else { "" };
+    format!("convoke cluster join {end_of_options}{name}")
+}
+
+fn keys_note(count: usize, backup: Option<PathBuf>) -> String {
+    let plural = if count == 1 { "" } else { "s" };
+    let replaced = format!("The join has replaced this node's {count} cluster-wide key{plural}.");
+    let Some(backup) = backup else {
+        return format!(
+            "{replaced} The backup is not on the disk yet. Keep the node running until its log names \
+             the file, which `convoke kv import` reads."
+        );
+    };
+    // The command may run in another directory than the agent.
+    let backup = path::absolute(&backup).unwrap_or(backup);
+    format!(
+        "{replaced} To restore the backup, run `convoke kv import {}` on this node. That overwrites \
+         the cluster's keys of the same names.",
+        quoted(&backup.to_string_lossy())
+    )
+}

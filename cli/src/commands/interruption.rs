@@ -1,0 +1,33 @@
+//! Says that a change continues on the node when the command that began it is interrupted.
+
+use std::thread;
+
+use anyhow::Context as _;
+use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::iterator::Signals;
+use signal_hook::low_level::emulate_default_handler;
+
+use super::job::ignored_signals;
+use crate::host::logging::print_failure;
+
+/// Applies for the rest of the process.
+pub(super) fn warn_that_it_continues(change: &'static str) -> anyhow::Result<()> {
+    const FAILED: &str = "cannot install the Ctrl-C handler";
+    // A shell shields its background commands from Ctrl-C by ignoring the signal.
+    let ignored = ignored_signals();
+    let fatal = [SIGINT, SIGTERM]
+        .into_iter()
+        .filter(|signal| ignored >> (signal - 1) & 1 == 0);
+    let mut signals = Signals::new(fatal).context(FAILED)?;
+    let warn = move || {
+        for signal in &mut signals {
+            print_failure(&format!(
+                "convoke: interrupted, but a {change} that has begun continues on the node: \
+                 `convoke cluster status` and the node's log will show the result\n"
+            ));
+            // After an ordinary exit, a shell would go on with its script.
+            let _ = emulate_default_handler(signal);
+        }
+    };
+    thread::Builder::new().spawn(warn).map(drop).context(FAILED)
+}

@@ -1,0 +1,136 @@
+//! What `join` and `leave` say when they run on the wrong host. Each test follows the printed way back.
+
+use std::net::UdpSocket;
+use std::os::unix::process::ExitStatusExt as _;
+use std::process::Command;
+
+use convoke_tests::discovering::start_at_once;
+use convoke_tests::{Fleet, Node, eventually, run};
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::services::{output, wait_for_output};
+
+/// Runs the command in `text` that begins with `start` on the node, with the words that a shell finds in it.
+#[track_caller]
+fn follow(node: &Node, text: &str, start: &str) {
+    let printed = text.split('`').find(|part| part.starts_with(start));
+    let printed = printed.unwrap_or_else(|| panic!("no `{start}` in {text}"));
+    let words = run(Command::new("sh").args(["-c", &format!("printf '%s\\n' {printed}")]));
+    output(node, &words.stdout.lines().skip(1).collect::<Vec<_>>());
+}
+
+#[track_caller]
+fn expect_one_with_key(nodes: &[&Node]) {
+    Node::wait_until_one(nodes);
+    for node in nodes {
+        wait_for_output(node, &["kv", "get", "db"], "production");
+    }
+}
+
+/// Two nodes that are their own seeds.
+fn seeded_pair(fleet: &Fleet, numbers: [u8; 2]) -> Vec<Node> {
+    let seeds = numbers.map(|n| fleet.name(n)).join(",");
+    let nodes = start_at_once(
+        numbers
+            .map(|n| fleet.launch(n).args(&["--seed", &seeds]))
+            .into(),
+    );
+    Node::wait_until_voters(&nodes);
+    nodes
+}
+
+#[test]
+fn a_join_counts_the_keys_that_it_replaced_and_names_their_backup() {
+    let fleet = Fleet::new();
+    let targets = [2, 3].map(|n| fleet.start(n));
+    let node = fleet.launch(1).at_home_with_secret("it's $a").start();
+    output(&node, &["kv", "put", "db", "production"]);
+    output(&node, &["kv", "put", "load", "1", "--owned"]);
+    for (target, count) in targets
+        .iter()
+        .zip(["1 cluster-wide key.", "2 cluster-wide keys."])
+    {
+        let said = node.join(&target.name).stdout;
+        assert!(said.contains(count), "{said}");
+        node.convoke(&["kv", "get", "db"]).expect_code(1);
+        follow(&node, &said, "convoke kv import");
+        expect_one_with_key(&[&node, target]);
+        output(&node, &["kv", "put", &target.name, "visited"]);
+    }
+    wait_for_output(&node, &["kv", "get", &targets[0].name], "visited");
+}
+
+#[test]
+fn a_member_that_moves_or_leaves_names_the_way_back() {
+    let fleet = Fleet::new();
+    let (old, new) = (fleet.start_cluster(3), fleet.start(4));
+    let all = [&old[0], &old[1], &old[2], &new];
+    output(&old[0], &["kv", "put", "db", "production"]);
+    let said = old[0].join(&new.name).stdout;
+    let left = format!("left the cluster of {}, {}.", old[1].name, old[2].name);
+    assert!(said.contains(&left), "{said}");
+    for node in [&old[0], &new] {
+        follow(node, &said, "convoke cluster join");
+    }
+    expect_one_with_key(&all);
+
+    follow(
+        &new,
+        &output(&new, &["cluster", "leave"]),
+        "convoke cluster join",
+    );
+    expect_one_with_key(&all);
+}
+
+#[test]
+fn a_survivor_restores_its_keys_in_a_cluster_that_had_only_owned_ones() {
+    let fleet = Fleet::new();
+    let [mut old, new] = [[1, 2], [3, 4]].map(|numbers| seeded_pair(&fleet, numbers));
+    output(&old[0], &["kv", "put", "db", "production"]);
+    output(&new[0], &["kv", "put", "load", "1", "--owned"]);
+    old[1].kill();
+    old[0].wait_for_state(&old[1].name, "failed");
+    let said = old[0].join(&new[0].name).stdout;
+    assert!(said.contains("once that member is reachable"), "{said}");
+    follow(&old[0], &said, "convoke kv import");
+    expect_one_with_key(&[&old[0], &new[0], &new[1]]);
+}
+
+#[test]
+fn a_member_with_discovery_adds_a_host_or_names_the_join_that_does() {
+    let fleet = Fleet::new();
+    let members = seeded_pair(&fleet, [1, 2]);
+    let [empty, tried] = [3, 4].map(|n| fleet.start(n));
+    output(&members[0], &["kv", "put", "db", "production"]);
+    output(&tried, &["kv", "put", "db", "trial"]);
+    let refused = members[0].convoke(&["cluster", "join", &tried.name]);
+    refused
+        .expect_code(1)
+        .expect_complaint(&["nothing has changed"]);
+    tried.expect_alone();
+
+    let said = members[0].join(&empty.name).stdout;
+    assert_eq!(said.lines().count(), 2, "{said}");
+    follow(&tried, &refused.stderr, "convoke cluster join");
+    expect_one_with_key(&[&members[0], &members[1], &empty, &tried]);
+}
+
+#[test]
+fn an_interrupted_join_says_that_it_continues() {
+    let fleet = Fleet::new();
+    for (n, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
+        let node = fleet.start(n);
+        let silent = UdpSocket::bind((fleet.address(9), 0)).unwrap();
+        silent.set_nonblocking(true).unwrap();
+        let target = silent.local_addr().unwrap().to_string();
+        let join = node.convoke_in_background(&["cluster", "join", &target]);
+        eventually("the join has begun", || {
+            silent.recv(&mut [0]).map_err(|error| error.to_string())
+        });
+        kill_process(Pid::from_child(&join), signal).unwrap();
+        let ended = join.wait_with_output().unwrap();
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert!(said.contains("a join that has begun continues"), "{said}");
+        assert_eq!(ended.status.signal(), Some(signal.as_raw()));
+    }
+}
