@@ -54,7 +54,7 @@ async fn any_member_adds_a_host_within_a_few_round_trips() {
         let join = async {
             within(ms(delay * 16), scene.join(ASKER, target))
                 .await
-                .unwrap()
+                .unwrap();
         };
         expect_added(&scene, &format!("{asker:?} of {size}"), join).await;
         testbed[target].stop().await;

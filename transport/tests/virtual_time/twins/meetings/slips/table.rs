@@ -27,16 +27,16 @@ use super::scene::{ASKER, Asker, Cast, Scene, Target};
 use crate::common::{ms, secs};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Typed {
-    OnAsker,
-    OnAllMembers,
-    OnBothEnds,
+enum TypedOn {
+    Asker,
+    AllMembers,
+    BothEnds,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Cell {
     cast: Cast,
-    typed: Typed,
+    typed: TypedOn,
 }
 
 fn cells() -> Vec<Cell> {
@@ -44,10 +44,10 @@ fn cells() -> Vec<Cell> {
     let mut cells = Vec::new();
     for asker in [Single, Manual, Seed, Member, Worker] {
         for target in [Fresh, Left, Last, Seeded, Solo, Waiting, Removed, Cluster] {
-            let mut ways = vec![(Typed::OnAsker, true)];
+            let mut ways = vec![(TypedOn::Asker, true)];
             if matches!(target, Fresh | Left) {
-                ways.extend([(Typed::OnBothEnds, true), (Typed::OnBothEnds, false)]);
-                ways.extend(matches!(asker, Manual | Seed).then_some((Typed::OnAllMembers, true)));
+                ways.extend([(TypedOn::BothEnds, true), (TypedOn::BothEnds, false)]);
+                ways.extend(matches!(asker, Manual | Seed).then_some((TypedOn::AllMembers, true)));
             }
             for (typed, is_low) in ways {
                 // A removed node refuses writes.
@@ -73,9 +73,9 @@ impl Cell {
         let [a, b] = [self.cast.asker_has_key, self.cast.target_has_key]
             .map(|has_key| if has_key { "+" } else { "" });
         let (link, order) = match self.typed {
-            Typed::OnAsker => (">", ""),
-            Typed::OnAllMembers => (">>", ""),
-            Typed::OnBothEnds => ("<>", if self.cast.is_low { "/low" } else { "/high" }),
+            TypedOn::Asker => (">", ""),
+            TypedOn::AllMembers => (">>", ""),
+            TypedOn::BothEnds => ("<>", if self.cast.is_low { "/low" } else { "/high" }),
         };
         format!("{asker:?}{a}{link}{target:?}{b}{order}").to_lowercase()
     }
@@ -83,9 +83,9 @@ impl Cell {
     async fn play(self, rule: QuorumRule) -> String {
         let scene = Scene::new(self.cast, self.cast.asker.usual_size(), rule).await;
         let joins = match self.typed {
-            Typed::OnAsker => vec![(ASKER, scene.target)],
-            Typed::OnAllMembers => scene.members().map(|n| (n, scene.target)).collect(),
-            Typed::OnBothEnds => vec![(ASKER, scene.target), (scene.target, ASKER)],
+            TypedOn::Asker => vec![(ASKER, scene.target)],
+            TypedOn::AllMembers => scene.members().map(|n| (n, scene.target)).collect(),
+            TypedOn::BothEnds => vec![(ASKER, scene.target), (scene.target, ASKER)],
         };
         // The requests cross, although a node with keys first hands those to a member.
         let address = scene.testbed[scene.target].address();
