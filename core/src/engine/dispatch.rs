@@ -147,11 +147,13 @@ impl Engine {
             rumors(packet)
                 .any(|rumor| rumor.id() == id && rumor.standing().life.admission > removed)
         };
-        if let Some(admission) = cx
-            .roster
-            .tombstone(id)
-            .filter(|&removed| !is_readmitted(removed))
-        {
+        let removed = if cx.roster.former_address(id) == Some(from.address) {
+            cx.roster.tombstone(id)
+        } else {
+            // A later admission in the address book may be that of a new holder of the name.
+            cx.roster.ended(id, Admission::default())
+        };
+        if let Some(admission) = removed.filter(|&removed| !is_readmitted(removed)) {
             if !joins && cx.may_notify(from) {
                 cx.reply(
                     from,

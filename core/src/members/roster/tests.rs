@@ -120,6 +120,16 @@ fn a_removed_member_cannot_refute_its_removal() {
 }
 
 #[test]
+fn a_readmission_in_the_address_book_outranks_a_tombstone() {
+    let mut roster = after(&[removed(1), alive(2, 1), failed(2, 1)]);
+    roster.reap(id()).unwrap();
+    assert_eq!(roster.tombstone(id()), None);
+    assert_eq!(roster.rumor(id(), NOW), Some(removed(1)));
+    roster.apply(NOW, &removed(2));
+    assert_eq!(roster.tombstone(id()), Some(Admission(2)));
+}
+
+#[test]
 fn a_stale_rumor_does_not_revive_a_reaped_member() {
     let mut roster = after(&[alive(1, 5), failed(1, 5)]);
     roster.reap(id()).unwrap();

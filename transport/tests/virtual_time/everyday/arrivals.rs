@@ -13,6 +13,7 @@ use futures_util::future::join_all;
 use quinn::udp::RecvMeta;
 use tokio::time::{sleep, timeout};
 
+use super::removal::is_withdrawn;
 use super::{PATIENCE, Setup, is_ready, job, settle};
 use crate::common::{address, bind, ms, secs, within};
 
@@ -51,9 +52,7 @@ impl Way {
         if matches!(self, Self::EmptyDisk | Self::Defaults) {
             return;
         }
-        let is_withdrawn =
-            node.wait_for(|view| view.hazards().iter().any(|it| it.kind() == "withdrawn"));
-        within(PATIENCE, is_withdrawn).await;
+        within(PATIENCE, node.wait_for(is_withdrawn)).await;
         match self {
             Self::Join => node.join(&address(member)).await.unwrap(),
             _ => node.set_discovery(true).await,

@@ -3,7 +3,8 @@
 //! 1. Enough correctly configured nodes that can reach each other are ready within [`READY_WITHIN`]. A
 //!    node that has its data never waits for formation.
 //! 2. A ready node answers. Under `none` and `static:1`, a node that has its data is ready by itself.
-//! 3. A removed node with discovery is unready, and says how to rejoin.
+//! 3. A removed node with discovery is unready, and says how to rejoin, even if all of its peers were
+//!    once removed themselves.
 //! 4. Whoever arrives, the running nodes keep their cluster ID, quorum, keys and leader, and no arrival
 //!    is ready without the keys.
 
@@ -19,7 +20,7 @@ use futures_util::future::{join_all, pending};
 use tokio::time::{Instant, sleep};
 
 use super::arrivals::{Way, run_with_defaults, undisturbed};
-use super::removal::assert_shut_out;
+use super::removal::{assert_shut_out, remove_and_readmit};
 use super::{Setup, is_ready, keep_restarting};
 use crate::common::{history_seeds, ms, secs};
 
@@ -129,8 +130,7 @@ impl History {
             // The nodes store each other's addresses.
             sleep(ms(rng.u64(6_000..9_000))).await;
             let one = &self.cluster[rng.choice(self.sound.clone()).unwrap()];
-            // A voter that keeps crashing would itself take the quorum of a few nodes.
-            let is_calm = !matches!(self.faulty, Some((_, Fault::RestartsEvery(_))));
+            let is_calm = self.is_calm();
             match rng.u8(..8) {
                 5 | 6 if is_calm && self.has_voter_beside_seeds() => {
                     self.replace_seeds(rng).await;
@@ -148,7 +148,29 @@ impl History {
             self.expect_ready(true).await;
         }
         if self.sound.len() >= 3 {
-            self.remove(rng.bool()).await;
+            let while_running = rng.bool();
+            if self.is_calm() {
+                self.readmit_in_turn(rng).await;
+            }
+            self.remove(while_running).await;
+        }
+    }
+
+    /// A voter that keeps crashing would itself take the quorum of a few nodes.
+    fn is_calm(&self) -> bool {
+        !matches!(self.faulty, Some((_, Fault::RestartsEvery(_))))
+    }
+
+    /// In up to two rounds, each node but the last is removed and joined again by some other node.
+    async fn readmit_in_turn(&self, rng: &mut Rng) {
+        let nodes = self.nodes();
+        for _ in 0..rng.choice([0, 0, 1, 2]).unwrap() {
+            for (n, node) in nodes[..nodes.len() - 1].iter().enumerate() {
+                let by = &nodes[(n + rng.usize(1..nodes.len())) % nodes.len()];
+                println!("{node:?} is removed and readmitted by {by:?}");
+                remove_and_readmit(node, by).await;
+                self.expect_ready(false).await;
+            }
         }
     }
 

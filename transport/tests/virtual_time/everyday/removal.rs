@@ -1,7 +1,7 @@
 //! What becomes of a node that was removed.
 
 use convoke::testing::{Cluster, Host};
-use convoke::{Node, ServiceError, Uncertainty};
+use convoke::{Hazard, Node, ServiceError, Uncertainty, View};
 use fastrand::Rng;
 use futures_util::future::join_all;
 use tokio::time::sleep;
@@ -17,6 +17,19 @@ pub(super) fn assert_shut_out(node: &Node) {
     assert_eq!(view.uncertainty(), Some(Uncertainty::NotReached));
     let reason = view.quorum_status().awaited().unwrap().to_string();
     assert!(reason.contains("call Node::join"), "{reason}");
+}
+
+pub(super) fn is_withdrawn(view: &View) -> bool {
+    view.hazards().contains(&Hazard::Withdrawn)
+}
+
+/// Leaves every other member with a tombstone of the running `node`.
+pub(super) async fn remove_and_readmit(node: &Node, by: &Node) {
+    by.force_leave(node.name()).await.unwrap();
+    within(PATIENCE, node.wait_for(is_withdrawn)).await;
+    node.join(&address(by)).await.unwrap();
+    // It gets its seat back.
+    sleep(secs(2)).await;
 }
 
 /// Removes the node of host 2 while the host is off, and starts it again.
@@ -92,6 +105,21 @@ async fn without_discovery_a_node_that_left_or_was_removed_runs_alone() {
     cluster.stop().await;
     cluster.start().await.unwrap();
     cluster.wait_for(secs(1), serves_alone).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_learns_of_it_from_members_that_were_once_removed() {
+    for size in [2, 3, 5] {
+        let (cluster, nodes) = stored_fleet(size).await;
+        for peer in &nodes[1..] {
+            remove_and_readmit(peer, &nodes[0]).await;
+        }
+        cluster[0].stop().await;
+        nodes[1].force_leave(&cluster[0].name()).await.unwrap();
+        sleep(secs(15)).await;
+        let node = cluster[0].start().await.unwrap();
+        within(secs(5), node.wait_for(is_withdrawn)).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]
