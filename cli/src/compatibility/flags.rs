@@ -116,6 +116,10 @@ const COMMANDS: &[&str] = &[
     "cluster force-leave b@192.0.2.2 c@192.0.2.3 d",
     "simulate --nodes 8 rolling-restart|scale-in",
     "simulate crash --nodes 8,16 --protocol convoke,lifeguard --json --plot growth.svg",
+    // Since 0.1.7.
+    "members --voters --json",
+    "simulate pause-tolerance --nodes 8 --set tolerate_pause=2s,5s --set model.suspicion_mult=2,4",
+    "simulate crash --nodes 8 --loss 0%,5% --set model.probe_interval=400ms",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {

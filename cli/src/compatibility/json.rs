@@ -78,6 +78,10 @@ fn the_services_keep_the_names_and_fields_of_their_rare_objects() {
     assert_round_trip::<KvEvent>(&conflict);
     assert_round_trip::<KvEvent>(&json!({"event": "missed"}));
     assert_round_trip::<QueryEvent>(&answer);
+    assert_round_trip::<QueryEvent>(&json!({
+        "event": "finished", "asked": 1, "answered": 0, "failed": 0,
+        "missing": ["a@h"], "unfinished": [], "unsupported": [], "unasked": 1,
+    }));
     assert_round_trip::<EventObject>(&gap);
     assert_eq!(USER_EVENTS_MISSED, "user_events_missed");
 }

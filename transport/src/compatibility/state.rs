@@ -68,8 +68,7 @@ fn rewritten_state_keeps_the_format_checksum_and_released_fields() {
         let text = fs::read_to_string(file).unwrap();
 
         let frame: BTreeMap<&str, &RawValue> = serde_json::from_str(&text).unwrap();
-        let sum = digest(&SHA256, frame["state"].get().as_bytes());
-        let sum: String = sum.as_ref().iter().map(|b| format!("{b:02x}")).collect();
+        let sum = checksum(frame["state"].get());
         let [written, released] = [&*text, released].map(|text| text.parse::<Value>().unwrap());
         assert_eq!(written["format"], 1);
         assert_eq!(written["sha256"], sum);
@@ -77,6 +76,22 @@ fn rewritten_state_keeps_the_format_checksum_and_released_fields() {
             assert_eq!(&written["state"][key], value, "{key}");
         }
     }
+}
+
+/// Release 0.1.7 stores this mark only between a move and the next write of its keys.
+#[test]
+fn the_released_mark_of_former_keys_is_read() {
+    let mut state = MEMBER.parse::<Value>().unwrap()["state"].take();
+    state["has_former_keys"] = true.into();
+    let sum = checksum(&state.to_string());
+    let marked = format!(r#"{{"format": 1, "sha256": "{sum}", "state": {state}}}"#);
+    assert!(open(&marked, 11).2.has_former_keys);
+    assert!(!open(MEMBER, 11).2.has_former_keys);
+}
+
+fn checksum(state: &str) -> String {
+    let sum = digest(&SHA256, state.as_bytes());
+    sum.as_ref().iter().map(|b| format!("{b:02x}")).collect()
 }
 
 fn open(text: &str, n: u8) -> (TempDir, Store, StoredState) {

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use super::{find, render};
 
 /// The default values of each release, and what its chart rendered from them. The chart of 0.1.4
-/// differs from that of 0.1.3 only in its version and its alert rules, and so does that of 0.1.6 from 0.1.5.
+/// differs from that of 0.1.3 only in its version and its alert rules, and so do those of 0.1.6 and 0.1.7
+/// from 0.1.5.
 const RELEASES: [(&str, &str); 3] = [
     (
         include_str!("released/0.1.2-values.yaml"),

@@ -38,9 +38,12 @@ fn simulate_keeps_its_json_fields() {
 
 #[test]
 fn simulate_keeps_the_json_fields_of_lists_operations_and_sides() {
-    let released: Vec<(String, serde_json::Value)> =
-        serde_json::from_str(include_str!("0.1.6/simulate.json")).unwrap();
-    for (line, fields) in released {
+    let released = [
+        include_str!("0.1.6/simulate.json"),
+        include_str!("0.1.7/simulate.json"),
+    ];
+    let parse = |text| serde_json::from_str::<Vec<(String, serde_json::Value)>>(text).unwrap();
+    for (line, fields) in released.into_iter().flat_map(parse) {
         let printed = convoke(&Fleet::new(), &line).expect_code(0).stdout.parse();
         assert_eq!(shape::check(&printed.unwrap(), &fields), Ok(()), "{line}");
     }

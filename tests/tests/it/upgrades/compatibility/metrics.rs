@@ -1,5 +1,5 @@
-//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.6, and the conditions and
-//! alerts of 0.1.4 to 0.1.6. Release 0.1.6 added only conditions.
+//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.7, and the conditions and
+//! alerts of 0.1.4 to 0.1.7. Release 0.1.6 added only conditions.
 //!
 //! Each line of `metrics.txt` has a metric's name, type and labels. A label with a fixed set of
 //! values also lists them. Each line of `conditions.txt` and `alerts.txt` has a name and a severity.
@@ -30,6 +30,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
         include_str!("0.1.3/metrics.txt"),
         include_str!("0.1.4/metrics.txt"),
         include_str!("0.1.5/metrics.txt"),
+        include_str!("0.1.7/metrics.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let words: Vec<_> = line.split(' ').collect();
@@ -55,6 +56,7 @@ fn released_conditions_keep_their_identifiers_and_severities() {
         include_str!("0.1.4/conditions.txt"),
         include_str!("0.1.5/conditions.txt"),
         include_str!("0.1.6/conditions.txt"),
+        include_str!("0.1.7/conditions.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let (id, severity) = line.split_once(' ').unwrap();
@@ -75,6 +77,7 @@ fn released_alerts_keep_their_names_and_severities() {
     let released = [
         include_str!("0.1.4/alerts.txt"),
         include_str!("0.1.5/alerts.txt"),
+        include_str!("0.1.7/alerts.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let rule = match line.split_once(' ') {

@@ -11,6 +11,7 @@
 //! `0.1.5/stored` has that of a node with `cluster.expect = 1` that had led an election, and was stopped
 //! while two clients held different tags for one service.
 //! `0.1.6/stored` has that of a sole voter that had led an election, and had reaped a killed worker.
+//! `0.1.7/stored` has that of a node that had moved alone to a cluster with a worker, and was its last voter.
 
 use std::fs;
 use std::process::Command;
@@ -274,6 +275,29 @@ fn the_released_record_of_a_reaped_worker_is_listed_and_tokens_rise() {
         shape::check(&node.api().json("/v1/members?forgotten=true")?, &released)
     });
     assert_key_is_kept_and_token_exceeds(&node, printed("fencing-token").trim().parse().unwrap());
+}
+
+#[test]
+fn the_released_move_secret_fingerprints_and_voters_are_kept_and_tokens_rise() {
+    let fleet = Fleet::new();
+    let launch = launch(&fleet, "0.1.7").args(&["--secret-file", "secret"]);
+    let text = |file| fs::read_to_string(fleet.folder().join(file)).expect(file);
+    let added = || {
+        let [file, absent] =
+            ["data/state.json", "data/absent.json"].map(|it| text(it).parse::<Value>().unwrap());
+        let voters = absent["voters"]["members"].as_array().expect("the voters");
+        let names: Vec<_> = voters.iter().map(|voter| &voter["name"]).collect();
+        json!([
+            file["state"]["separation"],
+            file["state"]["secret_fingerprints"],
+            names
+        ])
+    };
+    let released = added();
+    let mut node = launch.start();
+    assert_key_is_kept_and_token_exceeds(&node, text("fencing-token").trim().parse().unwrap());
+    node.terminate();
+    assert_eq!(added(), released);
 }
 
 fn assert_key_is_kept_and_token_exceeds(node: &Node, released: u64) {
