@@ -7,6 +7,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use tokio::time::sleep;
+use tonic::{Code, Status};
 
 use super::connection::{CallError, Connection, Token};
 use super::error::{ErrorClass, ServerFault};
@@ -30,15 +31,14 @@ impl Probe {
         self.0.clone()
     }
 
-    /// Succeeds if the server answers or refuses the read in time.
+    /// Succeeds if the read is answered in time, or is refused for its credentials. Any other error, such
+    /// as a proxy's 502 or a learner's refusal, would also fail a login and so lengthen the pause after it.
     pub(super) async fn send(&self, connection: &Connection) -> Result<(), ServerFault> {
         match connection.call(self.request()).await {
             Ok(_) => Ok(()),
-            Err(CallError::Server(fault)) => Err(fault),
-            Err(status) => match status.class() {
-                ErrorClass::Server(
-                    fault @ (ServerFault::Unavailable(_) | ServerFault::Lost(_)),
-                ) => Err(fault),
+            Err(CallError::Status(status)) if demands_token(&status) => Ok(()),
+            Err(error) => match error.class() {
+                ErrorClass::Server(fault) => Err(fault),
                 _ => Ok(()),
             },
         }
@@ -75,4 +75,15 @@ impl Probe {
             class => class,
         })
     }
+}
+
+/// Whether a gateway may pass the read once it has a token. For an HTTP error with a body, tonic gives the
+/// HTTP status only in its message.
+fn demands_token(status: &Status) -> bool {
+    let says = |text| status.message().contains(text);
+    matches!(
+        status.code(),
+        Code::Unauthenticated | Code::PermissionDenied
+    ) || says("401 Unauthorized")
+        || says("403 Forbidden")
 }

@@ -9,44 +9,58 @@ use super::Issued;
 use crate::host::Host;
 use crate::wait::eventually;
 
-/// A real nginx that serves one upstream server under `/convoke/`. It is killed on drop.
+/// A real nginx in front of one upstream server. It is killed on drop.
 #[derive(Debug)]
 pub struct Nginx {
-    /// The URL of the sub-path, without a final slash.
+    /// The URL that leads to the upstream server, without a final slash.
     pub url: String,
     child: Child,
     folder: TempDir,
 }
 
 impl Nginx {
-    /// Starts nginx on `host`, or locally if `host` is `None`, and waits until it listens. With
-    /// `tls` it serves HTTPS.
+    /// Starts nginx on `host`, or locally if `host` is `None`, and waits until it listens. It serves
+    /// `upstream` under `/convoke/`, and uses HTTPS with `tls`.
     pub fn start(
         host: Option<&Host>,
         listen: SocketAddr,
         tls: Option<&Issued>,
         upstream: &str,
     ) -> Self {
+        let ssl = tls.map_or_else(String::new, |Issued { certificate, key }| {
+            format!(" ssl; ssl_certificate {certificate:?}; ssl_certificate_key {key:?}")
+        });
+        let server = format!(
+            "listen {listen}{ssl};
+            location / {{ return 404; }}
+            location /convoke/ {{
+                proxy_pass {upstream}/;
+                proxy_set_header X-Forwarded-For $remote_addr;
+            }}"
+        );
+        let scheme = if tls.is_some() { "https" } else { "http" };
+        Self::serve(host, format!("{scheme}://{listen}/convoke"), &server)
+    }
+
+    /// Passes gRPC calls to the URL `upstream`, unless the nginx directives in `rules` answer them.
+    pub fn start_grpc(listen: SocketAddr, upstream: &str, rules: &str) -> Self {
+        let upstream = upstream.replace("http://", "grpc://");
+        let server =
+            format!("listen {listen} http2; location / {{ {rules} grpc_pass {upstream}; }}");
+        Self::serve(None, format!("http://{listen}"), &server)
+    }
+
+    fn serve(host: Option<&Host>, url: String, server: &str) -> Self {
         let folder = tempfile::tempdir().expect("the temporary folder is writable");
         let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"];
         let temporary = temporary
             .map(|kind| format!("{kind}_temp_path {kind};"))
             .concat();
-        let ssl = tls.map_or_else(String::new, |Issued { certificate, key }| {
-            format!(" ssl; ssl_certificate {certificate:?}; ssl_certificate_key {key:?}")
-        });
         let config = format!(
             "daemon off; master_process off; user root root; pid pid; events {{}}
             http {{
                 access_log off; {temporary}
-                server {{
-                    listen {listen}{ssl};
-                    location / {{ return 404; }}
-                    location /convoke/ {{
-                        proxy_pass {upstream}/;
-                        proxy_set_header X-Forwarded-For $remote_addr;
-                    }}
-                }}
+                server {{ {server} }}
             }}"
         );
         std::fs::write(folder.path().join("nginx.conf"), config).expect("a writable folder");
@@ -60,9 +74,8 @@ impl Nginx {
             command = host.wrap(&command);
         }
         let child = command.stdin(Stdio::null()).spawn();
-        let scheme = if tls.is_some() { "https" } else { "http" };
         let nginx = Self {
-            url: format!("{scheme}://{listen}/convoke"),
+            url,
             child: child.expect("nginx is installed (package nginx-light)"),
             folder,
         };

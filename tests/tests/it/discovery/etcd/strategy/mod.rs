@@ -3,6 +3,7 @@
 mod certificates;
 mod elections;
 mod logins;
+mod proxies;
 mod recovery;
 mod watched;
 
