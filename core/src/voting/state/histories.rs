@@ -81,7 +81,10 @@ impl VotingState {
             return;
         };
         let is_local = |voter: &Voter| voter.instance == fleet.local.instance;
-        self.per_set.blocks_other_history = set.voter(fleet.me()).is_some_and(is_local);
+        // A seat from before this record belongs to a set that the node has discarded. It could not
+        // finish the vote there, and would take its seat from the set that it holds.
+        self.per_set.blocks_other_history =
+            set.voter(fleet.me()).is_some_and(is_local) && self.record.is_known_to(set, fleet.me());
         if self.per_set.blocks_other_history && !self.must_exceed(fleet.local.life.incarnation) {
             self.restart(fleet, Basis::Joined, false);
             self.adopt(fleet, set.clone(), true, handover);
@@ -173,5 +176,97 @@ impl VotingState {
         self.record.suspend(generation);
         self.outcome.confirmed = false;
         self.on_basis_changed(fleet);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::context::fixture::{CLUSTER, Fixture, at, contact, profile};
+    use crate::member::Profile;
+    use crate::voting::Bootstrap;
+    use crate::voting::fleet::Founding;
+    use crate::voting::paxos::record::VoteRecord;
+
+    /// A set of the local node and two others.
+    fn set(version: Version, local: &Profile, others: [u8; 2]) -> Arc<VoterSet> {
+        let mut voters = vec![Voter::of(local)];
+        voters.extend(others.map(|n| Voter::of(&profile(n))));
+        voters.sort_by_key(Voter::id);
+        Arc::new(VoterSet::new(version, false, voters))
+    }
+
+    fn fleet<'a>(node: &'a Fixture, local: &'a Profile) -> Fleet<'a> {
+        Fleet {
+            now: node.now,
+            cluster: CLUSTER.tag(),
+            config: &node.shared.config,
+            local,
+            roster: &node.shared.roster,
+            isolated: false,
+            catching_up_since: None,
+            founding: Founding::Abstain,
+            has_discovery: false,
+            restarting: false,
+            slowdown: 1,
+            busy: false,
+            patience: Duration::ZERO,
+        }
+    }
+
+    /// A node without quorum gets `set` from a side whose vote is overdue. Like the engine, it raises
+    /// its incarnation if asked to, and then gets the set again.
+    fn offer_stuck(voting: &mut VotingState, local: &mut Profile, set: &Arc<VoterSet>) {
+        let node = Fixture::new(5);
+        let sender = Sender {
+            version: set.version,
+            confirmed: true,
+            intact: true,
+            pending: false,
+            overdue: true,
+        };
+        let body = Body::Chosen(set.clone());
+        for _ in 0..2 {
+            voting.on_pause();
+            voting.on_version(fleet(&node, local), &contact(1), sender, &body, None);
+            if voting.must_exceed(local.life.incarnation) {
+                local.life.incarnation.0 += 1;
+            }
+        }
+    }
+
+    #[test]
+    fn a_node_does_not_return_to_a_set_that_it_has_discarded() {
+        let mut local = (*profile(0)).clone();
+        let founded = |millis| Version::default().found(at(millis), 0).next();
+        let old = set(founded(1000), &local, [1, 2]);
+        let rebuilt = set(founded(2000), &local, [3, 4]);
+        let record = VoteRecord::new(local.life.incarnation, Basis::Voters(old.clone()));
+        let node = Fixture::new(5);
+        let mut voting = VotingState::new(
+            fleet(&node, &local),
+            Some(record),
+            Bootstrap::Alone,
+            false,
+            1,
+        );
+
+        offer_stuck(&mut voting, &mut local, &rebuilt);
+        assert_eq!(voting.record.set(), Some(&rebuilt));
+        let outranking = set(
+            rebuilt.version.next().outranking(old.version),
+            &local,
+            [3, 4],
+        );
+        offer_stuck(&mut voting, &mut local, &outranking);
+        assert_eq!(voting.record.set(), Some(&outranking));
+
+        // The old history is the lesser one now, and is stuck without this node.
+        let life = local.life;
+        offer_stuck(&mut voting, &mut local, &old);
+        assert_eq!(voting.record.set(), Some(&outranking));
+        assert_eq!(local.life, life);
     }
 }
