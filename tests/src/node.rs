@@ -9,7 +9,9 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, prlimit};
+use rustix::process::{
+    Pid, Resource, Rlimit, Signal, WaitId, WaitIdOptions, getrlimit, kill_process, prlimit, waitid,
+};
 
 use crate::fleet::Launch;
 use crate::program::{Run, run};
@@ -278,6 +280,23 @@ impl Node {
     pub fn kill(&mut self) {
         self.signal(Signal::KILL);
         self.child.wait().expect("the child is ours");
+    }
+
+    /// Kills the processes as one event. All are paused first: a kill is noticed within milliseconds, and a
+    /// later victim could still vote an earlier one out.
+    pub fn kill_together<'a>(nodes: impl IntoIterator<Item = &'a mut Self>) {
+        let nodes: Vec<_> = nodes.into_iter().collect();
+        nodes.iter().for_each(|node| node.freeze());
+        for node in &nodes {
+            // The other threads run until the one that received the signal is scheduled.
+            let ended_or_paused = WaitIdOptions::EXITED | WaitIdOptions::STOPPED;
+            let child = WaitId::Pid(Pid::from_child(&node.child));
+            waitid(child, ended_or_paused | WaitIdOptions::NOWAIT).expect("the child is ours");
+        }
+        nodes.iter().for_each(|node| node.signal(Signal::KILL));
+        for node in nodes {
+            node.child.wait().expect("the child is ours");
+        }
     }
 
     /// Pauses the process with SIGSTOP.

@@ -84,7 +84,7 @@ fn five_voters_and_workers_replace_the_lookouts_that_crash() {
     let (etcd, mut nodes, resting) = start_fleet(&fleet);
     let mut workers = nodes.split_off(5);
     workers.sort_by_key(|node| !resting.contains(&node.name));
-    workers.split_off(33).iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut workers.split_off(33));
     nodes.extend(workers);
     wait_until_resting(&nodes);
     wait_for_watchers(&etcd, LOOKOUTS);
@@ -101,7 +101,7 @@ fn five_voters_stay_ready_without_etcd_and_without_any_worker() {
     let lookout = nodes.iter().find(|node| !resting.contains(&node.name));
     (lookout.expect("a lookout")).wait_for_status_line(&["discovery_failing"]);
 
-    nodes.split_off(5).iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes.split_off(5));
     eventually("the workers are reaped", || {
         assert_eq!(nodes.iter().try_for_each(Node::ready), Ok(()));
         let listed = nodes[0].status()?.members.len();
@@ -131,7 +131,7 @@ fn the_voters_stay_ready_when_more_workers_than_voters_are_killed() {
     workers[0].convoke(&["kv", "put", "k", "v"]).expect_code(0);
     voters[0].wait_for_status_line(&["3 running that may vote, but cluster.expect is 5"]);
     voters[0].wait_for_metric("convoke_voters", 3..=3);
-    workers.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut workers);
     for worker in &workers {
         voters[0].wait_for_state(&worker.name, "failed");
     }
@@ -155,7 +155,7 @@ fn the_voters_stay_ready_when_more_workers_than_voters_are_killed() {
 fn a_recovery_by_force_leave_survives_a_crash_right_after_it() {
     let mut nodes = Fleet::new().start_cluster(3);
     nodes[0].wait_for_metric("convoke_voters", 3..=3);
-    nodes[1..].iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes[1..]);
     nodes[0].wait_for_metric("convoke_quorum", 0..=0);
     nodes[0]
         .convoke(&["cluster", "force-leave", &nodes[1].name, &nodes[2].name])

@@ -145,9 +145,7 @@ fn a_cluster_forms_again_after_all_its_nodes_are_killed() {
     let fleet = Fleet::new();
     let mut members = fleet.start_cluster(4);
     let cluster = members[0].view().cluster.id;
-    for member in &mut members {
-        member.kill();
-    }
+    Node::kill_together(&mut members);
     for member in &mut members {
         member.restart();
     }

@@ -99,7 +99,7 @@ fn a_removal_outlives_a_power_cut_that_follows_the_command_at_once() {
     let cluster = members[0].view().cluster.id;
     let mut dead = lose_the_last(&mut members);
     remove(&members[0], &dead.name);
-    members.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut members);
     // Restart only the remover. The removal was on its disk when the command returned.
     members[0].restart();
     dead.restart();

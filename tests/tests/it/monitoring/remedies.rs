@@ -21,7 +21,7 @@ fn three(fleet: &Fleet, rule: &str) -> Vec<Node> {
 
 /// Kills all nodes but the first, and waits until that one knows it.
 fn lose_two(nodes: &mut [Node]) {
-    nodes[1..].iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes[1..]);
     for lost in &nodes[1..] {
         nodes[0].wait_for_state(&lost.name, "failed");
     }

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use convoke_tests::cluster::{Marks, Testbed, names, rounds};
-use convoke_tests::{Network, Status, eventually, figures, lasting, throughout};
+use convoke_tests::{Network, Node, Status, eventually, figures, lasting, throughout};
 
 /// Asserts that the first eight nodes declared each of `dead` failed exactly once, with a closed
 /// port. That distinguishes a crash from a partition.
@@ -25,9 +25,7 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
     for _ in 0..rounds() {
         testbed.wait_until_not_overloaded();
         let marks = testbed.mark();
-        for node in &mut testbed.nodes[8..] {
-            node.kill();
-        }
+        Node::kill_together(&mut testbed.nodes[8..]);
         let killed = Instant::now();
         let (living, dead) = (names(1..=8), names(9..=12));
         let never_a_partition = |seen: &Status| {

@@ -156,7 +156,7 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
         assert!(rotated.expect_code(0).stdout.contains(&line), "{rotated:?}");
     }
 
-    nodes[..3].iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes[..3]);
     std::fs::remove_dir_all(nodes[2].data_dir()).unwrap();
     nodes[..3].iter_mut().for_each(Node::restart);
     nodes[0]

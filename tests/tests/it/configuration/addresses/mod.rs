@@ -134,7 +134,7 @@ fn running_nodes_follow_their_name_or_interface_to_a_new_address() {
 fn nodes_that_all_restart_at_new_addresses_find_each_other() {
     let network = Network::new(2);
     let mut nodes = pair(|n| named(&network, n, HOSTS));
-    nodes.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes);
     for (n, node) in (1..).zip(&mut nodes) {
         renumber(&network, n);
         node.restart_as(|launch| launch.hosts(MOVED));

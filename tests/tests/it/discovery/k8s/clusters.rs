@@ -92,7 +92,7 @@ fn pods_form_a_cluster_and_move_while_dns_is_stale() {
     assert!(!nodes[1].log().contains("through the proxy"));
 
     Node::wait_until_voters(&nodes);
-    nodes.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes);
     publish(&api, [5, 6, 7]);
     for (node, host) in nodes.iter_mut().zip(5..) {
         node.restart_as(|launch| on_host(launch, &network, host));

@@ -17,7 +17,7 @@ fn lose_majority(fleet: &Fleet) -> Vec<Node> {
     };
     let mut nodes: Vec<_> = (1..=5).map(start).collect();
     wait_until_settled(&nodes);
-    nodes.truncate(2);
+    Node::kill_together(&mut nodes.split_off(2));
     wait("the survivors are down", &nodes, is_down);
     nodes
 }
@@ -50,7 +50,7 @@ fn force_leave_restores_quorum() {
 fn force_leave_accepts_a_voter_that_is_not_in_the_member_list() {
     let fleet = Fleet::new();
     let mut survivors = lose_majority(&fleet);
-    survivors.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut survivors);
     survivors.iter_mut().for_each(Node::restart);
     assert_eq!(survivors[0].view().state_of(&fleet.name(3)), "unknown");
     recover(&fleet, &survivors);

@@ -65,7 +65,7 @@ fn a_firewall_that_rejects_downs_the_minority() {
 fn a_minority_that_crashes_just_after_the_joins_restarts_without_quorum() {
     let (network, mut nodes) = start(5, keep_majority);
     let (minority, majority) = nodes.split_at_mut(2);
-    minority.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut *minority);
     network.cut(&Cut::sides(&[1..=2, 3..=5]));
     minority.iter_mut().for_each(Node::restart);
     observe("the minority has no quorum", || all(minority, lacks_quorum));

@@ -31,7 +31,7 @@ fn new_names_at_old_addresses_leave_no_partition() {
     let network = Network::new(5);
     let mut nodes = start_five(&network);
     for prefix in ["b", "c", "d"] {
-        nodes.truncate(3);
+        Node::kill_together(&mut nodes.split_off(3));
         nodes.extend(Node::start_all((4..=5).map(|host| {
             let name = format!("{prefix}{host}@{}", Network::address(host));
             seeded(network.launch_named(host, &name), &Network::name(1))
@@ -54,6 +54,7 @@ fn autoscaling_in_pairs_replaces_every_original_node() {
         // Cut off the hosts before killing their nodes: a host that is powered off sends no ICMP
         // errors.
         network.cut(&Cut::sides(&[1..=newest - 5, newest - 4..=11]));
+        Node::kill_together(&mut nodes[..2]);
         nodes.drain(..2);
         wait_until_whole(&nodes);
     }

@@ -210,7 +210,7 @@ fn the_name_of_an_election_follows_its_holder() {
         assert!(lead.wait().unwrap().success());
     }
     wait_for_output(&fleet, "job.leader.convoke", &["NXDOMAIN"]);
-    others.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut others);
     wait_for_output(&fleet, "job.leader.convoke", &["SERVFAIL"]);
 }
 

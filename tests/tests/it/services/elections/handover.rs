@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use convoke_tests::{Fleet, eventually, run};
+use convoke_tests::{Fleet, Node, eventually, run};
 use rustix::process::Signal;
 
 use super::{HOLD, Process, is_running, start_single, without_expiry, wrapped};
@@ -123,7 +123,7 @@ fn wait_gives_up_with_its_own_exit_code_and_zero_tries_once() {
     patient.wait_for("ran\n");
 
     let mut alone = attempt(0, "--wait 0");
-    nodes[1..].iter_mut().for_each(|node| node.kill());
+    Node::kill_together(&mut nodes[1..]);
     run(&mut alone)
         .expect_code(4)
         .expect_complaint(&["gave up"]);

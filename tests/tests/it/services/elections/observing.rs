@@ -1,6 +1,6 @@
 //! `leader`, and leaders in events, handlers, the log, the status and the metrics.
 
-use convoke_tests::{Fleet, eventually};
+use convoke_tests::{Fleet, Node, eventually};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -85,7 +85,7 @@ fn a_member_without_quorum_does_not_claim_that_there_is_no_leader() {
     watch.wait_for("none\n");
     let json = Process::start(&mut nodes[0].command(&["leader", "job", "--watch", "--json"]));
     json.wait_for("null\n");
-    nodes[1..].iter_mut().for_each(|node| node.kill());
+    Node::kill_together(&mut nodes[1..]);
     json.wait_for("\"unknown\"\n");
     watch.wait_for("unknown\n");
     nodes[0]
@@ -110,7 +110,7 @@ fn stale_shows_the_last_known_leader_on_a_member_without_quorum() {
     let mut nodes = Fleet::new().start_cluster(3);
     let lead = Process::lead(&nodes[1], "60s", HOLD);
     let expected = format!("{} {}\n", nodes[1].name, lead.number("token", 0));
-    let shows = |node: &convoke_tests::Node, wanted: &str| {
+    let shows = |node: &Node, wanted: &str| {
         eventually("the member shows it", || {
             let run = node.convoke(&["leader", "job"]);
             let text = run.stdout + &run.stderr;
@@ -118,7 +118,7 @@ fn stale_shows_the_last_known_leader_on_a_member_without_quorum() {
         });
     };
     shows(&nodes[0], &expected);
-    nodes[1..].iter_mut().for_each(|node| node.kill());
+    Node::kill_together(&mut nodes[1..]);
     shows(&nodes[0], "the leader is unknown");
     let stale = nodes[0].convoke(&["leader", "job", "--stale"]);
     assert_eq!(stale.expect_code(0).stdout, expected);

@@ -21,7 +21,7 @@ fn tokens_rise_when_a_stale_node_recovers_alone() {
     nodes[3].terminate();
     Node::wait_until_voters(&nodes[..3]);
     let before = token_of(&nodes[0]);
-    nodes[..3].iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes[..3]);
     // An hour has passed.
     nodes[3].restart_as(|launch| launch.with_clock(3600));
     for lost in &nodes[..3] {
@@ -41,7 +41,7 @@ fn tokens_rise_after_a_restore_although_one_clock_is_years_ahead() {
     let state = |node: &Node| node.data_dir().join("state.json");
     let backups = Vec::from_iter(nodes.iter().map(|node| fs::read(state(node)).unwrap()));
     let before = nodes.iter().map(token_of).max().unwrap();
-    nodes.iter_mut().for_each(Node::kill);
+    Node::kill_together(&mut nodes);
     for (node, backup) in nodes.iter().zip(backups) {
         fs::write(state(node), backup).unwrap();
     }

@@ -125,7 +125,7 @@ fn either_version_recovers_quorum_for_both() {
         let binaries = (1..).zip(survivors.into_iter().chain([None; 2]));
         let mut nodes = start_joined(binaries.map(|(n, it)| keep_majority(launch(&fleet, n, it))));
         wait_until_settled(&nodes);
-        nodes.truncate(2);
+        Node::kill_together(&mut nodes.split_off(2));
         wait("half is no quorum", &nodes, lacks_quorum);
         let run = nodes[0].convoke(&["cluster", "force-leave", &fleet.name(3)]);
         run.expect_code(0);
