@@ -116,13 +116,11 @@ fn prometheus_scrapes_each_member_with_its_own_scheme() {
 
 #[test]
 fn every_alert_is_valid_fires_on_its_condition_and_has_a_runbook_entry() {
-    convoke_tests::require("prometheus");
     for args in [
         ["check", "rules", "../cli/deploy/monitoring/alerts.yml"],
         ["test", "rules", ALERT_CASES],
     ] {
-        let mut promtool = Command::new("promtool");
-        run_within(promtool.args(args).current_dir(PACKAGE), TIMEOUT).expect_code(0);
+        run_within(promtool().args(args).current_dir(PACKAGE), TIMEOUT).expect_code(0);
     }
     let (cases, runbook) = (read(ALERT_CASES), read("../cli/docs/runbook.md"));
     assert_eq!(runbook.matches("\n## ").count(), rules().len());
@@ -141,7 +139,6 @@ fn every_alert_is_valid_fires_on_its_condition_and_has_a_runbook_entry() {
 /// Raises each series of a real node's `convoke_condition` in turn.
 #[test]
 fn every_condition_is_documented_and_fires_one_alert_of_its_severity() {
-    convoke_tests::require("prometheus");
     let fleet = convoke_tests::Fleet::new();
     let page = fleet.start(1).api().get("/metrics").unwrap();
     let samples = page
@@ -173,12 +170,21 @@ fn every_condition_is_documented_and_fires_one_alert_of_its_severity() {
         })
     };
     let tests = Vec::from_iter(examples().iter().map(case));
-    let cases = json!({"rule_files": ["alerts.yml"], "tests": tests});
+    // The input is steady, so further evaluations of the rules would give the same alerts.
+    let cases = json!({"rule_files": ["alerts.yml"], "evaluation_interval": "13m", "tests": tests});
     fs::write(fleet.folder().join("alerts.yml"), supplied("alerts.yml")).unwrap();
     fs::write(fleet.folder().join("cases.json"), cases.to_string()).unwrap();
-    let mut promtool = Command::new("promtool");
+    let mut promtool = promtool();
     promtool.args(["test", "rules", "cases.json"]);
     run_within(promtool.current_dir(fleet.folder()), TIMEOUT).expect_code(0);
+}
+
+/// With Go's default settings, a test of rules spends a third of its time collecting garbage.
+pub(crate) fn promtool() -> Command {
+    convoke_tests::require("prometheus");
+    let mut promtool = Command::new("promtool");
+    promtool.envs([("GOGC", "1000"), ("GOMAXPROCS", "1")]);
+    promtool
 }
 
 fn expect_valid_and_documented(page: &str) {

@@ -311,8 +311,7 @@ fn the_alerts_are_the_supplied_ones_and_fire_for_their_own_release_only() {
     for (name, content) in [("rules.json", rules), ("cases.json", &cases)] {
         fs::write(folder.path().join(name), content.to_string()).unwrap();
     }
-    convoke_tests::require("prometheus");
-    let mut promtool = Command::new("promtool");
+    let mut promtool = crate::monitoring::promtool();
     promtool.args(["test", "rules", "cases.json"]);
     let limit = Duration::from_secs(240);
     run_within(promtool.current_dir(folder.path()), limit).expect_code(0);
