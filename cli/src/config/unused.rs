@@ -22,6 +22,7 @@ pub(super) fn warnings(effective: &Effective) -> Vec<Problem> {
         .filter(is_set)
         .filter_map(warning)
         .chain(lone_seed_without_autoheal(effective))
+        .chain(unreachable_quorum_bound(effective))
         .collect()
 }
 
@@ -35,6 +36,24 @@ fn lone_seed_without_autoheal(effective: &Effective) -> Option<Problem> {
     let is_lone_seed = matches!(settings.bootstrap(), Bootstrap::Seeds(seeds) if seeds.len() == 1);
     (is_lone_seed && settings.cluster.voter && !settings.engine.autoheal)
         .then(|| Problem::of_key(effective.origin(PATH), PATH, message.to_owned()))
+}
+
+/// A cut-off node needs several probe intervals to notice the silence, and then tolerates a pause. A lower
+/// bound does not make it give up quorum sooner.
+fn unreachable_quorum_bound(effective: &Effective) -> Option<Problem> {
+    const PATH: &str = "detector.suspicion_max";
+    const NOTICING_INTERVALS: u32 = 5;
+    let engine = &effective.settings.engine;
+    let bound = engine.quorum_overlap_max();
+    let needed = engine.probe_interval * NOTICING_INTERVALS + engine.suspicion_min;
+    (bound < needed && engine.quorum != QuorumRule::None).then(|| {
+        let message = format!(
+            "gives a quorum bound of {bound:?}, but a cut-off node can keep quorum for about {needed:?}: \
+             raise it to {}ms, or probe more often with detector.detect_within",
+            needed.as_millis().div_ceil(2)
+        );
+        Problem::of_key(effective.origin(PATH), PATH, message)
+    })
 }
 
 /// Why a key is unused, as text to append to "has no effect".

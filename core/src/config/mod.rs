@@ -214,6 +214,11 @@ impl Config {
         self.suspicion_max.saturating_mul(2)
     }
 
+    /// Whether that bound leaves the detector fewer probes than in any profile.
+    pub(crate) fn has_short_quorum_bound(&self) -> bool {
+        self.suspicion_max < self.probe_interval.saturating_mul(8)
+    }
+
     /// Maximum duration of a graceful leave, reached when the others' quorum depends on a slow
     /// vote. It is the greater of [`Config::suspicion_max`] and twice [`Config::leave_linger`],
     /// 12 s by default.

@@ -3,7 +3,7 @@
 use super::Engine;
 use crate::context::Context;
 use crate::name::NodeId;
-use crate::roll_call::RollCall;
+use crate::roll_call::{RollCall, is_hurried};
 use crate::time::Instant;
 use crate::voting::VotingState;
 
@@ -11,9 +11,11 @@ use crate::voting::VotingState;
 const SILENCE_PINGS: usize = 3;
 
 impl Engine {
-    /// Starts a roll call if a failed probe suggests that the node is cut off.
+    /// Starts a roll call if a failed probe suggests that the node is cut off. With a short quorum bound,
+    /// any suspicion is reason enough.
     pub(super) fn call_roll_if_due(&mut self, now: Instant) {
-        if self.detector.take_cut_off_sign() {
+        let has_suspect = self.detector.suspect_count() > 0;
+        if self.detector.take_cut_off_sign() || (has_suspect && is_hurried(&self.shared.at(now))) {
             self.roll_call_input(now, |it, cx, voting, _| it.start(cx, voting));
         }
     }

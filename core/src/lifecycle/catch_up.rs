@@ -83,6 +83,10 @@ impl CatchUp {
         &self.seed
     }
 
+    pub(super) fn began(&self) -> Instant {
+        self.began
+    }
+
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.deadline
     }

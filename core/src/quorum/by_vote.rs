@@ -89,7 +89,10 @@ impl ByVote<'_> {
         if is_majority && !self.outcome.confirmed {
             // On a small side the node probes every member itself, and needs no confirmation.
             let is_first_hand = self.voting.has_voters() && sides.present <= SMALL_CLUSTER_MAX;
-            sides.alone |= self.outcome.doubtful && !is_first_hand;
+            // Those probes take too long for a short bound, so the roll call decides.
+            let is_outnumbered =
+                self.census.config.has_short_quorum_bound() && self.voting.answered().is_some();
+            sides.alone |= self.outcome.doubtful && (!is_first_hand || is_outnumbered);
             let unproven = match self.voting.has_voters() {
                 true => self.census.unproven(),
                 false => self.census.evidence.suspects,

@@ -10,6 +10,8 @@
 //! It ends as soon as a round has enough answers, so a large side rarely gets past the first one. An
 //! outnumbered node counts only the voters that have answered. That lasts until the voters answer, or its
 //! member list has caught up. A roll call raises no suspicion and no gossip, so a wrong result stays local.
+//!
+//! A small cluster calls the roll only if its timers give it a [short quorum bound](is_hurried).
 
 mod list_check;
 
@@ -81,10 +83,10 @@ impl RollCall {
         self.call.is_some()
     }
 
-    /// Starts a roll call if the cluster is large, unless one is running or has just ended.
+    /// Starts a roll call if the cluster needs one, unless one is running or has just ended.
     pub(crate) fn start(&mut self, cx: &mut Context<'_>, voting: &VotingState) {
         let is_due = !self.is_running() && cx.now >= self.rest_until;
-        if is_due && cx.roster.present() > UNCALLED_MAX && may_ask(cx, voting) {
+        if is_due && (cx.roster.present() > UNCALLED_MAX || is_hurried(cx)) && may_ask(cx, voting) {
             self.call = Some(Call::start(cx, voting, false));
         }
     }
@@ -126,8 +128,18 @@ impl RollCall {
 
     fn end(&mut self, cx: &mut Context<'_>) {
         cx.timers.stop(Timer::RollCall);
-        (self.call, self.rest_until) = (None, cx.now + cx.config.suspicion_min);
+        let rest = if is_hurried(cx) {
+            cx.config.probe_interval
+        } else {
+            cx.config.suspicion_min
+        };
+        (self.call, self.rest_until) = (None, cx.now + rest);
     }
+}
+
+/// Whether a small cluster needs roll calls, because its detector is too slow for its quorum bound.
+pub(crate) fn is_hurried(cx: &Context<'_>) -> bool {
+    cx.config.has_short_quorum_bound() && cx.roster.present() <= UNCALLED_MAX
 }
 
 /// An overloaded node opens no connections, and withholds quorum by its own rule.
@@ -163,9 +175,11 @@ impl Call {
     fn has_enough(&self, cx: &Context<'_>, voting: &VotingState) -> bool {
         let has_answered = |id| self.answered.contains(&id);
         let count = self.asked.iter().filter(|&&id| has_answered(id)).count();
-        let is_sample = self.voters.len() > UNSAMPLED_MAX;
+        let is_sample = self.is_sample(cx);
         let rack = RACK_MIN.max(cx.roster.present() * RACK_PERCENT / 100);
         let is_enough = match self.stage {
+            // Any minority must stop in time here, not only a rack.
+            Stage::Neighbors if is_hurried(cx) => count * 4 > self.asked.len() * 3,
             Stage::Neighbors | Stage::FewVoters if self.answered.len() > rack => true,
             Stage::Neighbors => count * 2 >= self.asked.len(),
             Stage::FewVoters => count >= CONVINCING,
@@ -179,6 +193,10 @@ impl Call {
 
     /// Begins the next round. Returns false if the member list has caught up.
     fn advance(&mut self, cx: &mut Context<'_>, voting: &VotingState, is_isolated: bool) -> bool {
+        // In a small set, a successor that was seated during the call can decide the quorum.
+        if is_hurried(cx) {
+            self.voters = voting.voter_ids().collect();
+        }
         match &mut self.stage {
             _ if is_isolated => {
                 (self.stage, self.is_outnumbered) = (Stage::Isolated, true);
@@ -193,17 +211,17 @@ impl Call {
                 cx.rng.shuffle(&mut self.voters);
                 self.asked.retain(|id| self.answered.contains(id));
                 let answers = self.asked.len();
-                if answers >= PROMISING && self.voters.len() > UNSAMPLED_MAX {
+                if answers >= PROMISING && self.is_sample(cx) {
                     let count = 2 * CONVINCING.saturating_sub(answers) + 1;
                     let unheard = self.voters.iter().filter(|id| !self.answered.contains(id));
                     self.asked.extend(unheard.take(count));
                     self.stage = Stage::FewVoters;
                 } else {
-                    self.sample(0);
+                    self.sample(cx, 0);
                 }
             }
-            Stage::FewVoters => self.sample(0),
-            &mut Stage::Voters(round) if round + 1 < ROUNDS.len() => self.sample(round + 1),
+            Stage::FewVoters => self.sample(cx, 0),
+            &mut Stage::Voters(round) if round + 1 < ROUNDS.len() => self.sample(cx, round + 1),
             Stage::Voters(_) => {
                 (self.stage, self.is_outnumbered) = (Stage::Waiting(ListCheck::new(cx)), true);
                 self.retry(cx, voting);
@@ -219,10 +237,17 @@ impl Call {
         !is_isolated || cx.roster.present() > 1
     }
 
-    fn sample(&mut self, round: usize) {
-        let count = match self.voters.len() {
-            all @ ..=UNSAMPLED_MAX => all,
-            all => all.min(ROUNDS[round].0),
+    /// Whether a share of the voters can end the call. Otherwise it takes a quorum.
+    fn is_sample(&self, cx: &Context<'_>) -> bool {
+        self.voters.len() > UNSAMPLED_MAX && !is_hurried(cx)
+    }
+
+    fn sample(&mut self, cx: &Context<'_>, round: usize) {
+        let all = self.voters.len();
+        let count = if self.is_sample(cx) {
+            all.min(ROUNDS[round].0)
+        } else {
+            all
         };
         (self.stage, self.asked) = (Stage::Voters(round), self.voters[..count].to_vec());
     }
@@ -243,6 +268,10 @@ impl Call {
             }
         }
         let wait = match self.stage {
+            // All rounds together tolerate the same pause as a suspicion.
+            Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) if is_hurried(cx) => {
+                (cx.config.suspicion_min / 4).max(cx.config.probe_timeout_min)
+            }
             Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) => cx.config.cold_patience(),
             Stage::Waiting(_) | Stage::Isolated => cx.config.probe_timeout_max,
         };

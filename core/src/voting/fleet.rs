@@ -28,8 +28,8 @@ pub(crate) struct Fleet<'a> {
     pub(crate) roster: &'a Roster,
     /// The local node reaches nobody, whatever the roster says.
     pub(crate) isolated: bool,
-    /// The roster is still filling after a join.
-    pub(crate) catching_up: bool,
+    /// When the node was granted a join, if its roster is still filling.
+    pub(crate) catching_up_since: Option<Instant>,
     pub(crate) founding: Founding,
     pub(crate) has_discovery: bool,
     /// Some members stored before the restart have not yet been seen or declared failed.
@@ -45,6 +45,10 @@ pub(crate) struct Fleet<'a> {
 impl Fleet<'_> {
     pub(super) fn me(&self) -> NodeId {
         self.local.id()
+    }
+
+    pub(super) fn is_catching_up(&self) -> bool {
+        self.catching_up_since.is_some()
     }
 
     pub(super) fn state(&self, id: NodeId) -> Option<State> {

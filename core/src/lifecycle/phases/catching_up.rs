@@ -10,6 +10,13 @@ use crate::output::{Class, Target};
 use crate::time::Instant;
 
 impl Lifecycle {
+    pub(crate) fn catching_up_since(&self) -> Option<Instant> {
+        match &self.phase {
+            Phase::CatchingUp(catch_up) => Some(catch_up.began()),
+            _ => None,
+        }
+    }
+
     /// Whether a large member list is being fetched. Any other sync would fetch the same records.
     pub(crate) fn is_fetching(&self, cx: &Context<'_>) -> bool {
         matches!(&self.phase, Phase::CatchingUp(catch_up) if catch_up.is_large(cx))
@@ -61,6 +68,7 @@ impl Lifecycle {
     }
 
     pub(crate) fn on_member_added(&mut self, cx: &mut Context<'_>, id: NodeId) {
+        self.crossings.forget(id);
         match &mut self.phase {
             Phase::CatchingUp(catch_up) => catch_up.on_member_added(cx),
             Phase::Joining(joining) if joining.awaited() == Some(id) => self.end_join(cx, Ok(())),

@@ -224,9 +224,8 @@ impl Roster {
         self.table.announcements()
     }
 
-    /// The latest of the members that were first listed after `time`. They may have gone since.
-    pub(crate) fn arrived_after(&self, time: Instant) -> BTreeSet<NodeId> {
-        self.arrivals.after(time).collect()
+    pub(crate) fn arrivals(&self) -> &Arrivals {
+        &self.arrivals
     }
 
     /// Number of failed members.
@@ -267,9 +266,10 @@ impl Roster {
     /// The removed admission of a node, unless it has rejoined under a later one.
     pub(crate) fn tombstone(&self, id: NodeId) -> Option<Admission> {
         let removed_at = self.tombstones.get(id)?;
-        let outlived = self
-            .member(id)
-            .is_some_and(|member| member.standing.life.admission > removed_at);
+        // After a restart or autoclean, only the address book has the later admission.
+        let listed = self.member(id).map(|member| member.standing);
+        let latest = listed.or_else(|| Some(self.book.get(id)?.standing));
+        let outlived = latest.is_some_and(|standing| standing.life.admission > removed_at);
         (!outlived).then_some(removed_at)
     }
 
@@ -386,8 +386,10 @@ impl Roster {
                 refused: member.refused,
                 heard: member.heard,
             }),
+            // Anti-entropy compares the tombstone of a non-member even if the node has rejoined since.
             None => self
-                .tombstone(id)
+                .tombstones
+                .get(id)
                 .map(|admission| Rumor::Removed { id, admission }),
         }
     }
@@ -574,7 +576,7 @@ impl Roster {
         };
         self.change(id, |roster| roster.table.insert(id, member));
         if standing.is_present() {
-            self.arrivals.push(id, now);
+            self.arrivals.push(id, now, self.book.get(id).is_none());
             return Transition::Joined { was: None };
         }
         Transition::Learned

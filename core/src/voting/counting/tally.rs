@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use crate::config::Config;
 use crate::member::State;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
@@ -114,10 +115,10 @@ impl Tally {
 
     /// Whether the member list or the voter set may still be on its way to this node.
     pub(in crate::voting) fn is_learning(&mut self, fleet: Fleet<'_>) -> bool {
-        let since = match fleet.catching_up {
-            true => fleet.now,
-            false => self.since,
-        };
+        let since = fleet.catching_up_since.map_or(self.since, |began| {
+            let last_renewal = began + renewal_max(fleet.config);
+            fleet.now.min(last_renewal).max(self.since)
+        });
         self.in_grace(fleet, since, fleet.config.suspicion_min)
     }
 
@@ -130,7 +131,26 @@ impl Tally {
     }
 }
 
+/// For how long a catch-up renews the grace period of unknown voters. The member that admitted this node
+/// may be cut off, and need twice `suspicion_min` to notice that. The last grace period must still end
+/// within the quorum bound.
+fn renewal_max(config: &Config) -> Duration {
+    (config.quorum_overlap_max()).saturating_sub(config.suspicion_min * 3)
+}
+
 /// Whether a voter was voted in after the departure or failure that this node last heard of.
 fn has_returned(fleet: Fleet<'_>, voter: &Voter) -> bool {
     !fleet.restarting && !fleet.is_removed(voter) && fleet.lags_behind(voter)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_profile_counts_unknown_voters_for_a_whole_catch_up() {
+        for config in [Config::local(), Config::lan(), Config::wan()] {
+            assert!(renewal_max(&config) >= config.join_timeout);
+        }
+    }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::growth::Growth;
 use super::removals::Removals;
 use super::selection;
 use super::yielding;
@@ -26,6 +27,7 @@ pub(in crate::voting) struct Change<'a> {
     pub(in crate::voting) fleet: Fleet<'a>,
     pub(in crate::voting) record: &'a VoteRecord,
     pub(in crate::voting) tally: &'a Tally,
+    pub(in crate::voting) growth: &'a Growth,
     pub(in crate::voting) bootstrap: &'a Bootstrap,
     pub(in crate::voting) disks: &'a Disks,
     pub(in crate::voting) removals: &'a Removals,
@@ -159,7 +161,7 @@ impl Change<'_> {
         let fleet = self.fleet;
         let electorate: Vec<_> = match self.record.basis() {
             Basis::Voters(set) => set.seated(self.tally.base()).map(Voter::id).collect(),
-            Basis::Members if fleet.restarting || fleet.catching_up => return None,
+            Basis::Members if fleet.restarting || fleet.is_catching_up() => return None,
             Basis::Members => selection::founders(fleet).iter().map(Voter::id).collect(),
             Basis::Bootstrap | Basis::Joined => {
                 let counted = self.met().map(|(id, _)| id);

@@ -140,7 +140,7 @@ fn members(change: &Change<'_>, set: &VoterSet, fits: &dyn Fn(NodeId) -> bool) -
             .filter(|&(id, _)| change.works(id) && fits(id) && !change.movers.contains_key(&id))
             .map(|(_, member)| member)
     };
-    let unseated = yielding::unseated(fleet, set, &voters, working);
+    let unseated = yielding::unseated(fleet, set, change.growth, &voters, working);
     voters.retain(|voter| !unseated.contains(&voter.id()));
     let age_decides = fleet.age_decides(set);
     let oldest =
@@ -191,7 +191,7 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
         Some(_) => true,
         None if fleet.is_reaped(voter.id()) => false,
         None => {
-            fleet.catching_up
+            fleet.is_catching_up()
                 || fleet.restarting
                 || fleet.now.since(tally.since()) < config.suspicion_max
         }

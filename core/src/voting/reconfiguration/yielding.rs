@@ -3,16 +3,18 @@
 //! Without this, each crash would count against quorum until autoclean, although its host has long been
 //! replaced. Failed voters lose their seats, the longest failed first:
 //!
-//! 1. One for each running member that gains a seat, beyond the third seat.
+//! 1. One for each running member that gains a seat, beyond the third seat. A new host that was seated
+//!    shortly before the failure was declared counts too, so a prompt successor is as good as a late one.
 //! 2. One more if the set is even. Each majority of 2k voters contains a majority of any 2k − 1 of them, so
-//!    that costs nothing. It covers a successor that was seated before the failure was declared. If the
-//!    oldest voter breaks ties, half of the set can be a quorum, so this waits until a member has arrived. So it
-//!    does under a static quorum, which counts members and gains nothing from a smaller set.
+//!    that costs nothing. If the oldest voter breaks ties, half of the set can be a quorum, so this waits
+//!    until a member has arrived. So it does under a static quorum, which counts members and gains nothing from
+//!    a smaller set.
 //! 3. In a sample of [`VOTERS_MAX`], only after as many members have arrived. A sample always has members
 //!    without a seat, and if they took seats during a partition, the voters would gather on one side.
 //!
 //! The price is that an unseated voter that returns cannot restore a lost quorum.
 
+use super::growth::Growth;
 use crate::config::{QuorumRule, SplitBrain};
 use crate::member::Member;
 use crate::name::NodeId;
@@ -28,7 +30,7 @@ pub(in crate::voting) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
     let policy = fleet.config.split_brain;
     let counts_missing =
         set.keep_oldest || matches!(policy, SplitBrain::KeepOldest | SplitBrain::DownAll);
-    let trusts_roster = fleet.slowdown == 1 && !fleet.restarting && !fleet.catching_up;
+    let trusts_roster = fleet.slowdown == 1 && !fleet.restarting && !fleet.is_catching_up();
     fleet.config.autoclean.is_some() && !counts_missing && trusts_roster
 }
 
@@ -37,6 +39,7 @@ pub(in crate::voting) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
 pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     fleet: Fleet<'_>,
     set: &VoterSet,
+    growth: &Growth,
     staying: &[Voter],
     working: impl Fn() -> Members,
 ) -> Vec<NodeId> {
@@ -49,7 +52,12 @@ pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     let Some(&(first_failure, _)) = failed.first().filter(|_| applies(fleet, set)) else {
         return Vec::new();
     };
-    if set.voters.len() == VOTERS_MAX && arrivals(fleet, working(), first_failure) < failed.len() {
+    let since = successors_since(fleet, first_failure);
+    let arrivals = || {
+        let arrived = fleet.roster.arrivals().after(since);
+        working().filter(move |member| arrived.contains(&member.profile.id()))
+    };
+    if set.voters.len() == VOTERS_MAX && arrivals().count() < failed.len() {
         return Vec::new();
     }
     let is_new = |member: &&Member| {
@@ -59,9 +67,16 @@ pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     };
     let new = working().take(VOTERS_MAX).filter(is_new).count();
     let failed = failed.into_iter().map(|(_, id)| id);
-    let mut count = surplus(staying.len(), new);
+    // A fixed host that returns succeeds nobody. Nor does a successor count twice: the set has not
+    // grown by those to which a voter has already yielded.
+    let strangers = fleet.roster.arrivals().strangers_after(since);
+    let is_successor =
+        |voter: &&Voter| strangers.contains(&voter.id()) && fleet.is_healthy(voter.id());
+    let early =
+        (staying.iter().filter(is_successor).count()).min(growth.since(since, staying.len()));
+    let mut count = surplus(staying.len() - early, new + early);
     let is_static = matches!(fleet.config.quorum, QuorumRule::Static(_));
-    if (fleet.age_decides(set) || is_static) && arrivals(fleet, working(), first_failure) == 0 {
+    if (fleet.age_decides(set) || is_static) && arrivals().count() == 0 {
         count = count.min(new);
     }
     failed.take(count).collect()
@@ -87,20 +102,12 @@ fn surplus(staying: usize, new: usize) -> usize {
     (staying + new).saturating_sub(odd_seats)
 }
 
-/// Counts the members that have joined since shortly before a `failure` was declared. Those
-/// that this node found when it started are no arrivals, and neither are those that return from behind a cut.
-fn arrivals<'a>(
-    fleet: Fleet<'_>,
-    members: impl Iterator<Item = &'a Member>,
-    failure: Instant,
-) -> usize {
+/// The time after which a member that arrives may be a successor: shortly before a `failure` was declared.
+/// That excludes the members that this node found when it started.
+fn successors_since(fleet: Fleet<'_>, failure: Instant) -> Instant {
     let (config, local) = (fleet.config, fleet.roster.member(fleet.me()));
     let settled = local.map_or(fleet.now, |local| local.since) + config.suspicion_min;
-    let since = settled.max(failure.before(config.suspicion_max));
-    let arrived = fleet.roster.arrived_after(since);
-    members
-        .filter(|member| arrived.contains(&member.profile.id()))
-        .count()
+    settled.max(failure.before(config.suspicion_max))
 }
 
 #[cfg(test)]

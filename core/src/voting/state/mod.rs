@@ -25,6 +25,7 @@ use super::paxos::proposer::Proposer;
 use super::paxos::record::{Basis, VoteRecord};
 use super::paxos::spread::Spread;
 use super::reconfiguration::change::Change;
+use super::reconfiguration::growth::Growth;
 use super::reconfiguration::leaving::Leaving;
 use super::reconfiguration::removals::Removals;
 use super::reconfiguration::renewal::Renewal;
@@ -87,6 +88,7 @@ struct PerCluster {
     seated_as: Option<Incarnation>,
     /// The members that have answered a roll call, while it shows that the node is outnumbered.
     answered: Option<BTreeSet<NodeId>>,
+    growth: Growth,
     removals: Removals,
     leaving: Option<Leaving>,
     /// Since when the node is about to join another cluster.
@@ -488,6 +490,9 @@ impl VotingState {
         let seat = set.and_then(|set| set.voter(fleet.me()));
         let seated_as = seat.map(|voter| voter.life.incarnation);
         self.per_cluster.seated_as = self.per_cluster.seated_as.max(seated_as);
+        if let Some(set) = set {
+            self.per_cluster.growth.on_adopted(fleet.now, set);
+        }
         self.tally = self.tally.next(fleet, set);
         self.per_set = PerSet::default();
         self.outcome.shared = false;
@@ -518,6 +523,7 @@ impl VotingState {
             fleet,
             record: &self.record,
             tally: &self.tally,
+            growth: &self.per_cluster.growth,
             bootstrap: &self.bootstrap,
             disks: &self.disks,
             removals: &self.per_cluster.removals,

@@ -40,6 +40,7 @@ mod restarting;
 mod rules;
 mod seeded;
 mod shared_cores;
+mod short_timers;
 mod split_brain;
 mod tags;
 mod thousand;

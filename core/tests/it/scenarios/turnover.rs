@@ -90,6 +90,50 @@ fn quorum_survives_a_replaced_crash_every_ten_seconds() {
 }
 
 #[test]
+fn quorum_survives_when_the_largest_minority_is_replaced_every_twenty_seconds() {
+    for size in [5, 7, 9] {
+        assert_survives(2, size / 2, s(20), |seed| cluster(seed, size));
+    }
+}
+
+#[test]
+fn prompt_successors_leave_as_many_seats_as_late_ones() {
+    let seats = |size: usize, dead: usize, count: usize, delay: Duration| {
+        let mut world = cluster(1, size);
+        (0..dead).for_each(|node| world.crash(node));
+        world.run_for(s(30));
+        (dead..dead + count).for_each(|node| world.crash(node));
+        world.run_for(delay);
+        (0..count).for_each(|_| _ = add(&mut world, size - 1));
+        world.run_for(s(30));
+        voters(&world).len()
+    };
+    for size in 3..=9_usize {
+        for lost in 1..size.div_ceil(2) {
+            for dead in 0..lost {
+                let [prompt, late] = [s(0), s(15)].map(|it| seats(size, dead, lost - dead, it));
+                assert_eq!(prompt, late, "{lost} of {size} lost, {dead} not replaced");
+            }
+        }
+    }
+}
+
+#[test]
+fn hosts_that_return_are_no_successors() {
+    // After the longer absence, they have been reaped.
+    for absence in [s(20), s(400)] {
+        let mut world = cluster(1, 7);
+        (5..7).for_each(|node| world.shut_down(node));
+        world.run_for(absence);
+        (5..7).for_each(|node| world.start(node));
+        world.run_for(s(3));
+        (3..5).for_each(|node| world.crash(node));
+        world.run_for(s(30));
+        assert_eq!(voters(&world), group(0, 7), "after {absence:?}");
+    }
+}
+
+#[test]
 fn thirteen_keep_quorum_when_a_third_are_replaced_every_fifteen_seconds() {
     assert_survives(4, 4, s(15), |seed| cluster(seed, 13));
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::overlap::Overlap;
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
-use crate::config::{QuorumRule, QuorumTie, SplitBrain};
+use crate::config::{QuorumRule, QuorumTie, SplitBrain, Tuning};
 use crate::engine::{Departure, Engine};
 use crate::members::OBSERVERS_MAX;
 use crate::message::ClusterId;
@@ -23,6 +23,9 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
     let (mut trial, size) = Trial::empty(seed, rule, seed % 6);
     if rule == Rule::Voting {
         trial.world.voters = crate::sim::chaos::draw_voters(seed);
+    }
+    if seed % 7 == 1 {
+        shorten_timers(&mut trial);
     }
     trial.world.grow(size);
     trial.burden(seed);
@@ -43,6 +46,25 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
     };
     let result = run.play().and_then(|()| run.recover());
     run.trial.finish(result)
+}
+
+/// Sets a quorum bound of 8 s, in one of the three ways that the manual offers.
+fn shorten_timers(trial: &mut Trial) {
+    let seconds = |count| Some(Duration::from_secs(count));
+    let targets = [(None, None), (seconds(1), None), (seconds(1), seconds(2))];
+    let (tolerate_pause, detect_within) = targets[trial.rng.usize(..targets.len())];
+    let tuning = Tuning {
+        detect_within,
+        tolerate_pause,
+    };
+    let config = &mut trial.world.config;
+    *config = config
+        .clone()
+        .tuned(tuning)
+        .expect("the targets can be met");
+    config.suspicion_max = Duration::from_secs(4);
+    config.stable_after = config.suspicion_max;
+    trial.log(format_args!("suspicion_max 4s, {tuning:?}"));
 }
 
 /// Whether the cluster shrank below its static quorum through graceful leaves. Such a cluster has no
@@ -250,6 +272,11 @@ impl Run {
         };
         let with_quorum =
             claimants(&|engine| config.quorum != QuorumRule::None && engine.has_quorum());
+        // The bound's period restarts when the sides change or a node starts. The profiles have room to
+        // meet it across such changes too, and are held to that.
+        if config.has_short_quorum_bound() {
+            self.with_quorum = Overlap::default();
+        }
         if let Some((time, (a, b))) = self.with_quorum.sample(world, &with_quorum, self.disturbed) {
             self.trial.report.overlap = self.trial.report.overlap.max(time);
             if time > config.quorum_overlap_max() {

@@ -1,0 +1,112 @@
+//! The quorum bound holds with timers that are shorter than those of any profile.
+
+use std::time::Duration;
+
+use convoke_core::config::{QuorumRule, Tuning};
+use convoke_core::{Config, Departure};
+
+use super::voting::{discover, ever_lost_quorum, with_quorum};
+use super::{World, group, ms, s, settled};
+
+/// Each has a bound of 8 s.
+fn configs() -> [Config; 2] {
+    let short_max = Config {
+        suspicion_max: s(4),
+        ..Config::lan()
+    };
+    let short_pause = Config::lan().tuned(Tuning {
+        tolerate_pause: Some(s(1)),
+        detect_within: None,
+    });
+    [short_max, short_pause.expect("the target can be met")]
+}
+
+/// The member confirms the node's quorum, and stops before it has sent its member list.
+#[test]
+fn a_node_that_restarts_beside_a_cut_off_member_loses_quorum_within_the_bound() {
+    for mut config in configs() {
+        // A grant also omits the members that its sender suspects.
+        config.join_members_max = 1;
+        let mut alone_with_quorum = 0;
+        for seed in 0..40 {
+            let mut world = settled(seed, 5, config.clone());
+            world.shut_down(0);
+            world.network.cut_into(&[group(0, 2), group(2, 5)]);
+            world.run_for(ms(25 * seed));
+            world.nodes[0].memory.membership.discovery = true;
+            world.start(0);
+            discover(&mut world, 0, 1);
+            let bound = world.now + config.quorum_overlap_max();
+            while !world.nodes[0].engine().has_quorum() {
+                assert!(
+                    world.now < bound,
+                    "seed {seed}: the member confirms nothing"
+                );
+                world.run_for(Duration::from_micros(50));
+            }
+            let left = world.tell(1, |engine, now| engine.leave(now, Departure::Shutdown));
+            left.expect("it is a member");
+            world.crash(1);
+            world.run_for(ms(100));
+            let node = world.nodes[0].engine();
+            alone_with_quorum += usize::from(node.size() == 1 && node.has_quorum());
+            world.run_for(bound - world.now);
+            assert_eq!(with_quorum(&world), group(2, 5), "seed {seed}");
+        }
+        assert!(alone_with_quorum > 0, "no run reaches the case");
+    }
+}
+
+#[test]
+fn every_minority_loses_quorum_within_the_bound() {
+    for (size, side) in [
+        (3, 1),
+        (9, 2),
+        (21, 2),
+        (21, 10),
+        (31, 3),
+        (63, 2),
+        (63, 31),
+    ] {
+        for quorum in [
+            QuorumRule::Majority,
+            QuorumRule::Static(size as u32 / 2 + 1),
+        ] {
+            for (seed, config) in (0..).zip(configs()) {
+                let mut world = settled(seed, size, Config { quorum, ..config });
+                world.network.cut_into(&[group(0, side), group(side, size)]);
+                world.run_for(world.config.quorum_overlap_max());
+                let case = format!("{side} of {size}, {quorum:?}, seed {seed}");
+                assert_eq!(with_quorum(&world), group(side, size), "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_restart_a_tolerated_pause_loss_and_a_crashed_minority_cost_no_quorum() {
+    let faults: [fn(&mut World); 4] = [
+        |world| {
+            world.shut_down(0);
+            world.start(0);
+        },
+        |world| {
+            world.pause(0);
+            world.run_for(world.config.suspicion_min - ms(20));
+            world.resume(0);
+        },
+        |world| world.network.loss = 0.1,
+        |world| (0..(world.nodes.len() - 1) / 2).for_each(|node| world.crash(node)),
+    ];
+    for config in configs() {
+        for size in [1, 2, 3, 13] {
+            for (number, fault) in (0..).zip(faults) {
+                let mut world = settled(number, size, config.clone());
+                fault(&mut world);
+                world.run_for(s(30));
+                let has_lapsed = (0..size).any(|node| ever_lost_quorum(&world, node));
+                assert!(!has_lapsed, "{size} members, fault {number}");
+            }
+        }
+    }
+}
