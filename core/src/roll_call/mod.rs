@@ -45,6 +45,8 @@ const RETRIED: usize = 16;
 pub(crate) struct RollCall {
     call: Option<Box<Call>>,
     rest_until: Instant,
+    /// Whether the cluster was large when the last call began.
+    is_in_large_cluster: bool,
 }
 
 #[derive(Debug)]
@@ -79,6 +81,11 @@ impl RollCall {
         Some(&call.answered)
     }
 
+    /// Whether the node is outnumbered, and will take long to correct its member list.
+    pub(crate) fn is_list_lagging(&self) -> bool {
+        self.is_in_large_cluster && self.outnumbered().is_some()
+    }
+
     pub(crate) fn is_running(&self) -> bool {
         self.call.is_some()
     }
@@ -88,6 +95,7 @@ impl RollCall {
         let is_due = !self.is_running() && cx.now >= self.rest_until;
         if is_due && (cx.roster.present() > UNCALLED_MAX || is_hurried(cx)) && may_ask(cx, voting) {
             self.call = Some(Call::start(cx, voting, false));
+            self.is_in_large_cluster = !is_hurried(cx);
         }
     }
 

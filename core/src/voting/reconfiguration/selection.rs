@@ -140,7 +140,7 @@ fn members(change: &Change<'_>, set: &VoterSet, fits: &dyn Fn(NodeId) -> bool) -
             .filter(|&(id, _)| change.works(id) && fits(id) && !change.movers.contains_key(&id))
             .map(|(_, member)| member)
     };
-    let unseated = yielding::unseated(fleet, set, change.growth, &voters, working);
+    let unseated = yielding::unseated(change, set, &voters, working);
     voters.retain(|voter| !unseated.contains(&voter.id()));
     let age_decides = fleet.age_decides(set);
     let oldest =

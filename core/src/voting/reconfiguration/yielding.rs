@@ -14,7 +14,7 @@
 //!
 //! The price is that an unseated voter that returns cannot restore a lost quorum.
 
-use super::growth::Growth;
+use super::change::Change;
 use crate::config::{QuorumRule, SplitBrain};
 use crate::member::Member;
 use crate::name::NodeId;
@@ -37,12 +37,12 @@ pub(in crate::voting) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
 /// Those of the `staying` voters of `set` that lose their seats. `working` has the running members that
 /// may be in the next set.
 pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
-    fleet: Fleet<'_>,
+    change: &Change<'_>,
     set: &VoterSet,
-    growth: &Growth,
     staying: &[Voter],
     working: impl Fn() -> Members,
 ) -> Vec<NodeId> {
+    let fleet = change.fleet;
     let failure = |voter: &Voter| {
         let member = fleet.roster.member(voter.id())?;
         (member.is_failed() && !fleet.lags_behind(voter)).then_some((member.since, voter.id()))
@@ -67,19 +67,34 @@ pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     };
     let new = working().take(VOTERS_MAX).filter(is_new).count();
     let failed = failed.into_iter().map(|(_, id)| id);
-    // A fixed host that returns succeeds nobody. Nor does a successor count twice: the set has not
-    // grown by those to which a voter has already yielded.
-    let strangers = fleet.roster.arrivals().strangers_after(since);
-    let is_successor =
-        |voter: &&Voter| strangers.contains(&voter.id()) && fleet.is_healthy(voter.id());
-    let early =
-        (staying.iter().filter(is_successor).count()).min(growth.since(since, staying.len()));
+    let early = early_successors(change, staying, since);
     let mut count = surplus(staying.len() - early, new + early);
     let is_static = matches!(fleet.config.quorum, QuorumRule::Static(_));
     if (fleet.age_decides(set) || is_static) && arrivals().count() == 0 {
         count = count.min(new);
     }
     failed.take(count).collect()
+}
+
+/// How many of the `staying` voters have arrived `since` that time, and have yet to displace a failed one.
+fn early_successors(change: &Change<'_>, staying: &[Voter], since: Instant) -> usize {
+    let fleet = change.fleet;
+    // A fixed host that returns succeeds nobody.
+    let strangers = fleet.roster.arrivals().strangers_after(since);
+    let is_successor =
+        |voter: &&Voter| strangers.contains(&voter.id()) && fleet.is_healthy(voter.id());
+    let seated = staying.iter().filter(is_successor).count();
+    // Nor does one that is late at the first start, and only completes the cluster.
+    let unplanned = staying.len().saturating_sub(change.bootstrap.planned());
+    // The set has not grown by those to which a voter has already yielded.
+    let grown = change.growth.since(since, staying.len());
+    // Only a minority can be replaced at once. Faster growth is a first start or a scale-out.
+    let is_replacement = grown * 2 < staying.len() - grown;
+    if is_replacement {
+        seated.min(unplanned).min(grown)
+    } else {
+        0
+    }
 }
 
 /// Whether a fifth of the members have failed, and `wanted` gives over an eighth of its seats to new voters.

@@ -10,7 +10,7 @@ use convoke_core::{Config, Event};
 
 use super::large_fleets::fleet;
 use super::nonvoters::voters;
-use super::voting::with_quorum;
+use super::voting::{discover, start_discovering, with_quorum};
 use super::{World, group, ms, s, seeded, settled};
 
 /// When the successors start, relative to the crashes.
@@ -115,6 +115,29 @@ fn prompt_successors_leave_as_many_seats_as_late_ones() {
                 assert_eq!(prompt, late, "{lost} of {size} lost, {dead} not replaced");
             }
         }
+    }
+}
+
+#[test]
+fn hosts_that_complete_or_scale_out_a_cluster_are_no_successors() {
+    for (first, expected, unseated) in [(5, 7, 0), (3, 3, 0), (5, 5, 2)] {
+        let mut world = seeded::empty(1, Config::lan());
+        for (count, time) in [(first, s(20)), (2, s(2))] {
+            for _ in 0..count {
+                let node = world.add_down();
+                start_discovering(&mut world, node, Bootstrap::Expect(expected));
+                discover(&mut world, node, 0);
+            }
+            world.run_for(time);
+        }
+        assert_eq!(voters(&world), group(0, first + 2));
+        (0..2).for_each(|node| world.crash(node));
+        world.run_for(s(30));
+        assert_eq!(
+            voters(&world),
+            group(unseated, first + 2),
+            "{expected} are expected"
+        );
     }
 }
 
