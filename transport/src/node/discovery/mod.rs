@@ -275,9 +275,11 @@ impl Node {
         if listed.is_empty() || matches!(name.host(), Host::Ip(_)) {
             return Ok(vec![Peer::Name(name.clone())]);
         }
-        // Skip a running member by name, because it may advertise an address other than the listed one.
-        if self.view().running_member(name).is_some() {
-            return Ok(Vec::new());
+        // A running member may advertise an address other than the listed one. The engine does not dial
+        // it, but must know that discovery keeps the node in this cluster.
+        if let Some(member) = self.view().running_member(name) {
+            let peer = (name != self.name()).then_some(Peer::Address(member.address));
+            return Ok(peer.into_iter().collect());
         }
         let (mut peers, mut failure) = (Vec::new(), None);
         for ip in listed {

@@ -8,7 +8,7 @@ use convoke_core::message::Refusal;
 use convoke_core::output;
 
 use super::extract::Body;
-use super::join_notes::{Before, opposite_join, way_back};
+use super::join_notes::{Before, opposite_join};
 use super::members::find;
 use super::{Answer, RPC_TIMEOUT};
 use crate::agent::api::service::Service;
@@ -118,7 +118,7 @@ pub(in crate::agent::api) async fn join(
 ))]
 pub(in crate::agent::api) async fn leave(State(service): State<Service>) -> Answer<Done> {
     let _changing = service.begin_change();
-    let before = service.node.view();
+    let before = Before::of(&service.node);
     service
         .node
         .leave()
@@ -126,7 +126,7 @@ pub(in crate::agent::api) async fn leave(State(service): State<Service>) -> Answ
         .map_err(|error| leave_problem(&error))?;
     let mut notes: Vec<_> = service.discovery.stopped_by_leave().into_iter().collect();
     notes.push(STAYS_OUT.to_owned());
-    notes.extend(way_back(&before, &service.node.view()));
+    notes.extend(before.way_back(&service.node));
     persist(&service.node, "leave").await?;
     Ok(done(true, notes))
 }

@@ -13,10 +13,11 @@ const MOVED: &str = "Both clusters have keys, so only this node has moved. It ha
     removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
     backup of its former keys. If it is a seed of its former cluster, take it off those lists now.";
 
-/// The node at the start of a join.
+/// The node at the start of a join or leave.
 pub(super) struct Before {
     view: Arc<View>,
     moves: u32,
+    had_discovery: bool,
 }
 
 impl Before {
@@ -24,6 +25,7 @@ impl Before {
         Self {
             view: node.view(),
             moves: node.moves(),
+            had_discovery: node.discovery_enabled(),
         }
     }
 
@@ -52,8 +54,9 @@ impl Before {
                 local.map(|local| local.profile().life.admission),
             )
         };
-        let way_back =
-            way_back(&self.view, &after).filter(|_| place(&self.view) != place(&after))?;
+        let way_back = self
+            .way_back(node)
+            .filter(|_| place(&self.view) != place(&after))?;
         let names: Vec<_> = left_behind(&self.view, &after)
             .map(|member| &member.name)
             .collect();
@@ -64,22 +67,31 @@ impl Before {
         };
         Some(format!(
             "This node has left the cluster of {}. Each cluster elects its own leaders{until}. \
-             {way_back} If you meant to add a host, then run the same command on that host.",
+             {way_back} If you meant to add a host, then run the same join on that host.",
             name_some(&names)
         ))
     }
-}
 
-/// The command that returns the node to the members that it has left behind, if there are any.
-pub(super) fn way_back(before: &View, after: &View) -> Option<String> {
-    let member = left_behind(before, after).min_by_key(|member| !member.state.is_running())?;
-    let when = if member.state.is_running() {
-        ""
-    } else {
-        ", once that member is reachable"
-    };
-    let command = join_command(&member.name);
-    Some(format!("To return, run `{command}` on this node{when}."))
+    /// The commands that return the node to the members that it has left behind, if there are any.
+    pub(super) fn way_back(&self, node: &Node) -> Option<String> {
+        let after = node.view();
+        let member =
+            left_behind(&self.view, &after).min_by_key(|member| !member.state.is_running())?;
+        let when = if member.state.is_running() {
+            ""
+        } else {
+            ", once that member is reachable"
+        };
+        let then = if self.had_discovery && !node.discovery_enabled() {
+            " Then run `convoke cluster discovery enable`."
+        } else {
+            ""
+        };
+        let command = join_command(&member.name);
+        Some(format!(
+            "To return, run `{command}` on this node{when}.{then}"
+        ))
+    }
 }
 
 /// The remedy for a join that was refused to protect the cluster's keys.
@@ -117,7 +129,7 @@ fn keys_note(count: usize, backup: Option<PathBuf>) -> String {
     // The command may run in another directory than the agent.
     let backup = path::absolute(&backup).unwrap_or(backup);
     format!(
-        "{replaced} To restore the backup, run `convoke kv import {}` on this node. That overwrites \
+        "{replaced} If no other node has them, run `convoke kv import {}` on this node. That overwrites \
          the cluster's keys of the same names.",
         quoted(&backup.to_string_lossy())
     )

@@ -67,6 +67,20 @@ fn wait_until_one(nodes: &[Node]) {
     Node::wait_until_one(&Vec::from_iter(nodes));
 }
 
+/// The pod knows its seeds only by their host names, and still refuses a join that would risk the keys.
+fn expect_held(pod: &Node, network: &Network) {
+    let tried = network.launch(5).start();
+    for node in [pod, &tried] {
+        node.convoke(&["kv", "put", "db", &node.name])
+            .expect_code(0);
+    }
+    pod.convoke(&["cluster", "discovery", "run"]).expect_code(0);
+    let refused = pod.convoke(&["cluster", "join", &tried.name]);
+    refused
+        .expect_code(1)
+        .expect_complaint(&["nothing has changed"]);
+}
+
 #[test]
 fn pods_form_a_cluster_and_move_while_dns_is_stale() {
     let network = Network::new(7);
@@ -92,6 +106,7 @@ fn pods_form_a_cluster_and_move_while_dns_is_stale() {
     assert!(!nodes[1].log().contains("through the proxy"));
 
     Node::wait_until_voters(&nodes);
+    expect_held(&nodes[0], &network);
     Node::kill_together(&mut nodes);
     publish(&api, [5, 6, 7]);
     for (node, host) in nodes.iter_mut().zip(5..) {
