@@ -15,7 +15,9 @@ fn build(binary: &Path, out: &Path) -> Run {
     convoke_tests::require("dpkg-shlibdeps");
     let mut command = Command::new(super::file("release"));
     command.arg("--binary").arg(binary).arg("--out").arg(out);
-    run_within(command.env("DPKG_DEB_COMPRESSOR_TYPE", "none"), PATIENCE)
+    // Compression would take most of the time.
+    command.envs([("DPKG_DEB_COMPRESSOR_TYPE", "none"), ("GZIP", "-1")]);
+    run_within(&mut command, PATIENCE)
 }
 
 #[test]

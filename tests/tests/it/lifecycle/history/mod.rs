@@ -45,7 +45,6 @@ const MANIFEST: &str = include_str!("../../../../../cli/deploy/kubernetes.yaml")
 const MEMORY_MIB_MAX: u64 = 256;
 /// Number of histories that run concurrently. They mostly wait for timers.
 const WORKERS: usize = 4;
-const REQUEST_INTERVAL: Duration = Duration::from_millis(50);
 const QUERY_INTERVAL: Duration = Duration::from_millis(1500);
 
 #[test]
@@ -106,10 +105,12 @@ fn run(seed: u64) {
         memory_peak: 0,
     };
 
+    // The requests take much of the test's CPU time.
+    let request_interval = Duration::from_millis(rounds(100, 50) as u64);
     thread::scope(|scope| {
         let mut working = Vec::new();
         for (n, client) in clients.iter().enumerate() {
-            working.push(repeat(scope, REQUEST_INTERVAL, || lock(client).act()));
+            working.push(repeat(scope, request_interval, || lock(client).act()));
             let (api, mut sent) = (history.nodes[n].api(), 0);
             let query = move || {
                 sent += 1;
