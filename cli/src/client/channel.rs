@@ -111,7 +111,8 @@ impl Channel {
         !matches!(response, Ok(Ok(it)) if it.status() == StatusCode::BAD_GATEWAY)
     }
 
-    /// The id of a local node's process, in the caller's PID namespace.
+    /// The id of a local node's process, in the caller's PID namespace. `None` if the system reports the
+    /// caller's own, as gVisor does.
     pub(crate) async fn local_pid(&self) -> Option<i32> {
         match self {
             Self::Local { socket, .. } => UnixStream::connect(socket)
@@ -119,7 +120,8 @@ impl Channel {
                 .ok()?
                 .peer_cred()
                 .ok()?
-                .pid(),
+                .pid()
+                .filter(|&pid| u32::try_from(pid) != Ok(std::process::id())),
             Self::Remote(_) => None,
         }
     }

@@ -1,6 +1,6 @@
 //! The demo's nodes and the network between them.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -22,6 +22,19 @@ const PRIMARY_OBSERVERS: u64 = 4;
 
 pub(super) fn zone(number: u16) -> &'static str {
     ZONES[usize::from(number - 1) % ZONES.len()]
+}
+
+/// A node's own loopback address, or 127.0.0.1 where that is the only one, as on macOS.
+pub(super) fn host(number: u16) -> Ipv4Addr {
+    let [high, low] = number.to_be_bytes();
+    let own = Ipv4Addr::new(127, 77, high, low);
+    // With `ip_nonlocal_bind`, only the connect shows that the address is missing. It sends nothing.
+    let tried = UdpSocket::bind((own, 0)).and_then(|socket| socket.connect(socket.local_addr()?));
+    if tried.is_ok() {
+        own
+    } else {
+        Ipv4Addr::LOCALHOST
+    }
 }
 
 /// A running node of the demo.
@@ -160,11 +173,9 @@ impl Cluster {
         (self.participants.iter().rposition(is_observed)).filter(|&index| index > 0)
     }
 
-    /// Each node has its own loopback address and free ports, so it does not collide with a user's
-    /// node on the conventional ports.
+    /// The system chooses the ports, so that they do not collide with those of a user's node.
     fn free_port(number: u16) -> SocketAddr {
-        let [high, low] = number.to_be_bytes();
-        SocketAddr::new(IpAddr::V4(Ipv4Addr::new(127, 77, high, low)), 0)
+        (host(number), 0).into()
     }
 
     fn options(&self, number: u16, listen: SocketAddr) -> Options {

@@ -57,14 +57,17 @@ impl<'a> Screen<'a> {
             &format!("Convoke demo: membership and failure detection with {nodes} nodes"),
         );
         writeln!(self.out, "{title}\n")?;
-        let last = (nodes).to_be_bytes();
+        let [first, last] = [1, nodes].map(super::cluster::host);
+        let addresses = if first == last {
+            format!("the loopback address {first}")
+        } else {
+            format!("loopback addresses {first} to {last}")
+        };
         let text = format!(
-            "The nodes run in this process on loopback addresses 127.77.0.1 to \
-             127.77.{}.{},\n\
+            "The nodes run in this process on {addresses},\n\
              using QUIC, mutual TLS 1.3 and the default lan detector profile. Faults are\n\
              injected at the socket layer. \"first\" and \"all\" are the times until the\n\
-             first node and all affected nodes observed each change.\n",
-            last[0], last[1]
+             first node and all affected nodes observed each change.\n"
         );
         writeln!(self.out, "{text}")?;
         let columns = format!(

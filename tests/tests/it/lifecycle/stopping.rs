@@ -1,10 +1,11 @@
 //! A graceful stop refuses new work and hands over what it has acknowledged.
 
+use std::process::Command;
 use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use convoke_tests::{Api, Network, eventually};
+use convoke_tests::{Api, Fleet, Network, eventually, run};
 use rustix::process::Signal;
 
 use super::{
@@ -116,4 +117,33 @@ fn work_until_gone(api: &Api, prefix: &str, running: &mpsc::Sender<()>) -> [Vec<
         thread::sleep(Duration::from_millis(5));
     }
     acknowledged
+}
+
+/// gVisor answers `SO_PEERCRED` like this library.
+#[test]
+fn stop_ends_if_the_control_socket_reports_the_callers_own_process() {
+    const SHIM: &str = "
+        #define _GNU_SOURCE
+        #include <sys/socket.h>
+        #include <sys/syscall.h>
+        #include <unistd.h>
+        int getsockopt(int socket, int level, int name, void *value, socklen_t *length) {
+            int result = syscall(SYS_getsockopt, socket, level, name, value, length);
+            if (!result && level == SOL_SOCKET && name == SO_PEERCRED) {
+                ((struct ucred *)value)->pid = getpid();
+                write(2, \"own pid\", 7);
+            }
+            return result;
+        }";
+    let fleet = Fleet::new();
+    std::fs::write(fleet.folder().join("shim.c"), SHIM).unwrap();
+    let mut cc = Command::new("cc");
+    cc.args(["-shared", "-fPIC", "shim.c", "-o", "shim.so"]);
+    run(cc.current_dir(fleet.folder())).expect_code(0);
+    let mut node = fleet.start(1);
+    let stop = run(node
+        .command(&["stop"])
+        .env("LD_PRELOAD", fleet.folder().join("shim.so")));
+    stop.expect_code(0).expect_complaint(&["own pid"]);
+    assert_eq!(node.wait_until_ended(), Some(0));
 }

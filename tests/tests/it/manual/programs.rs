@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use convoke_tests::{Fleet, TIMEOUT, artifact, run, run_within};
+use convoke_tests::{Fleet, Host, TIMEOUT, artifact, run, run_within};
 use rustix::process::Signal;
 
 use crate::services::elections::Process;
@@ -10,8 +10,21 @@ use crate::services::elections::Process;
 #[test]
 fn the_demo_of_eight_nodes_runs_every_step() {
     let fleet = Fleet::new();
-    let demo = run_within(&mut fleet.command(&["demo", "--nodes", "8"]), TIMEOUT);
+    expect_every_step(fleet.command(&["demo", "--nodes", "8"]), "n8@127.77.0.8");
+}
+
+#[test]
+fn the_demo_needs_only_one_loopback_address() {
+    let (fleet, host) = (Fleet::new(), Host::new());
+    host.ip("address del 127.0.0.1/8 dev lo\naddress add 127.0.0.1/32 dev lo\n");
+    let demo = fleet.command(&["demo", "--nodes", "8"]);
+    expect_every_step(host.wrap(&demo), "n8@127.0.0.1");
+}
+
+fn expect_every_step(mut demo: Command, last_node: &str) {
+    let demo = run_within(&mut demo, TIMEOUT);
     demo.expect_code(0).expect_complaint(&[]);
+    assert!(demo.stdout.contains(last_node), "{demo:#?}");
     for step in [
         "join",
         "leave",
