@@ -15,6 +15,7 @@ mod hosts;
 mod options;
 mod question;
 mod resolver;
+mod system;
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -10,16 +10,17 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
+use hickory_resolver::TokioResolver;
 use hickory_resolver::config::{NameServerConfig, ResolveHosts, ResolverConfig, ResolverOpts};
 use hickory_resolver::lookup::Lookup;
 use hickory_resolver::net::NetError;
 use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::proto::rr::Name;
-use hickory_resolver::{TokioResolver, system_conf};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::error::DnsError;
 use super::options::DnsRecord;
+use super::system;
 
 /// Search domains beyond this number are ignored.
 const SEARCH_MAX: usize = 8;
@@ -49,8 +50,7 @@ impl Resolver {
     pub(super) fn new(server: Option<SocketAddr>) -> Result<Self, DnsError> {
         let (config, mut options) = match server {
             Some(server) => (own(server), ResolverOpts::default()),
-            None => system_conf::read_system_conf()
-                .map_err(|cause| DnsError::System(cause.to_string()))?,
+            None => system::settings()?,
         };
         let sharing = config.name_servers().len().clamp(1, 3) as u32;
         options.timeout = options

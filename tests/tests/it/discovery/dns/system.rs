@@ -144,3 +144,26 @@ fn srv_targets_that_fail_and_the_other_family_are_left_out() {
     use_servers(&fleet, &[251], "fleet.test");
     expect_found(&node, &format!("{ip}:4370"), "the usable target");
 }
+
+#[test]
+fn an_unknown_option_is_logged_once_for_each_version_of_the_file() {
+    let fleet = Fleet::new();
+    let file = |option| format!("nameserver {}\noptions {option}\n", fleet.address(200));
+    let node = (fleet.launch(1).resolver(&file("novel")))
+        .hosts(&format!("{} {NAME}\n", fleet.address(1)))
+        .env("CONVOKE_CLUSTER_DISCOVERY", "dns")
+        .env("CONVOKE_CLUSTER_DNS_NAME", NAME)
+        .start();
+    let pass_thrice = || {
+        for _ in 0..3 {
+            node.convoke(&["cluster", "discovery", "run"])
+                .expect_code(0);
+        }
+    };
+    pass_thrice();
+    std::fs::write(fleet.folder().join("resolv.conf"), file("newer")).unwrap();
+    pass_thrice();
+    node.convoke(&["stop"]).expect_code(0);
+    let log = node.log();
+    assert_eq!(log.matches("error parsing resolv.conf").count(), 2, "{log}");
+}
