@@ -82,7 +82,7 @@ pub enum StartError {
     },
     /// A socket cannot be bound, for a reason other than a port in use.
     #[error(
-        "cannot listen on {address} for {purpose} ({cause}): set {} to an address of this machine", renamed(.setting)
+        "cannot listen on {address} for {purpose} ({cause}): set {} to an address of this machine{}", renamed(.setting), behind_nat(.address, .setting, .cause)
     )]
     Bind {
         /// The socket's purpose, such as `gossip` or `RPC`.
@@ -151,6 +151,20 @@ impl From<AddressError> for StartError {
             other => Self::Address(other),
         }
     }
+}
+
+/// A node advertises the address that it listens on, so changing only that would hide it from its peers.
+fn behind_nat(address: &SocketAddr, setting: &str, cause: &io::Error) -> String {
+    let ip = address.ip();
+    if setting != "node.listen"
+        || cause.kind() != io::ErrorKind::AddrNotAvailable
+        || ip.is_loopback()
+    {
+        return String::new();
+    }
+    format!(
+        ". If other nodes reach it at {ip}, as behind NAT, also set {ADVERTISE} to that address"
+    )
 }
 
 fn port_range() -> &'static str {

@@ -25,6 +25,7 @@ mod kinds;
 mod options;
 mod origin;
 mod path;
+pub(crate) mod pitfalls;
 mod security;
 mod service_links;
 mod services;

@@ -23,7 +23,7 @@ use crate::error::{StoreError, failed};
 use crate::setting_names::either;
 use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode};
 use crate::storage::health::DataFile;
-use crate::storage::{damaged, whole_file};
+use crate::storage::{damaged, renaming, whole_file};
 use crate::warning::Warning;
 
 const FORMAT: u32 = 1;
@@ -133,7 +133,15 @@ impl Store {
         Self::refuse_foreign(dir)?;
         match Self::read(dir)? {
             Found::Nothing => Ok(None),
-            Found::State(state) => state.check_owner(dir, name, cluster_name).map(|()| None),
+            Found::State(state) => {
+                state.check_owner(dir, name, cluster_name)?;
+                Ok(renaming::warning(
+                    dir,
+                    name,
+                    &state.cluster_name,
+                    cluster_name,
+                ))
+            }
             Found::Damaged { cause, .. } => Ok(Some(format!(
                 "{} is damaged ({cause}): a start sets it aside, and the node loses its cluster",
                 dir.join(FILE).display()

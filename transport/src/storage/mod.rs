@@ -14,6 +14,7 @@ pub(crate) mod kv_backup;
 pub(crate) mod kv_log;
 pub(crate) mod maintenance;
 pub(crate) mod reaped;
+mod renaming;
 pub(crate) mod tags;
 mod whole_file;
 pub(crate) mod writer;

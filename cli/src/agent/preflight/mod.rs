@@ -24,7 +24,7 @@ use super::credentials::is_pipe;
 use crate::agent::api::tls::{FileError, Tls};
 use crate::agent::{api, discovery};
 use crate::config::http::Listen;
-use crate::config::{Discovery, Effective, Origin, Problem, SYSTEM_FILE};
+use crate::config::{Discovery, Effective, Origin, Problem, SYSTEM_FILE, pitfalls};
 use crate::host::paths::Places;
 use crate::text::escape;
 
@@ -49,6 +49,7 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
     let mut findings = Findings::default();
     findings.secret(effective, default_secret);
     findings.outcome(options.check_addresses(), true);
+    findings.warn_of_key(effective, "node.name", pitfalls::unfindable_name(settings));
     findings.certificates(&options, is_named);
     let stored = options.check_data_dir();
     let is_denied =

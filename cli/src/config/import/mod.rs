@@ -18,7 +18,7 @@ use super::file::Document;
 use super::key::Key;
 use super::syntax::hocon::NULL;
 use super::value::{parse_duration, show_duration, unquote};
-use super::{Discovery, Origin, Parse, Raw, Settings, emqx, key, unused};
+use super::{Discovery, Origin, Parse, Raw, Settings, emqx, key, pitfalls, unused};
 use crate::text::escape;
 use crate::text::target::Target;
 
@@ -209,6 +209,7 @@ impl Conversion {
     /// `product` names the program that the settings come from: EMQX or Serf.
     fn finish(mut self, product: &str) -> Imported {
         self.drop_unused();
+        self.note_pitfalls();
         self.skipped.sort_by_key(|problem| problem.origin.order());
         let (toml, output) = (self.toml(product), Path::new("output"));
         Imported {
@@ -216,6 +217,18 @@ impl Conversion {
             notes: self.notes.iter().map(Problem::to_string).collect(),
             incomplete: super::check(output, &Document::new(output, toml.clone())).err(),
             toml,
+        }
+    }
+
+    fn note_pitfalls(&mut self) {
+        for (path, note) in [
+            ("node.name", pitfalls::unfindable_name(&self.settings)),
+            ("cluster.expect", pitfalls::founds_alone(&self.settings)),
+        ] {
+            let origin = self.values.get(path).map(|(_, origin)| origin.clone());
+            if let Some(note) = note {
+                self.note(origin.unwrap_or(Origin::Default), path, note);
+            }
         }
     }
 

@@ -8,6 +8,7 @@ mod files;
 mod hocon;
 mod import;
 mod next_start;
+mod pitfalls;
 mod preflight;
 mod refused_starts;
 mod secrets;

@@ -35,6 +35,7 @@ fn every_example_is_accepted_and_every_strategy_has_one() {
         std::fs::write(fleet.folder().join("example.toml"), &example).expect("a writable folder");
         let checked = fleet.convoke(&["config", "check", "example.toml"]);
         assert_eq!(checked.code, Some(0), "{}in:{example}", checked.stderr);
+        assert!(!checked.stderr.contains("cannot find"), "{checked:?}");
         let strategy = table
             .get("cluster")
             .and_then(|cluster| cluster.get("discovery")?.as_str());
