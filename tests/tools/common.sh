@@ -18,6 +18,8 @@ declare -A packages=(
     [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
     [gunicorn]=gunicorn [kill]=procps [dbus]=dbus [memberlist]=golang-github-hashicorp-memberlist-dev
+    [aarch64-linux-gnu-gcc]=gcc-aarch64-linux-gnu [arm64-libc]=libc6-dev-arm64-cross [qemu-aarch64]=qemu-user
+    [musl-gcc]=musl-tools [musl-unwinder]=libunwind-14-dev
 )
 
 probe() {
@@ -30,6 +32,10 @@ probe() {
         systemd) [ -x /lib/systemd/systemd ] && [ -x /bin/kill ] && unshare --mount --cgroup sh -ec \
             'mount -t cgroup2 none "$0"; rmdir "$(mktemp -d -p "$0")"' "$scratch" ;;
         dbus) [ -e /lib/systemd/system/dbus.service ] && command -v dbus-daemon ;;
+        arm64-libc) [ -e /usr/aarch64-linux-gnu/include/stdio.h ] ;;
+        target-*) [ -d "$(rustc --print target-libdir --target "${1#target-}")" ] ;;
+        std-*) probe "target-${1#std-}" || command -v micromamba ;;
+        musl-unwinder) probe target-x86_64-unknown-linux-musl || compgen -G '/usr/lib/llvm-*/lib/libunwind.a' ;;
         kill) [ -x /bin/kill ] ;;
         release-*) tests/released-binary --check "${1#release-}" ;;
         libfaketime) compgen -G '/usr/lib/*/faketime/libfaketime.so.1' ;;
@@ -79,6 +85,7 @@ can_run() {
             systemd) needed="the packages systemd and procps, and permission to create a cgroup" ;;
             tun) needed="access to /dev/net/tun" ;;
             npm-packages) needed="'npm ci' to succeed in tests/browser" ;;
+            std-*) needed="micromamba, or rustup target add ${requirement#std-}" ;;
             git) needed="a Git clone" ;;
             release-*) needed="a Git clone with the commit of ${requirement/-/ }: git fetch --unshallow" ;;
             kube-apiserver) needed="micromamba, or kube-apiserver and kubectl on PATH" ;;
