@@ -124,6 +124,11 @@ user cannot read is an error, also when root runs the check. If that user runs i
 as the supplied unit does at a reload, a missing file is an error too. When root creates a secret, token or
 certificate with `convoke`, the file gets the owner of its directory.
 
+Two set-ups start, but get a warning. The check still exits with 0.
+
+- A node that has run alone has keys, and gets another `cluster.name`. The next start moves them to a backup, and the warning gives the `kv import` command that restores them.
+- A voter is named after its host, but discovery uses [A or AAAA records](../../discovery/docs/strategies.md#dns), which cannot find it.
+
 ## Limits
 
 | Input | Limit |
