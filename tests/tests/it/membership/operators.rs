@@ -213,7 +213,9 @@ fn a_node_that_leaves_is_seen_as_left_and_continues_alone() {
         &[
             "This node stays out of the cluster after a restart. To stop or restart a member, \
              use `convoke stop` instead.",
-            &format!("To return, run `convoke cluster join {seed}` on this node."),
+            &format!(
+                "To return, run `convoke cluster join {seed}` on this node. Then run `convoke cluster discovery enable`."
+            ),
         ],
     );
     assert!(
