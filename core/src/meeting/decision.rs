@@ -91,10 +91,8 @@ fn obey(local: &Local, seed: &Seed, link: &Link, command: Command) -> Decision {
     // With a single node, this one would form a second cluster with its own leaders, until discovery
     // merges the two. A node that moves alone turns discovery off, and one without quorum may be fleeing.
     let would_return = command.is_held && local.standing == Standing::Established && !moves_alone;
-    let is_single = !seed.has_peers && !link.is_same_id;
-    // A seed without quorum has no leader, but a member that moves to it still drops the keys.
-    let would_harm = seed.has_quorum || command.cluster_has_keys;
-    if !(would_return && is_single && would_harm) {
+    let is_single = seed.has_quorum && !seed.has_peers && !link.is_same_id;
+    if !(would_return && is_single) {
         join
     } else if link.is_member {
         // Another member has added the seed since it sent the grant.

@@ -153,10 +153,9 @@ impl Case<'_> {
         let Asker::Operator(command) = self.link.asker else {
             return None;
         };
-        let is_harmful = self.standing >= Lone || command.cluster_has_keys;
-        let is_single = !self.seed.has_peers && !self.link.is_same_id;
+        let is_single = self.standing >= Lone && !self.seed.has_peers && !self.link.is_same_id;
         let is_held = command.is_held && self.local.standing == Established;
-        (is_held && is_single && is_harmful && !self.moves_alone()).then_some(command)
+        (is_held && is_single && !self.moves_alone()).then_some(command)
     }
 
     fn moves_alone(&self) -> bool {

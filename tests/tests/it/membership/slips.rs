@@ -134,17 +134,6 @@ fn a_member_that_has_left_and_returned_protects_the_keys_again() {
 }
 
 #[test]
-fn a_member_with_keys_adds_a_host_that_has_no_quorum_alone() {
-    let fleet = Fleet::new();
-    let members = seeded_pair(&fleet, [1, 2]);
-    let new = fleet.launch(3).env("CONVOKE_CLUSTER_EXPECT", "3").start();
-    output(&members[0], &["kv", "put", "db", "production"]);
-    let said = members[0].join(&new.name).stdout;
-    assert_eq!(said.lines().count(), 2, "{said}");
-    expect_one_with_key(&[&members[0], &members[1], &new]);
-}
-
-#[test]
 fn an_interrupted_join_says_that_it_continues() {
     let fleet = Fleet::new();
     for (n, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
