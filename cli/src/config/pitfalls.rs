@@ -19,7 +19,8 @@ pub(super) fn founds_alone(settings: &Settings) -> Option<String> {
 /// A remark on `node.name`, if DNS discovery would look for this node under another name. Nobody needs to
 /// find a worker.
 pub(crate) fn unfindable_name(settings: &Settings) -> Option<String> {
-    let (name, cluster) = (&settings.node.name, &settings.cluster);
+    let name = &settings.node.name;
+    let cluster = &settings.cluster;
     let records = match cluster.dns.record_type {
         RecordType::A => "A",
         RecordType::Aaaa => "AAAA",

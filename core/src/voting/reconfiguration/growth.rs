@@ -43,7 +43,8 @@ mod tests {
 
     #[test]
     fn growth_is_counted_from_the_smallest_set_of_the_period() {
-        let (mut growth, mut sizes) = (Growth::default(), Vec::new());
+        let mut growth = Growth::default();
+        let mut sizes = Vec::new();
         let mut rng = fastrand::Rng::with_seed(1);
         for now in 0..100 {
             let seats = rng.usize(1..=9);

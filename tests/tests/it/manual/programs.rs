@@ -15,7 +15,8 @@ fn the_demo_of_eight_nodes_runs_every_step() {
 
 #[test]
 fn the_demo_needs_only_one_loopback_address() {
-    let (fleet, host) = (Fleet::new(), Host::new());
+    let fleet = Fleet::new();
+    let host = Host::new();
     host.ip("address del 127.0.0.1/8 dev lo\naddress add 127.0.0.1/32 dev lo\n");
     let demo = fleet.command(&["demo", "--nodes", "8"]);
     expect_every_step(host.wrap(&demo), "n8@127.0.0.1");

@@ -63,7 +63,8 @@ fn a_join_counts_the_keys_that_it_replaced_and_names_their_backup() {
 #[test]
 fn a_member_that_moves_or_leaves_names_the_way_back() {
     let fleet = Fleet::new();
-    let (old, new) = (fleet.start_cluster(3), fleet.start(4));
+    let old = fleet.start_cluster(3);
+    let new = fleet.start(4);
     let all = [&old[0], &old[1], &old[2], &new];
     output(&old[0], &["kv", "put", "db", "production"]);
     let said = old[0].join(&new.name).stdout;
@@ -118,7 +119,8 @@ fn a_member_with_discovery_adds_a_host_or_names_the_join_that_does() {
 #[test]
 fn a_member_that_has_left_and_returned_protects_the_keys_again() {
     let fleet = Fleet::new();
-    let (members, tried) = (seeded_pair(&fleet, [1, 2]), fleet.start(3));
+    let members = seeded_pair(&fleet, [1, 2]);
+    let tried = fleet.start(3);
     output(&members[0], &["kv", "put", "db", "production"]);
     output(&tried, &["kv", "put", "db", "trial"]);
     let said = output(&members[0], &["cluster", "leave"]);

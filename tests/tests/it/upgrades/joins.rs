@@ -14,7 +14,8 @@ const DELAY: Duration = Duration::from_millis(100);
 
 #[test]
 fn a_released_host_is_added_even_if_it_runs_the_opposite_join() {
-    let (network, released) = (Network::new(5), released_binary());
+    let network = Network::new(5);
+    let released = released_binary();
     let seeds = [1, 2].map(Network::name).join(",");
     let launches = [1, 2].map(|n| network.launch(n).args(&["--seed", &seeds]));
     let mut nodes = start_at_once(launches.into());
