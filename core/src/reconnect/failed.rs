@@ -19,6 +19,9 @@ const DEPARTED_EVERY: u64 = 64;
 /// Approximate number of times that the whole cluster tries each lost member per `heal_interval`. More
 /// would hardly heal sooner, and each failed dial delays the next dial.
 const ATTEMPTS_PER_MEMBER: usize = 30;
+/// Of the attempts to dial a reaped member by its address alone, every nth is made. Such a dial costs a whole
+/// handshake, which is 30 times as much as the reset probes before a dial by name.
+const BY_ADDRESS_EVERY: u32 = 32;
 /// Maximum number of address changes to follow.
 const MOVES_MAX: usize = 16;
 
@@ -26,6 +29,9 @@ const MOVES_MAX: usize = 16;
 pub(super) struct FailedContacts {
     intervals: u64,
     attempts: u32,
+    attempts_by_address: u32,
+    /// The node was a member before this process started.
+    pub(super) has_restarted: bool,
 }
 
 impl FailedContacts {
@@ -65,7 +71,7 @@ impl FailedContacts {
             && let Some(entry) = roster.random_acquaintance(cx.rng, fits)
         {
             if !(entry.forgotten && is_skipped(entry.address)) {
-                contact_stored(cx, &entry.contact(), entry.standing);
+                self.contact_stored(cx, &entry.contact(), entry.standing, entry.forgotten);
             }
             return;
         }
@@ -73,11 +79,42 @@ impl FailedContacts {
             && let Some((member, contact)) = roster.member(id).zip(roster.contact(id))
         {
             if member.profile.instance == Instance::UNKNOWN {
-                contact_stored(cx, &contact, standing);
+                self.contact_stored(cx, &contact, standing, false);
             } else if !is_skipped(contact.address) {
                 ping(cx, &contact, standing);
             }
         }
+    }
+
+    /// Contacts a node known only from storage. Addresses get reassigned, so half of the attempts ask
+    /// whichever node listens there now.
+    fn contact_stored(
+        &mut self,
+        cx: &mut Context<'_>,
+        contact: &Contact,
+        standing: Standing,
+        is_reaped: bool,
+    ) {
+        let by_address = cx.rng.bool();
+        let roster = cx.roster;
+        if by_address
+            && let Some(address) =
+                non_member_address(roster, contact.address, |at| roster.present_at(at))
+        {
+            if !is_reaped || self.may_dial_reaped_address() {
+                cx.request_join(Target::Address(address), Intent::Return);
+            }
+        } else {
+            ping(cx, contact, standing);
+        }
+    }
+
+    /// A reaped member that runs at another address can still dial this node by name, unless this node has
+    /// moved too. That takes a restart, so only the first minutes after one are worth every attempt.
+    fn may_dial_reaped_address(&mut self) -> bool {
+        self.attempts_by_address = self.attempts_by_address.wrapping_add(1);
+        (self.has_restarted && self.intervals < DEPARTED_EVERY)
+            || self.attempts_by_address.is_multiple_of(BY_ADDRESS_EVERY)
     }
 }
 
@@ -120,21 +157,6 @@ fn reaps_on_one_side(config: &Config) -> bool {
     match config.split_brain {
         SplitBrain::KeepMajority | SplitBrain::KeepOldest | SplitBrain::DownAll => true,
         SplitBrain::Off | SplitBrain::StaticQuorum(_) => config.quorum == QuorumRule::Majority,
-    }
-}
-
-/// Contacts a node known only from storage. Addresses get reassigned, so half of the attempts ask
-/// whichever node listens there now.
-fn contact_stored(cx: &mut Context<'_>, contact: &Contact, standing: Standing) {
-    let by_address = cx.rng.bool();
-    let roster = cx.roster;
-    if by_address
-        && let Some(address) =
-            non_member_address(roster, contact.address, |at| roster.present_at(at))
-    {
-        cx.request_join(Target::Address(address), Intent::Return);
-    } else {
-        ping(cx, contact, standing);
     }
 }
 

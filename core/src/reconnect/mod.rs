@@ -5,7 +5,8 @@
 //! 1. The whole cluster contacts each lost member at a rate that does not depend on the cluster's
 //!    size.
 //! 2. Without autoheal, reconnection does not merge two sides of a partition.
-//! 3. Reconnection only makes contact. A member comes back by refuting its failure itself.
+//! 3. Reconnection only makes contact. A member comes back by refuting its failure itself, or
+//!    through a [retraction](crate::retraction).
 
 mod failed;
 mod rejoin;
@@ -49,7 +50,8 @@ impl Reconnect {
     }
 
     /// Starts looking for the cluster that the node was in before its restart.
-    pub(crate) fn begin_rejoin(&self, cx: &mut Context<'_>) {
+    pub(crate) fn begin_rejoin(&mut self, cx: &mut Context<'_>) {
+        self.failed.has_restarted = true;
         cx.timers.set(Timer::Rejoin, cx.now);
     }
 

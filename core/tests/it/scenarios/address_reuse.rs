@@ -171,3 +171,50 @@ fn a_node_concedes_its_name_once_and_continues_alone() {
     assert_eq!(world.nodes[2].engine().size(), 1);
     assert_eq!(world.nodes[0].engine().size(), 2);
 }
+
+#[test]
+fn a_reaped_host_adds_at_most_half_to_the_idle_traffic() {
+    let config = convoke_core::Config {
+        autoclean: Some(s(15)),
+        ..convoke_core::Config::lan()
+    };
+    let mut world = super::settled(1, 9, config);
+    let bytes_per_node = |world: &mut World| {
+        world.run_for(s(90));
+        super::reset_packet_counters(world);
+        world.run_for(s(900));
+        super::sum(world, |(sent, _)| sent.bytes) / world.running().len() as u64
+    };
+    let idle = bytes_per_node(&mut world);
+    world.crash(8);
+    let later = bytes_per_node(&mut world);
+    assert!(
+        later * 2 <= idle * 3,
+        "{idle} B before the crash, {later} B after it"
+    );
+}
+
+#[test]
+fn sides_that_have_reaped_each_other_merge_after_a_restart_at_shuffled_addresses() {
+    for (apart, limit) in [(30, 30), (600, 600)] {
+        let config = convoke_core::Config {
+            autoclean: Some(s(15)),
+            quorum: convoke_core::config::QuorumRule::None,
+            ..convoke_core::Config::lan()
+        };
+        let mut world = super::settled(1, 4, config);
+        world.network.cut_into(&[vec![0, 1], vec![2, 3]]);
+        world.run_for(s(120));
+        assert_eq!(world.nodes[0].engine().reaped(world.now).count(), 2);
+        let addresses = [1, 0, 3, 2].map(|node| world.nodes[node].address);
+        (0..4).for_each(|node| world.crash(node));
+        for (node, address) in addresses.into_iter().enumerate() {
+            world.nodes[node].address = address;
+            world.start(node);
+        }
+        world.run_for(s(apart));
+        world.network.mend();
+        let merged = world.run_until(s(limit), World::is_converged);
+        assert!(merged.is_some(), "after {apart} s: {}", world.describe());
+    }
+}
