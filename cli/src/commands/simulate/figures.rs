@@ -116,7 +116,22 @@ impl Never {
     }
 }
 
+/// Failure events about healthy members, by where they were raised. A node that hears nobody cannot tell
+/// that the fault is its own.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FalseFailures {
+    pub(super) at_healthy: u64,
+    pub(super) at_impaired: u64,
+}
+
 impl Figures {
+    pub(super) fn false_failures(&self) -> FalseFailures {
+        FalseFailures {
+            at_healthy: self.false_failed_events_at_healthy,
+            at_impaired: self.false_failed_events - self.false_failed_events_at_healthy,
+        }
+    }
+
     /// Adds the run of the next seed.
     pub(super) fn add(&mut self, setup: &Setup, outcome: &Outcome) {
         let run = &outcome.run;

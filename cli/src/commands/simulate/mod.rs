@@ -171,8 +171,7 @@ fn warn(plans: &[Plan], room: Option<u64>) {
 
 /// Fails with the details of the failed runs, if there are any.
 fn check_runs(points: &[Point]) -> anyhow::Result<()> {
-    let sum = |of: fn(&Point) -> u64| points.iter().map(of).sum::<u64>();
-    let (faulty, runs) = (sum(|it| it.faulty), sum(|it| it.plan.seeds));
+    let faulty: u64 = points.iter().map(|point| point.faulty).sum();
     if faulty == 0 {
         return Ok(());
     }
@@ -185,14 +184,21 @@ fn check_runs(points: &[Point]) -> anyhow::Result<()> {
         0 => String::new(),
         more => format!("\nand {} more", words::count(more)),
     };
-    let wrong = words::count(faulty);
+    let summary = |(protocol, points): (_, Vec<&Point>)| {
+        let faulty = points.iter().map(|point| point.faulty).sum();
+        let runs = words::counted(points.iter().map(|point| point.plan.seeds).sum(), "run");
+        (faulty > 0).then(|| {
+            format!(
+                "{} of {runs} failed with {}",
+                words::count(faulty),
+                table::name(protocol)
+            )
+        })
+    };
+    let summaries: Vec<_> = series::lines(points).filter_map(summary).collect();
     Err(Exit::error(
         Code::Refused,
-        format!(
-            "{wrong} of {} failed\n{}{more}",
-            words::counted(runs, "run"),
-            details.join("\n")
-        ),
+        format!("{}\n{}{more}", summaries.join("; "), details.join("\n")),
     ))
 }
 
@@ -241,7 +247,7 @@ mod tests {
         assert_eq!(exit.code, Code::Refused);
         let again = "replay: convoke simulate crash --nodes 8 --first-seed";
         let expected = format!(
-            "2 of 4 runs failed\nseed 2: n1 rose from the dead\n  {again} 2\n\
+            "2 of 4 runs failed with Convoke\nseed 2: n1 rose from the dead\n  {again} 2\n\
              seed 3: did not converge in time\n  {again} 3"
         );
         assert_eq!(exit.message, expected);
@@ -250,6 +256,75 @@ mod tests {
             out.contains("1 of 2 runs failed") && result.is_err(),
             "{out}"
         );
+    }
+
+    #[test]
+    fn a_series_shows_the_heal_and_blames_the_protocol_that_has_none() {
+        let args = args("partition --nodes 8 --protocol convoke,swim");
+        let mut out = Vec::new();
+        let error = run(&args, &Plan::simulate, &Stop::default(), &mut out)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.starts_with("1 of 1 run failed with a model of plain SWIM\n"),
+            "{error}"
+        );
+        let out = String::from_utf8(out).unwrap();
+        assert!(
+            cell(&out, "convoke", "HEAL").starts_with(|first: char| first.is_ascii_digit()),
+            "{out}"
+        );
+        assert_eq!(cell(&out, "swim", "HEAL"), "> 120 s");
+    }
+
+    #[test]
+    fn tables_separate_the_verdicts_of_impaired_nodes() {
+        let runner = |_: &Plan, seed: u64, _: &mut dyn FnMut(Progress)| {
+            outcome(Run {
+                false_failed_events: 90,
+                false_failed_at_well: 2,
+                ..crash(seed, 4000)
+            })
+        };
+        let [single, series, json] = ["", "--protocol convoke,swim", "--json"].map(|more| {
+            let mut out = Vec::new();
+            run(
+                &args(&format!("asymmetric --nodes 8 {more}")),
+                &runner,
+                &Stop::default(),
+                &mut out,
+            )
+            .unwrap();
+            String::from_utf8(out).unwrap()
+        });
+        assert_eq!(cells(&single, "false failures")[1], "2");
+        assert_eq!(cells(&single, "at impaired nodes")[1], "88");
+        for protocol in ["convoke", "swim"] {
+            assert_eq!(
+                ["FALSE FAILURES", "AT IMPAIRED"].map(|heading| cell(&series, protocol, heading)),
+                ["2", "88"]
+            );
+        }
+        let json: serde_json::Value = serde_json::from_str(&json).unwrap();
+        assert_eq!(json["result"]["false_failed_events"], 90);
+    }
+
+    fn cells<'a>(table: &'a str, row: &str) -> Vec<&'a str> {
+        let line = table
+            .lines()
+            .find(|line| line.starts_with(row))
+            .expect(table);
+        line.split("  ")
+            .map(str::trim)
+            .filter(|cell| !cell.is_empty())
+            .collect()
+    }
+
+    fn cell<'a>(table: &'a str, row: &str, heading: &str) -> &'a str {
+        let column = cells(table, "PROTOCOL")
+            .iter()
+            .position(|cell| *cell == heading);
+        cells(table, row)[column.expect(table)]
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub(super) struct Row {
     /// The time limit, if the event had not ended by then.
     #[serde(rename = "unfinished_after_ms", serialize_with = "millis")]
     pub(super) unfinished_after: Option<Duration>,
-    pub(super) false_failed_events: u64,
+    false_failed_events: u64,
     pub(super) running_failed_events: u64,
     pub(super) running_failed_members: u64,
     #[serde(flatten)]

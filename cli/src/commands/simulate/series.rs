@@ -5,7 +5,7 @@ use std::time::Duration;
 use convoke_core::sim::report::{Contender, Operation, Scenario, Script};
 use serde::Serialize;
 
-use super::figures::{Fault, Figures, Never};
+use super::figures::{FalseFailures, Fault, Figures, Never};
 use super::plan::Plan;
 use super::report::Report;
 use super::row::{Row, has_sides};
@@ -21,6 +21,7 @@ pub(super) struct Point {
     pub(super) faults: Vec<Fault>,
     pub(super) faulty: u64,
     never: Never,
+    false_failures: FalseFailures,
 }
 
 /// The time and the traffic by which a scenario is compared.
@@ -104,6 +105,7 @@ impl Point {
         Self {
             report: Report::new(&plan, figures),
             never: figures.never(&plan.setup),
+            false_failures: figures.false_failures(),
             plan,
             faults: figures.faults.clone(),
             faulty: figures.faulty,
@@ -125,6 +127,20 @@ impl Point {
                 .filter_map(|row| row.unfinished_after)
         };
         Some((limits().count() as u64, limits().min()?.as_secs_f64()))
+    }
+
+    /// The time to heal a partition, in seconds. A run that did not heal counts with its time limit.
+    pub(super) fn heal(&self) -> Option<Spread> {
+        self.spread(|row| Some(row.healed.unwrap_or(self.never.heal_limit).as_secs_f64()))
+    }
+
+    /// Like [`Self::timeouts`], for the heal.
+    pub(super) fn heal_timeouts(&self) -> Option<(u64, f64)> {
+        (self.never.healed > 0).then_some((self.never.healed, self.never.heal_limit.as_secs_f64()))
+    }
+
+    pub(super) fn is_partition(&self) -> bool {
+        self.plan.setup.scenario == Scenario::Partition
     }
 
     /// The bytes of a node in the finished runs, in all or per second.
@@ -162,28 +178,27 @@ impl Point {
     }
 
     /// The headings and cells of its row in the table.
-    fn cells(&self, has_list: bool) -> Vec<(&'static str, Option<String>)> {
+    fn cells(&self, series: &[Self]) -> Vec<(&'static str, Option<String>)> {
         let (plan, time) = (&self.plan, self.time());
         let sum = |of: fn(&Row) -> u64| Some(count(self.report.runs.iter().map(of).sum()));
-        let (over, range) = match self.timeouts() {
-            None => (
-                "",
-                time.map(|it| format!("{} to {}", seconds(it.least), seconds(it.greatest))),
-            ),
-            Some((runs, limit)) => (
-                if 2 * runs >= plan.seeds { "> " } else { "" },
-                Some(format!(
-                    "{} not within {}",
-                    counted(runs, "run"),
-                    seconds(limit)
-                )),
-            ),
+        let median = |times: Option<Spread>, timeouts: Option<(u64, f64)>| {
+            let is_over = timeouts.is_some_and(|(runs, _)| 2 * runs >= plan.seeds);
+            let over = if is_over { "> " } else { "" };
+            times.map(|times| format!("{over}{}", seconds(times.median)))
+        };
+        let range = match self.timeouts() {
+            None => time.map(|it| format!("{} to {}", seconds(it.least), seconds(it.greatest))),
+            Some((runs, limit)) => Some(format!(
+                "{} not within {}",
+                counted(runs, "run"),
+                seconds(limit)
+            )),
         };
         let mut cells = vec![
             ("PROTOCOL", Some(plan.protocol.clone())),
             ("NODES", Some(count(plan.setup.nodes as u64))),
         ];
-        if has_list {
+        if series.iter().any(|point| point.plan.step.is_some()) {
             cells.push((
                 "SETTING",
                 plan.step
@@ -193,10 +208,7 @@ impl Point {
         }
         cells.extend([
             ("RUNS", Some(count(plan.seeds))),
-            (
-                "TIME",
-                time.map(|it| format!("{over}{}", seconds(it.median))),
-            ),
+            ("TIME", median(time, self.timeouts())),
             ("RANGE", range),
             (
                 "TRAFFIC PER NODE",
@@ -204,14 +216,23 @@ impl Point {
                     .map(|it| Headline::of(plan).traffic(it.median)),
             ),
         ]);
+        if self.is_partition() {
+            cells.push(("HEAL", median(self.heal(), self.heal_timeouts())));
+        }
         if plan.script == Script::PauseTolerance {
             cells.extend([
                 ("PAUSE", self.pause().map(|it| seconds(it.least))),
                 ("MEDIAN PAUSE", self.pause().map(|it| seconds(it.median))),
             ]);
         } else {
+            cells.push((
+                "FALSE FAILURES",
+                Some(count(self.false_failures.at_healthy)),
+            ));
+            if has_impaired_verdicts(series) {
+                cells.push(("AT IMPAIRED", Some(count(self.false_failures.at_impaired))));
+            }
             cells.extend([
-                ("FALSE FAILURES", sum(|row| row.false_failed_events)),
                 ("WRONG VERDICTS", sum(|row| row.running_failed_events)),
                 (
                     "MEMBERS",
@@ -253,6 +274,12 @@ pub(super) fn has_time(points: &[Point]) -> bool {
     points.iter().any(|it| it.time().is_some())
 }
 
+fn has_impaired_verdicts(points: &[Point]) -> bool {
+    points
+        .iter()
+        .any(|point| point.false_failures.at_impaired > 0)
+}
+
 /// Says which partitions did not heal. Their time and traffic, which are those of the cut, do not show it.
 pub(super) fn unhealed(points: &[Point]) -> Vec<String> {
     let note = |(protocol, mut points): (Contender, Vec<&Point>)| {
@@ -281,14 +308,11 @@ pub(super) fn loss(plan: &Plan) -> String {
 
 /// The text report. `points` is not empty.
 pub(super) fn table(command: &str, points: &[Point]) -> String {
-    let (plan, has_list) = (
-        &points[0].plan,
-        points.iter().any(|it| it.plan.step.is_some()),
-    );
-    let headings = points[0].cells(has_list).into_iter();
+    let plan = &points[0].plan;
+    let headings = points[0].cells(points).into_iter();
     let mut rows = vec![headings.map(|(heading, _)| heading.to_owned()).collect()];
     for point in lines(points).flat_map(|(_, points)| points) {
-        let cells = point.cells(has_list).into_iter();
+        let cells = point.cells(points).into_iter();
         rows.push(
             cells
                 .map(|(_, cell)| cell.unwrap_or_else(|| "-".to_owned()))
@@ -339,14 +363,23 @@ fn notes(points: &[Point]) -> Vec<String> {
     if points.iter().any(|point| point.timeouts().is_some()) {
         notes.push("Traffic leaves out the runs that did not finish.".to_owned());
     }
+    if points[0].is_partition() {
+        notes.push(
+            "HEAL is the median time from the end of the cut until all member lists agree."
+                .to_owned(),
+        );
+    }
     notes.extend(unhealed(points));
     notes.push(String::from(if plan.script == Script::PauseTolerance {
         "PAUSE is the longest that was survived in every run, and MEDIAN PAUSE in half of them."
     } else {
-        "FALSE FAILURES counts events about healthy members, at all nodes and in all runs.\n\
-         WRONG VERDICTS adds those about running members that were paused, cut off or losing packets.\n\
+        "FALSE FAILURES counts events about healthy members, at healthy nodes and in all runs.\n\
+         WRONG VERDICTS counts those about any running member, even if it was paused, cut off or losing packets.\n\
          MEMBERS is the median number of running members that were declared failed in a run."
     }));
+    if has_impaired_verdicts(points) && plan.script != Script::PauseTolerance {
+        notes.push("AT IMPAIRED counts events about healthy members at nodes that were paused or losing packets.".to_owned());
+    }
     notes.push(
         "SUSPICION is the minimum suspicion timeout: a longer one tolerates longer pauses."
             .to_owned(),
@@ -387,7 +420,7 @@ mod tests {
             figures.add(&plan.setup, &outcome(run));
             let point = Point::new(&plan, &figures);
             assert_eq!(point.traffic().unwrap().least, 1000.0);
-            let mut cells = point.cells(false).into_iter();
+            let mut cells = point.cells(&[]).into_iter();
             cells
                 .find(|(heading, _)| *heading == "TIME")
                 .unwrap()

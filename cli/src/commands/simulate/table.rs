@@ -211,21 +211,25 @@ impl Page {
         self.line(&self.paint(DIM, "FALSE POSITIVES"));
         let false_failures = match plan.setup.scenario {
             Scenario::Partition => "healthy members declared failed by nodes that could reach them",
-            _ => "healthy members declared failed, summed over all nodes",
+            _ => "healthy members declared failed, summed over the healthy nodes",
         };
         let mut row = |label: &str, number: u64, meaning: &str| {
             let meaning = self.paint(DIM, meaning);
             self.line(&format!("{label:<18} {:>9}  {meaning}", count(number)));
         };
-        row(
-            "false failures",
-            figures.false_failed_events,
-            false_failures,
-        );
+        let events = figures.false_failures();
+        row("false failures", events.at_healthy, false_failures);
+        if events.at_impaired > 0 {
+            row(
+                "at impaired nodes",
+                events.at_impaired,
+                "the same at nodes that were paused or losing packets themselves",
+            );
+        }
         row(
             "members affected",
             figures.false_failed_members,
-            "distinct members falsely declared failed",
+            "distinct healthy members declared failed, at any node",
         );
         row(
             "wrong verdicts",

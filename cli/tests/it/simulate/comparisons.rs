@@ -212,6 +212,7 @@ fn the_settings_for_clouds_survive_their_pauses_and_detect_as_stated() {
 fn a_series_says_which_partitions_did_not_heal() {
     let (out, svg) = plotted(1, "partition --nodes 16 --protocol convoke,swim");
     for text in [out, svg] {
+        assert!(text.contains("from the end of the cut until all"), "{text}");
         assert!(
             text.contains("plain SWIM, 1 run did not heal within 120 s"),
             "{text}"

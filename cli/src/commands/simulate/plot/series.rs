@@ -116,7 +116,8 @@ fn timeouts(points: &[Point]) -> Option<String> {
 
 fn charts(area: &Area<'_>, across: &Across<'_>, points: &[Point]) -> anyhow::Result<()> {
     let headline = Headline::of(&points[0].plan);
-    let dots = |spread: fn(&Point) -> Option<Spread>, is_time: bool| {
+    let dots = |spread: fn(&Point) -> Option<Spread>,
+                timeouts: fn(&Point) -> Option<(u64, f64)>| {
         let line = |points: Vec<&Point>| {
             let dot = |point: &Point| Dot {
                 place: across.place(point),
@@ -126,7 +127,7 @@ fn charts(area: &Area<'_>, across: &Across<'_>, points: &[Point]) -> anyhow::Res
                     .floor()
                     .and(point.plan.step.as_ref())
                     .map(|step| step.value.clone()),
-                limit: point.timeouts().filter(|_| is_time).map(|(_, limit)| limit),
+                limit: timeouts(point).map(|(_, limit)| limit),
             };
             let mut dots: Vec<_> = points.into_iter().map(dot).collect();
             dots.retain(|dot| dot.place.is_some() || matches!(across, Across::Setting(_)));
@@ -143,7 +144,7 @@ fn charts(area: &Area<'_>, across: &Across<'_>, points: &[Point]) -> anyhow::Res
         label: &time_tick,
         reach: &[],
         floor: across.floor(),
-        lines: dots(Point::time, true),
+        lines: dots(Point::time, Point::timeouts),
     };
     let traffic = Chart {
         title: "Traffic",
@@ -151,7 +152,7 @@ fn charts(area: &Area<'_>, across: &Across<'_>, points: &[Point]) -> anyhow::Res
         label: &|bytes| round(&headline.traffic(bytes)),
         reach: &[],
         floor: None,
-        lines: dots(Point::traffic, false),
+        lines: dots(Point::traffic, |_| None),
     };
     let verdicts = Chart {
         title: "Wrong verdicts",
@@ -160,12 +161,21 @@ fn charts(area: &Area<'_>, across: &Across<'_>, points: &[Point]) -> anyhow::Res
         // Makes every tick a whole number.
         reach: &[0.0, 4.0],
         floor: None,
-        lines: dots(Point::running_failed, false),
+        lines: dots(Point::running_failed, |_| None),
     };
-    // The trade-off has its wrong verdicts on the horizontal axis.
-    let has_verdicts = time.floor.is_none();
+    let heal = points[0].is_partition().then(|| Chart {
+        title: "Heal",
+        words: "from the end of the cut until all lists agree",
+        label: &time_tick,
+        reach: &[],
+        floor: None,
+        lines: dots(Point::heal, Point::heal_timeouts),
+    });
+    // The trade-off has its wrong verdicts on the horizontal axis. In a partition, every member gets one.
+    let has_verdicts = time.floor.is_none() && !(heal.is_some() && has_time(points));
     let charts = [
         has_time(points).then_some(time),
+        heal,
         Some(traffic),
         has_verdicts.then_some(verdicts),
     ];

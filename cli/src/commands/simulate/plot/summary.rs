@@ -66,11 +66,19 @@ pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::
         line(area, y, label, &[String::new(), rate, whole])?;
     }
     y += LINE_PIXELS + 8;
-    let alarms = format!(
-        "{} affecting {}",
-        counted(figures.false_failed_events, "false failure"),
-        counted(figures.false_failed_members, "member")
-    );
+    let events = figures.false_failures();
+    let at_healthy = counted(events.at_healthy, "false failure");
+    let alarms = if events.at_impaired > 0 {
+        format!(
+            "{at_healthy}, {} at impaired nodes",
+            counted(events.at_impaired, "verdict")
+        )
+    } else {
+        format!(
+            "{at_healthy} affecting {}",
+            counted(figures.false_failed_members, "member")
+        )
+    };
     line(area, y, &alarms, &[])?;
     y += LINE_PIXELS;
     let running = counted(figures.running_failed_members, "running member");
