@@ -134,6 +134,7 @@ mod reconnect;
 pub mod release;
 #[doc(hidden)]
 pub mod remedy;
+mod retraction;
 mod roll_call;
 pub mod services;
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use super::reconcile;
 use crate::codec::message_bytes;
 use crate::context::Context;
+use crate::member::State;
 use crate::message::{Compare, Contact, Message, Rumor, Summaries};
 use crate::name::NodeId;
 use crate::output::Class;
@@ -43,7 +44,12 @@ pub(crate) fn on_compare(cx: &mut Context<'_>, from: &Contact, compare: &Compare
     }
 }
 
-pub(crate) fn on_summaries(cx: &mut Context<'_>, from: &Contact, summaries: &Summaries) {
+pub(crate) fn on_summaries(
+    cx: &mut Context<'_>,
+    from: &Contact,
+    summaries: &Summaries,
+    withholds: bool,
+) {
     let mut answer = reconcile::answer_summaries(&cx.roster.sync_view(), summaries);
     // If the peer lists an outdated state of a member that was reaped here, send the newer state instead
     // of requesting the record. A peer that was away at the time would not learn it otherwise.
@@ -59,14 +65,15 @@ pub(crate) fn on_summaries(cx: &mut Context<'_>, from: &Contact, summaries: &Sum
     if !answer.want.is_empty() {
         cx.reply(from, Class::Reliable, [Message::Want(answer.want)]);
     }
-    send_records(cx, from, &answer.send);
+    send_records(cx, from, &answer.send, withholds);
 }
 
-/// Sends the full records of these nodes.
-pub(crate) fn send_records(cx: &mut Context<'_>, to: &Contact, ids: &[NodeId]) {
+/// Sends the full records of these nodes. A node that `withholds` its verdicts omits the failed ones.
+pub(crate) fn send_records(cx: &mut Context<'_>, to: &Contact, ids: &[NodeId], withholds: bool) {
     let records = ids
         .iter()
         .filter_map(|&id| cx.roster.rumor(id, cx.now))
+        .filter(|record| !withholds || record.standing().state != State::Failed)
         .collect();
     send_in_packets(cx, to, records);
 }

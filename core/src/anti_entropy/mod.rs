@@ -136,7 +136,7 @@ mod tests {
         let [(_, Message::Summaries(summaries))] = &behind.take().sent[..] else {
             panic!("the members of a small range are listed");
         };
-        exchange::on_summaries(&mut full.cx(), &contact(1), summaries);
+        exchange::on_summaries(&mut full.cx(), &contact(1), summaries, false);
         let record = Message::Records(vec![Rumor::Alive(profile(19))]);
         assert!(
             full.take()

@@ -67,6 +67,8 @@ pub(crate) enum Timer {
     Policy,
     /// Begin the next round of a roll call.
     RollCall,
+    /// Ask for witnesses again, or end an attempt to retract.
+    Retraction,
 }
 
 /// How late a deferrable timer may expire. A neighbor's probe usually wakes the node within this

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::observations::unconfirmed_wait;
 use crate::config::Config;
 use crate::members::OBSERVERS_MAX;
+use crate::retraction::REFUTING_MAX;
 
 /// Maximum age of the failed probe behind a well-confirmed declaration, in multiples of
 /// `suspicion_min`. A poorly confirmed declaration needs a failed probe within one `suspicion_min`.
@@ -77,7 +78,8 @@ pub(super) fn decide(facts: &Facts, config: &Config) -> Verdict {
     } else if facts.awaits_confirmation(config) {
         // Nobody else suspects the members that a small side could not reach, so only this node can
         // ask them to refute.
-        if facts.has_reconnected_since_probe(Duration::ZERO) && !facts.is_saturated {
+        let may_answer = facts.has_reconnected_since_probe(Duration::ZERO) || facts.lingers(config);
+        if may_answer && !facts.is_saturated {
             Verdict::Recheck
         } else {
             Verdict::Wait(Reason::Unconfirmed)
@@ -96,6 +98,12 @@ pub(super) fn decide(facts: &Facts, config: &Config) -> Verdict {
 impl Facts {
     fn is_unconfirmed(&self) -> bool {
         self.reporters < self.reporters_needed || (self.lacks_witnesses && !self.is_refused)
+    }
+
+    /// After a retraction, no wave of refutations ends the suspicions that are left from the partition.
+    fn lingers(&self, config: &Config) -> bool {
+        let is_old = self.since_failed_probe > Some(config.suspicion_max);
+        is_old && !self.may_be_cut_off && self.members > REFUTING_MAX
     }
 
     fn was_refuted_within(&self, window: Duration) -> bool {
@@ -156,7 +164,7 @@ mod tests {
     fn each_situation_has_its_verdict() {
         type Row = (&'static str, fn(&mut Facts), Verdict);
         #[rustfmt::skip]
-        let table: [Row; 19] = [
+        let table: [Row; 22] = [
             ("an ordinary crash", |_| (), Declare),
             ("nobody answers", |it| it.is_connected = false, Wait(Disconnected)),
             ("too few reporters", |it| it.reporters = 2, Wait(Unconfirmed)),
@@ -165,6 +173,9 @@ mod tests {
             ("the same without a probe", |it| (it.reporters, it.since_failed_probe) = (2, None), Recheck),
             ("the same after a reconnection", |it| (it.reporters, it.since_regained_witnesses) = (2, Some(secs(1))), Recheck),
             ("the same once that probe has failed", |it| (it.reporters, it.since_regained_witnesses) = (2, Some(secs(3))), Wait(Unconfirmed)),
+            ("a lingering suspicion", |it| (it.reporters, it.since_failed_probe) = (2, Some(secs(13))), Recheck),
+            ("the same among 64", |it| (it.reporters, it.since_failed_probe, it.members) = (2, Some(secs(13)), 64), Wait(Unconfirmed)),
+            ("the same at a saturated node", |it| (it.reporters, it.since_failed_probe, it.is_saturated) = (2, Some(secs(13)), true), Wait(Unconfirmed)),
             ("a lossy link", |it| (it.reporters, it.age, it.since_refutation) = (1, secs(24), Some(secs(90))), Wait(Unconfirmed)),
             ("a small side", |it| it.lacks_witnesses = true, Wait(Unconfirmed)),
             ("a small side and a closed port", |it| (it.lacks_witnesses, it.is_refused) = (true, true), Declare),

@@ -467,6 +467,7 @@ impl Engine {
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();
+        self.retraction.reset();
         (self.lifecycle, self.meetings, self.roll_call) = Default::default();
         self.formation.reset(now, is_discovered);
         self.partitions.reset(&mut self.shared.at(now));

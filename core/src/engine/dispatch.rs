@@ -46,6 +46,8 @@ impl Engine {
         }
         self.on_any_packet(now);
         let trusted = self.screen_sender(now, from, &packet);
+        self.retraction
+            .defer(&self.shared.at(now), from, &mut packet.messages);
         for message in packet.messages {
             if trusted || is_about_joining(&message) {
                 self.on_message(now, from, class, packet.fingerprint, message);
@@ -100,10 +102,17 @@ impl Engine {
             return true;
         }
         let Some(member) = self.member(id) else {
-            return self.screen_non_member(now, from, packet, joins);
+            let counts = self.screen_non_member(now, from, packet, joins);
+            if counts && !joins {
+                self.on_sign_of_heal(now, None);
+            }
+            return counts;
         };
         let (standing, moved) = (member.standing, member.profile.address != from.address);
         if standing.state == State::Failed && !joins {
+            self.on_sign_of_heal(now, Some(from));
+        }
+        if standing.state == State::Failed && !joins && !self.retraction.withholds() {
             self.on_packet_from_failed(now, id, packet);
             // Do not notify a sender that considers the local node removed: it would ignore the message.
             let me = self.shared.local.id();
@@ -247,11 +256,15 @@ impl Engine {
             }
             Message::Summaries(summaries) => {
                 if self.prepare_sync(now, summaries.cluster) {
-                    exchange::on_summaries(&mut self.shared.at(now), from, &summaries);
+                    let withholds = self.retraction.withholds();
+                    exchange::on_summaries(&mut self.shared.at(now), from, &summaries, withholds);
                 }
             }
             Message::Records(records) => self.on_records(now, from, &records),
-            Message::Want(ids) => exchange::send_records(&mut self.shared.at(now), from, &ids),
+            Message::Want(ids) => {
+                let withholds = self.retraction.withholds();
+                exchange::send_records(&mut self.shared.at(now), from, &ids, withholds);
+            }
             // Outdated: the sender has joined this cluster since it sent the message.
             Message::WrongCluster => {}
         }
@@ -396,6 +409,7 @@ impl Engine {
                 }
             }
             Timer::RollCall => self.on_roll_call_timer(now),
+            Timer::Retraction => self.on_retraction_timer(now),
             Timer::NameCheck(id) => {
                 if let Some(applicant) = self.lifecycle.on_name_check_timer(
                     cx,

@@ -6,6 +6,7 @@ use crate::context::{Shared, Timer};
 use crate::member::{Admission, Standing};
 use crate::members::Roster;
 use crate::name::NodeId;
+use crate::retraction::Thresholds;
 use crate::time::Instant;
 use crate::voting::{VoteRecord, VotingState};
 
@@ -33,6 +34,22 @@ impl Engine {
         let mut profile = self.shared.local.profile_above(self.shared.local.life());
         profile.version = "0.1.0".into();
         self.announce(now, profile);
+    }
+
+    /// Makes any minority retract its verdicts, on the word of one witness.
+    pub(crate) fn retract_eagerly(&mut self) {
+        self.retraction.thresholds = Thresholds {
+            refuting_max: 0,
+            side_percent_max: 49,
+            witnesses_min: 1,
+        };
+    }
+
+    /// Whether this member became live at the end of the last attempt to retract.
+    pub(crate) fn has_retracted(&self, id: NodeId) -> bool {
+        let ended = self.retraction.resting_since();
+        self.member(id)
+            .is_some_and(|member| Some(member.since) == ended)
     }
 
     pub(crate) fn tombstone(&self, id: NodeId) -> Option<Admission> {

@@ -21,6 +21,7 @@ mod moving;
 mod partitions;
 mod reaping;
 mod removal;
+mod retraction;
 mod roll_call;
 mod voting;
 
@@ -52,6 +53,7 @@ use crate::output::{Downed, Membership, Output, Partition, Signal, TagsError};
 use crate::partition::Partitions;
 use crate::quorum::Quorum;
 use crate::reconnect::Reconnect;
+use crate::retraction::Retraction;
 use crate::roll_call::RollCall;
 use crate::stats::Stats;
 use crate::time::Instant;
@@ -102,6 +104,7 @@ pub struct Engine {
     formation: Formation,
     meetings: Meetings,
     reconnect: Reconnect,
+    retraction: Retraction,
     partitions: Partitions,
     roll_call: RollCall,
     quorum: Quorum,
@@ -153,6 +156,7 @@ impl Engine {
             formation: Formation::new(now, &membership),
             meetings: Meetings::default(),
             reconnect: Reconnect::new(now),
+            retraction: Retraction::default(),
             partitions: Partitions::default(),
             roll_call: RollCall::default(),
             quorum: Quorum::default(),

@@ -51,7 +51,7 @@ impl Engine {
         self.partitions.schedule(&mut self.shared.at(now));
     }
 
-    fn check_reach(&mut self, now: Instant) {
+    pub(super) fn check_reach(&mut self, now: Instant) {
         let cx = &mut self.shared.at(now);
         for id in self.partitions.reach_sample(cx) {
             self.detector.ping(cx, id);

@@ -186,6 +186,12 @@ impl Partitions {
         !same
     }
 
+    /// Records a member whose verdict was retracted. Its profile does not name its present `side`.
+    pub(crate) fn on_retracted(&mut self, cx: &Context<'_>, id: NodeId, side: Option<NodeId>) {
+        self.classifier
+            .on_returned(id, Return::SameProcess(side), cx.config, cx.now);
+    }
+
     // ---- packets ----
 
     pub(crate) fn on_packet_from_failed(&mut self, id: NodeId, now: Instant) {

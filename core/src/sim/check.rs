@@ -17,7 +17,8 @@ use crate::time::Instant;
 /// A property that the simulator checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
-    /// A node's record of a member never regresses to an older state, even across restarts.
+    /// A node's record of a member never regresses to an older state, even across restarts. The
+    /// exception is a small side that takes back its verdicts at a heal.
     NothingStaleReturns,
     /// Only a member raises its own version: no node records a version that the member never had.
     LivesAreTheirOwners,
@@ -143,9 +144,11 @@ impl Checks {
 impl<P: Protocol> World<P> {
     /// Checks a process's record of a member after it has changed.
     pub(super) fn check_changed(&mut self, observer: usize, id: NodeId) {
-        let Some(process) = &self.nodes[observer].process else {
+        let Some(process) = &mut self.nodes[observer].process else {
             return;
         };
+        let engine = process.engine.as_engine();
+        let is_retracted = engine.is_some_and(|engine| engine.has_retracted(id));
         let cluster = process.engine.cluster();
         let held = self.checked.held.entry(observer).or_default();
         if held.0 != cluster {
@@ -167,6 +170,8 @@ impl<P: Protocol> World<P> {
             forgotten: false,
         };
         let before = held.1.insert(id, now);
+        let retracted = is_retracted.then_some(Standing::failed(standing.life));
+        let before = before.filter(|before| Some(before.standing) != retracted);
         if let Some(before) = before.filter(|before| before.forbids(standing)) {
             let what = format!("n{observer} regressed from {before:?} to {standing:?} for {id}");
             self.violate(Invariant::NothingStaleReturns, what);

@@ -77,6 +77,8 @@ pub struct World<P: Protocol> {
     pub ledger: Ledger,
     /// The results of the invariant checks.
     pub checked: Checks,
+    /// Whether small clusters retract too: see [`super::chaos`].
+    pub(super) retracts_eagerly: bool,
     pub(super) rng: fastrand::Rng,
     /// Decides whether a resumed process handles its timers or its packets first.
     wakes: fastrand::Rng,
@@ -146,6 +148,7 @@ impl<P: Protocol> World<P> {
             config,
             voting: true,
             voters: |_| true,
+            retracts_eagerly: false,
             terms: Vec::new(),
             network: Network::new(rng.u64(..)),
             machine: Machine::default(),
@@ -267,6 +270,11 @@ impl<P: Protocol> World<P> {
         self.checked.note_start(number);
         let config = self.config.clone();
         self.nodes[number].start(&config, self.voting, self.now, &mut self.rng);
+        if self.retracts_eagerly
+            && let Some(engine) = self.nodes[number].process_mut().engine.as_engine()
+        {
+            engine.retract_eagerly();
+        }
         self.spend_on_host(number, |host| host.start);
         self.settle(number);
     }

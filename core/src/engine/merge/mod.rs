@@ -14,6 +14,7 @@ use crate::members::{Change, Transition};
 use crate::message::{Contact, Failed, Message, Rumor};
 use crate::name::NodeId;
 use crate::output::{Class, Event, MemberEvent};
+use crate::retraction::Answer;
 use crate::time::Instant;
 use findings::Before;
 
@@ -30,6 +31,7 @@ impl Engine {
             return self.on_rumor_about_local(now, from, &rumor);
         }
         self.dissemination.on_update(from.id(), now);
+        self.look_for_heal(now, &rumor);
         match rumor {
             Rumor::Failed(failed) => self.on_declaration(now, from.id(), failed),
             Rumor::Absent { .. } => {
@@ -90,10 +92,13 @@ impl Engine {
     /// fetching.
     pub(super) fn on_records(&mut self, now: Instant, from: &Contact, records: &[Rumor]) {
         self.dissemination.on_update(from.id(), now);
-        let (gossip, cluster) = (
-            !self.lifecycle.is_catching_up(),
-            self.shared.local.cluster(),
-        );
+        let gossip = match self.hear_witness(now, from.id(), records) {
+            Answer::Unrelated => !self.lifecycle.is_catching_up(),
+            Answer::Sample => return,
+            // The large side knows all this, and each node of this side fetches it.
+            Answer::Partial | Answer::Complete(_) => false,
+        };
+        let cluster = self.shared.local.cluster();
         for record in records {
             match record.id() == self.shared.local.id() {
                 true => self.on_rumor_about_local(now, from, record),
@@ -286,7 +291,7 @@ impl Engine {
 
     // ---- notifying ----
 
-    fn on_joined(
+    pub(super) fn on_joined(
         &mut self,
         now: Instant,
         id: NodeId,

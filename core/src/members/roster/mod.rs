@@ -628,6 +628,20 @@ impl Roster {
         Transition::Removed(removed.map(Box::new))
     }
 
+    /// Takes back the failure of exactly this version. Returns whether there was one. This is the only
+    /// change that lowers a member's state.
+    pub(crate) fn retract(&mut self, now: Instant, profile: &Arc<Profile>) -> bool {
+        let (id, life) = (profile.id(), profile.life);
+        let has_failed = self.member(id).map(|it| it.standing) == Some(Standing::failed(life));
+        if has_failed {
+            self.table.offer_profile(id, profile);
+            self.change(id, |it| {
+                it.table.set_standing(now, id, Standing::alive(life))
+            });
+        }
+        has_failed
+    }
+
     /// Sets a live member's suspect flag. Returns whether it changed.
     pub(crate) fn set_suspected(&mut self, now: Instant, id: NodeId, suspected: bool) -> bool {
         self.table.set_suspected(now, id, suspected)

@@ -1,12 +1,15 @@
 //! Chaos testing: random fault schedules with invariant checks.
 //!
 //! A [`Schedule`] is a timed list of faults and commands, usually [drawn](Schedule::draw) from a
-//! seed. [`run`] executes it in a [`World`](super::World) and checks invariants after every step.
+//! seed. [`run`] executes it in a [`World`] and checks invariants after every step.
 //! It then repairs all faults, and checks that the cluster converges in time, stays converged, and
 //! contains no node that left or was removed.
 //!
 //! A step that does not apply in the current state is skipped, which lets [`minimise`] delete steps
 //! from a failing schedule.
+//!
+//! These clusters are too small for a side to take back its verdicts at a heal. With seeds from 10¹² on,
+//! every minority does so anyway.
 
 mod commands;
 mod draw;
@@ -27,8 +30,12 @@ pub use minimise::{Minimised, minimise};
 pub use schedule::{Clock, Place, Schedule, Step};
 
 use super::check::{Invariant, Violation};
+use super::world::World;
 use crate::config::Config;
+use crate::engine::Engine;
 use runner::Runner;
+
+const EAGER_SEED_MIN: u64 = 1_000_000_000_000;
 
 /// The result of running a schedule.
 #[derive(Clone, Debug, Default)]
@@ -71,6 +78,12 @@ fn run_with(schedule: &Schedule, config: Config, tamper: impl FnOnce(&mut Runner
         runner.world.violate(Invariant::NothingPanics, said);
     }
     runner.outcome()
+}
+
+fn world(seed: u64, config: Config) -> World<Engine> {
+    let mut world = World::empty(seed, config);
+    world.retracts_eagerly = seed >= EAGER_SEED_MIN;
+    world
 }
 
 /// With one seed in seven, every third node may not become a voter.

@@ -68,7 +68,7 @@ pub(super) struct Runner {
 
 impl Runner {
     pub(super) fn new(schedule: &Schedule, config: Config) -> Self {
-        let mut world = World::empty(schedule.seed, config);
+        let mut world = super::world(schedule.seed, config);
         world.machine = Machine::MEASURED;
         world.checks = true;
         // A quarter of the runs block ICMP, which disables port checks. Another quarter block TCP,

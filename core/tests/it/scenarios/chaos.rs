@@ -18,6 +18,12 @@ pub(super) fn seeds() -> u64 {
     set.map_or(24, |set| set.parse().expect("CHAOS_SEEDS is a number"))
 }
 
+/// Moves every eleventh seed to the range in which small clusters retract too. Eleven is coprime to the
+/// moduli that select a seed's settings.
+pub(super) fn vary(seed: u64) -> u64 {
+    seed + if seed % 11 == 4 { 1_000_000_000_000 } else { 0 }
+}
+
 /// Runs the schedule of a seed. If it fails, returns the violations and the command to replay it.
 fn run_seed(seed: u64) -> Option<String> {
     let smallest = minimise(&Schedule::draw(seed))?;
@@ -38,6 +44,7 @@ fn random_fault_schedules_violate_no_invariant() {
             let seeds = seeds.take_while(|&seed| seed < count);
             seeds
                 .map(seeded::shift)
+                .map(vary)
                 .filter_map(run_seed)
                 .collect::<Vec<_>>()
         };

@@ -37,6 +37,7 @@ mod reaping;
 mod regions;
 mod removing;
 mod restarting;
+mod returning_racks;
 mod rules;
 mod seeded;
 mod shared_cores;

@@ -52,7 +52,7 @@ pub(super) fn discover(world: &mut World, node: usize, seed: usize) {
 
 #[test]
 fn the_quorum_campaign_passes() {
-    for seed in seeded::first(super::chaos::seeds()) {
+    for seed in seeded::first(super::chaos::seeds()).map(super::chaos::vary) {
         for report in [
             partitions(seed, Rule::Voting),
             replacements(seed, Rule::Voting),

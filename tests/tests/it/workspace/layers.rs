@@ -54,7 +54,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["marker", "output", "anti_entropy::reconcile"],
             &["local", "members"],
             &["context", "voting"],
-            &["codec", "formation", "remedy", "roll_call"],
+            &["codec", "formation", "remedy", "retraction", "roll_call"],
             &["anti_entropy::exchange", "anti_entropy::trigger", "meeting"],
             &[
                 "anti_entropy",

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use convoke::testing::Cluster;
-use convoke::{Call, CallError, HeldTags, Node, View};
+use convoke::{Call, CallError, HeldTags, Node, StreamExt as _, View};
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::sharding::workers;
-use crate::common::{ms, secs};
+use crate::common::{fleet, ms, secs};
 
 /// The shards that this view gives to its own node.
 fn mine(view: &View) -> BTreeSet<u8> {
@@ -86,6 +86,76 @@ async fn a_node_learns_that_others_have_owned_its_shards() {
         silent, 0,
         "of 5 nodes lost their shards to others, and their watch said nothing"
     );
+}
+
+/// The rack takes back its verdicts, so the other workers never hear that it has listed them as failed.
+#[tokio::test(start_paused = true)]
+#[ignore = "takes a minute; tests/run --long runs it"]
+async fn a_returning_rack_is_reported_to_the_owners_and_its_data_merges() {
+    let (cluster, nodes) = fleet(68, |_| ()).await;
+    let mut held = Vec::new();
+    for node in &nodes[..10] {
+        held.push(node.hold_tags(workers()).await.unwrap());
+    }
+    let (rack, rest) = cluster.hosts().split_at(4);
+    for (cut, is_mute, is_deaf) in [
+        ("both", true, true),
+        ("mute", true, false),
+        ("deaf", false, true),
+    ] {
+        sleep(secs(30)).await;
+        for (inside, outside) in rack
+            .iter()
+            .flat_map(|host| rest.iter().map(|other| (host.address(), other.address())))
+        {
+            if is_mute {
+                cluster.faults().cut_one_way(inside, outside);
+            }
+            if is_deaf {
+                cluster.faults().cut_one_way(outside, inside);
+            }
+        }
+        sleep(secs(60)).await;
+        let owned = nodes[..4].iter().map(|node| mine(&node.view()).len());
+        assert_eq!(owned.sum::<usize>(), 64, "{cut}: the rack owns all shards");
+        let mut watches: Vec<_> = nodes[..10]
+            .iter()
+            .map(|node| node.watch_owners(&workers()))
+            .collect();
+        for watch in &mut watches {
+            watch.next().await.unwrap();
+        }
+        let ends = [&nodes[0], &nodes[20]];
+        for (side, node) in ends.iter().enumerate() {
+            node.kv().put(format!("{cut}/{side}"), "").await.unwrap();
+        }
+        let mut events = nodes[1].user_events();
+        nodes[20].send_event("cut", cut).await.unwrap();
+        sleep(secs(1)).await;
+        let incarnations = || {
+            nodes[4..]
+                .iter()
+                .map(|node| node.view().member(node.name()).unwrap().incarnation)
+        };
+        let before: Vec<_> = incarnations().collect();
+
+        cluster.heal();
+        cluster.converged(secs(10)).await.unwrap();
+        for watch in &mut watches {
+            assert!(timeout(secs(1), watch.next()).await.is_ok(), "{cut}");
+        }
+        sleep(secs(10)).await;
+        for node in &nodes {
+            assert_eq!(node.kv().list(cut).await.unwrap().len(), 2, "{cut}");
+        }
+        let event = timeout(secs(10), events.next()).await.unwrap();
+        assert_eq!(event.unwrap().unwrap().payload[0], cut.as_bytes()[0]);
+        let refuted = incarnations()
+            .zip(before)
+            .filter(|(now, before)| now != before)
+            .count();
+        assert!(refuted <= rack.len(), "{cut}: {refuted} refutations");
+    }
 }
 
 /// The guide's `submit`.

@@ -116,7 +116,7 @@ impl Trial {
             stable_after,
             ..Config::lan()
         };
-        let mut world = World::empty(seed, config);
+        let mut world = super::world(seed, config);
         world.voting = rule == Rule::Voting;
         let mut trial = Self {
             only_crashes: rng.u8(..4) == 0,

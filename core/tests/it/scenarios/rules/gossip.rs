@@ -94,7 +94,10 @@ fn halves_merge_quickly_and_cheaply() {
 fn a_rack_returns_to_a_busy_fleet_with_few_handshakes() {
     let handshakes = limit("handshakes per node", 12.0, With(5.6), Without(34.6));
     assert_means(2, [handshakes], |seed| {
-        let mut world = cluster(seed, 200);
+        // A rack that keeps quorum does not take back its verdicts.
+        let mut world = cluster_on(seed, 200, |world| {
+            world.config.quorum = convoke_core::config::QuorumRule::None
+        });
         isolate(&mut world, 194..200);
         world.run_for(s(25));
         (world.machine, world.host) = (Machine::CROWDED, Some(SharedHost::AGENTS));

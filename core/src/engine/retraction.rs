@@ -1,0 +1,79 @@
+//! Connects [retraction](crate::retraction) to the roster, partitions and quorum.
+
+use std::sync::Arc;
+
+use super::Engine;
+use crate::case::What;
+use crate::member::{Profile, State};
+use crate::message::{Contact, Rumor};
+use crate::name::NodeId;
+use crate::retraction::Answer;
+use crate::time::Instant;
+
+impl Engine {
+    pub(super) fn on_sign_of_heal(&mut self, now: Instant, stranger: Option<&Contact>) {
+        if !self.quorum.is_held() {
+            self.retraction
+                .on_sign_of_heal(&mut self.shared.at(now), stranger);
+        }
+    }
+
+    /// Gossip shows a heal if a member refutes, or if a failed one is said to be alive.
+    #[inline]
+    pub(super) fn look_for_heal(&mut self, now: Instant, rumor: &Rumor) {
+        if !self.quorum.is_held()
+            && let Rumor::Alive(profile) = rumor
+            && let Some(member) = self.member(profile.id())
+            && (member.is_failed()
+                || (profile.life > member.standing.life && profile.restates(&member.profile)))
+        {
+            self.on_sign_of_heal(now, None);
+        }
+    }
+
+    pub(super) fn on_retraction_timer(&mut self, now: Instant) {
+        self.retraction.on_timer(&mut self.shared.at(now));
+        self.answer_accusation(now);
+    }
+
+    /// Passes on records that may be the answer of a witness.
+    pub(super) fn hear_witness(&mut self, now: Instant, from: NodeId, records: &[Rumor]) -> Answer {
+        let cx = &mut self.shared.at(now);
+        let answer = self.retraction.on_records(cx, from, records);
+        self.answer_accusation(now);
+        if let Answer::Complete(alive) = &answer {
+            self.retract(now, alive);
+        }
+        answer
+    }
+
+    /// The refutation is sent at once, while the node's neighbors are still those of its own side. It
+    /// spreads the news of the heal there.
+    fn answer_accusation(&mut self, now: Instant) {
+        if let Some((from, failed)) = self.retraction.take_accusation() {
+            self.on_rumor_about_local(now, &from, &Rumor::Failed(failed));
+            self.flush(now);
+        }
+    }
+
+    /// Lists these members as alive again, without gossip.
+    fn retract(&mut self, now: Instant, alive: &[Arc<Profile>]) {
+        // The witness's list may be outdated, so it must not give quorum by itself.
+        if self.counts_members() {
+            self.partitions.begin_verification(now);
+        }
+        let side = alive.iter().map(|profile| profile.id()).min();
+        for profile in alive {
+            if self.shared.roster.retract(now, profile) {
+                let id = profile.id();
+                let cx = &mut self.shared.at(now);
+                cx.record(id, profile.life, What::Returned);
+                self.partitions.on_retracted(cx, id, side);
+                self.on_joined(now, id, Some(State::Failed), Some(profile.instance));
+            }
+        }
+        if self.counts_members() {
+            self.check_reach(now);
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The search for witnesses: is the large side back, or only another small one?
+//!
+//! The node asks its nearest failed members for their records of each other. They are a random sample
+//! of the lost members, and the node needs connections to them after the heal anyway. One that lists
+//! half of the sample as alive is a witness.
+
+use crate::context::{Context, Timer};
+use crate::member::Member;
+use crate::message::{Contact, Message, Rumor};
+use crate::name::NodeId;
+use crate::output::Class;
+use crate::time::Instant;
+
+#[derive(Debug)]
+pub(super) struct Canvass {
+    sample: Vec<NodeId>,
+    /// The nodes that were asked and have not answered.
+    silent: Vec<Contact>,
+    has_stranger: bool,
+    witnesses: usize,
+    witnesses_min: usize,
+    /// The number of answers from small sides.
+    outcasts: usize,
+    until: Instant,
+    /// An earlier deadline, while all answers are from small sides.
+    merge_at: Option<Instant>,
+}
+
+pub(super) enum Finding {
+    /// Enough witnesses have answered. The last answer is from one of them.
+    LargeSide,
+    SmallSides,
+}
+
+impl Canvass {
+    /// `None` if too few members have failed.
+    pub(super) fn start(cx: &mut Context<'_>, witnesses_min: usize) -> Option<Self> {
+        if cx.roster.failed() < witnesses_min {
+            return None;
+        }
+        let sample = cx.observers(cx.me, Member::is_failed);
+        let contacts = sample.iter().filter_map(|&id| cx.roster.contact(id));
+        let canvass = Self {
+            silent: contacts.collect(),
+            sample,
+            has_stranger: false,
+            witnesses: 0,
+            witnesses_min,
+            outcasts: 0,
+            // An overloaded fleet takes seconds to answer, and a wave of refutations would add to its load.
+            until: cx.now + cx.config.suspicion_max,
+            merge_at: None,
+        };
+        canvass.ask(cx);
+        Some(canvass)
+    }
+
+    pub(super) fn deadline(&self) -> Instant {
+        let merge_at = self.merge_at.filter(|_| self.witnesses == 0);
+        merge_at.map_or(self.until, |at| at.min(self.until))
+    }
+
+    /// Asks, or asks again, those that have not answered.
+    pub(super) fn ask(&self, cx: &mut Context<'_>) {
+        for contact in &self.silent {
+            self.ask_one(cx, contact);
+        }
+        let next = cx.now + cx.config.probe_interval;
+        cx.timers.set(Timer::Retraction, next.min(self.deadline()));
+    }
+
+    /// The recipient's own record comes first, so that the answer is never empty, and can be recognized.
+    fn ask_one(&self, cx: &mut Context<'_>, to: &Contact) {
+        let others = self.sample.iter().copied().filter(|&id| id != to.id());
+        let ids = [to.id()].into_iter().chain(others).collect();
+        cx.reply(to, Class::Datagram, [Message::Want(ids)]);
+    }
+
+    /// Also asks the first stranger that makes contact, because another small side rarely has a member in
+    /// the sample.
+    pub(super) fn on_stranger(&mut self, cx: &mut Context<'_>, stranger: &Contact) {
+        if !std::mem::replace(&mut self.has_stranger, true) && !self.sample.contains(&stranger.id())
+        {
+            self.ask_one(cx, stranger);
+            self.silent.push(stranger.clone());
+        }
+    }
+
+    pub(super) fn is_answer(&self, from: NodeId, records: &[Rumor]) -> bool {
+        self.silent.iter().any(|asked| asked.id() == from)
+            && records.first().is_some_and(|record| record.id() == from)
+    }
+
+    pub(super) fn on_answer(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        records: &[Rumor],
+    ) -> Option<Finding> {
+        self.silent.retain(|asked| asked.id() != from);
+        let is_alive = |record: &&Rumor| matches!(record, Rumor::Alive(profile) if self.sample.contains(&profile.id()));
+        if records.iter().filter(is_alive).count() * 2 >= self.sample.len() {
+            // A stranger was not chosen at random, so its answer does not show that many can be reached.
+            self.witnesses += usize::from(self.sample.contains(&from));
+            return (self.witnesses >= self.witnesses_min).then_some(Finding::LargeSide);
+        }
+        // Two racks may be returning together, so the large side gets the time of a handshake to answer.
+        let merge_at = cx.now + cx.overload.stretch(cx.config.cold_patience());
+        self.merge_at.get_or_insert(merge_at);
+        cx.timers.set_by(Timer::Retraction, self.deadline());
+        self.outcasts += 1;
+        let is_hopeless =
+            self.outcasts >= self.witnesses + self.witnesses_min || self.silent.is_empty();
+        is_hopeless.then_some(Finding::SmallSides)
+    }
+}

@@ -1,0 +1,212 @@
+//! Retraction: a small side takes back its verdicts, so that the rest of the cluster need not refute them.
+//!
+//! A rack that was cut off lists everybody else as failed. If it said so at its return, every member
+//! would refute, and every node would handle all of those refutations. Instead, each node of the rack
+//! asks a *witness* on the large side which members are alive, and forgets its verdicts about them.
+//!
+//! ```text
+//!          a sign of a heal              three witnesses            the whole answer
+//!   Idle ──────────────────► Canvassing ────────────────► Fetching ─────────────────► retract
+//!     ▲                          │ only small sides, or      │ timeout                   │
+//!     │                          ▼ timeout                   ▼                           │
+//!     └──────────────────────  Resting  ◄────────────────────┴───────────────────────────┘
+//! ```
+//!
+//! Invariants:
+//!
+//! 1. A retraction is local, and restores exactly the version that had failed. The node is then like
+//!    one that was paused throughout the partition, and regains quorum in the same way.
+//! 2. A member that the witness does not list as alive stays failed.
+//! 3. During an attempt, the node sends no list of its verdicts. One such list makes everybody refute.
+//! 4. Each state of an attempt lasts at most `suspicion_max`. While the node rests, sides merge by
+//!    refutation.
+
+mod canvass;
+mod fetch;
+
+use std::sync::Arc;
+
+use crate::context::{Context, Timer};
+use crate::member::{Member, Profile};
+use crate::message::{Contact, Failed, Message, Messages, Rumor};
+use crate::name::NodeId;
+use crate::output::Class;
+use crate::time::Instant;
+use canvass::{Canvass, Finding};
+use fetch::Fetch;
+
+/// In a cluster of up to this size, refutations are cheap.
+pub(crate) const REFUTING_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(crate) struct Retraction {
+    state: State,
+    /// The latest claim of the other side that the local node has failed, and its sender.
+    accusation: Option<(Contact, Failed)>,
+    pub(crate) thresholds: Thresholds,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Idle,
+    Canvassing(Box<Canvass>),
+    Fetching(Box<Fetch>),
+    /// An attempt ended at this time.
+    Resting(Instant),
+}
+
+/// What a packet of records is to an attempt.
+#[derive(Debug)]
+pub(crate) enum Answer {
+    Unrelated,
+    /// It only shows which side its sender is on.
+    Sample,
+    /// A part of the witness's list.
+    Partial,
+    /// The last part. The witness lists these members as alive.
+    Complete(Vec<Arc<Profile>>),
+}
+
+/// Which sides retract. The simulator lowers these values, so that its small clusters do too.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Thresholds {
+    pub(crate) refuting_max: usize,
+    /// The largest share of the members on a small side. A larger side would save few bytes, and send
+    /// more messages.
+    pub(crate) side_percent_max: usize,
+    /// One witness is not enough: it may just have been cut off too, with a list that is now wrong.
+    pub(crate) witnesses_min: usize,
+}
+
+impl Default for Thresholds {
+    fn default() -> Self {
+        Self {
+            refuting_max: REFUTING_MAX,
+            side_percent_max: 20,
+            witnesses_min: 3,
+        }
+    }
+}
+
+impl Retraction {
+    /// Whether an attempt is running, so that the node keeps its verdicts to itself.
+    pub(crate) fn withholds(&self) -> bool {
+        matches!(self.state, State::Canvassing(_) | State::Fetching(_))
+    }
+
+    pub(crate) fn resting_since(&self) -> Option<Instant> {
+        match self.state {
+            State::Resting(since) => Some(since),
+            State::Idle | State::Canvassing(_) | State::Fetching(_) => None,
+        }
+    }
+
+    /// Forgets the current cluster.
+    pub(crate) fn reset(&mut self) {
+        self.state = State::Idle;
+        self.accusation = None;
+    }
+
+    /// A node without quorum has seen a refutation, or a sign of life from outside its side. `stranger` is the
+    /// sender of that, if it is a failed member.
+    pub(crate) fn on_sign_of_heal(&mut self, cx: &mut Context<'_>, stranger: Option<&Contact>) {
+        let is_over = |since| cx.now.since(since) >= cx.config.suspicion_min;
+        if self.resting_since().is_some_and(is_over) {
+            self.state = State::Idle;
+        }
+        if matches!(self.state, State::Idle)
+            && self.applies(cx)
+            && let Some(canvass) = Canvass::start(cx, self.thresholds.witnesses_min)
+        {
+            self.state = State::Canvassing(Box::new(canvass));
+        }
+        if let (State::Canvassing(canvass), Some(stranger)) = (&mut self.state, stranger) {
+            canvass.on_stranger(cx, stranger);
+        }
+    }
+
+    fn applies(&self, cx: &Context<'_>) -> bool {
+        let size = cx.roster.cluster_size();
+        cx.config.autoheal
+            && !cx.local.is_leaving()
+            && size > self.thresholds.refuting_max
+            && cx.roster.present() * 100 <= size * self.thresholds.side_percent_max
+    }
+
+    /// During an attempt, takes the other side's accusations out of a packet. A refutation would make
+    /// dozens of members dial this node, and so delay the witness's answer. A removal stays in the packet.
+    pub(crate) fn defer(&mut self, cx: &Context<'_>, from: &Contact, messages: &mut Messages) {
+        if !self.withholds() || !cx.roster.member(from.id()).is_some_and(Member::is_failed) {
+            return;
+        }
+        messages.retain(|message| {
+            let accused = match message {
+                Message::Ping(ping) => ping.suspect,
+                Message::Rumor(Rumor::Failed(failed)) if failed.id == cx.me => Some(failed.life),
+                _ => None,
+            };
+            let Some(life) = accused.filter(|&life| life >= cx.local.life()) else {
+                return true;
+            };
+            self.accusation = Some((from.clone(), Failed::new(cx.me, life, from.id(), 0)));
+            false
+        });
+    }
+
+    /// The deferred accusation, once the attempt is over.
+    pub(crate) fn take_accusation(&mut self) -> Option<(Contact, Failed)> {
+        let is_over = !self.withholds();
+        self.accusation.take_if(|_| is_over)
+    }
+
+    pub(crate) fn on_records(
+        &mut self,
+        cx: &mut Context<'_>,
+        from: NodeId,
+        records: &[Rumor],
+    ) -> Answer {
+        match &mut self.state {
+            State::Canvassing(canvass) if canvass.is_answer(from, records) => {
+                match canvass.on_answer(cx, from, records) {
+                    Some(Finding::LargeSide) => {
+                        alert_neighbors(cx, &records[0]);
+                        self.state = State::Fetching(Box::new(Fetch::start(cx, from)));
+                    }
+                    Some(Finding::SmallSides) => self.end(cx),
+                    None => {}
+                }
+                Answer::Sample
+            }
+            State::Fetching(fetch) if fetch.witness() == from => {
+                let Some(alive) = fetch.on_records(records) else {
+                    return Answer::Partial;
+                };
+                self.end(cx);
+                Answer::Complete(alive)
+            }
+            _ => Answer::Unrelated,
+        }
+    }
+
+    pub(crate) fn on_timer(&mut self, cx: &mut Context<'_>) {
+        match &self.state {
+            State::Canvassing(canvass) if cx.now < canvass.deadline() => canvass.ask(cx),
+            State::Canvassing(_) | State::Fetching(_) => self.end(cx),
+            State::Idle | State::Resting(_) => {}
+        }
+    }
+
+    fn end(&mut self, cx: &mut Context<'_>) {
+        cx.timers.stop(Timer::Retraction);
+        self.state = State::Resting(cx.now);
+    }
+}
+
+/// Gives the neighbors a sign of the heal. They will soon sync with this node, and must be withholding their
+/// verdicts by then.
+fn alert_neighbors(cx: &mut Context<'_>, witness: &Rumor) {
+    for id in cx.neighbors() {
+        cx.send(id, Class::Reliable, [Message::Rumor(witness.clone())]);
+    }
+}
