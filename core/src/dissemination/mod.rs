@@ -195,6 +195,11 @@ impl Dissemination {
         cx.now + cx.config.gossip_interval + self.batching_delay(cx) * 3
     }
 
+    /// Stops gossiping about a member.
+    pub(crate) fn withdraw(&mut self, id: NodeId) {
+        self.backlog.queue_mut().remove(id);
+    }
+
     pub(crate) fn on_duplicate(&mut self, rumor: &Rumor) {
         self.backlog.queue_mut().count_duplicate(rumor);
     }

@@ -106,7 +106,13 @@ impl Queue {
             .into_iter()
             .chain(last)
             .max_by_key(|(rank, _)| rank.dispensability());
-        if let Some(queued) = least.and_then(|(_, id)| self.rumors.swap_remove(id)) {
+        if let Some((_, &id)) = least {
+            self.remove(id);
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: NodeId) {
+        if let Some(queued) = self.rumors.swap_remove(&id) {
             self.order.leave(queued.position(self.retransmits_max));
         }
     }

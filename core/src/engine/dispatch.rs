@@ -256,14 +256,16 @@ impl Engine {
             }
             Message::Summaries(summaries) => {
                 if self.prepare_sync(now, summaries.cluster) {
-                    let withholds = self.retraction.withholds();
-                    exchange::on_summaries(&mut self.shared.at(now), from, &summaries, withholds);
+                    let cx = &mut self.shared.at(now);
+                    let withholds = self.retraction.withholds_from(cx, fingerprint);
+                    exchange::on_summaries(cx, from, &summaries, withholds);
                 }
             }
             Message::Records(records) => self.on_records(now, from, &records),
             Message::Want(ids) => {
-                let withholds = self.retraction.withholds();
-                exchange::send_records(&mut self.shared.at(now), from, &ids, withholds);
+                let cx = &mut self.shared.at(now);
+                let withholds = self.retraction.withholds_from(cx, fingerprint);
+                exchange::send_records(cx, from, &ids, withholds);
             }
             // Outdated: the sender has joined this cluster since it sent the message.
             Message::WrongCluster => {}
@@ -445,7 +447,9 @@ impl Engine {
                 }
             }
             Timer::Partition => self.assess_partition(now),
-            Timer::Reconnect => self.reconnect.on_reconnect_timer(cx),
+            Timer::Reconnect => self
+                .reconnect
+                .on_reconnect_timer(cx, self.retraction.withholds()),
             Timer::Rejoin => self.reconnect.on_rejoin_timer(cx),
             Timer::Unseen => self.on_unseen_timer(now),
             Timer::Formation => self.update_formation(now),

@@ -58,12 +58,19 @@ impl Engine {
         }
     }
 
-    pub(super) fn sweep_sides(&mut self, now: Instant) {
+    /// Tells this side of the failed members whose packets still arrive.
+    fn gossip_heard(&mut self, now: Instant) {
         for failed in self.partitions.take_heard(&self.shared.at(now)) {
             self.merge_failure_details(now, failed.by, &failed);
         }
         for failed in self.partitions.repeat_heard(&mut self.shared.at(now)) {
             self.gossip(now, Rumor::Failed(failed), None, false);
+        }
+    }
+
+    pub(super) fn sweep_sides(&mut self, now: Instant) {
+        if !self.retraction.withholds() {
+            self.gossip_heard(now);
         }
         self.check_reach(now);
         if !self.partitions.reachability().stale {

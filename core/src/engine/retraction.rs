@@ -12,7 +12,8 @@ use crate::time::Instant;
 
 impl Engine {
     pub(super) fn on_sign_of_heal(&mut self, now: Instant, stranger: Option<&Contact>) {
-        if !self.quorum.is_held() {
+        // Without voting, nothing would keep a stale witness's list from giving quorum.
+        if !self.quorum.is_held() && self.quorum.is_voting() {
             self.retraction
                 .on_sign_of_heal(&mut self.shared.at(now), stranger);
         }
@@ -66,6 +67,7 @@ impl Engine {
         for profile in alive {
             if self.shared.roster.retract(now, profile) {
                 let id = profile.id();
+                self.dissemination.withdraw(id);
                 let cx = &mut self.shared.at(now);
                 cx.record(id, profile.life, What::Returned);
                 self.partitions.on_retracted(cx, id, side);

@@ -40,7 +40,7 @@ impl FailedContacts {
         cx.timers.set(Timer::Reconnect, cx.now + delay);
     }
 
-    pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_timer(&mut self, cx: &mut Context<'_>, withholds: bool) {
         Self::schedule(cx);
         let roster = cx.roster;
         self.intervals += 1;
@@ -78,6 +78,11 @@ impl FailedContacts {
         if let Some((id, standing)) = failed
             && let Some((member, contact)) = roster.member(id).zip(roster.contact(id))
         {
+            let standing = if withholds {
+                Standing::alive(standing.life)
+            } else {
+                standing
+            };
             if member.profile.instance == Instance::UNKNOWN {
                 self.contact_stored(cx, &contact, standing, false);
             } else if !is_skipped(contact.address) {
@@ -114,6 +119,8 @@ impl FailedContacts {
     fn may_dial_reaped_address(&mut self) -> bool {
         self.attempts_by_address = self.attempts_by_address.wrapping_add(1);
         (self.has_restarted && self.intervals < DEPARTED_EVERY)
+            // This is the only turn of those that are dialed rarely anyway.
+            || self.intervals.is_multiple_of(DEPARTED_EVERY)
             || self.attempts_by_address.is_multiple_of(BY_ADDRESS_EVERY)
     }
 }

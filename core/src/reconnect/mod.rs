@@ -59,8 +59,9 @@ impl Reconnect {
         cx.timers.is_set(Timer::Rejoin)
     }
 
-    pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context<'_>) {
-        self.failed.on_timer(cx);
+    /// A node that `withholds` its verdicts asks no failed member to refute.
+    pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context<'_>, withholds: bool) {
+        self.failed.on_timer(cx, withholds);
     }
 
     pub(crate) fn on_rejoin_timer(&mut self, cx: &mut Context<'_>) {
@@ -127,7 +128,7 @@ mod tests {
             let (mut node, mut reconnect) = restarted(3, 0);
             node.shared.config.autoheal = autoheal;
             node.apply(&Rumor::Failed(failed(1, 2)));
-            reconnect.on_reconnect_timer(&mut node.cx());
+            reconnect.on_reconnect_timer(&mut node.cx(), false);
             let sent = node.take().sent;
             assert_eq!(
                 matches!(&sent[..], [(_, Message::Ping(ping))] if ping.suspect.is_some()),

@@ -3,6 +3,9 @@
 //! The node asks its nearest failed members for their records of each other. They are a random sample
 //! of the lost members, and the node needs connections to them after the heal anyway. One that lists
 //! half of the sample as alive is a witness.
+//!
+//! At first it asks only as many as it needs. If the whole fleet was split into racks, every node
+//! canvasses, and more handshakes would delay the merge.
 
 use crate::context::{Context, Timer};
 use crate::member::Member;
@@ -14,6 +17,8 @@ use crate::time::Instant;
 #[derive(Debug)]
 pub(super) struct Canvass {
     sample: Vec<NodeId>,
+    /// How many of the sample have been asked.
+    asked: usize,
     /// The nodes that were asked and have not answered.
     silent: Vec<Contact>,
     has_stranger: bool,
@@ -38,11 +43,10 @@ impl Canvass {
         if cx.roster.failed() < witnesses_min {
             return None;
         }
-        let sample = cx.observers(cx.me, Member::is_failed);
-        let contacts = sample.iter().filter_map(|&id| cx.roster.contact(id));
-        let canvass = Self {
-            silent: contacts.collect(),
-            sample,
+        let mut canvass = Self {
+            sample: cx.observers(cx.me, Member::is_failed),
+            asked: 0,
+            silent: Vec::new(),
             has_stranger: false,
             witnesses: 0,
             witnesses_min,
@@ -51,7 +55,8 @@ impl Canvass {
             until: cx.now + cx.config.suspicion_max,
             merge_at: None,
         };
-        canvass.ask(cx);
+        canvass.widen(cx, witnesses_min);
+        canvass.set_timer(cx);
         Some(canvass)
     }
 
@@ -60,11 +65,38 @@ impl Canvass {
         merge_at.map_or(self.until, |at| at.min(self.until))
     }
 
-    /// Asks, or asks again, those that have not answered.
-    pub(super) fn ask(&self, cx: &mut Context<'_>) {
+    pub(super) fn sample(&self) -> &[NodeId] {
+        &self.sample
+    }
+
+    /// Whether any failed member has been heard.
+    pub(super) fn had_contact(&self) -> bool {
+        self.has_stranger
+    }
+
+    /// Asks the silent again. They may be dead, so it asks the rest of the sample too, unless the answers
+    /// suggest that there is no large side.
+    pub(super) fn retry(&mut self, cx: &mut Context<'_>) {
         for contact in &self.silent {
             self.ask_one(cx, contact);
         }
+        if self.outcasts <= self.witnesses {
+            self.widen(cx, self.sample.len());
+        }
+        self.set_timer(cx);
+    }
+
+    fn widen(&mut self, cx: &mut Context<'_>, count: usize) {
+        for &id in self.sample.iter().skip(self.asked).take(count) {
+            if let Some(contact) = cx.roster.contact(id) {
+                self.ask_one(cx, &contact);
+                self.silent.push(contact);
+            }
+            self.asked += 1;
+        }
+    }
+
+    fn set_timer(&self, cx: &mut Context<'_>) {
         let next = cx.now + cx.config.probe_interval;
         cx.timers.set(Timer::Retraction, next.min(self.deadline()));
     }
@@ -79,10 +111,19 @@ impl Canvass {
     /// Also asks the first stranger that makes contact, because another small side rarely has a member in
     /// the sample.
     pub(super) fn on_stranger(&mut self, cx: &mut Context<'_>, stranger: &Contact) {
-        if !std::mem::replace(&mut self.has_stranger, true) && !self.sample.contains(&stranger.id())
-        {
-            self.ask_one(cx, stranger);
-            self.silent.push(stranger.clone());
+        if std::mem::replace(&mut self.has_stranger, true) {
+            return;
+        }
+        match self.sample.iter().position(|&id| id == stranger.id()) {
+            Some(index) if index < self.asked => {}
+            Some(index) => {
+                self.sample.swap(index, self.asked);
+                self.widen(cx, 1);
+            }
+            None => {
+                self.ask_one(cx, stranger);
+                self.silent.push(stranger.clone());
+            }
         }
     }
 
@@ -102,15 +143,19 @@ impl Canvass {
         if records.iter().filter(is_alive).count() * 2 >= self.sample.len() {
             // A stranger was not chosen at random, so its answer does not show that many can be reached.
             self.witnesses += usize::from(self.sample.contains(&from));
-            return (self.witnesses >= self.witnesses_min).then_some(Finding::LargeSide);
+            if self.witnesses >= self.witnesses_min {
+                return Some(Finding::LargeSide);
+            }
+            // Some of those that were asked may be dead or slow.
+            self.widen(cx, 2);
+            return None;
         }
         // Two racks may be returning together, so the large side gets the time of a handshake to answer.
         let merge_at = cx.now + cx.overload.stretch(cx.config.cold_patience());
         self.merge_at.get_or_insert(merge_at);
         cx.timers.set_by(Timer::Retraction, self.deadline());
         self.outcasts += 1;
-        let is_hopeless =
-            self.outcasts >= self.witnesses + self.witnesses_min || self.silent.is_empty();
+        let is_hopeless = self.outcasts >= self.witnesses + self.witnesses_min;
         is_hopeless.then_some(Finding::SmallSides)
     }
 }

@@ -21,6 +21,8 @@ const _: () = assert!(WANT_MAX.is_multiple_of(COPY_EVERY));
 #[derive(Debug)]
 pub(super) struct Fetch {
     witness: NodeId,
+    /// The sample of the canvass.
+    sample: Vec<NodeId>,
     /// The number of copies of the witness's record that have yet to arrive.
     copies: usize,
     /// The members that were asked for, each with its profile if the witness lists it as alive.
@@ -28,7 +30,7 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    pub(super) fn start(cx: &mut Context<'_>, witness: NodeId) -> Self {
+    pub(super) fn start(cx: &mut Context<'_>, witness: NodeId, sample: &[NodeId]) -> Self {
         let failed = cx.roster.members().filter(|(_, member)| member.is_failed());
         let others: Vec<_> = failed
             .map(|(id, _)| id)
@@ -44,6 +46,7 @@ impl Fetch {
             .set(Timer::Retraction, cx.now + cx.config.suspicion_max);
         Self {
             witness,
+            sample: sample.to_vec(),
             copies: ids.len() - others.len(),
             asked: ids.into_iter().map(|id| (id, None)).collect(),
         }
@@ -51,6 +54,13 @@ impl Fetch {
 
     pub(super) fn witness(&self) -> NodeId {
         self.witness
+    }
+
+    /// Whether these records answer the canvass. A slow member was asked several times, and answers as often.
+    pub(super) fn is_late_sample(&self, from: NodeId, records: &[Rumor]) -> bool {
+        let is_sampled = |record: &Rumor| self.sample.contains(&record.id());
+        let has_others = records.iter().any(|record| record.id() != from);
+        has_others && records[0].id() == from && records[1..].iter().all(is_sampled)
     }
 
     /// Returns the live members once the answer is complete.
@@ -85,7 +95,7 @@ mod tests {
         ] {
             let mut node = Fixture::new(200);
             (1..200).for_each(|n| node.apply(&Rumor::Failed(failed(n, 0))));
-            let mut fetch = Fetch::start(&mut node.cx(), id(1));
+            let mut fetch = Fetch::start(&mut node.cx(), id(1), &[]);
             let [(_, Message::Want(ids))] = &node.take().sent[..] else {
                 panic!("one request");
             };

@@ -17,7 +17,7 @@
 //! 1. A retraction is local, and restores exactly the version that had failed. The node is then like
 //!    one that was paused throughout the partition, and regains quorum in the same way.
 //! 2. A member that the witness does not list as alive stays failed.
-//! 3. During an attempt, the node sends no list of its verdicts. One such list makes everybody refute.
+//! 3. During an attempt, the node sends its verdicts to no other side. One list of them makes everybody refute.
 //! 4. Each state of an attempt lasts at most `suspicion_max`. While the node rests, sides merge by
 //!    refutation.
 
@@ -27,7 +27,7 @@ mod fetch;
 use std::sync::Arc;
 
 use crate::context::{Context, Timer};
-use crate::member::{Member, Profile};
+use crate::member::{Fingerprint, Member, Profile};
 use crate::message::{Contact, Failed, Message, Messages, Rumor};
 use crate::name::NodeId;
 use crate::output::Class;
@@ -93,6 +93,12 @@ impl Retraction {
     /// Whether an attempt is running, so that the node keeps its verdicts to itself.
     pub(crate) fn withholds(&self) -> bool {
         matches!(self.state, State::Canvassing(_) | State::Fetching(_))
+    }
+
+    /// Whether to omit the verdicts from a sync. A peer with the same live members, such as a joiner, has
+    /// nobody to tell, and needs them to know that it is on a small side.
+    pub(crate) fn withholds_from(&self, cx: &Context<'_>, peer: Fingerprint) -> bool {
+        self.withholds() && peer != cx.roster.fingerprint()
     }
 
     pub(crate) fn resting_since(&self) -> Option<Instant> {
@@ -171,13 +177,15 @@ impl Retraction {
                 match canvass.on_answer(cx, from, records) {
                     Some(Finding::LargeSide) => {
                         alert_neighbors(cx, &records[0]);
-                        self.state = State::Fetching(Box::new(Fetch::start(cx, from)));
+                        self.state =
+                            State::Fetching(Box::new(Fetch::start(cx, from, canvass.sample())));
                     }
                     Some(Finding::SmallSides) => self.end(cx),
                     None => {}
                 }
                 Answer::Sample
             }
+            State::Fetching(fetch) if fetch.is_late_sample(from, records) => Answer::Sample,
             State::Fetching(fetch) if fetch.witness() == from => {
                 let Some(alive) = fetch.on_records(records) else {
                     return Answer::Partial;
@@ -190,8 +198,14 @@ impl Retraction {
     }
 
     pub(crate) fn on_timer(&mut self, cx: &mut Context<'_>) {
-        match &self.state {
-            State::Canvassing(canvass) if cx.now < canvass.deadline() => canvass.ask(cx),
+        // Members may have restarted, so that the side is no longer small.
+        let applies = self.applies(cx);
+        match &mut self.state {
+            State::Canvassing(canvass) if applies && cx.now < canvass.deadline() => {
+                canvass.retry(cx)
+            }
+            // The sign was false. Nobody waits to merge, and the heal may come at any moment.
+            State::Canvassing(canvass) if !canvass.had_contact() => self.state = State::Idle,
             State::Canvassing(_) | State::Fetching(_) => self.end(cx),
             State::Idle | State::Resting(_) => {}
         }
@@ -208,5 +222,69 @@ impl Retraction {
 fn alert_neighbors(cx: &mut Context<'_>, witness: &Rumor) {
     for id in cx.neighbors() {
         cx.send(id, Class::Reliable, [Message::Rumor(witness.clone())]);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::context::fixture::{Fixture, contact, failed, id, profile};
+
+    /// One of three nodes that are left of a hundred, just after a sign of a heal.
+    fn canvassing() -> (Fixture, Retraction) {
+        let mut node = Fixture::new(100);
+        (3..100).for_each(|n| node.apply(&Rumor::Failed(failed(n, 1))));
+        let mut retraction = Retraction::default();
+        retraction.on_sign_of_heal(&mut node.cx(), None);
+        (node, retraction)
+    }
+
+    /// The answers of the large side to the requests so far.
+    fn answers(node: &mut Fixture) -> Vec<Vec<Rumor>> {
+        let record = |asked| Rumor::Alive(profile((0..100).find(|&n| id(n) == asked).unwrap()));
+        let answer = |(_, message)| match message {
+            Message::Want(ids) => Some(ids.into_iter().map(record).collect()),
+            _ => None,
+        };
+        node.take().sent.into_iter().filter_map(answer).collect()
+    }
+
+    #[test]
+    fn repeated_answers_to_the_canvass_are_no_part_of_the_list() {
+        let (mut node, mut retraction) = canvassing();
+        let samples = answers(&mut node);
+        for records in samples.iter().cycle().take(30) {
+            let answer = retraction.on_records(&mut node.cx(), records[0].id(), records);
+            assert!(matches!(answer, Answer::Sample), "{answer:?}");
+        }
+        let list = answers(&mut node).pop().unwrap();
+        let answer = retraction.on_records(&mut node.cx(), samples[2][0].id(), &list);
+        assert!(matches!(answer, Answer::Complete(alive) if alive.len() == 97));
+    }
+
+    #[test]
+    fn an_unanswered_canvass_ends_in_time_and_rests_only_if_somebody_waits_to_merge() {
+        for stranger in [None, Some(contact(50))] {
+            let (mut node, mut retraction) = canvassing();
+            let deadline = node.now + node.shared.config.suspicion_max;
+            retraction.on_sign_of_heal(&mut node.cx(), stranger.as_ref());
+            while node.now < deadline {
+                node.expire(Timer::Retraction);
+                retraction.on_timer(&mut node.cx());
+            }
+            assert!(!retraction.withholds());
+            retraction.on_sign_of_heal(&mut node.cx(), None);
+            assert_eq!(retraction.withholds(), stranger.is_none());
+        }
+    }
+
+    #[test]
+    fn a_canvass_ends_when_the_side_has_grown_and_hides_nothing_from_its_own_side() {
+        let (mut node, mut retraction) = canvassing();
+        let own = node.shared.roster.fingerprint();
+        assert!(retraction.withholds() && !retraction.withholds_from(&node.cx(), own));
+        (100..130).for_each(|n| node.apply(&Rumor::Alive(profile(n))));
+        retraction.on_timer(&mut node.cx());
+        assert!(!retraction.withholds());
     }
 }

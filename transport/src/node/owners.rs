@@ -64,8 +64,8 @@ impl OwnerWatch {
     ///
     /// The owners may differ when a member with the tags joins, stops or changes its zone, when one gains
     /// or loses the tags, and when [uncertainty](View::uncertainty) begins or ends. The restart of such a
-    /// member is reported too, because its data may be gone. So is the return of this node after others
-    /// have declared it failed, because they have owned its keys meanwhile.
+    /// member is reported too, because its data may be gone. So is the return of this node after other
+    /// owners have declared it failed, because they have owned its keys meanwhile.
     ///
     /// Changes between two calls are reported as one, even if they cancel out.
     ///

@@ -636,7 +636,7 @@ impl Roster {
         if has_failed {
             self.table.offer_profile(id, profile);
             self.change(id, |it| {
-                it.table.set_standing(now, id, Standing::alive(life))
+                it.table.set_standing(now, id, Standing::alive(life));
             });
         }
         has_failed

@@ -189,17 +189,17 @@ fn a_heal_is_cheap_after_any_kind_of_cut() {
             world.network.cut_into(&sides);
         }),
         ("deaf", |world, sides| {
-            world.network.cut_into_one_way(&sides)
+            world.network.cut_into_one_way(&sides);
         }),
         ("mute", |world, [rack, rest]| {
-            world.network.cut_into_one_way(&[rest, rack])
+            world.network.cut_into_one_way(&[rest, rack]);
         }),
         ("rejecting", |world, sides| {
             world.network.cuts_reject = true;
             world.network.cut_into(&sides);
         }),
         ("two racks", |world, [mut rack, rest]| {
-            world.network.cut_into(&[rack.split_off(3), rack, rest])
+            world.network.cut_into(&[rack.split_off(3), rack, rest]);
         }),
         ("reaped", |world, sides| {
             for node in world.running() {
@@ -266,6 +266,33 @@ fn a_member_of_the_rack_learns_of_its_removal() {
 }
 
 #[test]
+fn a_rack_that_returns_while_it_declares_its_last_failures_fails_nobody_twice() {
+    for seed in 1..=3 {
+        let mut fleet = Fleet::new(seed, 80, 5);
+        fleet.cut();
+        let rack = fleet.rack.clone();
+        let is_small = |world: &World| {
+            rack.iter()
+                .all(|&node| world.nodes[node].engine().size() <= 16)
+        };
+        fleet
+            .world
+            .run_until(CUT, is_small)
+            .expect("the rack declares the others failed");
+        let began = fleet.heal().began;
+        for node in rack {
+            assert!(
+                fleet
+                    .majority
+                    .iter()
+                    .all(|&member| fleet.joins(node, member, began) <= 1),
+                "seed {seed}, n{node}"
+            );
+        }
+    }
+}
+
+#[test]
 fn among_64_members_everybody_refutes() {
     assert_eq!(Fleet::new(1, 64, 3).apart(CUT).heal().refutations, 61);
 }
@@ -306,7 +333,7 @@ fn stale_witnesses_do_not_extend_the_quorum_bound() {
 #[test]
 fn a_rack_returns_cheaply_under_a_static_quorum() {
     let fleet = Fleet::with(1, 80, 4, |world| {
-        world.config.quorum = QuorumRule::Static(41)
+        world.config.quorum = QuorumRule::Static(41);
     });
     assert!(fleet.apart(CUT).heal_cheaply().serving <= s(3));
 }

@@ -96,7 +96,7 @@ fn a_rack_returns_to_a_busy_fleet_with_few_handshakes() {
     assert_means(2, [handshakes], |seed| {
         // A rack that keeps quorum does not take back its verdicts.
         let mut world = cluster_on(seed, 200, |world| {
-            world.config.quorum = convoke_core::config::QuorumRule::None
+            world.config.quorum = convoke_core::config::QuorumRule::None;
         });
         isolate(&mut world, 194..200);
         world.run_for(s(25));
