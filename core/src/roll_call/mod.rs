@@ -13,6 +13,7 @@
 //!
 //! A small cluster calls the roll only if its timers give it a [short quorum bound](is_hurried).
 
+mod decision;
 mod list_check;
 
 use std::collections::BTreeSet;
@@ -20,26 +21,14 @@ use std::collections::BTreeSet;
 use crate::context::{Context, Purpose, Timer};
 use crate::name::NodeId;
 use crate::time::Instant;
-use crate::voting::{VOTERS_MAX, VotingState};
+use crate::voting::VotingState;
+use decision::{CONVINCING, Facts, RETRIED, ROUNDS, Stage, Step, decide};
 use list_check::ListCheck;
 
 /// In a cluster of up to this size, the detector is quick enough.
 const UNCALLED_MAX: usize = 64;
-/// A side of up to this share of the members, or this number, must stop quickly. A node that has
-/// heard more members than that saves the handshakes with the voters.
-const RACK_PERCENT: usize = 3;
-const RACK_MIN: usize = 4;
-/// The number of voters in each round, and how many eighths of them end the roll call by answering.
-const ROUNDS: [(usize, usize); 3] = [(16, 3), (40, 2), (VOTERS_MAX, 2)];
-/// A node that some neighbors answer is probably among many crashes, not on a small side. With this many
-/// answers it first asks a few voters, which saves most of the handshakes.
-const PROMISING: usize = 2;
-/// The number of answers, with those of the neighbors, that end the roll call in that round.
-const CONVINCING: usize = 6;
 /// Up to this many voters are asked all at once, and only a quorum of them ends the roll call.
 const UNSAMPLED_MAX: usize = 32;
-/// The number of voters that an outnumbered node asks at a time.
-const RETRIED: usize = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct RollCall {
@@ -60,18 +49,8 @@ struct Call {
     /// because a scan finds a few members on any side.
     asked: Vec<NodeId>,
     answered: BTreeSet<NodeId>,
-}
-
-#[derive(Debug)]
-enum Stage {
-    Neighbors,
-    /// See [`PROMISING`].
-    FewVoters,
-    /// An index into [`ROUNDS`].
-    Voters(usize),
-    Waiting(ListCheck),
-    /// The node hears nobody, so it asks nobody. It starts again when that changes.
-    Isolated,
+    /// Runs in [`Stage::Waiting`].
+    list: ListCheck,
 }
 
 impl RollCall {
@@ -112,7 +91,9 @@ impl RollCall {
         };
         if matches!(call.stage, Stage::Isolated) && !is_isolated {
             *call = Call::start(cx, voting, true);
-        } else if call.answered.insert(id) && call.has_enough(cx, voting) {
+        } else if call.answered.insert(id)
+            && decide(&call.facts(cx, voting, is_isolated)) == Step::End
+        {
             self.end(cx);
         }
     }
@@ -126,10 +107,11 @@ impl RollCall {
         let Some(call) = &mut self.call else {
             return;
         };
-        if !may_ask(cx, voting)
-            || call.has_enough(cx, voting)
-            || !call.advance(cx, voting, is_isolated)
-        {
+        let goes_on = match decide(&call.facts(cx, voting, is_isolated)) {
+            Step::End => false,
+            Step::Next(stage) => may_ask(cx, voting) && call.enter(cx, voting, stage),
+        };
+        if !goes_on {
             self.end(cx);
         }
     }
@@ -174,90 +156,73 @@ impl Call {
             voters: voting.voter_ids().collect(),
             asked: neighbors(cx),
             answered: BTreeSet::from([cx.me]),
+            list: ListCheck::new(cx),
         });
         call.ask(cx);
         call
     }
 
-    /// Whether the answers show that the node is on no small side.
-    fn has_enough(&self, cx: &Context<'_>, voting: &VotingState) -> bool {
+    fn facts(&self, cx: &Context<'_>, voting: &VotingState, is_isolated: bool) -> Facts {
         let has_answered = |id| self.answered.contains(&id);
-        let count = self.asked.iter().filter(|&&id| has_answered(id)).count();
-        let is_sample = self.is_sample(cx);
-        let rack = RACK_MIN.max(cx.roster.present() * RACK_PERCENT / 100);
-        let is_enough = match self.stage {
-            // Any minority must stop in time here, not only a rack.
-            Stage::Neighbors if is_hurried(cx) => count * 4 > self.asked.len() * 3,
-            Stage::Neighbors | Stage::FewVoters if self.answered.len() > rack => true,
-            Stage::Neighbors => count * 2 >= self.asked.len(),
-            Stage::FewVoters => count >= CONVINCING,
-            Stage::Voters(round) => is_sample && count * 8 >= self.asked.len() * ROUNDS[round].1,
-            Stage::Waiting(_) => is_sample && count * 2 > RETRIED,
-            Stage::Isolated => return false,
-        };
-        // A voter that is a quorum by itself still has to hear from somebody.
-        is_enough || (self.answered.len() > 1 && voting.is_quorum(cx.config, has_answered))
+        Facts {
+            stage: self.stage,
+            members: cx.roster.present(),
+            asked: self.asked.len(),
+            answers: self.asked.iter().filter(|&&id| has_answered(id)).count(),
+            heard: self.answered.len(),
+            has_heard_quorum: voting.is_quorum(cx.config, has_answered),
+            is_sample: self.is_sample(cx),
+            is_hurried: is_hurried(cx),
+            is_isolated,
+        }
     }
 
     /// Begins the next round. Returns false if the member list has caught up.
-    fn advance(&mut self, cx: &mut Context<'_>, voting: &VotingState, is_isolated: bool) -> bool {
+    fn enter(&mut self, cx: &mut Context<'_>, voting: &VotingState, stage: Stage) -> bool {
         // In a small set, a successor that was seated during the call can decide the quorum.
         if is_hurried(cx) {
             self.voters = voting.voter_ids().collect();
         }
-        match &mut self.stage {
-            _ if is_isolated => {
-                (self.stage, self.is_outnumbered) = (Stage::Isolated, true);
-                self.answered = BTreeSet::from([cx.me]);
-                self.asked.clear();
-            }
-            Stage::Isolated => {
+        let last = std::mem::replace(&mut self.stage, stage);
+        if last == Stage::Neighbors && stage != Stage::Isolated {
+            cx.rng.shuffle(&mut self.voters);
+        }
+        self.is_outnumbered |= matches!(stage, Stage::Waiting | Stage::Isolated);
+        match stage {
+            Stage::Neighbors => {
                 *self = *Self::start(cx, voting, true);
                 return true;
             }
-            Stage::Neighbors => {
-                cx.rng.shuffle(&mut self.voters);
+            Stage::FewVoters => {
                 self.asked.retain(|id| self.answered.contains(id));
-                let answers = self.asked.len();
-                if answers >= PROMISING && self.is_sample(cx) {
-                    let count = 2 * CONVINCING.saturating_sub(answers) + 1;
-                    let unheard = self.voters.iter().filter(|id| !self.answered.contains(id));
-                    self.asked.extend(unheard.take(count));
-                    self.stage = Stage::FewVoters;
-                } else {
-                    self.sample(cx, 0);
-                }
+                let count = 2 * CONVINCING.saturating_sub(self.asked.len()) + 1;
+                let unheard = self.voters.iter().filter(|id| !self.answered.contains(id));
+                self.asked.extend(unheard.take(count));
             }
-            Stage::FewVoters => self.sample(cx, 0),
-            &mut Stage::Voters(round) if round + 1 < ROUNDS.len() => self.sample(cx, round + 1),
-            Stage::Voters(_) => {
-                (self.stage, self.is_outnumbered) = (Stage::Waiting(ListCheck::new(cx)), true);
-                self.retry(cx, voting);
+            Stage::Voters(round) if self.is_sample(cx) => {
+                self.asked = self.voters.iter().copied().take(ROUNDS[round].0).collect();
             }
-            Stage::Waiting(list) => {
-                if list.is_done(cx, &self.answered) {
+            Stage::Voters(_) => self.asked.clone_from(&self.voters),
+            Stage::Waiting => {
+                if last != Stage::Waiting {
+                    self.list = ListCheck::new(cx);
+                } else if self.list.is_done(cx, &self.answered) {
                     return false;
                 }
                 self.retry(cx, voting);
             }
+            Stage::Isolated => {
+                self.answered = BTreeSet::from([cx.me]);
+                self.asked.clear();
+            }
         }
         self.ask(cx);
-        !is_isolated || cx.roster.present() > 1
+        stage != Stage::Isolated || cx.roster.present() > 1
     }
 
     /// Whether a share of the voters can end the call. Otherwise it takes a quorum.
     fn is_sample(&self, cx: &Context<'_>) -> bool {
         self.voters.len() > UNSAMPLED_MAX && !is_hurried(cx)
-    }
-
-    fn sample(&mut self, cx: &Context<'_>, round: usize) {
-        let all = self.voters.len();
-        let count = if self.is_sample(cx) {
-            all.min(ROUNDS[round].0)
-        } else {
-            all
-        };
-        (self.stage, self.asked) = (Stage::Voters(round), self.voters[..count].to_vec());
     }
 
     fn retry(&mut self, cx: &mut Context<'_>, voting: &VotingState) {
@@ -281,7 +246,7 @@ impl Call {
                 (cx.config.suspicion_min / 4).max(cx.config.probe_timeout_min)
             }
             Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) => cx.config.cold_patience(),
-            Stage::Waiting(_) | Stage::Isolated => cx.config.probe_timeout_max,
+            Stage::Waiting | Stage::Isolated => cx.config.probe_timeout_max,
         };
         cx.timers.set(Timer::RollCall, cx.now + wait);
     }

@@ -4,3 +4,4 @@ pub(super) mod confirm;
 pub(super) mod disks;
 pub(super) mod disputes;
 pub(super) mod tally;
+pub(super) mod verdict;

@@ -1,6 +1,7 @@
 //! When the voter set should change, and who should be in the next one.
 
 pub(super) mod change;
+mod choices;
 pub(super) mod growth;
 pub(super) mod hand_over;
 pub(super) mod leaving;

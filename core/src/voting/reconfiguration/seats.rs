@@ -52,7 +52,7 @@ fn is_remembered(member: &Member, announced: Announcement) -> bool {
 }
 
 /// Whether only workers are known to have seats in `set`. Other workers must then be able to succeed them.
-fn rests_on_workers(roster: &Roster, set: &VoterSet) -> bool {
+pub(super) fn rests_on_workers(roster: &Roster, set: &VoterSet) -> bool {
     let voters = set
         .voters
         .iter()

@@ -1,7 +1,10 @@
 //! Which voters the cluster should have next. Safety does not depend on this choice.
+//!
+//! This file builds the candidate sets and reads their facts. [`choices`] picks among them.
 
 use super::change::Change;
-use super::seats::{may_sit, would_reseat};
+use super::choices::{self, LeaverFacts, Leavers, WorkerFacts, Workers};
+use super::seats::{may_sit, rests_on_workers, would_reseat};
 use super::yielding;
 use crate::config::SplitBrain;
 use crate::member::State;
@@ -10,11 +13,6 @@ use crate::voting::counting::tally::Tally;
 use crate::voting::fleet::Fleet;
 use crate::voting::paxos::record::VoteRecord;
 use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
-
-/// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
-/// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
-/// seat. A set of this size still has a quorum if four voters have lost their data directories.
-const KEEPING_VOTERS_MIN: usize = 12;
 
 /// The members with the lowest ids, failed ones included. Ids are hashes, so this is a random
 /// sample on which all nodes with the same member list agree.
@@ -44,31 +42,23 @@ pub(in crate::voting) fn successor(
 ) -> VoterSet {
     let roster = change.fleet.roster;
     let of_all = successor_among(change, set, &seat, &|_| true);
-    let all_may_sit = |current| {
-        of_all
-            .voters
-            .iter()
-            .map(Voter::id)
-            .all(may_sit(roster, current))
-    };
-    if all_may_sit(None) {
+    let mut ids = of_all.voters.iter().map(Voter::id);
+    if ids.all(may_sit(roster, None)) {
+        // It has no workers, or an earlier release would seat them anyway.
         return of_all;
     }
     let willing = successor_among(change, set, &seat, &|id| !roster.is_worker(id));
-    if !willing.voters.is_empty()
-        && change.margin(&willing).is_some()
-        && !would_reseat(roster, &willing)
-    {
-        return willing;
-    }
     let is_out = |voter: &Voter| change.fleet.is_removed(voter) || change.dismisses(voter.id());
-    if set.voters.iter().all(is_out) || all_may_sit(Some(set)) {
-        // No voter will return, and a cluster without voters could not tell its sides apart.
-        return of_all;
-    }
-    // The others could not serve alone or would undo the vote, so the workers that have seats keep them.
     let is_eligible = |id| set.seat(id).is_some() || !roster.is_worker(id);
-    successor_among(change, set, &seat, &is_eligible)
+    match choices::workers(WorkerFacts {
+        others_suffice: !willing.voters.is_empty() && change.margin(&willing).is_some(),
+        would_be_undone: would_reseat(roster, &willing),
+        has_no_other_heirs: set.voters.iter().all(is_out) || rests_on_workers(roster, set),
+    }) {
+        Workers::Unseated => willing,
+        Workers::Kept => successor_among(change, set, &seat, &is_eligible),
+        Workers::Eligible => of_all,
+    }
 }
 
 fn successor_among(
@@ -90,37 +80,25 @@ fn successor_among(
         return without_left;
     }
     let with_left = among(&|_| true);
-    if keeps_seats(change, &with_left, &without_left) {
-        return with_left;
-    }
-    // Dropping only the leavers could leave too few working voters to keep quorum or to vote. If so,
-    // and this side has quorum now, drop the voters that do not work as well.
-    let only_working = among(&|id| change.works(id));
-    let strands = set.serves(change.tally.side(fleet, set), config)
-        && change.margin(&without_left).is_none()
-        && !only_working.voters.is_empty();
-    if strands { only_working } else { without_left }
-}
-
-/// Whether the voters that left keep their seats, so that their restart needs no vote. In a large
-/// set they keep them for a short while, if that costs at most a quarter of the margin. In a set of
-/// any size they keep them for as long as the remaining voters would be unable to vote.
-fn keeps_seats(change: &Change<'_>, with_left: &VoterSet, without_left: &VoterSet) -> bool {
-    let (fleet, config) = (change.fleet, change.fleet.config);
-    let Some(full_margin) = change.margin(without_left) else {
-        return with_left.serves(change.healthy(with_left), config);
-    };
-    let members = with_left.voters.iter();
-    let mut absences = members
+    let voters = with_left.voters.iter();
+    let is_absence_short = voters
         .filter_map(|voter| fleet.roster.member(voter.id()))
         .filter(|member| member.standing.state == State::Left)
-        .map(|member| fleet.now.since(member.since));
-    !fleet.age_decides(with_left)
-        && with_left.voters.len() >= KEEPING_VOTERS_MIN
-        && absences.all(|time| time < config.suspicion_max * 2)
-        && change
-            .margin(with_left)
-            .is_some_and(|margin| margin * 4 >= full_margin * 3)
+        .all(|member| fleet.now.since(member.since) < config.suspicion_max * 2);
+    match choices::leavers(LeaverFacts {
+        margin_with: change.margin(&with_left),
+        margin_without: change.margin(&without_left),
+        seats_with: with_left.voters.len(),
+        serves_with: with_left.serves(change.healthy(&with_left), config),
+        may_return_unchanged: is_absence_short && !fleet.age_decides(&with_left),
+        serves_now: set.serves(change.tally.side(fleet, set), config),
+    }) {
+        Leavers::KeepSeats => with_left,
+        Leavers::LoseSeats => without_left,
+        Leavers::LoseSeatsWithTheBroken => Some(among(&|id| change.works(id)))
+            .filter(|working| !working.voters.is_empty())
+            .unwrap_or(without_left),
+    }
 }
 
 /// The next voters, chosen from the members for which `fits` holds, and sorted by id.
@@ -178,6 +156,7 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
     let config = fleet.config;
     match fleet.roster.member(voter.id()) {
         _ if fleet.is_removed(voter) => false,
+        // The set knows of a later version, so the state in the list is outdated.
         Some(_) if fleet.lags_behind(voter) => true,
         // Under these policies the cluster may not survive a second missing voter, so a single
         // failed voter is voted out without waiting for autoclean.
@@ -190,6 +169,7 @@ fn stays(fleet: Fleet<'_>, voter: &Voter, tally: &Tally) -> bool {
         }
         Some(_) => true,
         None if fleet.is_reaped(voter.id()) => false,
+        // Gossip about this voter may still be on its way.
         None => {
             fleet.is_catching_up()
                 || fleet.restarting

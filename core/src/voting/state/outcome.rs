@@ -7,12 +7,13 @@ use crate::config::Config;
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::voting::counting::confirm::Inquiry;
+use crate::voting::counting::verdict::{self, Facts, Verdict};
 use crate::voting::fleet::Fleet;
 use crate::voting::paxos::record::{Basis, Origin};
 use crate::voting::reconfiguration::renewal::Renewal;
 use crate::voting::reconfiguration::seats;
 use crate::voting::status::{NoQuorum, QuorumStatus};
-use crate::voting::voters::{Seats, VOTERS_MAX, Version};
+use crate::voting::voters::{Seats, VOTERS_MAX, Version, VoterSet};
 
 /// The quorum state of this node's side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -110,63 +111,87 @@ impl VotingState {
         status
     }
 
+    /// Updates the outcome from the [`verdict`], and starts the inquiry or the vote that it calls for.
     pub(super) fn count(&mut self, fleet: Fleet<'_>) {
-        let (me, version) = (self.sender(fleet), self.record.version());
-        let Some(set) = self.record.set() else {
-            let confirmed = me.confirmed && self.tally.is_learning(fleet);
-            self.outcome = Outcome {
-                confirmed,
-                majority: confirmed,
-                version,
-                ..Outcome::default()
-            };
-            return;
+        let before = self.outcome;
+        let Some(set) = self.record.set().cloned() else {
+            return self.count_without_set(fleet);
         };
-        let (mut side, base, tie) = (
-            self.tally.side(fleet, set),
-            self.tally.base(),
-            fleet.config.quorum_tie,
-        );
-        let looks_quorate = set.is_quorum(side, base, tie);
-        let mut is_quorum = looks_quorate && self.per_set.renewal != Renewal::Expired;
-        if let Some(answered) = &self.per_cluster.answered {
-            side = side.and(set.seats(|voter| answered.contains(&voter.id())));
-            is_quorum &= set.is_quorum(side, base, tie);
-        }
-        let mut confirmed = is_quorum && me.confirmed;
-        if is_quorum && !confirmed {
-            let inquiry = self
-                .per_set
-                .inquiry
-                .get_or_insert_with(|| Inquiry::new(fleet.now, self.rng.u64(..).into()));
-            inquiry.expire(fleet);
-            inquiry.on_answer(fleet.me(), me);
-            confirmed = inquiry.confirms(fleet, set, base);
-        }
-        if confirmed || !is_quorum {
+        let facts = self.facts(fleet, &set);
+        let verdict = match verdict::decide(&facts) {
+            Verdict::Unconfirmed if self.inquire(fleet, &facts) => Verdict::Held,
+            verdict => verdict,
+        };
+        if verdict != Verdict::Unconfirmed {
             self.per_set.inquiry = None;
         }
-        let mut unwritable = Seats::default();
-        for seat in self.disks.failing().filter_map(|id| set.seat(id)) {
-            unwritable.set(seat, true);
-        }
-        let was_doubtful = self.outcome.doubtful;
-        let majority = confirmed && set.is_majority(side, base, tie);
-        self.outcome = Outcome {
-            confirmed,
-            majority,
-            doubtful: looks_quorate && !confirmed,
-            shared: self.outcome.shared,
-            hand_over: Duration::ZERO,
-            missing: base.without(side),
-            healthy: self.tally.healthy().and(side),
-            unwritable,
-            version,
+        self.outcome = self.describe(&facts, verdict);
+        let is_news = match verdict {
+            // The neighbors may be waiting for a confirmed node, and changes of the set for a quorum.
+            Verdict::Held => !before.confirmed,
+            // A vote would settle the doubt.
+            Verdict::Contradicted => !before.doubtful,
+            Verdict::TooFewVoters | Verdict::Unconfirmed => false,
         };
-        let needs_vote = self.outcome.doubtful && !is_quorum && !was_doubtful;
-        if needs_vote || (confirmed && !me.confirmed) {
+        if is_news {
             self.per_set.spread.announce(fleet.now);
             self.review_soon(fleet, false);
+        }
+    }
+
+    /// A joiner borrows the quorum of the member that admitted it, while the voter set may be on its way.
+    fn count_without_set(&mut self, fleet: Fleet<'_>) {
+        let confirmed = self.outcome.confirmed && self.tally.is_learning(fleet);
+        self.outcome = Outcome {
+            confirmed,
+            majority: confirmed,
+            version: self.record.version(),
+            ..Outcome::default()
+        };
+    }
+
+    fn facts<'a>(&self, fleet: Fleet<'_>, set: &'a VoterSet) -> Facts<'a> {
+        let listed = self.tally.side(fleet, set);
+        let answered = self
+            .answered()
+            .map(|ids| set.seats(|voter| ids.contains(&voter.id())));
+        Facts {
+            set,
+            tie: fleet.config.quorum_tie,
+            base: self.tally.base(),
+            listed,
+            side: listed.and(answered.unwrap_or(listed)),
+            is_expired: self.per_set.renewal == Renewal::Expired,
+            was_held: self.outcome.confirmed,
+        }
+    }
+
+    /// Starts or continues the inquiry. Returns whether its answers confirm the quorum.
+    fn inquire(&mut self, fleet: Fleet<'_>, facts: &Facts<'_>) -> bool {
+        let own_answer = self.sender(fleet);
+        let start = || Inquiry::new(fleet.now, self.rng.u64(..).into());
+        let inquiry = self.per_set.inquiry.get_or_insert_with(start);
+        inquiry.expire(fleet);
+        inquiry.on_answer(fleet.me(), own_answer);
+        inquiry.confirms(fleet, facts.set, facts.base)
+    }
+
+    fn describe(&self, facts: &Facts<'_>, verdict: Verdict) -> Outcome {
+        let mut unwritable = Seats::default();
+        for seat in self.disks.failing().filter_map(|id| facts.set.seat(id)) {
+            unwritable.set(seat, true);
+        }
+        let confirmed = verdict == Verdict::Held;
+        Outcome {
+            confirmed,
+            majority: confirmed && facts.set.is_majority(facts.side, facts.base, facts.tie),
+            doubtful: matches!(verdict, Verdict::Contradicted | Verdict::Unconfirmed),
+            shared: self.outcome.shared,
+            hand_over: Duration::ZERO,
+            missing: facts.base.without(facts.side),
+            healthy: self.tally.healthy().and(facts.side),
+            unwritable,
+            version: self.record.version(),
         }
     }
 }
