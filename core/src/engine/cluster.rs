@@ -4,7 +4,6 @@
 use std::net::SocketAddr;
 
 use super::dispatch::SWEEP_INTERVAL;
-use super::moving::FormerCluster;
 use super::{Departure, Engine};
 use crate::case::What;
 use crate::context::Timer;
@@ -91,10 +90,7 @@ impl Engine {
 
     /// Applies a grant for the current cluster, after a restart, discovery or a manual heal.
     pub(super) fn apply_grant(&mut self, now: Instant, grant: &Grant) {
-        // An operator has merged the two clusters after all.
-        if self.is_former_member(grant.seed.id()) {
-            self.former = None;
-        }
+        self.moves.on_merged(grant.seed.id());
         let (admission, incarnation, own) = (
             grant.message.admission,
             grant.message.floor,
@@ -120,8 +116,11 @@ impl Engine {
     }
 
     fn switch_cluster(&mut self, now: Instant, grant: &Grant) {
-        let next = grant.message.members.iter().map(|member| member.id());
-        let former = grant.terms.moves_alone.then(|| self.move_out(now, next));
+        let joining = self.dissemination.temporary_peers(now);
+        let admission = self.moves.begin(&mut self.shared.at(now), grant, joining);
+        if grant.terms.moves_alone {
+            self.shared.local.set_discovery(false);
+        }
         if self.size() > 1 {
             self.emit_about_local(now, Event::MemberLeft);
             self.flush_before_leaving(now);
@@ -132,11 +131,7 @@ impl Engine {
             leave::notify_successors(cx);
             leave::notify_lost(cx, self.partitions.reachability().lost);
         }
-        let shares_id = grant.message.cluster == self.shared.local.cluster();
-        let members = self.shared.roster.members().map(|(id, _)| id);
-        let left_behind = members.filter(|_| shares_id && former.is_none()).collect();
         self.reset(now, !grant.is_explicit());
-        self.left_behind = left_behind;
         self.formation.on_moved(grant.seed.clone());
         // Count the grant as the cluster's first packet. The silence before it would otherwise look
         // like isolation.
@@ -145,12 +140,9 @@ impl Engine {
         if !granted.quorum {
             self.partitions.begin_verification(now);
         }
-        let admissions = former.iter().map(FormerCluster::next_admission);
-        let admission = admissions.fold(granted.admission, Admission::max);
         self.shared
             .local
             .enter(granted.cluster, admission, granted.floor);
-        self.former = former;
         self.start_in_cluster(now);
         self.vote(now, |voting, fleet| {
             let found = (!grant.is_explicit()).then_some(&grant.seed.name);
@@ -428,6 +420,7 @@ impl Engine {
     /// unless it was evicted and is meant to be in a larger one.
     fn go_alone(&mut self, now: Instant, change: Change) {
         let waits = change == Change::Removed && self.formation.needs_cluster(&self.shared.local);
+        self.moves.reset();
         self.reset(now, false);
         let cluster = self.random_cluster();
         self.shared.local.withdraw(cluster);
@@ -444,6 +437,7 @@ impl Engine {
 
     /// Makes a member that has never got a voter set, and has nobody left to ask, a new node again.
     pub(super) fn start_over(&mut self, now: Instant, bootstrap: Bootstrap) {
+        self.moves.reset();
         self.reset(now, false);
         let cluster = self.random_cluster();
         self.shared.local.start_over(cluster);
@@ -462,8 +456,6 @@ impl Engine {
     /// Forgets the current cluster. `is_discovered` is true if discovery found the next cluster.
     fn reset(&mut self, now: Instant, is_discovered: bool) {
         self.shared.reset();
-        self.left_behind.clear();
-        self.former = None;
         self.detector.reset();
         self.dissemination.reset();
         self.anti_entropy.reset();

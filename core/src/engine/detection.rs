@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::Engine;
 use crate::detector::Decision;
 use crate::member::{Life, Profile};
-use crate::message::{Contact, Failed, Message, Messages, Ping, Rumor, Suspect};
+use crate::message::{Contact, Message, Messages, Ping, Rumor, Suspect};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, MemberEvent};
 use crate::partition::is_deaf;
@@ -164,6 +164,21 @@ impl Engine {
         }
     }
 
+    pub(super) fn sample_delay(&mut self, now: Instant, peer: NodeId, sent: Instant) {
+        let late = self.lateness(now);
+        let (config, overload) = (&self.shared.config, &mut self.shared.overload);
+        // Check for a stall here too: packets that arrived during one are handled before the late
+        // timer that reveals it.
+        overload.ignore_acks(config, late, now);
+        overload.on_ack(
+            config,
+            peer,
+            sent,
+            self.detector.usual_round_trip(config, peer),
+            now,
+        );
+    }
+
     pub(super) fn on_ping(&mut self, now: Instant, from: &Contact, class: Class, ping: &Ping) {
         let ack = self
             .detector
@@ -215,14 +230,5 @@ impl Engine {
         self.on_sign_of_heal(now, None);
         self.shared.stats.refutations += 1;
         self.announce(now, self.shared.local.profile_above(life));
-    }
-
-    /// Tells a node that it is considered failed, so that it can refute.
-    pub(super) fn notify_failed(&mut self, now: Instant, to: &Contact, life: Life) {
-        let cx = &mut self.shared.at(now);
-        if cx.may_notify(to) {
-            let failed = Failed::new(to.id(), life, cx.me, cx.config.verdict_quorum);
-            cx.reply(to, Class::Datagram, [Message::Rumor(Rumor::Failed(failed))]);
-        }
     }
 }

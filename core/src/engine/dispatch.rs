@@ -1,15 +1,14 @@
-//! Routes packets and expired timers to the components.
+//! Routes packets and expired timers to the components. [`super::screen`] says whose packets count.
 
 use std::time::Duration;
 
 use super::Engine;
+use super::screen::Hearing;
 use crate::anti_entropy::exchange;
 use crate::context::{Purpose, Timer};
-use crate::dissemination::Cause;
-use crate::member::{Admission, Fingerprint, State};
-use crate::message::{Ack, ClusterId, Contact, Message, Packet, Rumor};
-use crate::name::NodeId;
-use crate::output::{Class, PartitionKind};
+use crate::member::Fingerprint;
+use crate::message::{Ack, Contact, Message, Packet};
+use crate::output::Class;
 use crate::time::Instant;
 
 /// Interval at which old entries are expired.
@@ -27,29 +26,14 @@ impl Engine {
         class: Class,
         mut packet: Packet,
     ) {
-        let id = from.id();
-        self.shared.stats.unbelieved += self.ceiling.screen(now, &mut packet);
-        if id == self.shared.local.id() {
-            // Ignore a sender with the local name. Both processes learn of the conflict from other
-            // members.
-            self.shared.stats.unbelieved += 1;
-            return;
+        let hearing = self.screen(now, from, &mut packet);
+        match hearing {
+            Hearing::Nothing => return,
+            Hearing::Foreign => return self.on_foreign_packet(now, from, packet),
+            Hearing::OnlyJoins | Hearing::Everything => {}
         }
-        if self.is_former_member(id) && !self.screen_former_member(now, from, &packet) {
-            return;
-        }
-        if packet.cluster != self.shared.local.cluster().tag() {
-            return self.on_foreign_packet(now, from, packet);
-        }
-        if self.is_lone() && !self.screen_at_lone_node(now, from, &packet) {
-            return;
-        }
-        self.on_any_packet(now);
-        let trusted = self.screen_sender(now, from, &packet);
-        self.retraction
-            .defer(&self.shared.at(now), from, &mut packet.messages);
         for message in packet.messages {
-            if trusted || is_about_joining(&message) {
+            if hearing.includes(&message) {
                 self.on_message(now, from, class, packet.fingerprint, message);
             } else {
                 self.shared.stats.unbelieved += 1;
@@ -59,8 +43,8 @@ impl Engine {
                 return;
             }
         }
-        if self.shared.roster.is_present(id) {
-            self.on_fingerprint(now, id, packet.fingerprint);
+        if self.shared.roster.is_present(from.id()) {
+            self.on_fingerprint(now, from.id(), packet.fingerprint);
         }
         // Running a due low-priority timer now saves a wake-up.
         if let Some(timer) = self.shared.timers.expire_deferred(now) {
@@ -68,140 +52,19 @@ impl Engine {
         }
     }
 
-    /// Only join messages cross cluster boundaries.
     fn on_foreign_packet(&mut self, now: Instant, from: &Contact, packet: Packet) {
         let mut dropped = false;
         for message in packet.messages {
             if message == Message::WrongCluster {
                 self.on_wrong_cluster(now, from);
-            } else if is_about_joining(&message) {
+            } else if Hearing::Foreign.includes(&message) {
                 self.on_message(now, from, Class::Reliable, packet.fingerprint, message);
             } else {
                 dropped = true;
             }
         }
-        let cx = &mut self.shared.at(now);
-        cx.stats.foreign_packets += u64::from(dropped);
-        if dropped && cx.may_notify(from) {
-            cx.reply(from, Class::Datagram, [Message::WrongCluster]);
-        }
-    }
-
-    /// Tells a sender if it is suspected, failed, removed or unknown here. Returns false if it was
-    /// removed or belongs to a side that this node has left. Its messages are then ignored.
-    fn screen_sender(&mut self, now: Instant, from: &Contact, packet: &Packet) -> bool {
-        let (id, joins) = (from.id(), packet.messages.iter().any(is_about_joining));
-        // Without autoheal, a leave message also goes to the other side of a partition. Do not
-        // reply, because that would merge the two sides.
-        let is_own_leave = |rumor: &Rumor| rumor.id() == id && rumor.is_leave();
-        if !self.shared.config.autoheal
-            && !self.shared.roster.is_present(id)
-            && self.shared.roster.tombstone(id).is_none()
-            && rumors(packet).any(is_own_leave)
-        {
-            return true;
-        }
-        let Some(member) = self.member(id) else {
-            let counts = self.screen_non_member(now, from, packet, joins);
-            if counts && !joins {
-                self.on_sign_of_heal(now, None);
-            }
-            return counts;
-        };
-        let (standing, moved) = (member.standing, member.profile.address != from.address);
-        if standing.state == State::Failed && !joins {
-            self.on_sign_of_heal(now, Some(from));
-        }
-        if standing.state == State::Failed && !joins && !self.retraction.withholds() {
-            self.on_packet_from_failed(now, id, packet);
-            // Do not notify a sender that considers the local node removed: it would ignore the message.
-            let me = self.shared.local.id();
-            if !rumors(packet).any(|rumor| matches!(rumor, Rumor::Removed { id, .. } if *id == me))
-            {
-                self.notify_failed(now, from, standing.life);
-            }
-        }
-        let cx = &mut self.shared.at(now);
-        if self.detector.on_heard(id, now) && cx.may_notify(from) {
-            self.detector.ping(cx, id);
-        }
-        if moved
-            && !joins
-            && let Some(admission) = cx.roster.ended(id, Admission::default())
-            && cx.may_notify(from)
-        {
-            // The sender may be a removed process whose name has a new holder. The sender must hear
-            // of its removal before it hears of the new holder. A process with a later admission
-            // ignores the message.
-            for class in [Class::Datagram, Class::Reliable] {
-                cx.reply(
-                    from,
-                    class,
-                    [Message::Rumor(Rumor::Removed { id, admission })],
-                );
-            }
-        }
-        true
-    }
-
-    fn screen_non_member(
-        &mut self,
-        now: Instant,
-        from: &Contact,
-        packet: &Packet,
-        joins: bool,
-    ) -> bool {
-        let (id, cx) = (from.id(), &mut self.shared.at(now));
-        let is_readmitted = |removed| {
-            rumors(packet)
-                .any(|rumor| rumor.id() == id && rumor.standing().life.admission > removed)
-        };
-        let removed = if cx.roster.former_address(id) == Some(from.address) {
-            cx.roster.tombstone(id)
-        } else {
-            // A later admission in the address book may be that of a new holder of the name.
-            cx.roster.ended(id, Admission::default())
-        };
-        if let Some(admission) = removed.filter(|&removed| !is_readmitted(removed)) {
-            if !joins && cx.may_notify(from) {
-                cx.reply(
-                    from,
-                    Class::Reliable,
-                    [Message::Rumor(Rumor::Removed { id, admission })],
-                );
-            }
-            return false;
-        }
-        // Ignore the side that this node has left, whose removals would evict members of this cluster.
-        // Its packets have the same cluster tag, and the sender's tombstone may not have arrived yet.
-        if self.left_behind.contains(&id) {
-            return false;
-        }
-        // The target of a join must not merge with this side before the node has moved out of it.
-        if self.lifecycle.is_moving_to(id)
-            || self.meetings.holds(id, self.lifecycle.awaited_request())
-        {
-            return false;
-        }
-        match cx.roster.acquaintance(id).map(|entry| entry.standing) {
-            Some(stored) if !stored.is_present() => self.notify_failed(now, from, stored.life),
-            _ if !joins && cx.may_notify(from) => {
-                cx.reply(from, Class::Datagram, [Message::Want(vec![id])]);
-            }
-            _ => {}
-        }
-        true
-    }
-
-    fn on_packet_from_failed(&mut self, now: Instant, id: NodeId, packet: &Packet) {
-        let cx = &mut self.shared.at(now);
-        self.partitions.on_packet_from_failed(id, now);
-        self.dissemination
-            .add_temporary_peer(cx, id, Cause::Contact);
-        if self.partitions.kind() == Some(PartitionKind::OneWay)
-            && self.reconnect.should_sync(cx, packet)
-        {
-            self.sync_with(now, id);
+        if dropped {
+            self.answer_foreigner(now, from);
         }
     }
 
@@ -316,52 +179,6 @@ impl Engine {
         }
     }
 
-    fn sample_delay(&mut self, now: Instant, peer: NodeId, sent: Instant) {
-        let late = self.lateness(now);
-        let (config, overload) = (&self.shared.config, &mut self.shared.overload);
-        // Check for a stall here too: packets that arrived during one are handled before the late
-        // timer that reveals it.
-        overload.ignore_acks(config, late, now);
-        overload.on_ack(
-            config,
-            peer,
-            sent,
-            self.detector.usual_round_trip(config, peer),
-            now,
-        );
-    }
-
-    // ---- anti-entropy ----
-
-    fn on_fingerprint(&mut self, now: Instant, peer: NodeId, theirs: Fingerprint) {
-        let cx = &mut self.shared.at(now);
-        self.anti_entropy
-            .on_fingerprint(cx, peer, theirs, self.dissemination.lag(now));
-        if theirs == cx.roster.fingerprint() {
-            self.dissemination.on_agreement(peer);
-            self.lifecycle.on_agreement(cx, peer);
-            if !self.formation.has_reached() {
-                self.formation.on_agreement();
-                self.update_formation(now);
-            }
-        }
-    }
-
-    pub(super) fn sync_with(&mut self, now: Instant, peer: NodeId) {
-        self.shared.roster.age(now);
-        exchange::open(&mut self.shared.at(now), peer);
-    }
-
-    /// Readies the roster to answer a sync message. Returns false if it is for another cluster.
-    fn prepare_sync(&mut self, now: Instant, cluster: ClusterId) -> bool {
-        let is_ours = cluster == self.shared.local.cluster();
-        match is_ours {
-            true => self.shared.roster.age(now),
-            false => self.shared.stats.foreign_packets += 1,
-        }
-        is_ours
-    }
-
     // ---- timers ----
 
     /// Runs the expired timers. Early or repeated calls do nothing. Pass in queued packets first, so
@@ -383,7 +200,7 @@ impl Engine {
     }
 
     /// By how much the next timer is overdue.
-    fn lateness(&self, now: Instant) -> Duration {
+    pub(super) fn lateness(&self, now: Instant) -> Duration {
         let due = self.shared.timers.next();
         due.map_or(Duration::ZERO, |due| now.since(due))
     }
@@ -501,21 +318,4 @@ impl Engine {
             .rings
             .sweep(self.detector.suspect_count(), self.shared.roster.len());
     }
-}
-
-fn is_about_joining(message: &Message) -> bool {
-    matches!(
-        message,
-        Message::JoinRequest(_)
-            | Message::JoinGranted(_)
-            | Message::JoinRefused(_)
-            | Message::WrongCluster
-    )
-}
-
-fn rumors(packet: &Packet) -> impl Iterator<Item = &Rumor> {
-    packet.messages.iter().filter_map(|message| match message {
-        Message::Rumor(rumor) => Some(rumor),
-        _ => None,
-    })
 }

@@ -1,13 +1,11 @@
-//! Routes grants to [`crate::meeting`], and keeps two sides apart until it has compared them.
-//!
-//! Clusters with one name usually have one id, so any gossip between them would merge them.
+//! Routes grants and introductions to [`crate::meeting`], and carries out its steps.
 
 use super::Engine;
 use crate::config::QuorumRule;
 use crate::local::History;
-use crate::meeting::{self, Grant, Question, Reply, Situation, Step};
+use crate::meeting::{self, Grant, Question, Reply, Situation, Step, lone};
 use crate::member::Fingerprint;
-use crate::message::{Contact, Intent, JoinGranted, Message, Packet, Rumor};
+use crate::message::{Contact, JoinGranted};
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::{VotePacket, VotingState};
@@ -95,7 +93,7 @@ impl Engine {
             });
             return false;
         }
-        if self.is_former_member(from.id()) {
+        if self.moves.is_former_member(from.id()) {
             return false;
         }
         let is_stranger = is_local && self.is_lone() && packet.is_from_voted_set();
@@ -112,32 +110,9 @@ impl Engine {
         !local.is_admitted() && local.history() == History::Unvoted && self.quorum.is_voting()
     }
 
-    /// Returns whether a lone node may handle a packet with its cluster id: the sender is joining it, or
-    /// has done so. Any other sender takes the node for a member that once had its name or address.
-    pub(super) fn screen_at_lone_node(
-        &mut self,
-        now: Instant,
-        from: &Contact,
-        packet: &Packet,
-    ) -> bool {
-        let is_joining = packet.messages.iter().any(|message| match message {
-            Message::JoinRequest(request) => request.intent != Intent::Return,
-            Message::JoinGranted(_) | Message::JoinRefused(_) => true,
-            Message::Rumor(Rumor::Alive(profile)) => profile.id() == from.id(),
-            _ => false,
-        });
-        if !is_joining {
-            self.ask_stranger(now, from);
-        }
-        is_joining
-    }
-
-    fn ask_stranger(&mut self, now: Instant, from: &Contact) {
+    pub(super) fn ask_stranger(&mut self, now: Instant, from: &Contact) {
         let cx = &mut self.shared.at(now);
-        cx.stats.unbelieved += 1;
-        if self.lifecycle.is_idle() && cx.may_notify(from) {
-            self.formation.on_yielded(cx, from.clone());
-        }
+        lone::on_stranger(cx, &mut self.formation, from, self.lifecycle.is_idle());
     }
 
     fn situation(&self, other: NodeId) -> Situation {

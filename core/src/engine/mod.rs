@@ -23,9 +23,11 @@ mod reaping;
 mod removal;
 mod retraction;
 mod roll_call;
+mod screen;
+mod sync;
 mod voting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +44,7 @@ use crate::hazard::Hazard;
 pub use crate::lifecycle::Departure;
 use crate::lifecycle::Lifecycle;
 use crate::local::LocalNode;
-use crate::meeting::Meetings;
+use crate::meeting::{Meetings, Moves};
 use crate::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
 };
@@ -103,6 +105,7 @@ pub struct Engine {
     lifecycle: Lifecycle,
     formation: Formation,
     meetings: Meetings,
+    moves: Moves,
     reconnect: Reconnect,
     retraction: Retraction,
     partitions: Partitions,
@@ -112,11 +115,6 @@ pub struct Engine {
     hazards: Vec<Hazard>,
     /// The quorum status at the last sweep, to detect a change.
     swept_status: QuorumStatus,
-    /// The members that this node left behind when it joined another cluster with the same ID.
-    left_behind: BTreeSet<NodeId>,
-    former: Option<moving::FormerCluster>,
-    /// See [`Engine::moves`].
-    moves: u32,
     /// A failure of the local node at a lower incarnation has been counted, or was that of an earlier process.
     uncounted: Incarnation,
     declared: declared::Declared,
@@ -155,6 +153,7 @@ impl Engine {
             lifecycle: Lifecycle::default(),
             formation: Formation::new(now, &membership),
             meetings: Meetings::default(),
+            moves: Moves::default(),
             reconnect: Reconnect::new(now),
             retraction: Retraction::default(),
             partitions: Partitions::default(),
@@ -163,9 +162,6 @@ impl Engine {
             ceiling,
             hazards: Vec::new(),
             swept_status: QuorumStatus::default(),
-            left_behind: BTreeSet::new(),
-            former: None,
-            moves: 0,
             uncounted: membership.incarnation,
             declared: declared::Declared::default(),
             shared,

@@ -2,7 +2,10 @@
 
 use super::Engine;
 use crate::context::Timer;
-use crate::message::Rumor;
+use crate::dissemination::Cause;
+use crate::message::{Packet, Rumor};
+use crate::name::NodeId;
+use crate::output::PartitionKind;
 use crate::partition::Connectivity;
 use crate::time::Instant;
 
@@ -65,6 +68,18 @@ impl Engine {
         }
         for failed in self.partitions.repeat_heard(&mut self.shared.at(now)) {
             self.gossip(now, Rumor::Failed(failed), None, false);
+        }
+    }
+
+    pub(super) fn on_packet_from_failed(&mut self, now: Instant, id: NodeId, packet: &Packet) {
+        let cx = &mut self.shared.at(now);
+        self.partitions.on_packet_from_failed(id, now);
+        self.dissemination
+            .add_temporary_peer(cx, id, Cause::Contact);
+        if self.partitions.kind() == Some(PartitionKind::OneWay)
+            && self.reconnect.should_sync(cx, packet)
+        {
+            self.sync_with(now, id);
         }
     }
 

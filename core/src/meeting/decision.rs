@@ -39,6 +39,13 @@ pub(crate) struct Terms {
     pub(super) is_choice: bool,
 }
 
+impl Decision {
+    /// Whether a new node has found a cluster that it could enter.
+    pub(super) fn is_choice(self) -> bool {
+        self == Self::Defer || matches!(self, Self::Join(terms) if terms.is_choice)
+    }
+}
+
 pub(super) fn decide(local: &Local, seed: &Seed, link: &Link) -> Decision {
     if matches!(seed.reply, Reply::NotAsked) && needs_background(local, seed, link) {
         return Decision::Ask;

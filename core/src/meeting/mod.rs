@@ -11,10 +11,13 @@
 //! 1. Discovery never moves a node that has quorum to nodes that have none.
 //! 2. A node does not follow a seed that it has invited, unless that seed has declined.
 //! 3. Only [`decide`] compares the sides. This file carries out its result.
+//! 4. No gossip passes between two sides before that comparison ([`lone`]), or after a move ([`moves`]).
 
 mod decision;
 mod facts;
 mod grant;
+pub(crate) mod lone;
+mod moves;
 mod request;
 mod rule;
 #[cfg(test)]
@@ -35,6 +38,7 @@ use decision::{Decision, decide};
 use facts::{Link, Local, Seed, is_known};
 pub(crate) use facts::{Reply, Situation};
 pub(crate) use grant::Grant;
+pub(crate) use moves::{FormerCluster, Moves};
 use request::{Answer, Request};
 
 #[derive(Debug, Default)]
@@ -58,6 +62,13 @@ pub(crate) enum Step {
     Stay,
 }
 
+/// Whether a packet may cross from another side.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Passage {
+    Open,
+    Closed,
+}
+
 /// A seed to ask for its background, and its cluster.
 pub(crate) type Question = (Contact, ClusterTag);
 
@@ -71,47 +82,56 @@ impl Meetings {
         grant: Grant,
         reply: Reply,
     ) -> Option<Step> {
-        let (local, seed) = (Local::read(cx, formation, situation), &grant.seed);
-        let link = Link::read(
-            cx,
-            formation,
-            situation,
-            &local,
-            &grant,
-            self.is_invited(cx, seed.id()),
-        );
+        let local = Local::read(cx, formation, situation);
+        let is_invited = self.is_invited(cx, grant.seed.id());
+        let link = Link::read(cx, formation, situation, &local, &grant, is_invited);
         let decision = decide(&local, &Seed::read(&grant.message, reply), &link);
-        if decision == Decision::Ask {
-            return Some(Step::Ask(self.hold(cx.now, grant)));
-        }
-        if cx.local.is_leaving() || (grant.is_explicit() && !grant.answers(situation.awaited)) {
-            return None;
-        }
-        if let Some(asked) = formation.take_proposal(grant.message.seq) {
-            match decision {
-                Decision::Ask | Decision::Ignore | Decision::Refuse => {}
-                Decision::Stay => formation.on_apart(cx, seed, asked),
-                Decision::WithholdKeys => formation.on_foreign_keys(cx, seed, asked),
-                Decision::Invite => self.invite(cx, formation, &grant, asked),
-                Decision::Join(_) if link.is_same_id => {
-                    formation.on_own_seed(cx, asked, situation.is_idle || link.is_member);
-                }
-                Decision::Join(_) | Decision::Defer => formation.reopen(asked),
+        if decision != Decision::Ask {
+            if cx.local.is_leaving() || (grant.is_explicit() && !grant.answers(situation.awaited)) {
+                return None;
             }
-            if let Decision::Defer
-            | Decision::Join(Terms {
-                is_choice: true, ..
-            }) = decision
-            {
-                formation.on_offer(cx.now);
-            }
+            self.tell_discovery(cx, formation, &grant, decision, &link, situation);
         }
         Some(match decision {
+            Decision::Ask => Step::Ask(self.hold(cx.now, grant)),
             Decision::Join(terms) => Step::Join(Grant { terms, ..grant }),
             Decision::Invite if grant.is_explicit() => Step::Invite(grant.seed),
             Decision::Refuse => Step::Refuse(grant.seed),
-            _ => Step::Stay,
+            Decision::Invite
+            | Decision::Defer
+            | Decision::Stay
+            | Decision::WithholdKeys
+            | Decision::Ignore => Step::Stay,
         })
+    }
+
+    /// If discovery has asked for the grant, records what has become of its seed.
+    fn tell_discovery(
+        &mut self,
+        cx: &mut Context<'_>,
+        formation: &mut Formation,
+        grant: &Grant,
+        decision: Decision,
+        link: &Link,
+        situation: Situation,
+    ) {
+        let Some(asked) = formation.take_proposal(grant.message.seq) else {
+            return;
+        };
+        match decision {
+            Decision::Ask | Decision::Ignore | Decision::Refuse => {}
+            Decision::Stay => formation.on_apart(cx, &grant.seed, asked),
+            Decision::WithholdKeys => formation.on_foreign_keys(cx, &grant.seed, asked),
+            Decision::Invite => self.invite(cx, formation, grant, asked),
+            Decision::Join(_) if link.is_same_id => {
+                formation.on_own_seed(cx, asked, situation.is_idle || link.is_member);
+            }
+            // The seed is asked again unless the node does move.
+            Decision::Join(_) | Decision::Defer => formation.reopen(asked),
+        }
+        if decision.is_choice() {
+            formation.on_offer(cx.now);
+        }
     }
 
     /// Takes the grant of a seed that has replied, unless the seed has moved out of that cluster since.
@@ -120,11 +140,21 @@ impl Meetings {
         (grant.message.cluster.tag() == cluster).then_some(grant)
     }
 
-    /// Whether the node is still deciding on this seed's answer to a request.
-    pub(crate) fn holds(&self, seed: NodeId, request: Option<SeqNo>) -> bool {
-        self.held
-            .get(&seed)
-            .is_some_and(|(_, grant)| grant.answers(request))
+    /// Whether to ignore the gossip of a non-member with the local cluster id. `awaited` is the request
+    /// of an explicit join, and `is_target` is true if that join is about to move the node to this one.
+    pub(crate) fn keeps_apart(
+        &self,
+        moves: &Moves,
+        id: NodeId,
+        awaited: Option<SeqNo>,
+        is_target: bool,
+    ) -> bool {
+        let held = self.held.get(&id);
+        // The removals of a side that was left behind would evict members of this cluster. The target of a
+        // join must not merge with this side before the node has moved out of it.
+        moves.has_left_behind(id)
+            || is_target
+            || held.is_some_and(|(_, grant)| grant.answers(awaited))
     }
 
     /// Returns the silent seeds to ask again, because an earlier release answers by datagram. In the end,

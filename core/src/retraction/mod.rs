@@ -140,10 +140,10 @@ impl Retraction {
             && cx.roster.present() * 100 <= size * self.thresholds.side_percent_max
     }
 
-    /// During an attempt, takes the other side's accusations out of a packet. A refutation would make
+    /// Call this during an attempt. It takes the other side's accusations out of a packet. A refutation would make
     /// dozens of members dial this node, and so delay the witness's answer. A removal stays in the packet.
     pub(crate) fn defer(&mut self, cx: &Context<'_>, from: &Contact, messages: &mut Messages) {
-        if !self.withholds() || !cx.roster.member(from.id()).is_some_and(Member::is_failed) {
+        if !cx.roster.member(from.id()).is_some_and(Member::is_failed) {
             return;
         }
         messages.retain(|message| {

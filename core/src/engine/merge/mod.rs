@@ -298,7 +298,7 @@ impl Engine {
         was: Option<State>,
         instance: Option<Instance>,
     ) {
-        self.on_followed(id);
+        self.moves.on_followed(id);
         let cx = &mut self.shared.at(now);
         if self.formation.secret.is_in_doubt()
             && (was.is_some() || cx.roster.former_address(id).is_some())
