@@ -6,7 +6,7 @@ use std::time::Duration;
 use convoke_core::NodeName;
 
 use super::http::{HostName, Listen};
-use super::key::{Key, key};
+use super::key::{DAY, Key, key};
 use super::value::{Parse, Raw};
 
 /// The default port of a node whose port offset is 0.
@@ -27,7 +27,7 @@ pub(super) fn keys() -> Vec<Key> {
         key("dns.listen", |s| &mut s.dns.listen, "UDP and TCP bind address for the DNS interface, which lists the running members to anyone who can reach it. Without a port, 8600 + offset is used."),
         key("dns.domain", |s| &mut s.dns.domain, "Domain that the DNS interface answers for."),
         key("dns.ttl", |s| &mut s.dns.ttl, "How long clients may cache answers, including negative ones. Rounded down to whole seconds.")
-            .within(0, 86_400_000),
+            .within(0, DAY),
     ]
 }
 
@@ -63,8 +63,13 @@ impl Parse for Domain {
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let HostName(name) = HostName::parse(raw)?;
-        let is_valid = name.len() <= DOMAIN_BYTES_MAX && !name.split('.').any(str::is_empty);
-        is_valid.then_some(Self(name)).ok_or_else(String::new)
+        if name.len() > DOMAIN_BYTES_MAX {
+            return Err(format!("it has {} characters", name.len()));
+        }
+        if name.split('.').any(str::is_empty) {
+            return Err("it has an empty label".into());
+        }
+        Ok(Self(name))
     }
 
     fn print(&self) -> String {

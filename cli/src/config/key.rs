@@ -113,7 +113,7 @@ pub(crate) fn is_reloadable(path: &str) -> bool {
 }
 
 const SECOND: u64 = 1000;
-const DAY: u64 = 86_400 * SECOND;
+pub(super) const DAY: u64 = 86_400 * SECOND;
 
 fn node() -> Vec<Key> {
     vec![

@@ -12,6 +12,7 @@ use crate::message::{ClusterId, Contact, Failed, Message, Rumor};
 use crate::name::NodeId;
 use crate::output::{Event, Membership, Output, Signal, Target};
 use crate::time::Instant;
+use crate::voting::{Fleet, Founding};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(7);
 
@@ -76,6 +77,25 @@ impl Fixture {
 
     pub(crate) fn cx(&mut self) -> Context<'_> {
         self.shared.at(self.now)
+    }
+
+    /// Voting's view of a settled node.
+    pub(crate) fn fleet(&self) -> Fleet<'_> {
+        Fleet {
+            now: self.now,
+            cluster: CLUSTER.tag(),
+            config: &self.shared.config,
+            local: self.shared.local.profile(),
+            roster: &self.shared.roster,
+            isolated: false,
+            catching_up_since: None,
+            founding: Founding::Accept,
+            has_discovery: false,
+            restarting: false,
+            slowdown: 1,
+            busy: false,
+            patience: Duration::ZERO,
+        }
     }
 
     /// Changes the roster, as the engine would.

@@ -312,6 +312,7 @@ impl Engine {
         self.detector.sweep(&mut self.shared.at(now));
         self.dissemination.sweep(now);
         self.sweep_formation(now);
+        self.sweep_hazards(now);
         self.sweep_sides(now);
         self.shared.roster.sweep(now);
         self.shared

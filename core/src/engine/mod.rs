@@ -5,6 +5,7 @@
 //! Results are queued for [`Engine::poll_output`]. The [crate documentation](crate) has an example.
 
 mod ceiling;
+mod certainty;
 mod cluster;
 mod declared;
 mod detection;
@@ -12,6 +13,7 @@ mod dials;
 mod dispatch;
 mod elections;
 mod formation;
+mod hazards;
 #[cfg(feature = "sim")]
 mod inspect;
 mod markers;

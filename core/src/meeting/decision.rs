@@ -4,7 +4,7 @@ use super::facts::{Asker, Command, Discovered, Invitation, Link, Local, Reply, S
 use super::rule::{self, Follow, Side};
 use crate::formation::Cause;
 use crate::local::History;
-use crate::voting::{Introduction, Standing, Ties};
+use crate::voting::{Introduction, SideStanding, Ties};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Decision {
@@ -97,7 +97,8 @@ fn obey(local: &Local, seed: &Seed, link: &Link, command: Command) -> Decision {
     });
     // With a single node, this one would form a second cluster with its own leaders, until discovery
     // merges the two. A node that moves alone turns discovery off, and one without quorum may be fleeing.
-    let would_return = command.is_held && local.standing == Standing::Established && !moves_alone;
+    let would_return =
+        command.is_held && local.standing == SideStanding::Established && !moves_alone;
     let is_single = seed.has_quorum && !seed.has_peers && !link.is_same_id;
     if !(would_return && is_single) {
         join
@@ -130,9 +131,9 @@ fn needs_background(local: &Local, seed: &Seed, link: &Link) -> bool {
     let risks_keys = local.has_keys && (found.cause != Cause::Listed || local.history.is_some());
     let risks_standing = match local.standing {
         // It must know that it has entered a stale side before it accepts the next grant.
-        Standing::New => !seed.has_quorum && (seed.has_keys || !local.autoheal),
-        Standing::Lone => !seed.has_quorum,
-        Standing::Stale | Standing::Forming | Standing::Established => true,
+        SideStanding::New => !seed.has_quorum && (seed.has_keys || !local.autoheal),
+        SideStanding::Lone => !seed.has_quorum,
+        SideStanding::Stale | SideStanding::Forming | SideStanding::Established => true,
     };
     is_open && found.cause != Cause::Stranded && (risks_keys || risks_standing)
 }
@@ -145,7 +146,7 @@ fn sides(local: &Local, seed: &Seed, link: &Link, found: &Discovered) -> (Side, 
     };
     let mut other = introduction(seed);
     if found.cause == Cause::Stranded {
-        own.standing = Standing::New;
+        own.standing = SideStanding::New;
     }
     if found.knows_member || !own.standing.has_voted() {
         own.ties = Ties::Free;
@@ -158,7 +159,7 @@ fn sides(local: &Local, seed: &Seed, link: &Link, found: &Discovered) -> (Side, 
         standing: this.standing,
         is_bound: match this.ties {
             Ties::Free => false,
-            Ties::Founder if this.standing == Standing::Forming => false,
+            Ties::Founder if this.standing == SideStanding::Forming => false,
             // If the seeds of a founder lead to another cluster, its own was formed twice.
             Ties::Founder => !(lists_other && that.standing.has_voted()),
             Ties::Bound => true,
@@ -184,7 +185,7 @@ fn introduction(seed: &Seed) -> Introduction {
     let is_confirmed = background.is_none_or(|side| side.is_confirmed);
     let is_bound = has_voted && seed.has_peers && !seed.knows_local;
     Introduction {
-        standing: Standing::of(has_voted, seed.has_quorum, is_confirmed),
+        standing: SideStanding::of(has_voted, seed.has_quorum, is_confirmed),
         ties: if is_bound { Ties::Bound } else { Ties::Free },
     }
 }

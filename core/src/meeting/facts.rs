@@ -10,7 +10,7 @@ use crate::member::Instance;
 use crate::message::{JoinGranted, SeqNo};
 use crate::name::NodeId;
 use crate::output::Target;
-use crate::voting::{Background, Standing, Ties};
+use crate::voting::{Background, SideStanding, Ties};
 
 /// What voting and the lifecycle say about the local side when it meets one particular node.
 #[derive(Clone, Copy, Debug)]
@@ -31,7 +31,7 @@ pub(crate) struct Situation {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Local {
-    pub(super) standing: Standing,
+    pub(super) standing: SideStanding,
     /// Towards a side of which it knows no member.
     pub(super) ties: Ties,
     pub(super) origin: History,
@@ -120,10 +120,10 @@ impl Local {
     pub(super) fn read(cx: &Context<'_>, formation: &Formation, situation: Situation) -> Self {
         let origin = cx.local.history();
         let standing =
-            |has_voted| Standing::of(has_voted, situation.has_quorum, situation.is_confirmed);
+            |has_voted| SideStanding::of(has_voted, situation.has_quorum, situation.is_confirmed);
         Self {
             standing: match origin {
-                History::None => Standing::New,
+                History::None => SideStanding::New,
                 // It is about to vote, or counts members instead.
                 History::Unvoted => standing(cx.roster.cluster_size() > 1),
                 History::Founded | History::Joined => standing(true),

@@ -1,12 +1,12 @@
-//! Which of two separate clusters may move: nobody moves down in [`Standing`], and seeds do not carry keys
+//! Which of two separate clusters may move: nobody moves down in [`SideStanding`], and seeds do not carry keys
 //! between two clusters. A node that stays *invites* the other side, if that may move.
 
-use crate::voting::Standing;
+use crate::voting::SideStanding;
 
 /// One of the two sides of a meeting.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Side {
-    pub(super) standing: Standing,
+    pub(super) standing: SideStanding,
     /// Its seeds are in its own cluster too, and it knows no member of the other side.
     pub(super) is_bound: bool,
     pub(super) has_keys: bool,
@@ -36,12 +36,15 @@ pub(super) fn follow(local: Side, seed: Side) -> Follow {
 
 fn may_move(from: Side, to: Side) -> bool {
     let loses_nothing = match from.standing {
-        Standing::New => true,
-        Standing::Lone => to.standing >= Standing::Lone,
-        Standing::Stale | Standing::Forming => {
-            matches!(to.standing, Standing::Forming | Standing::Established)
+        SideStanding::New => true,
+        SideStanding::Lone => to.standing >= SideStanding::Lone,
+        SideStanding::Stale | SideStanding::Forming => {
+            matches!(
+                to.standing,
+                SideStanding::Forming | SideStanding::Established
+            )
         }
-        Standing::Established => to.standing == Standing::Established,
+        SideStanding::Established => to.standing == SideStanding::Established,
     };
     let imposes_keys = from.has_keys && to.has_keys && to.is_bound && !from.lists_other;
     loses_nothing && !from.is_bound && !imposes_keys
@@ -50,7 +53,7 @@ fn may_move(from: Side, to: Side) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::voting::Standing::*;
+    use crate::voting::SideStanding::*;
 
     fn sides() -> impl Iterator<Item = Side> {
         let with_flags = |standing| {

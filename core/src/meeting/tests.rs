@@ -6,10 +6,10 @@ use crate::formation::Cause;
 use crate::local::History;
 use crate::member::Instance;
 use crate::message::ClusterTag;
-use crate::voting::Standing::{self, *};
+use crate::voting::SideStanding::{self, *};
 use crate::voting::{Background, Introduction, Ties};
 
-const STANDINGS: [Standing; 5] = [New, Stale, Forming, Lone, Established];
+const STANDINGS: [SideStanding; 5] = [New, Stale, Forming, Lone, Established];
 
 fn flags<const N: usize>() -> impl Iterator<Item = [bool; N]> {
     (0..1 << N).map(|bits| std::array::from_fn(|bit| bits >> bit & 1 == 1))
@@ -47,7 +47,7 @@ fn locals() -> Vec<Local> {
 }
 
 /// Seeds that have replied truthfully, each with its standing. An earlier release states no ties.
-fn seeds() -> Vec<(Seed, Standing)> {
+fn seeds() -> Vec<(Seed, SideStanding)> {
     let mut seeds = Vec::new();
     for standing in STANDINGS {
         let ties = [
@@ -130,7 +130,7 @@ struct Case<'a> {
     local: &'a Local,
     seed: &'a Seed,
     /// The seed's.
-    standing: Standing,
+    standing: SideStanding,
     link: &'a Link,
     decision: Decision,
 }

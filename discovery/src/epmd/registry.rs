@@ -30,10 +30,14 @@ impl Registry {
     /// Registers a node, unless its name is taken or the registry is full.
     pub(super) fn register(self: &Arc<Self>, entry: Entry) -> (Registered, Option<Guard>) {
         let mut inner = self.inner();
-        let taken = inner.entries.iter().any(|other| other.name == entry.name);
+        let is_name_free = inner.entries.iter().all(|other| other.name != entry.name);
+        let is_accepted = is_name_free && inner.entries.len() < ENTRIES_MAX;
         inner.creation = inner.creation.wrapping_add(1).max(1);
-        let (taken_in, creation) = (!taken && inner.entries.len() < ENTRIES_MAX, inner.creation);
-        let guard = taken_in.then(|| {
+        let answer = Registered {
+            taken_in: is_accepted,
+            creation: inner.creation,
+        };
+        let guard = is_accepted.then(|| {
             let name = entry.name.clone();
             inner.entries.push(entry);
             Guard {
@@ -41,7 +45,7 @@ impl Registry {
                 name,
             }
         });
-        (Registered { taken_in, creation }, guard)
+        (answer, guard)
     }
 
     /// The encoded response to a lookup.

@@ -14,7 +14,7 @@ use crate::voting::voters::Version;
 
 /// What a side has to lose, from least to most. The order of the variants is also the wire format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Standing {
+pub(crate) enum SideStanding {
     /// It has neither voted nor quorum.
     New,
     /// It has voted, and lacks too many of its voters.
@@ -40,7 +40,7 @@ pub(crate) enum Ties {
 /// What a node says about its side to a node outside it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Introduction {
-    pub(crate) standing: Standing,
+    pub(crate) standing: SideStanding,
     pub(crate) ties: Ties,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct Background {
     pub(crate) introduction: Option<Introduction>,
 }
 
-impl Standing {
+impl SideStanding {
     pub(crate) fn of(has_voted: bool, has_quorum: bool, is_confirmed: bool) -> Self {
         match (has_voted, has_quorum) {
             (true, true) => Self::Established,

@@ -4,7 +4,7 @@ use super::{BALLOT, body_of, confirmed, fixture, fixture_name, packet, voter};
 use crate::codec::{decode_vote, encode_vote};
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::voting::counting::disputes::Rules;
-use crate::voting::first_set::introduction::{Introduction, Standing, Ties};
+use crate::voting::first_set::introduction::{Introduction, SideStanding, Ties};
 use crate::voting::lease::{Earlier, Handover};
 use crate::voting::message::{Body, Sender, VotePacket};
 
@@ -70,11 +70,11 @@ fn the_clock_follows_the_rules() {
 #[test]
 fn the_introduction_follows_the_clock() {
     for (standing, ties, bytes) in [
-        (Standing::New, Ties::Free, [0, 0]),
-        (Standing::Stale, Ties::Founder, [1, 1]),
-        (Standing::Forming, Ties::Bound, [2, 2]),
-        (Standing::Lone, Ties::Free, [3, 0]),
-        (Standing::Established, Ties::Bound, [4, 2]),
+        (SideStanding::New, Ties::Free, [0, 0]),
+        (SideStanding::Stale, Ties::Founder, [1, 1]),
+        (SideStanding::Forming, Ties::Bound, [2, 2]),
+        (SideStanding::Lone, Ties::Free, [3, 0]),
+        (SideStanding::Established, Ties::Bound, [4, 2]),
     ] {
         let status = VotePacket {
             rules: Some(Rules::of(&Config::lan())),

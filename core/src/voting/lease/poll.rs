@@ -25,18 +25,20 @@ impl Poll {
     /// Whether the claim has failed: either too many voters have refused, or all have answered and
     /// it could win only with a higher token floor.
     pub(super) fn is_lost(&self, cx: &Circumstances<'_>) -> bool {
-        let is_silent = |id| {
-            cx.fleet.may_answer(id) && !self.refusers.contains(&id) && !self.demands.contains(id)
+        let Some(set) = cx.set else {
+            return true;
         };
-        cx.set.is_none_or(|set| {
-            let may_consent = |id| is_silent(id) || self.demands.contains(id);
-            let has_all = set
-                .voters
-                .iter()
-                .all(|it| self.consents.is_final(it.id()) || !is_silent(it.id()));
-            let is_refused = !self.refusers.is_empty() && !self.suffices_with(cx, &may_consent);
-            is_refused || (has_all && !self.is_won(cx) && self.floor(cx).is_some())
-        })
+        let is_open = |id| cx.fleet.may_answer(id) && !self.refusers.contains(&id);
+        // A voter that demands a floor would consent to a higher token.
+        let may_consent = |id| is_open(id) || self.demands.contains(id);
+        // Without a refusal, the missing voters may still return.
+        if !self.refusers.is_empty() && !self.suffices_with(cx, &may_consent) {
+            return true;
+        }
+        let is_settled =
+            |id| self.consents.is_final(id) || self.demands.contains(id) || !is_open(id);
+        let has_all_answers = set.voters.iter().all(|voter| is_settled(voter.id()));
+        has_all_answers && !self.is_won(cx) && self.floor(cx).is_some()
     }
 
     /// The lowest floor under which the claim would have won.
@@ -69,5 +71,65 @@ impl Poll {
             let side = set.seats(|it| self.consents.is_final(it.id()) || others(it.id()));
             set.is_quorum(side, set.all(), cx.fleet.config.quorum_tie)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Consent;
+    use super::*;
+    use crate::context::fixture::{Fixture, id, profile};
+    use crate::voting::voters::{Version, Voter, VoterSet};
+
+    #[test]
+    fn three_voters_decide_a_claim_as_soon_as_the_silent_cannot_change_the_result() {
+        let node = Fixture::new(3);
+        let voters = (0..3).map(|n| Voter::of(&profile(n))).collect();
+        let set = VoterSet::new(Version::default(), false, voters);
+        let cx = Circumstances {
+            fleet: node.fleet(),
+            set: Some(&set),
+            successors: &[],
+            obstacle: None,
+            leases: &[],
+            peer_clock: None,
+            consented: 0,
+            released: 0,
+            rng: &mut fastrand::Rng::with_seed(0),
+            sent: &mut Vec::new(),
+            floor: &mut 0,
+        };
+        let kinds = ["consent", "refusal", "demand", "silence"];
+        for answers in (0..64).map(|n| [n % 4, n / 4 % 4, n / 16].map(|kind| kinds[kind])) {
+            let mut poll = Poll {
+                began: node.now,
+                send_at: node.now,
+                consents: Consents::default(),
+                demands: Demands::default(),
+                refusers: BTreeSet::new(),
+            };
+            for (voter, answer) in (0..).map(id).zip(answers) {
+                match answer {
+                    "consent" => poll.consents.insert(
+                        voter,
+                        Consent {
+                            intact: true,
+                            ..Consent::default()
+                        },
+                    ),
+                    "refusal" => poll.refusers.extend([voter]),
+                    "demand" => poll.demands.insert(voter, 7),
+                    _ => {}
+                }
+            }
+            let count = |kind| answers.iter().filter(|&&answer| answer == kind).count();
+            let is_won = count("consent") >= 2;
+            let is_lost = count("refusal") >= 2 || (!is_won && count("silence") == 0);
+            assert_eq!(
+                (poll.is_won(&cx), poll.is_lost(&cx)),
+                (is_won, is_lost),
+                "{answers:?}"
+            );
+        }
     }
 }

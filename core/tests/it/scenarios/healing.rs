@@ -439,11 +439,24 @@ fn a_declaration_from_another_side_is_verified_locally() {
         heard: false,
     };
     let since = world.now;
+    let confirmation_probes = |world: &World| -> u64 {
+        world
+            .nodes
+            .iter()
+            .map(|node| node.engine().stats().trials)
+            .sum()
+    };
+    let before = confirmation_probes(&world);
     for to in (0..17).filter(|&to| to != 3) {
         let verdict = Message::Rumor(Rumor::Failed(verdict.clone()));
         world.forge(18, to, vec![verdict]);
     }
     world.run_for(s(20));
+    assert!(confirmation_probes(&world) > before);
+    assert!(
+        world.nodes[3].engine().profile().life > verdict.life,
+        "the probe makes the accused refute"
+    );
     assert_eq!(world.count("failed", since), 0, "{}", world.describe());
 }
 

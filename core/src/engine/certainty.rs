@@ -1,0 +1,63 @@
+//! Whether the node may answer for its whole cluster.
+
+use super::{Acquaintance, Engine};
+use crate::formation::Backing;
+use crate::member::State;
+use crate::uncertainty::Uncertainty;
+
+impl Engine {
+    /// Why the member list may not reflect the whole cluster, as of the last [`Engine::poll_output`].
+    /// While this is `Some`, an answer such as "no member has this tag" or "this node owns that key"
+    /// may be wrong. Under a rule that gives quorum to a lone node, such a node answers for itself,
+    /// unless it is new.
+    pub fn uncertainty(&self) -> Option<Uncertainty> {
+        let is_down = self.downed().is_some();
+        let is_cut_off = self.roll_call.is_list_lagging() && !self.has_quorum();
+        (self.formation.uncertainty())
+            .or(is_down.then_some(Uncertainty::Down))
+            .or(is_cut_off.then_some(Uncertainty::CutOff))
+    }
+
+    pub(super) fn backing(&self) -> Backing {
+        let (roster, me) = (&self.shared.roster, self.shared.local.id());
+        Backing {
+            support: self
+                .quorum
+                .support(roster, me, !self.formation.has_reached()),
+            has_quorum: self.has_quorum(),
+        }
+    }
+
+    /// Updates the uncertainty. Runs between inputs, so that it never sees a half-merged member list.
+    #[inline]
+    pub(super) fn update_certainty(&mut self) {
+        // This follows every packet, and a node that is certain stays so while it has quorum.
+        if !self.has_quorum() || self.formation.uncertainty().is_some() {
+            self.assess_certainty();
+        }
+    }
+
+    fn assess_certainty(&mut self) {
+        let (roster, local) = (&self.shared.roster, &self.shared.local);
+        let (backing, is_catching_up) = (self.backing(), self.lifecycle.is_catching_up());
+        let is_isolated = self.partitions.reachability().isolated;
+        if !local.is_leaving()
+            && (self.formation).assess(roster, backing, is_catching_up, is_isolated)
+        {
+            self.shared.outbox.mark_changed(local.id());
+        }
+    }
+
+    /// The number of nodes that were members and did not leave, but cannot be reached: failed, reaped
+    /// after a failure, or not seen since a restart. Takes time linear in the number of members.
+    pub fn unreachable_members(&self) -> usize {
+        let roster = &self.shared.roster;
+        let known = roster.acquaintances(self.shared.local.id());
+        let is_unreachable = |entry: &&Acquaintance| {
+            let is_missing = entry.standing.state == State::Failed;
+            let id = entry.name.id();
+            !roster.is_present(id) && (is_missing || roster.is_unseen(id))
+        };
+        known.iter().filter(is_unreachable).count()
+    }
+}

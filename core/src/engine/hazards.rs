@@ -1,0 +1,38 @@
+//! Collects the conditions that need an operator.
+
+use super::Engine;
+use crate::config::QuorumRule;
+use crate::hazard::Hazard;
+use crate::time::Instant;
+
+impl Engine {
+    /// The conditions that need an operator. They are updated every one to three seconds, and a change
+    /// is reported as an [`Output::Changed`](crate::Output::Changed) of the local node.
+    pub fn hazards(&self) -> &[Hazard] {
+        &self.hazards
+    }
+
+    /// Also reports a change of the quorum status.
+    pub(super) fn sweep_hazards(&mut self, now: Instant) {
+        let (hazards, status) = (self.find_hazards(now), self.quorum_status());
+        if hazards != self.hazards || status != self.swept_status {
+            (self.hazards, self.swept_status) = (hazards, status);
+            self.shared.outbox.mark_changed(self.shared.local.id());
+        }
+    }
+
+    fn find_hazards(&mut self, now: Instant) -> Vec<Hazard> {
+        let mut hazards: Vec<_> = self.formation.hazards().collect();
+        let (quorum, cx, evidence) = self.quorum_at(now);
+        if let Some(voting) = quorum.voting() {
+            hazards.extend(voting.hazards(evidence.fleet(&cx)));
+        }
+        if let QuorumRule::Static(least) = cx.config.quorum
+            && cx.roster.cluster_size() / 2 >= least as usize
+        {
+            hazards.push(Hazard::StaticQuorum { least });
+        }
+        hazards.extend(cx.local.is_withdrawn().then_some(Hazard::Withdrawn));
+        hazards
+    }
+}
