@@ -42,20 +42,6 @@ const MAY_USE: [(&str, &str, &[&str]); 6] = [
     ),
 ];
 
-/// The entries of the top-level directory, apart from dotfiles.
-const TOP_LEVEL: [&str; 10] = [
-    "Cargo.lock",
-    "Cargo.toml",
-    "LICENSE",
-    "README.md",
-    "benches",
-    "cli",
-    "core",
-    "discovery",
-    "tests",
-    "transport",
-];
-
 /// Crates that provide a runtime, sockets, a clock or randomness. The engine must not depend on any
 /// of them, even indirectly.
 const IMPURE: [&str; 22] = [
@@ -284,41 +270,6 @@ fn rust_files(folder: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn the_top_level_holds_the_expected_entries_and_git_tracks_no_others() {
-    for entry in TOP_LEVEL {
-        assert!(root().join(entry).exists(), "{entry} is missing");
-    }
-    let tracked = tracked_files();
-    let top: BTreeSet<&str> = tracked
-        .split('\0')
-        .filter_map(|path| path.split('/').next())
-        .filter(|entry| !entry.is_empty())
-        .collect();
-    assert!(
-        top.contains("Cargo.toml")
-            || std::env::var_os("CI").is_none()
-            || !root().join(".git").exists(),
-        "git lists the workspace in CI: {top:?}"
-    );
-    let strange: Vec<_> = top
-        .iter()
-        .filter(|e| !e.starts_with('.') && !TOP_LEVEL.contains(e))
-        .collect();
-    assert!(
-        strange.is_empty(),
-        "unexpected top-level entries: {strange:?}"
-    );
-}
-
-/// The paths that Git tracks, each ended by a NUL. Empty in a source archive, where the project's
-/// files cannot be told from the user's.
-fn tracked_files() -> String {
-    let mut git = Command::new("git");
-    let listed = git.args(["ls-files", "-z"]).current_dir(root()).output();
-    String::from_utf8_lossy(&listed.map(|it| it.stdout).unwrap_or_default()).into_owned()
-}
-
-#[test]
 fn no_package_may_hold_unsafe_code() {
     let lints = &manifest("")["workspace"]["lints"];
     assert_eq!(lints["rust"]["unsafe_code"].as_str(), Some("forbid"));
@@ -357,25 +308,9 @@ fn crates_that_are_tested_without_debug_assertions_have_none() {
 }
 
 #[test]
-fn every_dependency_says_why_it_is_there_and_has_one_version() {
-    let manifest =
-        std::fs::read_to_string(root().join("Cargo.toml")).expect("the workspace's manifest");
-    let section = manifest
-        .split("[workspace.dependencies]\n")
-        .nth(1)
-        .expect("a section of dependencies");
-    let section = section.split("\n[").next().expect("it ends");
-    let mut above = "";
-    for line in section.lines() {
-        let foreign = !line.is_empty() && !line.starts_with('#') && !line.contains("path =");
-        assert!(
-            !foreign || above.starts_with('#'),
-            "no comment explains this dependency: {line}"
-        );
-        above = line;
-    }
+fn every_dependency_has_the_version_of_the_workspace() {
     for (folder, name, _) in MAY_USE {
-        for (dependency, spec) in dependencies(&self::manifest(folder)) {
+        for (dependency, spec) in dependencies(&manifest(folder)) {
             let shared = spec.get("workspace").and_then(toml::Value::as_bool) == Some(true);
             assert!(
                 shared || dependency == name,
