@@ -69,6 +69,18 @@
 //! are not a voting packet, use [`codec::decode`] and [`Engine::handle_packet`]. The driver must
 //! authenticate the sender.
 //!
+//! This is everything that a driver polls:
+//!
+//! | Call | When | What to do | Needed for |
+//! |---|---|---|---|
+//! | [`Engine::unstored_votes`] | After every input | Store the record, and call [`Engine::votes_stored`] | Quorum |
+//! | [`Engine::poll_vote`] | After every input | Send the packet | Quorum |
+//! | [`Engine::poll_output`] | After every input | Execute the output | Everything |
+//! | [`Engine::poll_elections`] | After every input | Publish the leaders | Elections |
+//! | [`Engine::poll_marker`] | After every input | Send the datagram | Measuring gossip |
+//! | [`Engine::poll_host_check`] | After every input | Connect by TCP, and call [`Engine::handle_host_check`] | Patience on a busy host |
+//! | [`Engine::watched`] | After an [`Output::Changed`] | Hold a TCP connection to each, for [`Engine::handle_crash_hint`] | Crash hints |
+//!
 //! # Modules
 //!
 //! | Module | Contents |

@@ -84,6 +84,7 @@ impl Declarations {
             refused,
             ..
         } = failed;
+        // A member on another side declares everybody on this one failed.
         if is_distrusted(cx, by) || is_distrusted(cx, from) {
             cx.stats.unbelieved += 1;
             return None;
@@ -97,6 +98,7 @@ impl Declarations {
         if author_cut_off && !cx.rings().subjects().contains(&id) {
             return None;
         }
+        // Weak evidence counts as one report, so that one node cannot evict another.
         if author_cut_off
             || failed.accusers < failure_quorum(cx)
             || self.may_be_remote(cx, suspects, &[by, from])
@@ -104,6 +106,7 @@ impl Declarations {
             let suspect = Suspect { id, life, refused };
             return Some(Received::Report { suspect, by });
         }
+        // A closed port means that no process is left to refute.
         match refused {
             true => Some(Received::Decided(Decision::Accept { failed, from })),
             false => Some(self.hold(cx, seen, suspects, failed, from)),

@@ -126,6 +126,7 @@ impl Investigations {
             Source::Local(Way::Trial) => self.start_queued(cx, seen),
             Source::Local(_) | Source::Hint { .. } => {}
             Source::Peer { .. } => {
+                // An observer probes for itself, so that one bad link cannot fail a member.
                 let unchecked = self.suspects.get(id).is_some_and(|held| !held.checked);
                 if unchecked && cx.rings().subjects().contains(&id) {
                     self.confirm(cx, seen, (id, report.life), Reason::Report);

@@ -253,6 +253,7 @@ fn deadline(cx: &Context<'_>, flaps: &Flaps, id: NodeId, suspicion: &Suspicion) 
     let flaps = flaps
         .count(id, half_life, cx.now)
         .max(flaps.count_min(half_life, cx.now));
+    // A member that keeps refuting, or an overloaded fleet, would otherwise fail again and again.
     let doublings = flaps.max(cx.overload.factor().ilog2());
     let deadline = suspicion.deadline(cx.config, cx.roster.present(), doublings);
     match suspicion.is_refused(cx.config) {

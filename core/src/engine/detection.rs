@@ -184,6 +184,7 @@ impl Engine {
             .detector
             .on_ping(&mut self.shared.at(now), from.id(), class, ping);
         let mut reply = Messages::from([Message::Ack(ack)]);
+        // The refutation travels with the ack, because gossip may reach the prober too late.
         if let Some(life) = ping.suspect.filter(|_| !self.shared.local.is_leaving()) {
             if life >= self.shared.local.life() {
                 self.refute(now, life, Some(from.id()));
@@ -192,6 +193,7 @@ impl Engine {
         }
         let cx = &mut self.shared.at(now);
         cx.reply(from, class, reply);
+        // A node that only answers probes would never learn that its overload has ended.
         if cx.roster.is_present(from.id()) && cx.overload.take_measurement(now) {
             self.detector.ping(cx, from.id());
         }
@@ -227,6 +229,7 @@ impl Engine {
             self.detector
                 .on_local_suspected(&mut self.shared.at(now), by);
         }
+        // A returning rack must not answer with its own verdicts.
         self.on_sign_of_heal(now, None);
         self.shared.stats.refutations += 1;
         self.announce(now, self.shared.local.profile_above(life));

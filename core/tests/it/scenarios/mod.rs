@@ -43,6 +43,7 @@ mod seeded;
 mod shared_cores;
 mod short_timers;
 mod split_brain;
+mod swim;
 mod tags;
 mod thousand;
 mod tuning;
