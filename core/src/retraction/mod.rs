@@ -202,7 +202,7 @@ impl Retraction {
         let applies = self.applies(cx);
         match &mut self.state {
             State::Canvassing(canvass) if applies && cx.now < canvass.deadline() => {
-                canvass.retry(cx)
+                canvass.retry(cx);
             }
             // The sign was false. Nobody waits to merge, and the heal may come at any moment.
             State::Canvassing(canvass) if !canvass.had_contact() => self.state = State::Idle,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use convoke::testing::Cluster;
-use convoke::{Call, CallError, HeldTags, Node, StreamExt as _, View};
+use convoke::{Call, CallError, HeldTags, Node, View};
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
