@@ -17,6 +17,8 @@ use crate::harness::namespace::report;
 /// Time for the log and the state file to catch up with the join. CPU used during this time counts
 /// towards the join.
 const SETTLE_TIME: Duration = Duration::from_secs(8);
+/// Further time for the agent to connect to its neighbors, and for the connections of the join to idle out.
+const QUIET_TIME: Duration = Duration::from_secs(40);
 /// One in this many members is replaced without gossip, for anti-entropy to find.
 const MISSED_ONE_IN: u32 = 1000;
 /// Under churn, one in this many members is replaced each minute.
@@ -45,6 +47,7 @@ pub(super) fn run(launcher: &Launcher, members: u32, duration: Duration) -> anyh
     let memory = process.memory("RssAnon")? - alone;
     report("Memory per member", "B", memory / f64::from(members));
 
+    sleep(QUIET_TIME);
     Cost::of_waiting(duration)?.report_rate("Idle", 1);
     let meter = Meter::start(Scope::Others)?;
     (0..members / MISSED_ONE_IN).for_each(|_| peers.replace_silently());

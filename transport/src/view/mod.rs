@@ -208,6 +208,12 @@ impl View {
         self.members.iter()
     }
 
+    /// [`Self::members`] without the cost of sorting them. Not a stable API.
+    #[doc(hidden)]
+    pub fn unordered_members(&self) -> impl Iterator<Item = &MemberView> {
+        self.members.unordered()
+    }
+
     /// The number of members in a state. Takes constant time.
     pub fn count(&self, state: MemberState) -> usize {
         self.members.count(state)
@@ -250,9 +256,13 @@ impl View {
 
     /// The names of the failed members, sorted. Members that left are not included.
     pub fn stopped(&self) -> impl Iterator<Item = &NodeName> {
-        self.members()
-            .filter(|member| member.state == MemberState::Failed)
-            .map(|member| &member.name)
+        let failed = self
+            .members
+            .unordered()
+            .filter(|member| member.state == MemberState::Failed);
+        let mut names: Vec<_> = failed.map(|member| &member.name).collect();
+        names.sort_unstable();
+        names.into_iter()
     }
 }
 

@@ -1,5 +1,5 @@
 //! Finds the members that conditions and metrics are about. It takes one pass, because each pass
-//! over a large view adds milliseconds to every scrape.
+//! over a large view adds milliseconds to every scrape. Only its short results are sorted.
 
 use convoke::{MemberState, MemberView, NotServing, View};
 use convoke_core::NodeName;
@@ -25,10 +25,11 @@ impl<'a> Census<'a> {
     pub(super) fn of(view: &'a View) -> Self {
         let seats = Seats::of(view);
         let (mut census, has_quorum) = (Self::default(), view.quorum());
-        for member in view.members() {
+        for member in view.unordered_members() {
             let (name, knows_workers) = (&member.name, member.supports(Capability::Workers));
+            let is_first = |found: Option<&NodeName>| found.is_none_or(|found| name < found);
             let is_standby = || seats.role(member) == Some(Role::Standby);
-            if census.old.is_none() && is_old(member.state, knows_workers) {
+            if is_old(member.state, knows_workers) && is_first(census.old) {
                 census.old = Some(name);
             }
             if member.state == MemberState::Failed {
@@ -40,9 +41,9 @@ impl<'a> Census<'a> {
             }
             if !member.may_vote() {
                 census.workers += 1;
-            } else if census.mistaken_voter.is_none()
-                && knows_workers.is_yes()
+            } else if knows_workers.is_yes()
                 && member.supports(Capability::WorkersBesideUnknown).is_no()
+                && is_first(census.mistaken_voter)
             {
                 census.mistaken_voter = Some(name);
             }
@@ -51,6 +52,10 @@ impl<'a> Census<'a> {
             }
             (census.not_serving).extend(member.not_serving().map(|reason| (name, reason)));
         }
+        census.failed.sort_unstable_by_key(|&member| &member.name);
+        census.running_standbys.sort_unstable();
+        census.absent_standbys.sort_unstable();
+        census.not_serving.sort_unstable_by_key(|&(name, _)| name);
         census
     }
 
