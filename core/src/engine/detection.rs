@@ -164,21 +164,6 @@ impl Engine {
         }
     }
 
-    pub(super) fn sample_delay(&mut self, now: Instant, peer: NodeId, sent: Instant) {
-        let late = self.lateness(now);
-        let (config, overload) = (&self.shared.config, &mut self.shared.overload);
-        // Check for a stall here too: packets that arrived during one are handled before the late
-        // timer that reveals it.
-        overload.ignore_acks(config, late, now);
-        overload.on_ack(
-            config,
-            peer,
-            sent,
-            self.detector.usual_round_trip(config, peer),
-            now,
-        );
-    }
-
     pub(super) fn on_ping(&mut self, now: Instant, from: &Contact, class: Class, ping: &Ping) {
         let ack = self
             .detector

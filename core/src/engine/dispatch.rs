@@ -5,9 +5,9 @@ use std::time::Duration;
 use super::Engine;
 use super::screen::Hearing;
 use crate::anti_entropy::exchange;
-use crate::context::{Purpose, Timer};
+use crate::context::Timer;
 use crate::member::Fingerprint;
-use crate::message::{Ack, Contact, Message, Packet};
+use crate::message::{Contact, Message, Packet};
 use crate::output::Class;
 use crate::time::Instant;
 
@@ -132,50 +132,6 @@ impl Engine {
             }
             // Outdated: the sender has joined this cluster since it sent the message.
             Message::WrongCluster => {}
-        }
-    }
-
-    fn on_ack(
-        &mut self,
-        now: Instant,
-        from: &Contact,
-        class: Class,
-        fingerprint: Fingerprint,
-        ack: &Ack,
-    ) {
-        let Some(request) = self.shared.requests.get(ack.seq) else {
-            return;
-        };
-        let (id, direct) = (from.id(), request.to == from.id());
-        self.detector.on_reply(request);
-        // Retries use streams and relays, so only this kind of ack times a single round trip.
-        if direct && class == Class::Datagram && request.purpose != Purpose::Leave {
-            self.sample_delay(now, id, request.sent);
-        }
-        self.on_any_reply(now);
-        if direct && self.partitions.on_ack(id) {
-            self.assess_partition(now);
-        }
-        if direct {
-            self.answer_roll_call(now, id, request.sent);
-        }
-        let cx = &mut self.shared.at(now);
-        match request.purpose {
-            Purpose::Leave if direct => {
-                if self.lifecycle.on_leave_ack(cx, id) {
-                    self.vote(now, |voting, fleet| voting.on_leave_known(fleet, id));
-                }
-            }
-            Purpose::NameCheck => self.lifecycle.on_name_check_ack(cx, from),
-            _ => {
-                let decisions = self.detector.on_ack(cx, id, request, ack);
-                self.apply(now, decisions);
-            }
-        }
-        if direct && fingerprint == self.fingerprint() {
-            let lag = self.dissemination.lag(now);
-            self.anti_entropy
-                .on_absent_digest(&mut self.shared.at(now), id, ack.absent, lag);
         }
     }
 

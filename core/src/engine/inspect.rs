@@ -20,7 +20,7 @@ impl Engine {
         self.shared.timers.stop(Timer::Rejoin);
         self.shared.outbox.clear_changed();
         let (quorum, cx, evidence) = self.quorum_at(now);
-        quorum.initialize(&cx, evidence);
+        quorum.recompute(&cx, evidence);
         self
     }
 

@@ -2,8 +2,7 @@
 
 use super::Engine;
 use crate::config::QuorumRule;
-use crate::local::History;
-use crate::meeting::{self, Grant, Question, Reply, Situation, Step, lone};
+use crate::meeting::{self, Grant, Passage, Question, Reply, Situation, Step, lone};
 use crate::member::Fingerprint;
 use crate::message::{Contact, JoinGranted};
 use crate::name::NodeId;
@@ -76,13 +75,13 @@ impl Engine {
         now: Instant,
         from: &Contact,
         packet: &VotePacket,
-    ) -> bool {
+    ) -> Passage {
         let is_local = packet.cluster == self.shared.local.cluster().tag();
         if let Some(background) = packet.background() {
             if let Some(grant) = self.meetings.take_held(from.id(), background.cluster) {
                 self.meet(now, grant, Reply::Given(background));
             }
-            return is_local && self.shared.roster.is_present(from.id());
+            return Passage::open_if(is_local && self.shared.roster.is_present(from.id()));
         }
         if is_local && packet.is_introduction_request() {
             let situation = self.situation(from.id());
@@ -91,23 +90,21 @@ impl Engine {
             self.vote(now, |voting, fleet| {
                 voting.introduce(fleet, from, introduction);
             });
-            return false;
+            return Passage::Closed;
         }
         if self.moves.is_former_member(from.id()) {
-            return false;
+            return Passage::Closed;
         }
-        let is_stranger = is_local && self.is_lone() && packet.is_from_voted_set();
-        if is_stranger {
+        if is_local && self.is_lone() && lone::vote_passage(packet) == Passage::Closed {
             self.ask_stranger(now, from);
+            return Passage::Closed;
         }
-        !is_stranger
+        Passage::Open
     }
 
-    /// Whether the node has started as a cluster of one, and has never had a peer.
     #[inline]
     pub(super) fn is_lone(&self) -> bool {
-        let local = &self.shared.local;
-        !local.is_admitted() && local.history() == History::Unvoted && self.quorum.is_voting()
+        lone::applies(&self.shared.local) && self.quorum.is_voting()
     }
 
     pub(super) fn ask_stranger(&mut self, now: Instant, from: &Contact) {

@@ -4,6 +4,7 @@
 //! their decisions in a fixed order before the next input. It never blocks or reads a clock.
 //! Results are queued for [`Engine::poll_output`]. The [crate documentation](crate) has an example.
 
+mod acks;
 mod ceiling;
 mod certainty;
 mod cluster;
@@ -171,7 +172,7 @@ impl Engine {
         engine.restore(now, start.tombstones, start.contacts);
         engine.start_in_cluster(now);
         let (quorum, cx, evidence) = engine.quorum_at(now);
-        quorum.initialize(&cx, evidence);
+        quorum.recompute(&cx, evidence);
         if membership.admitted {
             engine.reconnect.begin_rejoin(&mut engine.shared.at(now));
         }

@@ -6,19 +6,21 @@
 //! | Sender | [`Hearing`] | Answer |
 //! |---|---|---|
 //! | Has the local name | Nothing | None |
-//! | A [former member](crate::meeting::Moves), unless it follows this node or answers its join | Nothing | This node's removal |
+//! | A [former member](crate::meeting::Moves) with the local cluster id, unless it follows this node or answers its join | Nothing | This node's removal |
+//! | A former member with any id, in an exchange of discovery | Nothing | A refusal of its request |
 //! | Is in another cluster | Foreign | `WrongCluster` |
 //! | Does not join this node, which is [lone] | Nothing | A join request |
 //! | Leaves another side, and autoheal is off | Everything | None |
-//! | A listed member, in any state | Everything | That it is suspected or failed, so that it refutes |
-//! | Was removed | Only joins | Its removal |
-//! | Is on the side that this node has left, or is about to join | Only joins | None |
+//! | A listed member, in any state | Everything | That it is suspected or failed, so that it refutes. At another address, also any earlier removal of its name |
+//! | Was removed, and shows no later admission | Only joins | Its removal |
+//! | Was left behind by this node, or is the target of its join | Only joins | None |
 //! | Was reaped, or stored as failed or left | Everything | That it has failed |
 //! | Is unknown | Everything | A request for its profile |
 //!
 //! Two kinds of message are taken out of a packet that counts: those above the [ceiling](super::ceiling),
-//! and accusations during a [retraction](crate::retraction). The detector also ignores what a member that
-//! is not live reports about others. [`Engine::handle_vote`] screens the packets of voting.
+//! and a failed member's accusations of this node during a [retraction](crate::retraction). The detector
+//! also ignores what a member that is listed as failed or left reports about others.
+//! [`Engine::handle_vote`] screens the packets of voting.
 
 use super::Engine;
 use crate::meeting::{Passage, lone};
@@ -31,7 +33,7 @@ use crate::time::Instant;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hearing {
     Nothing,
-    /// Those about joins, and the notice that the sender is in another cluster.
+    /// Like `OnlyJoins`, but `WrongCluster` is acted on, and other messages are answered with it.
     Foreign,
     OnlyJoins,
     Everything,

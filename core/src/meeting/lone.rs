@@ -6,7 +6,14 @@
 use super::Passage;
 use crate::context::Context;
 use crate::formation::Formation;
+use crate::local::{History, LocalNode};
 use crate::message::{Contact, Intent, Message, Packet, Rumor};
+use crate::voting::VotePacket;
+
+#[inline]
+pub(crate) fn applies(local: &LocalNode) -> bool {
+    !local.is_admitted() && local.history() == History::Unvoted
+}
 
 /// A lone node handles a packet with its cluster id only if the sender is joining it, or has done so.
 pub(crate) fn passage(from: &Contact, packet: &Packet) -> Passage {
@@ -16,11 +23,12 @@ pub(crate) fn passage(from: &Contact, packet: &Packet) -> Passage {
         Message::Rumor(Rumor::Alive(profile)) => profile.id() == from.id(),
         _ => false,
     });
-    if is_joining {
-        Passage::Open
-    } else {
-        Passage::Closed
-    }
+    Passage::open_if(is_joining)
+}
+
+/// A voter set that others have voted on would replace the node's own.
+pub(crate) fn vote_passage(packet: &VotePacket) -> Passage {
+    Passage::open_if(!packet.is_from_voted_set())
 }
 
 /// Asks any other sender for admission, so that its grant leads to a meeting.

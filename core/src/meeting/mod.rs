@@ -69,6 +69,12 @@ pub(crate) enum Passage {
     Closed,
 }
 
+impl Passage {
+    pub(crate) fn open_if(is_open: bool) -> Self {
+        if is_open { Self::Open } else { Self::Closed }
+    }
+}
+
 /// A seed to ask for its background, and its cluster.
 pub(crate) type Question = (Contact, ClusterTag);
 

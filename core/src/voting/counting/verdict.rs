@@ -2,7 +2,7 @@
 //!
 //! Any two quorums of one set share a voter, so two sides cannot both have one. But the node counts
 //! voters in its member list, and both that list and the set can be outdated. The list must therefore
-//! show a quorum, nothing may contradict it, and others must have confirmed it since it was last lost.
+//! show a quorum, nothing may contradict it, and an inquiry must have confirmed it since it was last lost.
 //!
 //! [`crate::quorum`] turns this verdict into [`Engine::has_quorum`](crate::Engine::has_quorum).
 

@@ -12,7 +12,8 @@
 //! 3. In a sample of [`VOTERS_MAX`], only after as many members have arrived. A sample always has members
 //!    without a seat, and if they took seats during a partition, the voters would gather on one side.
 //!
-//! The price is that an unseated voter that returns cannot restore a lost quorum.
+//! The price is that an unseated voter that returns cannot restore a lost quorum. No node can tell a
+//! successor from a host that is added just before a failure, so that price applies to both.
 
 use super::change::Change;
 use crate::config::{QuorumRule, SplitBrain};
@@ -84,7 +85,7 @@ fn early_successors(change: &Change<'_>, staying: &[Voter], since: Instant) -> u
     let is_successor =
         |voter: &&Voter| strangers.contains(&voter.id()) && fleet.is_healthy(voter.id());
     let seated = staying.iter().filter(is_successor).count();
-    // Nor does one that is late at the first start, and only completes the cluster.
+    // Nor does one that is late at the first start, and only completes the bootstrap condition.
     let unplanned = staying.len().saturating_sub(change.bootstrap.planned());
     // The set has not grown by those to which a voter has already yielded.
     let grown = change.growth.since(since, staying.len());
