@@ -16,13 +16,14 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 8] = [
+const OTHER_MODULES: [(&str, &str); 9] = [
     ("benches/tests/it", "convergence"),
     ("benches/tests/it", "fleet"),
     ("benches/tests/it", "peers"),
     ("cli/tests/it", "simulate"),
     ("core/src", "voting::model"),
     ("core/tests/it", "scenarios::large_fleets"),
+    ("core/tests/it", "scenarios::returning_racks"),
     ("core/tests/it", "scenarios::voting"),
     ("discovery/tests/it", "watch"),
 ];
