@@ -536,3 +536,9 @@ fn members_that_return_take_no_quorum_from_a_voter_that_has_not_heard_of_it() {
         assert!(!ever_lost_quorum(&world, 1), "seed {seed}");
     }
 }
+
+#[test]
+fn a_scaled_down_side_goes_down_in_time_after_its_first_failure() {
+    let report = partitions(1_000_000_000_553, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}

@@ -1,6 +1,6 @@
 //! The safety trial: partitions that grow, move or reject packets, mixed with stops, pauses and joins.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::overlap::Overlap;
@@ -41,7 +41,7 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
         erased: false,
         decisive: BTreeSet::new(),
         with_quorum: Overlap::default(),
-
+        scaled_down: BTreeMap::new(),
         trial,
     };
     let result = run.play().and_then(|()| run.recover());
@@ -87,6 +87,8 @@ struct Run {
     /// Voters that may have been a quorum on their own, and so must keep their records.
     decisive: BTreeSet<NodeId>,
     with_quorum: Overlap,
+    /// When each node was last seen [scaled down](is_scaled_down).
+    scaled_down: BTreeMap<usize, Instant>,
 }
 
 impl Run {
@@ -285,11 +287,15 @@ impl Run {
                 ));
             }
         }
-        let up = claimants(&|engine| {
-            config.split_brain != SplitBrain::Off
-                && engine.downed().is_none()
-                && !is_scaled_down(engine)
-        });
+        let scaled_down = claimants(&is_scaled_down).into_iter();
+        self.scaled_down
+            .extend(scaled_down.map(|node| (node, world.now)));
+        let mut up =
+            claimants(&|engine| config.split_brain != SplitBrain::Off && engine.downed().is_none());
+        // A failure makes such a side a losing one, which goes down only after `stable_after`.
+        let is_overdue =
+            |&at: &Instant| world.now.since(at) > config.stable_after + SAMPLE_INTERVAL;
+        up.retain(|node| self.scaled_down.get(node).is_none_or(is_overdue));
         // A node that changes sides within `stable_after` may stay up, so this check starts from an
         // empty `Overlap` at every sample.
         match Overlap::default().sample(world, &up, self.disturbed) {
