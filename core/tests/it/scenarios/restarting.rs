@@ -259,6 +259,8 @@ fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
     (0..3).for_each(|number| world.start(number));
     let one = world.run_until(s(15), |w| w.agree(&[0, 1, 2]));
     assert!(one.is_some(), "{}", world.describe());
+    // The voters' confirmation takes one more round trip.
+    world.run_for(ms(1));
     for number in 0..3 {
         assert!(world.nodes[number].engine().has_quorum(), "n{number}");
     }
