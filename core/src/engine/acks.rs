@@ -20,7 +20,8 @@ impl Engine {
         let Some(request) = self.shared.requests.get(ack.seq) else {
             return;
         };
-        let (id, direct) = (from.id(), request.to == from.id());
+        let id = from.id();
+        let direct = request.to == from.id();
         self.detector.on_reply(request);
         // Retries use streams and relays, so only this kind of ack times a single round trip.
         if direct && class == Class::Datagram && request.purpose != Purpose::Leave {
@@ -55,7 +56,8 @@ impl Engine {
 
     fn sample_delay(&mut self, now: Instant, peer: NodeId, sent: Instant) {
         let late = self.lateness(now);
-        let (config, overload) = (&self.shared.config, &mut self.shared.overload);
+        let config = &self.shared.config;
+        let overload = &mut self.shared.overload;
         // Check for a stall here too: packets that arrived during one are handled before the late
         // timer that reveals it.
         overload.ignore_acks(config, late, now);

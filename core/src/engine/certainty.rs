@@ -19,7 +19,8 @@ impl Engine {
     }
 
     pub(super) fn backing(&self) -> Backing {
-        let (roster, me) = (&self.shared.roster, self.shared.local.id());
+        let roster = &self.shared.roster;
+        let me = self.shared.local.id();
         Backing {
             support: self
                 .quorum
@@ -38,8 +39,10 @@ impl Engine {
     }
 
     fn assess_certainty(&mut self) {
-        let (roster, local) = (&self.shared.roster, &self.shared.local);
-        let (backing, is_catching_up) = (self.backing(), self.lifecycle.is_catching_up());
+        let roster = &self.shared.roster;
+        let local = &self.shared.local;
+        let backing = self.backing();
+        let is_catching_up = self.lifecycle.is_catching_up();
         let is_isolated = self.partitions.reachability().isolated;
         if !local.is_leaving()
             && (self.formation).assess(roster, backing, is_catching_up, is_isolated)

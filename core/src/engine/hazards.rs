@@ -14,7 +14,8 @@ impl Engine {
 
     /// Also reports a change of the quorum status.
     pub(super) fn sweep_hazards(&mut self, now: Instant) {
-        let (hazards, status) = (self.find_hazards(now), self.quorum_status());
+        let hazards = self.find_hazards(now);
+        let status = self.quorum_status();
         if hazards != self.hazards || status != self.swept_status {
             (self.hazards, self.swept_status) = (hazards, status);
             self.shared.outbox.mark_changed(self.shared.local.id());
