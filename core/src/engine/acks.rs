@@ -6,6 +6,7 @@ use crate::member::Fingerprint;
 use crate::message::{Ack, Contact};
 use crate::name::NodeId;
 use crate::output::Class;
+use crate::roll_call::is_hurried;
 use crate::time::Instant;
 
 impl Engine {
@@ -31,8 +32,8 @@ impl Engine {
         if direct && self.partitions.on_ack(id) {
             self.assess_partition(now);
         }
-        if direct {
-            self.answer_roll_call(now, id, request.sent);
+        if direct || is_hurried(&self.shared.at(now)) {
+            self.answer_roll_call(now, request.to, request.sent);
         }
         let cx = &mut self.shared.at(now);
         match request.purpose {

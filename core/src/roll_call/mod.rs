@@ -19,7 +19,9 @@ mod list_check;
 use std::collections::BTreeSet;
 
 use crate::context::{Context, Purpose, Timer};
+use crate::message::{Message, PingRequest};
 use crate::name::NodeId;
+use crate::output::Class;
 use crate::time::Instant;
 use crate::voting::VotingState;
 use decision::{CONVINCING, Facts, RETRIED, ROUNDS, Stage, Step, decide};
@@ -29,6 +31,8 @@ use list_check::ListCheck;
 const UNCALLED_MAX: usize = 64;
 /// Up to this many voters are asked all at once, and only a quorum of them ends the roll call.
 const UNSAMPLED_MAX: usize = 32;
+/// The number of voters that a round asks through relays. More would crowd out the detector's indirect probes.
+const RELAYED: usize = 8;
 
 #[derive(Debug, Default)]
 pub(crate) struct RollCall {
@@ -78,7 +82,7 @@ impl RollCall {
         }
     }
 
-    /// A member has answered a ping that was `sent` to it directly.
+    /// A member has answered a ping that was `sent` to it.
     pub(crate) fn on_ack(
         &mut self,
         cx: &mut Context<'_>,
@@ -217,6 +221,9 @@ impl Call {
             }
         }
         self.ask(cx);
+        if is_hurried(cx) {
+            self.ask_through_relays(cx);
+        }
         stage != Stage::Isolated || cx.roster.present() > 1
     }
 
@@ -230,6 +237,28 @@ impl Call {
         self.asked = voting.voter_ids().filter(is_missed).collect();
         cx.rng.shuffle(&mut self.asked);
         self.asked.truncate(RETRIED);
+    }
+
+    /// Among few voters, one or two blocked links can decide the count.
+    fn ask_through_relays(&self, cx: &mut Context<'_>) {
+        let is_missed = |id: &NodeId| !self.answered.contains(id) && cx.roster.is_healthy(*id);
+        let mut targets: Vec<_> = self.asked.iter().copied().filter(is_missed).collect();
+        let is_other = |&id: &NodeId| id != cx.me;
+        let mut relays: Vec<_> = self.answered.iter().copied().filter(is_other).collect();
+        cx.rng.shuffle(&mut targets);
+        cx.rng.shuffle(&mut relays);
+        // The link of one relay may be blocked too.
+        let twice = targets.into_iter().take(RELAYED).flat_map(|id| [id; 2]);
+        let patience = cx.config.probe_timeout_max.as_millis();
+        for (relay, target) in relays.into_iter().cycle().zip(twice) {
+            let request = PingRequest {
+                seq: cx.request(target, Purpose::Contact),
+                target,
+                suspect: None,
+                nack_after_ms: u16::try_from(patience).unwrap_or(u16::MAX),
+            };
+            cx.send(relay, Class::Datagram, [Message::PingRequest(request)]);
+        }
     }
 
     fn ask(&mut self, cx: &mut Context<'_>) {

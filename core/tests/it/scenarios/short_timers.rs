@@ -110,3 +110,21 @@ fn a_restart_a_tolerated_pause_loss_and_a_crashed_minority_cost_no_quorum() {
         }
     }
 }
+
+/// Node 0 needs voters that it reaches only through relays.
+#[test]
+fn blocked_links_and_a_crashed_minority_cost_no_quorum() {
+    for config in configs() {
+        for (size, blocked, crashed) in [(5, 2, 1), (5, 1, 2), (7, 3, 1), (13, 2, 6)] {
+            for seed in 0..4 {
+                let mut world = settled(seed, size, config.clone());
+                (1..=blocked).for_each(|node| world.network.cut_pair(0, node));
+                world.run_for(s(10));
+                (size - crashed..size).for_each(|node| world.crash(node));
+                world.run_for(s(30));
+                let has_lapsed = (0..size).any(|node| ever_lost_quorum(&world, node));
+                assert!(!has_lapsed, "{size} members, {blocked} links, seed {seed}");
+            }
+        }
+    }
+}
