@@ -2,7 +2,7 @@
 //!
 //! The node asks its nearest failed members for their records of each other. They are a random sample
 //! of the lost members, and the node needs connections to them after the heal anyway. One that lists
-//! half of the sample as alive is a witness.
+//! half of the sample as alive, at the addresses that the node knows, is a witness.
 //!
 //! At first it asks only as many as it needs. If the whole fleet was split into racks, every node
 //! canvasses, and more handshakes would delay the merge.
@@ -132,6 +132,16 @@ impl Canvass {
             && records.first().is_some_and(|record| record.id() == from)
     }
 
+    /// Whether the record shows a member of the sample running where it is asked.
+    fn can_answer(&self, cx: &Context<'_>, record: &Rumor) -> bool {
+        let Rumor::Alive(profile) = record else {
+            return false;
+        };
+        let known = cx.roster.member(profile.id());
+        self.sample.contains(&profile.id())
+            && known.is_some_and(|it| it.profile.address == profile.address)
+    }
+
     pub(super) fn on_answer(
         &mut self,
         cx: &mut Context<'_>,
@@ -139,8 +149,8 @@ impl Canvass {
         records: &[Rumor],
     ) -> Option<Finding> {
         self.silent.retain(|asked| asked.id() != from);
-        let is_alive = |record: &&Rumor| matches!(record, Rumor::Alive(profile) if self.sample.contains(&profile.id()));
-        if records.iter().filter(is_alive).count() * 2 >= self.sample.len() {
+        let reachable = records.iter().filter(|record| self.can_answer(cx, record));
+        if reachable.count() * 2 >= self.sample.len() {
             // A stranger was not chosen at random, so its answer does not show that many can be reached.
             self.witnesses += usize::from(self.sample.contains(&from));
             if self.witnesses >= self.witnesses_min {

@@ -248,6 +248,19 @@ fn a_rack_reports_one_join_for_each_running_member_and_none_for_the_dead() {
 }
 
 #[test]
+fn a_rack_does_not_wait_for_witnesses_that_have_moved() {
+    let mut fleet = Fleet::new(1, 80, 3).apart(CUT);
+    for &node in &fleet.majority {
+        fleet.world.shut_down(node);
+        fleet.world.nodes[node].address = ([10, 9, 9, node as u8], 5000).into();
+        fleet.world.start(node);
+        fleet.world.run_for(ms(300));
+    }
+    let heal = fleet.heal();
+    assert!(heal.agreed < s(4), "{heal:?}");
+}
+
+#[test]
 fn a_member_of_the_rack_learns_of_its_removal() {
     let mut fleet = Fleet::new(1, 80, 4).apart(CUT);
     let removed = fleet.rack[0];
