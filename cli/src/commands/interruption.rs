@@ -1,6 +1,6 @@
 //! Says that a change continues on the node when the command that began it is interrupted.
 
-use std::thread;
+use std::{process, thread};
 
 use anyhow::Context as _;
 use signal_hook::consts::{SIGINT, SIGTERM};
@@ -13,6 +13,11 @@ use crate::host::logging::print_failure;
 /// Applies for the rest of the process.
 pub(super) fn warn_that_it_continues(change: &'static str) -> anyhow::Result<()> {
     const FAILED: &str = "cannot install the Ctrl-C handler";
+    // Only a signal that would end the process may be caught. None ends the first process of a container,
+    // and only Linux says which are ignored.
+    if process::id() == 1 || !cfg!(target_os = "linux") {
+        return Ok(());
+    }
     // A shell shields its background commands from Ctrl-C by ignoring the signal.
     let ignored = ignored_signals();
     let fatal = [SIGINT, SIGTERM]

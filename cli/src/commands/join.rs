@@ -21,6 +21,8 @@ use crate::text::target::Target;
 const DIAGNOSE_AFTER: Duration = Duration::from_secs(5);
 /// After a failed join, how long to wait for the diagnosis, which usually takes at most 3 s.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(10);
+/// Identifies the refusal that protects the keys, which has the same problem type as the others.
+const KEYS_AT_RISK: &str = "would put the cluster's keys at risk";
 
 pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     let [target] = targets else {
@@ -99,11 +101,12 @@ async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
     })
 }
 
-/// Whether to try the next target. A target that is already in this node's cluster ends the search,
-/// because a later target could be in another cluster.
+/// Whether to try the next target. A target that is already in this node's cluster, or has to join it,
+/// ends the search, because a later target could be in another cluster.
 fn is_failed_attempt(error: &anyhow::Error) -> bool {
     let member = JoinError::AlreadyInCluster.to_string();
-    refusal(error).is_some_and(|exit| !exit.message.contains(&member))
+    let is_final = |message: &str| message.contains(&member) || message.contains(KEYS_AT_RISK);
+    refusal(error).is_some_and(|exit| !is_final(&exit.message))
 }
 
 /// The error, if the local node responded with it.

@@ -28,7 +28,21 @@ impl Engine {
     /// [`JoinError::Myself`] or [`JoinError::AlreadyInCluster`] if the target is this node or a
     /// member, and [`JoinError::Busy`] if a join or leave is in progress.
     pub fn join(&mut self, now: Instant, target: Target) -> Result<(), JoinError> {
-        self.lifecycle.join(&mut self.shared.at(now), target)
+        self.join_with(now, target, false)
+    }
+
+    /// Like [`Engine::join`], for a driver that knows whether all keys of this cluster are node-owned.
+    /// No join puts those at risk.
+    #[doc(hidden)]
+    pub fn join_with(
+        &mut self,
+        now: Instant,
+        target: Target,
+        has_only_owned_keys: bool,
+    ) -> Result<(), JoinError> {
+        self.lifecycle.join(&mut self.shared.at(now), target)?;
+        self.meetings.has_only_owned_keys = has_only_owned_keys;
+        Ok(())
     }
 
     /// Reports that a packet could not be sent or a connection could not be made. Only a join acts

@@ -124,7 +124,9 @@ impl Engine {
             history: voting.and_then(|it| it.record().founded()),
             is_idle: self.lifecycle.is_idle(),
             awaited: self.lifecycle.awaited_request(),
+            is_expected: self.lifecycle.expects(other),
             is_declined: self.lifecycle.is_declined(),
+            has_only_owned_keys: self.meetings.has_only_owned_keys,
         }
     }
 }

@@ -364,7 +364,8 @@ impl Formation {
     pub(crate) fn is_held(&self, cx: &Context<'_>) -> bool {
         // The only seed of a cluster has no ties until its first discovery pass with a peer.
         let has_voted = matches!(cx.local.history(), History::Founded | History::Joined);
-        let has_own_seed = self.ties(cx) != Ties::Free || (has_voted && self.requests.lists_local);
+        let is_listed = self.requests.lists_local || self.requests.lists_member;
+        let has_own_seed = self.ties(cx) != Ties::Free || (has_voted && is_listed);
         cx.local.has_discovery() && cx.roster.present() > 1 && has_own_seed
     }
 

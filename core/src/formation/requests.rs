@@ -37,6 +37,8 @@ pub(super) struct Requests {
     proposals: BTreeMap<SeqNo, Proposal>,
     /// Whether discovery has named the local node.
     pub(super) lists_local: bool,
+    /// Whether it has named a member of this cluster without proposing it. That makes no ties.
+    pub(super) lists_member: bool,
     pub(super) seeds: Seeds,
     pub(super) faults: SeedFaults,
     /// When a new member last restarted the wait for the seeds.
@@ -100,6 +102,10 @@ impl Formation {
         if may_ask && !is_member && !has_had_turn {
             requests.ask(cx, target, Cause::Listed, claim(cx));
         }
+    }
+
+    pub(crate) fn on_member_listed(&mut self) {
+        self.requests.lists_member = true;
     }
 
     /// Asks for admission at a node that has made contact first.
@@ -271,6 +277,7 @@ impl Requests {
     pub(super) fn reset(&mut self, now: Instant, is_discovered: bool) {
         (self.proposals, self.faults, self.is_abandoned) = Default::default();
         self.seeds.reset(now);
+        self.lists_member = false;
         if is_discovered {
             self.faults.on_own_seed(now);
         }

@@ -25,8 +25,12 @@ pub(crate) struct Situation {
     pub(crate) is_idle: bool,
     /// The request whose grant an explicit join can still use.
     pub(crate) awaited: Option<SeqNo>,
+    /// An explicit join waits for the other node to come.
+    pub(crate) is_expected: bool,
     /// That join has invited its target, which has not come.
     pub(crate) is_declined: bool,
+    /// When that join began, all keys of the local cluster were node-owned. Announcements do not show this.
+    pub(crate) has_only_owned_keys: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -87,7 +91,7 @@ pub(super) enum Asker {
 pub(super) struct Command {
     /// See [`Formation::is_held`].
     pub(super) is_held: bool,
-    /// Some member has keys, even if the local node has yet to receive them.
+    /// Some member may have cluster-wide keys, even if the local node has yet to receive them.
     pub(super) cluster_has_keys: bool,
     /// See [`Situation::is_declined`].
     pub(super) is_declined: bool,
@@ -177,8 +181,9 @@ impl Link {
         let asker = match formation.proposal(grant.message.seq) {
             None if grant.is_explicit() => Asker::Operator(Command {
                 is_held: formation.is_held(cx),
-                cluster_has_keys: (cx.roster.announcements())
-                    .any(|(member, said)| member.is_present() && said.words.holds_keys),
+                cluster_has_keys: !situation.has_only_owned_keys
+                    && (cx.roster.announcements())
+                        .any(|(member, said)| member.is_present() && said.words.holds_keys),
                 is_declined: situation.is_declined,
             }),
             None => Asker::Rejoin,

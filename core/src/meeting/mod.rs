@@ -48,6 +48,8 @@ pub(crate) struct Meetings {
     held: BTreeMap<NodeId, (Instant, Grant)>,
     /// The seeds that were told to ask this node, and until when it expects their requests.
     invited: BTreeMap<NodeId, Instant>,
+    /// See [`Situation::has_only_owned_keys`].
+    pub(crate) has_only_owned_keys: bool,
 }
 
 /// What is left for the engine to do about a grant.
@@ -257,9 +259,11 @@ pub(crate) fn introduce(
     let local = Local::read(cx, formation, situation);
     let was_member =
         is_known(cx, other.id(), other.address) || cx.roster.tombstone(other.id()).is_some();
+    // A node with keys stays away from a bound side that announces any.
+    let welcomes_keys = situation.is_expected && situation.has_only_owned_keys;
     Introduction {
         standing: local.standing,
-        ties: if was_member {
+        ties: if was_member || welcomes_keys {
             Ties::Free
         } else if local.has_new_secret && local.has_voted_with_keys() {
             Ties::Bound

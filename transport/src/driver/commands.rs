@@ -14,10 +14,15 @@ impl Driver {
         // command.
         self.drain();
         match command {
-            Command::Join(target, reply) => match self.engine.join(now, target) {
+            Command::Join {
+                target,
+                has_only_owned_keys,
+                reply,
+            } => match self.engine.join_with(now, target, has_only_owned_keys) {
                 Ok(()) => self.replies.await_join(reply),
                 Err(error) => answer(reply, Err(error)),
             },
+            Command::MemberListed => self.engine.handle_member_listed(),
             Command::Leave(departure, reply) => match self.engine.leave(now, departure) {
                 Ok(()) => self.replies.await_leave(departure, reply),
                 Err(error) => answer(reply, Err(error)),

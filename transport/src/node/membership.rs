@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use convoke_core::output::ForceLeaveError as Refused;
+use convoke_core::output::{self, ForceLeaveError as Refused};
 use convoke_core::voting::{Bootstrap, Removal};
 use convoke_core::{Departure, NodeName, Uncertainty};
 use tokio::sync::oneshot;
@@ -14,7 +14,7 @@ use crate::elections::Loss;
 use crate::error::{ForceLeaveError, JoinError, LeaveError, RemoveError};
 use crate::peer::Peer;
 use crate::seeds::{Target, TargetError};
-use crate::shared::command::{Command, Reply};
+use crate::shared::command::Command;
 use crate::shared::input::Input;
 use crate::view::{MemberState, View};
 
@@ -55,8 +55,9 @@ impl Node {
     /// cluster, except after [`Incomplete`](convoke_core::output::JoinError::Incomplete).
     pub async fn join(&self, peer: &Peer) -> Result<(), JoinError> {
         let target = self.resolve(peer).await?;
-        let joined = self.change_cluster(|reply| Command::Join(target, reply));
-        joined.await.ok_or(JoinError::Stopped)??;
+        self.request_join(target)
+            .await
+            .ok_or(JoinError::Stopped)??;
         let has_reached = |view: &View| view.uncertainty != Some(Uncertainty::NotReached);
         let _ = tokio::time::timeout(REACH_WAIT, self.wait_for(has_reached)).await;
         let services = &self.0.started.services;
@@ -225,14 +226,20 @@ impl Node {
         let _ = set.await;
     }
 
-    /// Like [`Node::command`], but first hands this node's writes and events to its current cluster.
-    async fn change_cluster<T>(&self, command: impl FnOnce(Reply<T>) -> Command) -> Option<T> {
+    /// Hands this node's writes and events to its current cluster, and then joins. `None` if the node stops.
+    async fn request_join(&self, target: output::Target) -> Option<Result<(), output::JoinError>> {
         let (reply, outcome) = oneshot::channel();
-        let (command, started) = (Input::Command(command(reply)), &self.0.started);
+        let started = &self.0.started;
         let (shared, services) = (started.shared.clone(), started.services.clone());
         started.shared.tasks.spawn(async move {
             services.before_change().await;
-            shared.submit(command).await;
+            let has_only_owned_keys = services.has_only_owned_keys().await;
+            let join = Command::Join {
+                target,
+                has_only_owned_keys,
+                reply,
+            };
+            shared.submit(Input::Command(join)).await;
         });
         answer_or_end(outcome, self.closed()).await
     }

@@ -24,7 +24,13 @@ pub(crate) type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Join the cluster of the target.
-    Join(Target, Reply<Result<(), JoinError>>),
+    Join {
+        target: Target,
+        has_only_owned_keys: bool,
+        reply: Reply<Result<(), JoinError>>,
+    },
+    /// Discovery has listed a running member, which was not proposed.
+    MemberListed,
     /// Leave gracefully.
     Leave(Departure, Reply<Result<(), LeaveError>>),
     /// Remove members, with one vote and one write.

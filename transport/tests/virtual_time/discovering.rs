@@ -1,9 +1,12 @@
 //! Starting a node with a discovery strategy, in one call or in separate steps.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
-use convoke::discovery::{Seed, Static};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+
+use convoke::discovery::{BoxFuture, DiscoverError, Seed, Static, Strategy};
 use convoke::testing::{Cluster, Host};
-use convoke::{Bootstrap, Node};
+use convoke::{Bootstrap, Node, NodeName};
 use tokio::time::sleep;
 
 use crate::common::*;
@@ -99,4 +102,53 @@ async fn a_campaign_that_cannot_be_granted_logs_the_reason_once() {
         assert!(lines.next_back().unwrap().contains(reason), "{text}");
         assert!(!lines.any(|it| it.contains(reason)), "{text}");
     }
+}
+
+/// Lists host names and knows their addresses, as `k8s` does.
+#[derive(Clone, Default)]
+struct Pods(BTreeMap<NodeName, IpAddr>);
+
+impl Strategy for Pods {
+    fn name(&self) -> &'static str {
+        "pods"
+    }
+
+    fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
+        Box::pin(async { Ok(self.0.keys().cloned().map(Seed::Name).collect()) })
+    }
+
+    fn addresses_of(&self, name: &NodeName) -> Vec<IpAddr> {
+        vec![self.0[name]]
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn pods_that_have_formed_two_clusters_merge_even_after_a_rollout() {
+    let cluster = Cluster::new(6);
+    let mut pods = Pods::default();
+    for (n, host) in cluster.hosts().iter().enumerate() {
+        let address = SocketAddr::new(host.address().ip(), 4370);
+        host.configure(|options| {
+            options.name = format!("app@pod-{n}.invalid").parse().unwrap();
+            options.listen = Some(address);
+            options.advertise = Some(address);
+        });
+        pods.0.insert(host.name(), address.ip());
+    }
+    let start = async |options| {
+        Node::start_discovering(options, Bootstrap::Expect(3), |_| pods.clone()).await
+    };
+    cluster.cut_off(0..3);
+    for host in cluster.hosts() {
+        host.start_with(start).await.unwrap();
+    }
+    sleep(secs(30)).await;
+    for host in cluster.hosts() {
+        assert!(host.node().view().quorum());
+        host.stop().await;
+        host.start_with(start).await.unwrap();
+        sleep(secs(6)).await;
+    }
+    cluster.heal();
+    cluster.converged(secs(120)).await.unwrap();
 }

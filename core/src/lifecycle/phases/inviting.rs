@@ -3,6 +3,7 @@
 use crate::context::Context;
 use crate::lifecycle::{Lifecycle, Phase};
 use crate::message::{Contact, Refusal};
+use crate::name::NodeId;
 use crate::output::JoinError;
 
 impl Lifecycle {
@@ -24,6 +25,11 @@ impl Lifecycle {
             };
             self.end_join(cx, Err(refused));
         }
+    }
+
+    /// Whether a join waits for this node to come.
+    pub(crate) fn expects(&self, id: NodeId) -> bool {
+        matches!(&self.phase, Phase::Joining(joining) if joining.awaited() == Some(id))
     }
 
     /// Whether the join has invited its target, which has not come.

@@ -2,12 +2,14 @@
 
 use std::net::UdpSocket;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::Command;
+use std::process::{Child, Command};
 
 use convoke_tests::discovering::start_at_once;
 use convoke_tests::{Fleet, Node, eventually, run};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::services::elections::wrapped;
+use crate::services::supervision::children;
 use crate::services::{output, wait_for_output};
 
 /// Runs the command in `text` that begins with `start` on the node, with the words that a shell finds in it.
@@ -108,12 +110,29 @@ fn a_member_with_discovery_adds_a_host_or_names_the_join_that_does() {
     refused
         .expect_code(1)
         .expect_complaint(&["nothing has changed"]);
+    // The member must not move to a later target either.
+    members[0]
+        .convoke(&["cluster", "join", &tried.name, &empty.name])
+        .expect_code(1);
     tried.expect_alone();
+    empty.expect_alone();
 
     let said = members[0].join(&empty.name).stdout;
     assert_eq!(said.lines().count(), 2, "{said}");
     follow(&tried, &refused.stderr, "convoke cluster join");
     expect_one_with_key(&[&members[0], &members[1], &empty, &tried]);
+}
+
+#[test]
+fn a_cluster_with_only_owned_keys_adds_a_host_with_its_keys() {
+    let fleet = Fleet::new();
+    let members = seeded_pair(&fleet, [1, 2]);
+    let new = fleet.start(3);
+    output(&members[0], &["kv", "put", "load", "1", "--owned"]);
+    output(&new, &["kv", "put", "db", "production"]);
+    let said = members[0].join(&new.name).stdout;
+    assert_eq!(said.lines().count(), 2, "{said}");
+    expect_one_with_key(&[&members[0], &members[1], &new]);
 }
 
 #[test]
@@ -135,18 +154,37 @@ fn a_member_that_has_left_and_returned_protects_the_keys_again() {
     expect_one_with_key(&[&members[0], &members[1]]);
 }
 
+/// A join that has begun, and the silent socket that it waits for.
+fn hanging_join(fleet: &Fleet, spawn: impl FnOnce(&[&str]) -> Child) -> (Child, UdpSocket) {
+    let silent = UdpSocket::bind((fleet.address(9), 0)).unwrap();
+    silent.set_nonblocking(true).unwrap();
+    let join = spawn(&["cluster", "join", &silent.local_addr().unwrap().to_string()]);
+    eventually("the join has begun", || {
+        silent.recv(&mut [0]).map_err(|error| error.to_string())
+    });
+    (join, silent)
+}
+
+#[test]
+fn process_1_finishes_its_join_despite_an_interrupt() {
+    convoke_tests::require("namespaces");
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let (mut container, _target) = hanging_join(&fleet, |args| {
+        let unshare = ["unshare", "--pid", "--fork", "--kill-child"];
+        wrapped(&unshare, &node.command(args)).spawn().unwrap()
+    });
+    let join = children(&container.id().to_string())[0].parse().unwrap();
+    kill_process(Pid::from_raw(join).unwrap(), Signal::INT).unwrap();
+    assert_eq!(container.wait().unwrap().code(), Some(1));
+}
+
 #[test]
 fn an_interrupted_join_says_that_it_continues() {
     let fleet = Fleet::new();
     for (n, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
         let node = fleet.start(n);
-        let silent = UdpSocket::bind((fleet.address(9), 0)).unwrap();
-        silent.set_nonblocking(true).unwrap();
-        let target = silent.local_addr().unwrap().to_string();
-        let join = node.convoke_in_background(&["cluster", "join", &target]);
-        eventually("the join has begun", || {
-            silent.recv(&mut [0]).map_err(|error| error.to_string())
-        });
+        let (join, _target) = hanging_join(&fleet, |args| node.convoke_in_background(args));
         kill_process(Pid::from_child(&join), signal).unwrap();
         let ended = join.wait_with_output().unwrap();
         let said = String::from_utf8_lossy(&ended.stderr);

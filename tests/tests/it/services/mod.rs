@@ -10,7 +10,7 @@ mod memory;
 mod messaging;
 mod serf;
 mod storage;
-mod supervision;
+pub(crate) mod supervision;
 mod tags;
 
 use std::fs::{self, File};

@@ -50,7 +50,7 @@ fn wait_until_ended(pids: &str) {
 }
 
 /// The children of a process, including zombies.
-fn children(parent: &str) -> Vec<String> {
+pub(crate) fn children(parent: &str) -> Vec<String> {
     let processes = fs::read_dir("/proc").expect("Linux has it").flatten();
     let is_child = |pid: &String| {
         let status = fs::read_to_string(format!("/proc/{pid}/status"));

@@ -256,7 +256,12 @@ impl Node {
     }
 
     async fn propose_seed(&self, strategy: &dyn Strategy, seed: &Seed) -> Result<(), ResolveError> {
-        for peer in self.peers_of(strategy, seed).await? {
+        let peers = self.peers_of(strategy, seed).await?;
+        if peers.is_empty() {
+            let skipped = Input::Command(Command::MemberListed);
+            self.0.started.shared.submit(skipped).await;
+        }
+        for peer in peers {
             self.propose(&peer).await?;
         }
         Ok(())
@@ -275,11 +280,9 @@ impl Node {
         if listed.is_empty() || matches!(name.host(), Host::Ip(_)) {
             return Ok(vec![Peer::Name(name.clone())]);
         }
-        // A running member may advertise an address other than the listed one. The engine does not dial
-        // it, but must know that discovery keeps the node in this cluster.
-        if let Some(member) = self.view().running_member(name) {
-            let peer = (name != self.name()).then_some(Peer::Address(member.address));
-            return Ok(peer.into_iter().collect());
+        // Skip a running member by name, because it may advertise an address other than the listed one.
+        if self.view().running_member(name).is_some() {
+            return Ok(Vec::new());
         }
         let (mut peers, mut failure) = (Vec::new(), None);
         for ip in listed {
