@@ -156,9 +156,10 @@ fn a_member_that_has_left_and_returned_protects_the_keys_again() {
 
 /// A join that has begun, and the silent socket that it waits for.
 fn hanging_join(fleet: &Fleet, spawn: impl FnOnce(&[&str]) -> Child) -> (Child, UdpSocket) {
-    let silent = UdpSocket::bind((fleet.address(9), 0)).unwrap();
-    silent.set_nonblocking(true).unwrap();
-    let join = spawn(&["cluster", "join", &silent.local_addr().unwrap().to_string()]);
+    let silent = UdpSocket::bind((fleet.address(9), 0)).expect("a port is free");
+    silent.set_nonblocking(true).expect("the socket is open");
+    let target = silent.local_addr().expect("it is bound");
+    let join = spawn(&["cluster", "join", &target.to_string()]);
     eventually("the join has begun", || {
         silent.recv(&mut [0]).map_err(|error| error.to_string())
     });
