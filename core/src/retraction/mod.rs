@@ -134,7 +134,9 @@ impl Retraction {
 
     fn applies(&self, cx: &Context<'_>) -> bool {
         let size = cx.roster.cluster_size();
+        // A stale witness passes its quorum on, so the bound needs room for two detections in a row.
         cx.config.autoheal
+            && !cx.config.has_short_quorum_bound()
             && !cx.local.is_leaving()
             && size > self.thresholds.refuting_max
             && cx.roster.present() * 100 <= size * self.thresholds.side_percent_max

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::config::{QuorumRule, Tuning};
+use convoke_core::sim::chaos::quorum::{Rule, partitions};
 use convoke_core::{Config, Departure};
 
 use super::voting::{discover, ever_lost_quorum, with_quorum};
@@ -127,4 +128,11 @@ fn blocked_links_and_a_crashed_minority_cost_no_quorum() {
             }
         }
     }
+}
+
+/// A member moves to a small side, and meets it just before its own roll call ends.
+#[test]
+fn a_small_side_takes_no_quorum_from_a_stale_witness() {
+    let report = partitions(1_000_000_009_464, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
 }
