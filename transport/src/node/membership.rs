@@ -29,7 +29,7 @@ impl Node {
     /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
     ///
     /// A member with quorum and discovery stays where it is if `peer` is a single node, and adds that
-    /// node instead. If the cluster has keys, and `peer` has keys too or declines, the join is
+    /// node instead. If the cluster has cluster-wide keys, and `peer` has any keys or declines, the join is
     /// [refused](convoke_core::output::JoinError::Refused): call it on `peer`. If the cluster has none
     /// and `peer` declines, this node moves.
     ///
