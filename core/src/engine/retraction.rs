@@ -12,7 +12,7 @@ use crate::time::Instant;
 
 impl Engine {
     pub(super) fn on_sign_of_heal(&mut self, now: Instant, stranger: Option<&Contact>) {
-        // Without voting, nothing would keep a stale witness's list from giving quorum.
+        // Without voting, no roll call would end the quorum that a stale witness's list gives.
         if !self.quorum.is_held() && self.quorum.is_voting() {
             self.retraction
                 .on_sign_of_heal(&mut self.shared.at(now), stranger);

@@ -25,6 +25,7 @@ mod canvass;
 mod fetch;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::context::{Context, Timer};
 use crate::member::{Fingerprint, Member, Profile};
@@ -37,6 +38,10 @@ use fetch::Fetch;
 
 /// In a cluster of up to this size, refutations are cheap.
 pub(crate) const REFUTING_MAX: usize = 64;
+
+/// A stale witness passes its quorum on, for up to `suspicion_min` plus about 5 s even with fast probes.
+/// The quorum bound must have room for that. It has with every profile.
+const QUORUM_BOUND_MIN: Duration = Duration::from_secs(16);
 
 #[derive(Debug, Default)]
 pub(crate) struct Retraction {
@@ -134,8 +139,8 @@ impl Retraction {
 
     fn applies(&self, cx: &Context<'_>) -> bool {
         let size = cx.roster.cluster_size();
-        // A stale witness passes its quorum on, so the bound needs room for two detections in a row.
         cx.config.autoheal
+            && cx.config.quorum_overlap_max() >= QUORUM_BOUND_MIN
             && !cx.config.has_short_quorum_bound()
             && !cx.local.is_leaving()
             && size > self.thresholds.refuting_max

@@ -313,36 +313,49 @@ fn among_64_members_everybody_refutes() {
     assert_eq!(Fleet::new(1, 64, 3).apart(CUT).heal().refutations, 61);
 }
 
-/// The second rack still lists everybody as alive, and has quorum for some seconds.
+/// Moves members to the side of a rack. They still list everybody as alive, and have quorum for some seconds.
+/// Checks the quorum bound, and returns whether a node of the rack believed them.
+fn meet_stale_witnesses(seed: u64, moved: usize, configure: impl FnOnce(&mut Config)) -> bool {
+    let mut fleet = Fleet::with(seed, 80, 6, |world| configure(&mut world.config)).apart(s(45));
+    fleet.rack.extend(fleet.majority.drain(..moved));
+    fleet.cut();
+    let began = fleet.world.now;
+    let rule = fleet.world.config.quorum;
+    let bound = fleet.world.config.quorum_overlap_max();
+    let (mut last, mut was_misled) = (Duration::ZERO, false);
+    while fleet.world.now < began + bound * 2 {
+        fleet.world.run_for(ms(100));
+        let side = || fleet.rack.iter().map(|&node| fleet.engine(node));
+        was_misled |= side().take(6).any(|engine| engine.size() > 70);
+        if side().any(Engine::has_quorum) {
+            last = fleet.world.now.since(began);
+        }
+    }
+    println!("{rule:?}, {moved} moved: quorum for {last:?} of {bound:?}");
+    assert!(last <= bound, "{rule:?}, {moved} moved: {last:?}");
+    was_misled
+}
+
 #[test]
 fn stale_witnesses_do_not_extend_the_quorum_bound() {
     for rule in [QuorumRule::Majority, QuorumRule::Static(41)] {
         let mut was_misled = false;
         for (seed, moved) in [(1, 4), (2, 16), (3, 30)] {
-            let mut fleet =
-                Fleet::with(seed, 80, 6, |world| world.config.quorum = rule).apart(s(45));
-            fleet.rack.extend(fleet.majority.drain(..moved));
-            fleet.cut();
-            let began = fleet.world.now;
-            let bound = fleet.world.config.quorum_overlap_max();
-            let mut last = Duration::ZERO;
-            while fleet.world.now < began + bound * 2 {
-                fleet.world.run_for(ms(100));
-                was_misled |= fleet.rack[..6]
-                    .iter()
-                    .any(|&node| fleet.engine(node).size() > 70);
-                if fleet
-                    .rack
-                    .iter()
-                    .any(|&node| fleet.engine(node).has_quorum())
-                {
-                    last = fleet.world.now.since(began);
-                }
-            }
-            println!("{rule:?}, {moved} moved: quorum for {last:?}");
-            assert!(last <= bound, "{rule:?}, {moved} moved: {last:?}");
+            was_misled |= meet_stale_witnesses(seed, moved, |config| config.quorum = rule);
         }
         assert!(was_misled, "{rule:?}: no node has believed a stale witness");
+    }
+}
+
+/// The last timers leave the least room of all with which a side retracts.
+#[test]
+fn stale_witnesses_do_not_extend_a_tight_quorum_bound() {
+    for (interval, min, max) in [(240, 950, 2000), (500, 4000, 4000), (1000, 8000, 8000)] {
+        meet_stale_witnesses(2, 16, |config| {
+            config.probe_interval = ms(interval);
+            config.probe_timeout_max = config.probe_timeout_max.min(ms(interval));
+            (config.suspicion_min, config.suspicion_max) = (ms(min), ms(max));
+        });
     }
 }
 
