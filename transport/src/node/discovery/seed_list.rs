@@ -99,8 +99,15 @@ impl SeedList {
                 _ => false,
             };
         }
-        for member in view.members().filter(|it| it.state.is_running()) {
-            if addresses.remove(&member.address) {
+        // Every scrape of the metrics counts the seeds, so the walk ends once all addresses are found.
+        // It begins with the nodes that last answered there, which usually suffice.
+        let answered = addresses.iter().filter_map(|at| self.seeds.node_at(*at));
+        let likely: Vec<_> = answered.filter_map(|id| view.members.by_id(id)).collect();
+        for member in likely.into_iter().chain(view.members.unordered()) {
+            if addresses.is_empty() {
+                break;
+            }
+            if member.state.is_running() && addresses.remove(&member.address) {
                 nodes.insert(member.name.id());
             }
         }
