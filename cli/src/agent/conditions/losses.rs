@@ -12,17 +12,20 @@ const RACK_MIN: usize = 5;
 /// A rack also has at least one worker for this many running members, as in the alert rules.
 const RUNNING_PER_LOST_MAX: usize = 50;
 
-/// The node's partition, unless the node serves and misses only a few workers. Hosts that a cloud
-/// reclaims together look like that.
+/// The node's partition, unless the node serves and failures explain it as well.
 pub(super) fn partition<'a>(status: &'a Status, facts: &Facts) -> Option<&'a Partition> {
     let cluster = &status.cluster;
     let partition = cluster.partition.as_ref()?;
     let lost = &partition.unreachable;
     let are_few = lost.len() < RACK_MIN || lost.len() * RUNNING_PER_LOST_MAX < cluster.size;
     let are_workers = !lost.is_empty() && lost.iter().all(|name| is_worker(name, facts));
+    // Hosts that a cloud reclaims together look like a cut.
+    let is_turnover = are_few && are_workers;
+    // A member that died during a cut is all that remains of it after the heal.
+    let is_single_failure = lost.len() == 1;
     let serves = cluster.quorum && cluster.down.is_none();
-    let is_turnover = serves && partition.kind == "cut" && are_few && are_workers;
-    (!is_turnover).then_some(partition)
+    let is_explained = serves && partition.kind == "cut" && (is_turnover || is_single_failure);
+    (!is_explained).then_some(partition)
 }
 
 /// Puts voters first and workers last, because a message names only the first few.

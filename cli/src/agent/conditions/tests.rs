@@ -226,6 +226,26 @@ fn a_few_silent_workers_are_no_partition_but_a_rack_or_a_member_that_may_vote_is
 }
 
 #[test]
+fn the_last_member_of_a_cut_is_a_failure_at_a_node_that_serves() {
+    let (status, facts) = cut_off(0, &["c@h"]);
+    assert_eq!(ids(&status, &facts), ["members_failed"]);
+    assert!(!list(&status, &facts)[0].remedy.contains("partition"));
+
+    let exceptions: [fn(&mut Status); 4] = [
+        |status| status.cluster.quorum = false,
+        |status| status.cluster.down = cause(Kind::Downed).0.cluster.down,
+        |status| status.cluster.partition.as_mut().unwrap().kind = "one-way".into(),
+        |status| status.cluster.partition.as_mut().unwrap().kind = "isolated".into(),
+    ];
+    for exception in exceptions {
+        let (mut status, facts) = cut_off(0, &["c@h"]);
+        exception(&mut status);
+        let ids = ids(&status, &facts);
+        assert!(ids.iter().any(|id| id == "partition"), "{ids:?}");
+    }
+}
+
+#[test]
 fn lost_voters_are_named_before_other_members() {
     convoke::setting_names::use_agent_keys();
     let (mut status, facts) = cut_off(20, &["c@h", "d@h"]);
