@@ -311,10 +311,15 @@ pub enum JoinError {
     Incomplete(Duration),
 }
 
+/// Identifies the refusal that protects the keys, which has no problem type of its own in the agent's API.
+/// Released commands search for these words, so they must not change.
+#[doc(hidden)]
+pub const KEYS_AT_RISK: &str = "would put the cluster's keys at risk";
+
 fn describe_refusal(by: &NodeName, refusal: &Refusal) -> String {
     if *refusal == Refusal::SmallerCluster {
         format!(
-            "nothing has changed: this join would put the cluster's keys at risk, because {by} has keys \
+            "nothing has changed: this join {KEYS_AT_RISK}, because {by} has keys \
              of its own or has declined to be added. That node has to join this one instead"
         )
     } else {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::config::ConfigError;
 use convoke_core::name::OffsetError;
+use convoke_core::remedy::Step;
 use convoke_core::services::ServicesConfigError;
 use convoke_core::{NodeName, output};
 use thiserror::Error;
@@ -40,7 +41,8 @@ pub enum StartError {
     Address(AddressError),
     /// Another process with this node's name answers at the address to advertise.
     #[error(
-        "name conflict: another process with this node's name answers at {0}. If this machine is a clone, give it its own {NAME} and delete the copied data directory"
+        "name conflict: another process with this node's name answers at {0}. If this machine is a clone, give it its own {NAME}, and {step}",
+        step = erase(None)
     )]
     NameConflict(SocketAddr),
     /// A port is in use.
@@ -219,7 +221,7 @@ pub enum StoreError {
     },
     /// The directory was used with a different cluster name.
     #[error(
-        "the data directory {} was used in a cluster named {found:?}, but {CLUSTER_NAME} is now {wanted:?}: restore {CLUSTER_NAME}, or remove {} to start with empty state", dir.display(), dir.join("state.json").display()
+        "the data directory {} was used in a cluster named {found:?}, but {CLUSTER_NAME} is now {wanted:?}: restore {CLUSTER_NAME}. To start with empty state instead, {}", dir.display(), erase(Some(dir))
     )]
     OtherCluster {
         /// The data directory.
@@ -232,7 +234,7 @@ pub enum StoreError {
     /// The state file is invalid, and the directory may belong to another program. A damaged file
     /// in a directory that a node has used before is renamed instead, and the node starts.
     #[error(
-        "the state file {} is corrupt ({cause}): remove it to start with empty state, or use an empty or new directory if another program wrote it", file.display()
+        "the state file {} is corrupt ({cause}): use an empty or new directory if another program wrote it. Otherwise, to start with empty state, {}", file.display(), erase(file.parent())
     )]
     Corrupt {
         /// The path of the state file.
@@ -268,6 +270,13 @@ pub enum StoreError {
     /// The node ended before it confirmed the write.
     #[error("the node has stopped")]
     Stopped,
+}
+
+fn erase(dir: Option<&Path>) -> Step<'_> {
+    Step::Erase {
+        on: "this host",
+        dir,
+    }
 }
 
 pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> StoreError {

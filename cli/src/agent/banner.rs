@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use convoke_core::remedy::Step;
 use tracing::warn;
 
 use super::Agent;
@@ -79,5 +80,8 @@ fn discovery(state: &DiscoveryState) -> String {
     if state.enabled || strategy == "manual" {
         return strategy.clone();
     }
-    format!("{strategy}, disabled (run `convoke cluster discovery enable` to resume)")
+    format!(
+        "{strategy}, disabled (to resume, {})",
+        Step::EnableDiscovery
+    )
 }

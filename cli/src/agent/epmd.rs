@@ -19,6 +19,7 @@ use crate::config::{PortMapping, Settings};
 use crate::exit::{Code, Exit};
 use crate::host::environment::Environment;
 use crate::model::EpmdState;
+use crate::model::health::Fault;
 
 /// How long a lookup is retried. This is the same as the dial timeout. Retrying lets nodes that
 /// start together find each other, even if one asks before the other has registered.
@@ -79,9 +80,17 @@ impl Epmd {
                 registered: false,
                 at: None,
                 embedded: false,
-                reason: Some(unregistered(&error)),
+                reason: Some(Fault::of_epmd(error).to_string()),
             },
         })
+    }
+
+    /// Why the node is not registered.
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        match self.registration().as_ref()?.standing() {
+            Standing::Registered { .. } => None,
+            Standing::Unregistered(error) => Some(Fault::of_epmd(error)),
+        }
     }
 
     /// Ends the registration when the node has stopped.
@@ -120,7 +129,7 @@ impl PortMap for Epmd {
             let registration =
                 registration.map_err(|error| PortError::Service(error.to_string()))?;
             if let Standing::Unregistered(error) = registration.standing() {
-                warn!("{}", unregistered(&error));
+                warn!("{}", Fault::of_epmd(error));
             }
             *self.registration() = Some(registration);
             Ok(())
@@ -171,14 +180,6 @@ fn is_retryable(error: &EpmdError) -> bool {
         EpmdError::Unreachable { kind, .. } => *kind == ErrorKind::ConnectionRefused,
         _ => false,
     }
-}
-
-/// The message for a failure to register with the local `epmd`.
-fn unregistered(error: &EpmdError) -> String {
-    format!(
-        "not registered with epmd, so peers cannot find this node by name: {error}. {}",
-        EpmdState::ADVICE
-    )
 }
 
 /// The message for a failed lookup on a peer's host.

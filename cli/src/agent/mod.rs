@@ -49,7 +49,7 @@ use crate::host::paths::Places;
 use crate::host::registry::{Entry, Registry};
 use crate::host::signals::{SignalRequest, Signals};
 use crate::model::Details;
-use crate::model::health::PANICKED;
+use crate::model::health::Fault;
 use crate::model::holds::show_tags;
 
 /// How long open responses may take to finish after the node has ended.
@@ -101,7 +101,10 @@ pub(crate) async fn run(
             "the node stopped unexpectedly: see its log"
         )),
     };
-    anyhow::ensure!(!matches!(node.health(), Health::Panicked), PANICKED);
+    anyhow::ensure!(
+        !matches!(node.health(), Health::Panicked),
+        Fault::panicked()
+    );
     result
 }
 
@@ -144,8 +147,7 @@ impl Agent {
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
         preflight::unnamed::refuse_remote_seeds(effective, &data_dir)?;
-        let unused_directories =
-            UnusedDirectories::follow(&settings.node.name, &settings.cluster.name.0, &data_dir);
+        let unused_directories = UnusedDirectories::follow(&settings.node.name, &data_dir);
         preflight::second_secret::refuse_second_secret(&places, effective, &data_dir)?;
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {

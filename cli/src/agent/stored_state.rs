@@ -4,9 +4,11 @@
 //! as worth keeping.
 
 use std::fs;
-use std::io::ErrorKind;
+use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
+use convoke_core::NodeName;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 const STATE_FILE: &str = "state.json";
@@ -21,6 +23,27 @@ const FILES_OF_A_START: [&str; 6] = [
     "http.read-token",
     "http.service-token",
 ];
+
+/// The names under which a data directory was last used.
+#[derive(Deserialize)]
+pub(crate) struct Owner {
+    pub(crate) node: NodeName,
+    pub(crate) cluster_name: String,
+}
+
+impl Owner {
+    pub(crate) fn of(data_dir: &Path) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct Document {
+            state: Owner,
+        }
+        // Opening a named pipe would block.
+        let path = Some(data_dir.join(STATE_FILE)).filter(|path| path.is_file())?;
+        let file = BufReader::new(fs::File::open(path).ok()?);
+        let document: Document = serde_json::from_reader(file).ok()?;
+        Some(document.state)
+    }
+}
 
 /// Whether the node of this directory has never run, or [is blank](is_blank).
 pub(crate) fn is_new_or_blank(data_dir: &Path) -> bool {

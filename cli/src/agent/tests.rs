@@ -23,7 +23,7 @@ fn a_driver_panic_is_logged_and_ends_the_process() {
     assert_eq!(agent.exit_code(), Some(1));
     let log = agent.log();
     assert!(
-        log.contains("injected fault") && log.contains(PANICKED),
+        log.contains("injected fault") && log.contains(&Fault::panicked().to_string()),
         "{log}"
     );
 }

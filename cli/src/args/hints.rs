@@ -14,6 +14,7 @@ use crate::text::{escape, shell};
 const EQUIVALENTS: &[(&str, &[&str])] = &[
     ("agent", &["start"]),
     ("catalog", &["members"]),
+    ("cluster members", &["members"]),
     ("exec", &["query"]),
     ("info", &["cluster status"]),
     ("keygen", &["secret generate"]),
@@ -35,18 +36,12 @@ const EQUIVALENTS: &[(&str, &[&str])] = &[
 ];
 
 /// Words for `force-leave`. By spelling, some are closer to `leave`, which takes out the local node.
-const REMOVALS: &[&str] = &[
-    "del",
-    "delete",
-    "drop",
-    "evict",
-    "forget",
-    "kick",
-    "remove",
-    "remove-node",
-    "remove-peer",
-    "rm",
-];
+const REMOVALS: &[&str] = &["evict", "forget", "kick", "remove-node", "remove-peer"];
+/// Words that mean `force-leave` only after `cluster` or before a full node name, and else `delete`.
+const DELETIONS: &[&str] = &["del", "delete", "drop", "remove", "rm"];
+
+/// Options that are common elsewhere, with their equivalents in the commands that have these.
+const OPTIONS: &[(&str, &str)] = &[("--format", "json"), ("--seed", "first-seed")];
 
 /// What to do instead of `reload`, which is a signal and not a command.
 const RELOAD: &str = "to reload the configuration, send SIGHUP to the agent: run \
@@ -62,6 +57,12 @@ pub(crate) fn suggest_command(
     if let Some(tip) = removal_tip(&error, &arguments) {
         return with_only_tip(error, tip);
     }
+    if let Some(option) = equivalent_option(&error, &arguments) {
+        error.remove(ContextKind::SuggestedArg);
+        // Clap's usage line has the option that it would have suggested.
+        error.remove(ContextKind::Usage);
+        return with_only_tip(error, format!("use '--{option}'"));
+    }
     let Some(ContextValue::String(typed)) = error.get(ContextKind::InvalidSubcommand) else {
         return error;
     };
@@ -74,6 +75,11 @@ pub(crate) fn suggest_command(
         .take_while(|argument| *argument != typed.as_str());
     let group = before.find_map(|argument| cli.find_subcommand(argument));
     let line = group.map_or(typed.clone(), |group| in_group(group, typed));
+    let typed = if DELETIONS.contains(&line.as_str()) {
+        "delete"
+    } else {
+        typed
+    };
     let commands: Vec<_> = match EQUIVALENTS.iter().find(|(foreign, _)| *foreign == line) {
         Some((_, commands)) => commands.iter().map(ToString::to_string).collect(),
         None => cli
@@ -107,7 +113,10 @@ fn removal_tip(error: &Error, arguments: &[OsString]) -> Option<String> {
     let words = without_options(arguments);
     let command = words.strip_prefix(&["cluster"]).unwrap_or(&words);
     let (verb, nodes) = command.split_first()?;
-    let is_removal = REMOVALS.contains(verb) || (*verb == "leave" && !nodes.is_empty());
+    let is_about_nodes = words[0] == "cluster" || nodes.iter().any(|node| node.contains('@'));
+    let is_removal = REMOVALS.contains(verb)
+        || (DELETIONS.contains(verb) && is_about_nodes)
+        || (*verb == "leave" && !nodes.is_empty());
     if !is_removal || !command.contains(&rejected.as_str()) {
         return None;
     }
@@ -119,8 +128,24 @@ fn removal_tip(error: &Error, arguments: &[OsString]) -> Option<String> {
     };
     let nodes = escape::message(&nodes.join(" "));
     Some(format!(
-        "to remove another node, run `convoke cluster force-leave {nodes}`"
+        "to remove another node permanently, run `convoke cluster force-leave {nodes}` on a member that has quorum"
     ))
+}
+
+/// The option of the typed command that does what the rejected one was meant to.
+fn equivalent_option(error: &Error, arguments: &[OsString]) -> Option<&'static str> {
+    let rejected = error.get(ContextKind::InvalidArg)?.to_string();
+    let &(_, equivalent) = OPTIONS.iter().find(|(foreign, _)| *foreign == rejected)?;
+    let cli = Cli::command();
+    let command = without_options(arguments)
+        .into_iter()
+        .fold(&cli, |group, word| {
+            group.find_subcommand(word).unwrap_or(group)
+        });
+    let exists = command
+        .get_arguments()
+        .any(|option| option.get_long() == Some(equivalent));
+    exists.then_some(equivalent)
 }
 
 /// The arguments that are neither options nor the values of global options.
@@ -204,6 +229,26 @@ mod tests {
             let text = error(line).unwrap().to_string();
             assert!(!text.contains("force-leave"), "{text}");
         }
+    }
+
+    #[test]
+    fn a_slip_gets_one_tip_for_what_was_meant() {
+        for (line, meant) in [
+            ("delete db", "'kv delete'"),
+            ("--node a@h rm db", "'kv delete'"),
+            ("members --format json", "'--json'"),
+            ("cluster status --format=json", "'--json'"),
+            ("simulate crash --seed 7", "'--first-seed'"),
+        ] {
+            let text = error(line).unwrap().to_string();
+            assert!(
+                text.contains(meant) && !text.contains("force-leave"),
+                "{text}"
+            );
+            assert_eq!(text.matches("tip:").count(), 1, "{text}");
+        }
+        let text = error("stop --format json").unwrap().to_string();
+        assert!(!text.contains("--json"), "{text}");
     }
 
     #[test]

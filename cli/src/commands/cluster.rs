@@ -5,10 +5,13 @@ use std::io::Write;
 use anyhow::ensure;
 
 use super::interruption::warn_that_it_continues;
-use super::{Wanted, force_leave, join, listing, status};
+use super::{Wanted, footer, force_leave, join, listing, status};
 use crate::args::{ClusterCommand, DiscoveryArg, MemberArg};
 use crate::client::Client;
-use crate::model::{DiscoveryAction, DiscoveryRequest, Done, SeedStanding, SeedState, Status};
+use crate::model::{
+    Details, DiscoveryAction, DiscoveryRequest, DiscoveryState, Done, SeedStanding, SeedState,
+    Status,
+};
 use crate::text::escape;
 
 pub(super) async fn run(
@@ -72,7 +75,11 @@ async fn report(
     writeln!(out, "{line}")?;
     let status: Status = client.get("/v1/status").await?;
     writeln!(out, "{}", status::line(&status))?;
-    notes(out, done)
+    notes(out, done)?;
+    if !done.notes.is_empty() {
+        footer::write(out, client.channel(), client.name())?;
+    }
+    Ok(())
 }
 
 async fn discovery(
@@ -89,13 +96,12 @@ async fn discovery(
         .post("/v1/cluster/discovery", &DiscoveryRequest { action })
         .await?;
     // The first note of a lookup names every seed.
-    let seeds = Vec::from_iter(done.seeds.iter().map(|it| it.seed.as_str()));
-    let (all, some) = (
-        format!("[{}]", seeds.join(", ")),
-        format!("[{}]", listing::join(&seeds)),
-    );
-    if let Some(note) = done.notes.first_mut() {
-        *note = note.replace(&all, &some);
+    if listing::is_shortened(&done.seeds)
+        && let Some(note) = done.notes.first_mut()
+    {
+        let details: Details = client.get("/v1/node").await?;
+        let seeds: Vec<_> = done.seeds.iter().map(|state| &state.seed).collect();
+        *note = DiscoveryState::lookup_note(details.discovery.strategy, &listing::join(&seeds));
     }
     notes(out, &done)?;
     Ok(listing::lines(out, &done.seeds, |of| {

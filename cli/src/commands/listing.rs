@@ -17,6 +17,11 @@ fn shown<T>(items: &[T]) -> (&[T], usize) {
     }
 }
 
+/// Whether some of the items are left out.
+pub(super) fn is_shortened<T>(items: &[T]) -> bool {
+    shown(items).1 > 0
+}
+
 /// The items, separated by commas.
 pub(super) fn join(items: &[impl Display]) -> String {
     let (shown, more) = shown(items);

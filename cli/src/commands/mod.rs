@@ -10,6 +10,7 @@ mod documents;
 #[cfg(test)]
 mod every_condition;
 mod exec;
+mod footer;
 mod force_leave;
 mod health;
 mod hold;
@@ -66,7 +67,7 @@ pub(crate) fn run(cli: &Cli) -> anyhow::Result<()> {
         remote: cli.remote.clone(),
     };
     let result = dispatch(cli.command.clone(), &wanted);
-    result.map_err(|error| short_names::explain(error, cli, &wanted))
+    result.map_err(|error| footer::append(short_names::explain(error, cli, &wanted), cli))
 }
 
 fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {

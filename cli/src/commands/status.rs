@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::listing::join;
-use super::print_json;
+use super::{footer, print_json};
 use crate::agent::conditions;
 use crate::args::StatusArgs;
 use crate::client::{Channel, NoResponse};
@@ -41,14 +41,8 @@ pub(super) async fn run(
     }
     let details: Details = node.get("/v1/node").await?;
     print(out, &status, &details)?;
-    // Typed as they are printed, they would act on this host's node, which may be on another side.
-    let mut conditions = status.conditions.iter().flatten();
-    if matches!(node, Channel::Remote(_)) && conditions.any(|it| it.remedy.contains("`convoke ")) {
-        let name = &status.local;
-        writeln!(
-            out,
-            "The remedies are for {name}: run them on its host, or with the same --url."
-        )?;
+    if !conditions::reported(&status, Some(&details)).is_empty() {
+        footer::write(out, node, &status.local)?;
     }
     Ok(())
 }

@@ -105,8 +105,9 @@ impl fmt::Display for EpmdState {
     }
 }
 
-impl EpmdState {
-    /// How `reason` ends.
-    pub(crate) const ADVICE: &str = "Start epmd on this host (`epmd -daemon`, Debian package \
-        erlang-base) or set node.epmd_embedded = true; registration is retried automatically";
+impl DiscoveryState {
+    /// The first note of a lookup.
+    pub(crate) fn lookup_note(strategy: impl fmt::Display, seeds: &str) -> String {
+        format!("Discovery ({strategy}) found: [{seeds}]")
+    }
 }

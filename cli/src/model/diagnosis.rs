@@ -80,8 +80,7 @@ impl Diagnosis {
                 )
             }
             (None, None) => format!(
-                "all checks passed: {node} is reachable but is not a member of this cluster; \
-                 run `convoke cluster join {node}` to join its cluster"
+                "all checks passed: {node} is reachable but is not a member of this cluster."
             ),
         }
     }

@@ -1,5 +1,8 @@
 //! Whether the node itself is working: `health` in the status document.
 
+use std::fmt;
+use std::time::Duration;
+
 use convoke::Node;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -27,41 +30,96 @@ pub(crate) struct Health {
 impl Health {
     /// Does not wait for the engine.
     pub(crate) fn of(node: &Node) -> Self {
-        let (engine, reason) = match node.health() {
-            convoke::Health::Running => ("running", None),
-            convoke::Health::Stalled(span) => {
-                let reason = format!(
-                    "the membership engine has been stalled for {:.1} s: {STALLED_ADVICE}",
-                    span.as_secs_f64()
-                );
-                ("stalled", Some(reason))
-            }
-            convoke::Health::Panicked => ("panicked", Some(PANICKED.to_owned())),
-            _ => ("stopped", Some("the node has stopped".to_owned())),
+        let health = node.health();
+        let engine = match health {
+            convoke::Health::Running => "running",
+            convoke::Health::Stalled(_) => "stalled",
+            convoke::Health::Panicked => "panicked",
+            _ => "stopped",
         };
         Self {
             engine: engine.to_owned(),
-            reason,
+            reason: Fault::of_engine(health).map(|fault| fault.to_string()),
             storage: node.storage_problem(),
-            keys: node.lifecycle().out_of_sync.map(|span| {
-                format!("this node's keys have not matched those of any member for {span:?}: {KEYS_ADVICE}")
-            }),
+            keys: node
+                .lifecycle()
+                .out_of_sync
+                .map(|span| Fault::of_keys(span).to_string()),
             log_lines_dropped: logging::dropped_lines(),
             timer_lateness_ms: node.stats().timer_lateness.as_millis() as u64,
         }
     }
 }
 
-/// How [`Health::reason`] ends for a stalled engine.
-pub(crate) const STALLED_ADVICE: &str =
-    "check the host's CPU and memory, and restart the node if this persists";
-/// How [`Health::keys`] ends.
-pub(crate) const KEYS_ADVICE: &str =
-    "check the RPC ports with `convoke diagnose --all`, and the log for a size limit";
-/// How [`PANICKED`] ends.
-pub(crate) const PANICKED_ADVICE: &str =
-    "restart the node, and report the panic message in its log";
+/// What is wrong, and what to do. A condition shows the two apart, and other messages as one text.
+#[derive(Clone, Debug)]
+pub(crate) struct Fault {
+    pub(crate) observation: String,
+    pub(crate) remedy: Option<String>,
+}
 
-/// The reason after an engine panic. The process also prints it as its final error.
-pub(crate) const PANICKED: &str =
-    "the membership engine panicked: restart the node, and report the panic message in its log";
+impl Fault {
+    pub(crate) fn new(observation: impl Into<String>, remedy: impl Into<String>) -> Self {
+        Self {
+            observation: observation.into(),
+            remedy: Some(remedy.into()),
+        }
+    }
+
+    /// A fault without a remedy of its own.
+    pub(crate) fn observed(observation: impl Into<String>) -> Self {
+        Self {
+            observation: observation.into(),
+            remedy: None,
+        }
+    }
+
+    pub(crate) fn of_engine(health: convoke::Health) -> Option<Self> {
+        Some(match health {
+            convoke::Health::Running => return None,
+            convoke::Health::Stalled(span) => Self::new(
+                format!(
+                    "the membership engine has been stalled for {:.1} s",
+                    span.as_secs_f64()
+                ),
+                "check the host's CPU and memory, and restart the node if this persists",
+            ),
+            convoke::Health::Panicked => Self::panicked(),
+            _ => Self::observed("the node has stopped"),
+        })
+    }
+
+    /// The process also prints this as its final error.
+    pub(crate) fn panicked() -> Self {
+        Self::new(
+            "the membership engine panicked",
+            "restart the node, and report the panic message in its log",
+        )
+    }
+
+    /// Behind NAT, the checks pass on the affected node, and fail only towards it.
+    pub(crate) fn of_keys(out_of_sync: Duration) -> Self {
+        Self::new(
+            format!("this node's keys have not matched those of any member for {out_of_sync:?}"),
+            "check the RPC ports with `convoke diagnose --all`, both on this node and on another \
+             member, and the log for a size limit",
+        )
+    }
+
+    pub(crate) fn of_epmd(error: impl fmt::Display) -> Self {
+        Self::new(
+            format!("not registered with epmd, so peers cannot find this node by name: {error}"),
+            "start epmd on this host (`epmd -daemon`, Debian package erlang-base) or set \
+             node.epmd_embedded = true; registration is retried automatically",
+        )
+    }
+}
+
+impl fmt::Display for Fault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.remedy {
+            Some(remedy) => write!(f, "{}: {remedy}", self.observation),
+            None => f.write_str(&self.observation),
+        }
+    }
+}

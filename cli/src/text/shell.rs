@@ -1,14 +1,6 @@
 //! Words in commands that are printed for the user to run.
 
-/// Quotes a word for the shell, if necessary.
-pub(crate) fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "=.,:_-/%+@".contains(c);
-    if word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
+pub(crate) use convoke_core::remedy::quoted;
 
 #[cfg(test)]
 mod tests {

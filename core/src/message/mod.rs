@@ -316,7 +316,7 @@ pub enum Refusal {
     },
     /// The two nodes have different cluster names.
     #[error(
-        "the target belongs to a cluster named {theirs:?}, but the joining node is configured for {ours:?}: set the same {} on both",
+        "the target belongs to a cluster named {theirs:?}, but the joining node is configured for {ours:?}: check the target, and change {} only on a node that has never had peers or keys",
         Setting("cluster.name")
     )]
     ClusterName {
@@ -349,9 +349,7 @@ pub enum Refusal {
         members_max: u32,
     },
     /// The target left its cluster, or was removed from it.
-    #[error(
-        "the target left its cluster or was removed: enable discovery on it, or join it explicitly"
-    )]
+    #[error("the target left its cluster or was removed: its own status says how it rejoins")]
     Withdrawn,
     /// A split-brain policy has downed the target. A node that joined it would serve alongside the
     /// surviving side.

@@ -220,8 +220,9 @@ impl NoQuorum {
     }
 }
 
-impl fmt::Display for UnsafeStop {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl UnsafeStop {
+    /// The message, up to the risky step that [`crate::remedy`] adds.
+    pub(crate) fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoQuorum => f.write_str(
                 "this node has no confirmed quorum, so it cannot tell whether the others need it",
@@ -231,7 +232,7 @@ impl fmt::Display for UnsafeStop {
             }
             Self::NoMargin(names) => write!(
                 f,
-                "too few working voters would remain for quorum. First start or repair these voters, or under the majority rule stop and force-leave them: {}",
+                "too few working voters would remain for quorum. First start or repair these voters: {}",
                 list(names)
             ),
         }

@@ -15,7 +15,7 @@ fn messages_name_the_fields_and_methods_of_the_library() {
             &Hazard::RulesDiffer(name.clone()),
             "EngineConfig::split_brain",
         ),
-        (&Hazard::ForeignSeed(name), "Options::cluster_name"),
+        (&Hazard::ForeignKeys(name), "Node::join"),
         (&Hazard::Withdrawn, "Node::join"),
         (
             &NoQuorum::Seeds(vec![address]),

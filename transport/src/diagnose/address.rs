@@ -5,6 +5,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
+use convoke_core::remedy::Step;
 use convoke_core::{Host, NodeName};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -171,7 +172,11 @@ fn misadvertised(name: &NodeName, known: SocketAddr, actual: SocketAddr) -> Find
             Check::Name,
             format!("the member list has {known}, which is {kind}: the node answers at {actual}"),
             format!(
-                "set node.advertise to {actual} on {name} and restart it; if it already advertises that address, run `convoke cluster join NODE` there"
+                "set node.advertise to {actual} on {name} and restart it; if it already advertises that address, {}",
+                Step::Join {
+                    on: name.as_str(),
+                    target: None
+                }
             ),
         )
     }

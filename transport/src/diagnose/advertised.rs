@@ -6,6 +6,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use convoke_core::remedy::Step;
 use tokio::time::timeout;
 
 use super::Check;
@@ -59,6 +60,12 @@ pub(super) fn name_conflict(at: SocketAddr, findings: &mut Findings) {
     findings.bad(
         Check::Admission,
         format!("name conflict: another process with this node's name answers at {at}"),
-        "rename one of the nodes (node.name); on a cloned machine, also delete the copied data directory",
+        format!(
+            "rename one of the nodes (node.name); if it is a clone, also stop it and {}",
+            Step::Erase {
+                on: "its host",
+                dir: None
+            }
+        ),
     );
 }

@@ -40,7 +40,7 @@ impl Diagnoser<'_> {
                 format!(
                     "the peer belongs to a cluster named {theirs:?}, but this node is configured for {ours:?}"
                 ),
-                "set the same cluster.name on both nodes and restart the one you changed",
+                "check that this is the right peer; if one of the two has never had peers or keys, give it the other's cluster.name and restart it",
             );
         }
         if heard.protocol.as_bytes() == GOSSIP_ALPN {

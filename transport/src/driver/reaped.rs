@@ -1,18 +1,17 @@
 //! Keeps this node's record of reaped members in step with the engine.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use convoke_core::output::MemberEvent;
 use convoke_core::voting::{Removal, Seed};
-use convoke_core::{Acquaintance, ClusterId, Engine, Instant, Member, NodeId};
+use convoke_core::{Acquaintance, ClusterId, Engine, Instant, Member, NodeId, NodeName};
 
 use super::replies::answer;
 use super::roles::Roles;
 use crate::reaped::{Absentee, Absentees, RECORDED_MAX, ReapedMember};
 use crate::shared::Shared;
-use crate::shared::command::Reply;
+use crate::shared::command::{AbsentSeeds, Reply};
 use crate::storage::cadence;
 use crate::storage::reaped::{ReapedWriter, StoredAbsentees};
 
@@ -270,25 +269,27 @@ impl ReapedRecord {
     }
 }
 
-/// Those of these seeds that are neither running nor removed, by name where that is known.
-pub(super) fn missing_seeds(engine: &Engine, seeds: Vec<(Seed, Option<NodeId>)>) -> Vec<Seed> {
+/// Sorts out those of these seeds that are not running, by name where that is known.
+pub(super) fn missing_seeds(engine: &Engine, seeds: Vec<(Seed, Option<NodeId>)>) -> AbsentSeeds {
     let (known, tombstones) = (engine.acquaintances(), engine.tombstones());
-    let missing = seeds.into_iter().filter_map(|(seed, id)| {
+    let mut absent = AbsentSeeds::default();
+    for (seed, id) in seeds {
         let former = known.iter().find(|it| match id {
             Some(id) => it.name.id() == id,
             None => seed == Seed::Address(it.address),
         });
-        let is_excused = match (former, id) {
-            (Some(Acquaintance { name, .. }), _) => {
-                is_running(engine, name.id()) || engine.removal(name) == Removal::Done
-            }
-            (None, Some(id)) => is_running(engine, id) || tombstones.iter().any(|it| it.0 == id),
+        let name = former.map(|former| &former.name);
+        let group = match (name, id.or(name.map(NodeName::id))) {
+            (_, Some(id)) if is_running(engine, id) => continue,
+            (Some(name), _) if engine.removal(name) == Removal::Done => &mut absent.removed,
+            (None, Some(id)) if tombstones.iter().any(|it| it.0 == id) => &mut absent.removed,
             // A tombstone has no address, so any of them may be this seed's.
-            (None, None) => !tombstones.is_empty(),
+            (None, None) if !tombstones.is_empty() => &mut absent.unidentified,
+            _ => &mut absent.missing,
         };
-        (!is_excused).then(|| former.map_or(seed, |it| Seed::Name(it.name.clone())))
-    });
-    Vec::from_iter(BTreeSet::from_iter(missing))
+        group.insert(name.cloned().map_or(seed, Seed::Name));
+    }
+    absent
 }
 
 fn is_running(engine: &Engine, id: NodeId) -> bool {

@@ -141,10 +141,7 @@ impl Options {
         let name = pki
             .check_name(&self.name, files)
             .err()
-            .map(|error| Concern {
-                kind: ConcernKind::WrongName,
-                message: error.to_string(),
-            });
+            .map(|error| Concern::new(ConcernKind::WrongName, error.to_string()));
         Ok(name.into_iter().chain(pki.concerns()).collect())
     }
 }
@@ -205,7 +202,7 @@ pub(super) async fn maintain(shared: Arc<Shared>) {
 /// Logs each concern when it appears, and again after every [`WARNING_INTERVAL`].
 fn log_concerns(shared: &Shared, warned: &mut HashMap<(ConcernKind, String), Instant>) {
     let (node, before) = (shared.name(), std::mem::take(warned));
-    for Concern { kind, message } in shared.credential_store.concerns() {
+    for Concern { kind, message, .. } in shared.credential_store.concerns() {
         let key = match kind {
             // This message includes the remaining time, so its changing text cannot be part of the key.
             ConcernKind::ExpiringCertificate => (kind, String::new()),

@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use convoke_core::NodeName;
+use convoke_core::remedy;
 use futures_util::{StreamExt, stream};
 use tokio::time::{sleep, timeout};
 
@@ -392,29 +393,42 @@ impl<F: FnMut(Progress)> Rotation<'_, F> {
     }
 }
 
-fn removal() -> &'static str {
-    either("`convoke cluster force-leave NODE`", "Node::remove_member")
+/// An obstacle that ends with the member's removal, if nothing else helps.
+fn removable(view: &View, name: &NodeName, reason: &str) -> Obstacle {
+    let removal = remedy::Step::Remove {
+        members: std::slice::from_ref(name),
+        has_quorum: view.quorum(),
+    };
+    // Unlike the text of a peer, this one is not cut short, which could drop the command.
+    Obstacle {
+        reason: format!("{reason}. {}", removal.sentence()),
+        ..obstacle(name, reason)
+    }
 }
 
 /// Failed and left members, and voters that this node has not met.
 fn listed_absent(view: &View) -> Vec<Obstacle> {
     let stopped = view.members().filter(|it| !it.state.is_running());
     let names = stopped.map(|it| &it.name).chain(unmet_voters(view));
-    let reason = &format!("is not running: start it, or remove it with {}", removal());
-    names.map(|name| obstacle(name, reason)).collect()
+    names
+        .map(|name| {
+            removable(
+                view,
+                name,
+                "cannot be reached: start it, or repair its network",
+            )
+        })
+        .collect()
 }
 
 fn unlisted_absent(view: &View, absent: &Absentees) -> Vec<Obstacle> {
     let unmet: BTreeSet<_> = unmet_voters(view).collect();
     let names = absent.iter().map(|it| &it.name);
     let names = names.filter(|name| view.member(name).is_none() && !unmet.contains(name));
-    let reason = &format!(
-        "is no longer listed but may come back: copy the secret file to it, or remove it with {}",
-        removal()
-    );
+    let reason = "is no longer listed but may come back: copy the secret file to it";
     let reaped = |name| Obstacle {
         reaped: true,
-        ..obstacle(name, reason)
+        ..removable(view, name, reason)
     };
     names.map(reaped).collect()
 }

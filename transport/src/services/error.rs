@@ -31,8 +31,8 @@ pub enum ServiceError {
     Synchronizing,
     /// The node was removed from its cluster, and joining again would drop the write or the event. Nothing has changed.
     #[error(
-        "this node was removed from its cluster, and would lose the write or the event when it joins again: use a member, or first {} on this node",
-        crate::setting_names::either("run `convoke cluster join NODE`", "call Node::join")
+        "this node was removed from its cluster, and would lose the write or the event when it joins again: use a member, or first {}",
+        convoke_core::remedy::Step::JOIN_A_MEMBER
     )]
     Removed,
     /// The node has stopped.

@@ -2,7 +2,7 @@
 //!
 //! Commands run in queue order. A dropped reply means that the node has stopped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -69,8 +69,8 @@ pub(crate) enum Command {
     AnnounceKeys(KeyState),
     /// The keys from before this many [moves](convoke_core::Engine::moves) are no longer stored.
     KeysReplaced(u32),
-    /// List those of these seeds that are neither running nor removed. Each has its node, if known.
-    ListMissing(Vec<(Seed, Option<NodeId>)>, Reply<Vec<Seed>>),
+    /// List those of these seeds that are not running. Each has its node, if known.
+    ListMissing(Vec<(Seed, Option<NodeId>)>, Reply<AbsentSeeds>),
     /// Give up the name to the process that answers at the advertised address.
     ConcedeName,
     /// Discovery found an address.
@@ -93,4 +93,15 @@ pub(crate) enum Command {
     Persist(Reply<StateWriter>),
     /// Write the record of absent members, if it has changed.
     PersistAbsent(Reply<()>),
+}
+
+/// The static seeds that are not running members.
+#[derive(Debug, Default)]
+pub struct AbsentSeeds {
+    /// Those that were not removed.
+    pub missing: BTreeSet<Seed>,
+    /// Those that were.
+    pub removed: BTreeSet<Seed>,
+    /// The addresses that may be of either kind.
+    pub unidentified: BTreeSet<Seed>,
 }

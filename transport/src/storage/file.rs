@@ -13,6 +13,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use convoke_core::engine::Separation;
+use convoke_core::remedy::Step;
 use convoke_core::voting::VoteRecord;
 use convoke_core::{Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName};
 use ring::digest;
@@ -20,7 +21,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
-use crate::setting_names::either;
 use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode};
 use crate::storage::health::DataFile;
 use crate::storage::{damaged, renaming, whole_file};
@@ -111,7 +111,7 @@ impl Store {
             Found::Damaged { bytes, cause } => {
                 let then = &format!(
                     "the node starts without its cluster, as after a lost disk. Unless discovery finds the cluster, {}",
-                    either("run `convoke cluster join NODE`", "call Node::join")
+                    Step::JOIN_A_MEMBER
                 );
                 store.warning = Some(damaged::set_aside(dir, FILE, &bytes, &cause, then)?);
                 return Ok((store, None));

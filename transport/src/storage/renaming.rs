@@ -4,10 +4,11 @@
 use std::path::Path;
 
 use convoke_core::NodeName;
+use convoke_core::remedy::{Source, Step};
 
 use super::kv_backup;
 use super::kv_log::KvLog;
-use crate::setting_names::{Setting, either};
+use crate::setting_names::Setting;
 
 const CLUSTER_NAME: Setting = Setting("cluster.name");
 
@@ -26,12 +27,12 @@ pub(super) fn warning(dir: &Path, node: &NodeName, former: &str, next: &str) -> 
         return None;
     }
     let backup = std::path::absolute(kv_backup::next_file(dir).ok()?).ok()?;
-    let backup = format!("'{}'", backup.to_string_lossy().replace('\'', r"'\''"));
-    let import = format!("run `convoke --node {node} kv import {backup}`");
-    let write = format!("write the entries of {backup} again");
+    let import = Step::Import {
+        source: Source::File(&backup),
+        node: Some(node),
+    };
     Some(format!(
         "{CLUSTER_NAME} changes from {former:?} to {next:?}, so the next start sets this node's keys aside \
-         ({keys} in all). To carry them over, {} once the node is ready",
-        either(import.as_str(), write.as_str())
+         ({keys} in all). To carry them over once the node is ready, {import}"
     ))
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use convoke::security::{Concern, ConcernKind};
 use convoke::{MemberView, NotServing, View};
 use convoke_core::NodeName;
 use tokio::time::timeout;
@@ -10,7 +11,7 @@ use super::census::Census;
 use super::service::Service;
 use crate::agent::conditions::{self, Expected, Facts};
 use crate::host::logging;
-use crate::model::health::Health;
+use crate::model::health::{Fault, Health};
 use crate::model::role::Seats;
 use crate::model::{Details, Status, voting};
 
@@ -41,9 +42,14 @@ pub(super) async fn observe<T>(
     let census = Census::of(&view);
     let mut facts = facts(service, &view, &census);
     // These need quorum, so a stalled engine is not asked.
-    if status.cluster.quorum && matches!(facts.expected, Expected::Seeds(_)) {
-        let missing = timeout(ABSENT_WAIT, service.discovery.missing_seeds()).await;
-        facts.missing_seeds = missing.unwrap_or_default();
+    if status.cluster.quorum
+        && conditions::needs_absent_seeds(&status.cluster, &facts)
+        && let Some(seeds) = service.discovery.followed_seeds()
+        && let Ok(absent) = timeout(ABSENT_WAIT, seeds.absent()).await
+    {
+        facts.missing_seeds.extend(absent.missing);
+        facts.removed_seeds.extend(absent.removed);
+        facts.unidentified_seeds.extend(absent.unidentified);
     }
     if conditions::needs_absent_members(&status.cluster, &facts) {
         let absent = if conditions::workers_add_margin(facts.quorum_rule) {
@@ -108,7 +114,8 @@ fn facts(service: &Service, view: &View, census: &Census<'_>) -> Facts {
         is_outgrown: service.outgrown.is(stated),
         absent: census.absent_standbys.clone(),
         missing_seeds: Vec::new(),
-        seeds: service.discovery.other_seeds(view),
+        removed_seeds: Vec::new(),
+        unidentified_seeds: Vec::new(),
         mismatched_seeds: service.discovery.mismatched_seeds(),
         wait: voting::wait(view).cloned(),
         hazards: view.hazards().to_vec(),
@@ -120,14 +127,24 @@ fn facts(service: &Service, view: &View, census: &Census<'_>) -> Facts {
         pending_keys: service.next_start.pending_keys(),
         refused_holds: service.holders.refused(),
         is_overloaded: node.stats().slowdown > 1,
-        concerns: concerns.map(|it| (it.kind, it.message)).collect(),
+        engine: Fault::of_engine(node.health()),
+        keys: node.lifecycle().out_of_sync.map(Fault::of_keys),
+        concerns: concerns.map(concern).collect(),
         credentials_error: node.credentials().reload_error,
-        https_warning: tls.and_then(|tls| tls.warning()),
+        https_warning: tls.and_then(|tls| tls.fault()),
         https_error: tls.and_then(|tls| tls.reload_error()),
         is_log_blocked: logging::is_blocked(),
         discovery: Some(service.discovery.state()),
-        epmd: service.epmd.as_ref().and_then(|epmd| epmd.state()),
+        epmd: service.epmd.as_ref().and_then(|epmd| epmd.fault()),
         unused_directories: service.unused_directories.current(),
         warnings: service.warnings.current(node),
     }
+}
+
+fn concern(concern: Concern) -> (ConcernKind, Fault) {
+    let fault = match concern.defect_and_fix {
+        Some((defect, fix)) => Fault::new(defect, fix),
+        None => Fault::observed(concern.message),
+    };
+    (concern.kind, fault)
 }

@@ -18,6 +18,7 @@ use tokio_rustls::TlsAcceptor;
 use tracing::{error, info, warn};
 
 use crate::config::http::Http;
+use crate::model::health::Fault;
 use crate::model::rfc3339;
 
 /// Time between two checks of files that cannot be watched.
@@ -79,20 +80,30 @@ impl Tls {
     /// Why clients will refuse the certificate at this time. This is only a warning, and does not
     /// stop the node.
     pub(crate) fn warning(&self) -> Option<String> {
-        let problem = match self.state.borrow().certificate.check_at(UnixTime::now())? {
+        self.fault().map(|fault| fault.to_string())
+    }
+
+    /// The two parts of [`Self::warning`].
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        let (problem, fix) = match self.state.borrow().certificate.check_at(UnixTime::now())? {
             CertificateError::ExpiredContext { not_after, .. } => {
-                format!("expired at {}: renew it", date(not_after))
+                (format!("expired at {}", date(not_after)), "renew it")
             }
-            CertificateError::NotValidYetContext { not_before, .. } => {
-                format!("is not valid before {}: check the clock", date(not_before))
-            }
-            CertificateError::InvalidPurposeContext { .. } => {
-                "is not for servers: issue it with the extended key usage serverAuth".into()
-            }
+            CertificateError::NotValidYetContext { not_before, .. } => (
+                format!("is not valid before {}", date(not_before)),
+                "check the clock",
+            ),
+            CertificateError::InvalidPurposeContext { .. } => (
+                "is not for servers".into(),
+                "issue it with the extended key usage serverAuth",
+            ),
             _ => return None,
         };
         let file = self.cert.display();
-        Some(format!("the certificate in {file} {problem}"))
+        Some(Fault::new(
+            format!("the certificate in {file} {problem}"),
+            fix,
+        ))
     }
 
     /// When the certificate expires, in seconds since 1970.

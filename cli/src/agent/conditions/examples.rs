@@ -1,5 +1,7 @@
 //! A healthy node, and a cause for each kind of condition.
 
+use std::time::Duration;
+
 use convoke::security::ConcernKind;
 use convoke::{BootstrapSeed, Hazard, Warning};
 use convoke_core::NodeName;
@@ -9,9 +11,9 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{Expected, Facts, Kind, UnusedDirectory};
-use crate::model::health::{KEYS_ADVICE, PANICKED};
+use crate::model::Status;
+use crate::model::health::Fault;
 use crate::model::voting::{self, SeedFailure};
-use crate::model::{EpmdState, Status};
 
 const SINCE: &str = "2026-01-01T00:00:00.000Z";
 
@@ -37,14 +39,15 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         status.cluster.hazards.push(voting::Hazard::of(&it));
         facts.hazards.push(it);
     };
-    let mut concern = |kind, text: &str| facts.concerns.push((kind, text.into()));
+    let mut concern = |kind, fault| facts.concerns.push((kind, fault));
     let phase = |phase, reason| {
         parse(json!({"phase": phase, "reason": reason, "keys_received": 0, "bytes_received": 0}))
     };
     let peer: NodeName = "c@h".parse().unwrap();
     match kind {
         Kind::EngineStalled => {
-            (health.engine, health.reason) = ("panicked".into(), Some(PANICKED.into()));
+            health.engine = "panicked".into();
+            health.reason = Some(facts.engine.insert(Fault::panicked()).to_string());
         }
         Kind::Downed => {
             let down = json!({"policy": "keep-oldest", "present": 2, "all": 5, "since": SINCE});
@@ -64,13 +67,16 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::TwoHistories => hazard(Hazard::TwoHistories(peer)),
         Kind::CertificateInvalid => concern(
             ConcernKind::InvalidCertificate,
-            "it is revoked: issue a new one",
+            Fault::new("it is revoked", "issue a new one"),
         ),
         Kind::CertificateExpiring => concern(
             ConcernKind::ExpiringCertificate,
-            "it expires in 3 days: renew it",
+            Fault::new("it expires in 3 days", "renew it"),
         ),
-        Kind::CrlIneffective => concern(ConcernKind::IneffectiveCrl, "no known CA signed the CRL"),
+        Kind::CrlIneffective => concern(
+            ConcernKind::IneffectiveCrl,
+            Fault::observed("no known CA signed the CRL"),
+        ),
         Kind::AddressUnreachable => {
             (facts.warnings).push(Warning::Address("eth0 no longer has 192.0.2.1".into()));
         }
@@ -106,7 +112,10 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             status.cluster.hazards = parse(json!([{"kind": "static_quorum", "detail": detail}]));
         }
         Kind::VotingSuspended => hazard(Hazard::VotingSuspended(peer)),
-        Kind::KeysOutOfSync => health.keys = Some(format!("the keys differ: {KEYS_ADVICE}")),
+        Kind::KeysOutOfSync => {
+            let fault = facts.keys.insert(Fault::of_keys(Duration::from_secs(30)));
+            health.keys = Some(fault.to_string());
+        }
         Kind::Overloaded => facts.is_overloaded = true,
         Kind::TimersLate => health.timer_lateness_ms = 10,
         Kind::DiscoveryFailing => {
@@ -114,10 +123,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             facts.discovery =
                 parse(json!({"strategy": "dns", "enabled": true, "failing": failing}));
         }
-        Kind::EpmdUnregistered => {
-            let reason = format!("connection refused. {}", EpmdState::ADVICE);
-            facts.epmd = parse(json!({"registered": false, "embedded": false, "reason": reason}));
-        }
+        Kind::EpmdUnregistered => facts.epmd = Some(Fault::of_epmd("connection refused")),
         Kind::CheckFailing => {
             let check = |name, state| json!({"name": name, "state": state, "since": SINCE, "output": "", "tags": {}, "falls": 0});
             let checks = [
@@ -139,8 +145,13 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::CredentialsNotReloading => {
             facts.credentials_error = Some("the secret file is empty".into());
         }
-        Kind::CrlOutdated => concern(ConcernKind::OutdatedCrl, "the CRL is past its next update"),
-        Kind::HttpsCertificateInvalid => facts.https_warning = Some("it expired: renew it".into()),
+        Kind::CrlOutdated => concern(
+            ConcernKind::OutdatedCrl,
+            Fault::observed("the CRL is past its next update"),
+        ),
+        Kind::HttpsCertificateInvalid => {
+            facts.https_warning = Some(Fault::new("it expired", "renew it"));
+        }
         Kind::HttpsNotReloading => facts.https_error = Some("http.key: no key".into()),
         Kind::LogBlocked => (facts.is_log_blocked, health.log_lines_dropped) = (true, 7),
         Kind::UnusedDataDirectory => {
@@ -148,7 +159,8 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             facts.unused_directories.push(UnusedDirectory {
                 name,
                 path,
-                cluster: "prod".into(),
+                cluster: Some("prod".into()),
+                local: status.local.clone(),
             });
         }
         Kind::DamagedFile => facts.warnings.push(Warning::DamagedFile {
@@ -172,7 +184,10 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             status.lifecycle = Some(phase("synchronizing", "fetching the cluster's keys"));
         }
         Kind::Stopping => status.lifecycle = Some(phase("draining", "the node is stopping")),
-        Kind::PemBlockUnused => concern(ConcernKind::UnusedBlock, "the second key has no effect"),
+        Kind::PemBlockUnused => concern(
+            ConcernKind::UnusedBlock,
+            Fault::observed("the second key has no effect"),
+        ),
     }
     (status, facts)
 }
@@ -210,7 +225,6 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
         &|_, facts| facts.quorum_rule = Some(QuorumRule::Static(3)),
         &|status, facts| {
             status.stopped_nodes.clone_from(&names);
-            facts.seeds = vec![names[0].to_string(), address.to_string()];
             facts.discovery = parse(json!({"strategy": "static", "enabled": true}));
         },
         &|_, facts| {

@@ -1,6 +1,7 @@
 //! The catalogue of conditions. Identifiers and severities are part of the API and of the metrics.
 
 use crate::model::conditions::Condition;
+use crate::model::health::Fault;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Severity {
@@ -171,13 +172,12 @@ impl Kind {
         }
     }
 
-    /// A condition from a text that ends with this `remedy`. Any other text, as from an agent of
-    /// another release, stays whole.
-    pub(super) fn ending_with(self, text: &str, remedy: &str) -> Condition {
-        match text.strip_suffix(remedy) {
-            Some(message) => self.advising(message.trim_end_matches([' ', ':', '.']), remedy),
-            None => self.with(text),
-        }
+    /// A condition with the fault's own remedy, or else the general one.
+    pub(super) fn of(self, fault: &Fault) -> Condition {
+        self.advising(
+            &fault.observation,
+            fault.remedy.as_deref().unwrap_or(self.remedy()),
+        )
     }
 
     pub(super) fn remedy(self) -> &'static str {
@@ -256,7 +256,9 @@ impl Kind {
                  not survive a restart"
             }
             Self::LogBlocked => "Unblock the reader of the agent's stderr",
-            Self::UnusedDataDirectory => "Delete it if it is obsolete",
+            Self::UnusedDataDirectory => {
+                "If nothing in the directory is needed any more, delete it"
+            }
             Self::DamagedFile => {
                 "Check the disk and restore what is missing. Then delete or move the copy, which \
                  ends this warning"

@@ -34,11 +34,14 @@ pub(crate) use self::kind::Kind;
 use self::kind::Severity;
 pub(crate) use self::next_start::NextStart;
 pub(crate) use self::outgrown::Outgrown;
-pub(crate) use self::size::{Expected, needs_absent_members, workers_add_margin};
+pub(crate) use self::size::{
+    Expected, needs_absent_members, needs_absent_seeds, workers_add_margin,
+};
 pub(crate) use self::unused_directories::{UnusedDirectories, UnusedDirectory};
 pub(crate) use self::warnings::Warnings;
 use crate::model::conditions::Condition;
-use crate::model::{Details, DiscoveryState, EpmdState, Status};
+use crate::model::health::Fault;
+use crate::model::{Details, DiscoveryState, Status};
 
 /// The most members that one message names.
 const NAMED_MAX: usize = 8;
@@ -54,14 +57,18 @@ pub(crate) struct Facts {
     pub(crate) absent: Vec<NodeName>,
     /// The static seeds that are neither running nor removed.
     pub(crate) missing_seeds: Vec<BootstrapSeed>,
-    /// The other nodes that discovery has found.
-    pub(crate) seeds: Vec<String>,
+    /// Those that were removed.
+    pub(crate) removed_seeds: Vec<BootstrapSeed>,
+    /// The addresses among them that may be of either kind.
+    pub(crate) unidentified_seeds: Vec<BootstrapSeed>,
     /// The seeds that run, but with other credentials or another name.
     pub(crate) mismatched_seeds: Vec<SocketAddr>,
-    /// What the status document's `voting.reason` and `hazards` were made from. An agent of an earlier
-    /// release gives only the texts.
+    /// What the status document's `voting.reason`, `hazards` and `health` were made from. An agent of
+    /// an earlier release gives only the texts.
     pub(crate) wait: Option<NoQuorum>,
     pub(crate) hazards: Vec<Hazard>,
+    pub(crate) engine: Option<Fault>,
+    pub(crate) keys: Option<Fault>,
     /// The other members that say that they have long lacked the keys.
     pub(crate) unready: Vec<NodeName>,
     /// The number of running members with `cluster.voter = false`.
@@ -90,16 +97,17 @@ pub(crate) struct Facts {
     pub(crate) refused_holds: Vec<String>,
     pub(crate) is_overloaded: bool,
     /// The problems of the node's certificate files, with their messages.
-    pub(crate) concerns: Vec<(ConcernKind, String)>,
+    pub(crate) concerns: Vec<(ConcernKind, Fault)>,
     /// Why changed credential files cannot be loaded.
     pub(crate) credentials_error: Option<String>,
     /// Why clients refuse the certificate of the HTTP API.
-    pub(crate) https_warning: Option<String>,
+    pub(crate) https_warning: Option<Fault>,
     /// Why its changed files cannot be loaded.
     pub(crate) https_error: Option<String>,
     pub(crate) is_log_blocked: bool,
     pub(crate) discovery: Option<DiscoveryState>,
-    pub(crate) epmd: Option<EpmdState>,
+    /// Why the node is not registered with epmd.
+    pub(crate) epmd: Option<Fault>,
     pub(crate) unused_directories: Vec<UnusedDirectory>,
     pub(crate) warnings: Vec<Warning>,
 }
@@ -125,7 +133,9 @@ pub(crate) fn reported(status: &Status, details: Option<&Details>) -> Vec<Condit
     let facts = Facts {
         is_log_blocked: true,
         discovery: details.map(|it| it.discovery.clone()),
-        epmd: details.and_then(|it| it.epmd.clone()),
+        epmd: details
+            .and_then(|it| it.epmd.as_ref()?.reason.as_ref())
+            .map(Fault::observed),
         warnings: warnings.map(Warning::UntilRestart).collect(),
         ..Facts::default()
     };

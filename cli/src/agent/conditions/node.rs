@@ -4,10 +4,10 @@ use convoke::security::ConcernKind;
 
 use super::{Facts, Kind, UnusedDirectory, warnings};
 use crate::model::conditions::Condition;
-use crate::model::health::{Health, KEYS_ADVICE, PANICKED_ADVICE, STALLED_ADVICE};
+use crate::model::health::{Fault, Health};
 use crate::model::holds::{CheckStatus, show_tags};
 use crate::model::lifecycle::Lifecycle;
-use crate::model::{DiscoveryState, EpmdState, Status};
+use crate::model::{DiscoveryState, Status};
 
 /// The lateness from which timers count as late.
 const LATENESS_HIGH_MS: u64 = 10;
@@ -22,10 +22,9 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     all.extend(refused_holds(&facts.refused_holds));
     all.extend(facts.start_failure.iter().map(|it| start_failure(it)));
     all.extend(facts.next_name.iter().map(|it| renamed(status, it)));
-    all.extend(pending_keys(&facts.pending_keys));
+    all.extend(pending_keys(facts));
     all.extend(facts.discovery.iter().flat_map(discovery));
-    let epmd = facts.epmd.iter().filter_map(|it| it.reason.as_deref());
-    all.extend(epmd.map(|it| Kind::EpmdUnregistered.ending_with(it, EpmdState::ADVICE)));
+    all.extend(facts.epmd.iter().map(|it| Kind::EpmdUnregistered.of(it)));
     all.extend((facts.unused_directories.iter()).map(UnusedDirectory::condition));
     all.extend(facts.warnings.iter().map(warnings::condition));
     all
@@ -33,14 +32,14 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
 
 fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
     let (late, dropped) = (health.timer_lateness_ms, health.log_lines_dropped);
-    let advice = match health.engine.as_str() {
-        "panicked" => PANICKED_ADVICE,
-        _ => STALLED_ADVICE,
+    let condition = |kind: Kind, text: &str, fault: Option<&Fault>| {
+        fault.map_or_else(|| kind.with(text), |fault| kind.of(fault))
     };
     let all = [
-        (health.reason.as_ref()).map(|it| Kind::EngineStalled.ending_with(it, advice)),
+        (health.reason.as_ref())
+            .map(|it| condition(Kind::EngineStalled, it, facts.engine.as_ref())),
         (health.storage.as_ref()).map(|it| Kind::StorageFailing.with(it)),
-        (health.keys.as_ref()).map(|it| Kind::KeysOutOfSync.ending_with(it, KEYS_ADVICE)),
+        (health.keys.as_ref()).map(|it| condition(Kind::KeysOutOfSync, it, facts.keys.as_ref())),
         facts.is_overloaded.then(|| {
             Kind::Overloaded.with(
                 "replies are late or lost, or timers are late, so failure detection and gossip \
@@ -105,9 +104,17 @@ fn renamed(status: &Status, next: &str) -> Condition {
     ))
 }
 
-fn pending_keys(keys: &[&str]) -> Option<Condition> {
+fn pending_keys(facts: &Facts) -> Option<Condition> {
+    let remedy = if facts.start_failure.is_some() {
+        "See reload_refused first: the node would not start again"
+    } else if facts.next_name.is_some() {
+        "See host_renamed first: the node would start with another name"
+    } else {
+        Kind::RestartNeeded.remedy()
+    };
+    let keys = &facts.pending_keys;
     let message = format!("a reload cannot change {}", keys.join(", "));
-    (!keys.is_empty()).then(|| Kind::RestartNeeded.with(message))
+    (!keys.is_empty()).then(|| Kind::RestartNeeded.advising(message, remedy))
 }
 
 fn discovery(state: &DiscoveryState) -> impl Iterator<Item = Condition> {
@@ -125,25 +132,17 @@ fn discovery(state: &DiscoveryState) -> impl Iterator<Item = Condition> {
 }
 
 fn credentials(facts: &Facts) -> Vec<Condition> {
-    let concerns = facts.concerns.iter().map(|(kind, text)| match kind {
-        ConcernKind::ExpiringCertificate => certificate(Kind::CertificateExpiring, text),
-        ConcernKind::IneffectiveCrl => Kind::CrlIneffective.with(text),
-        ConcernKind::OutdatedCrl => Kind::CrlOutdated.with(text),
-        ConcernKind::UnusedBlock => Kind::PemBlockUnused.with(text),
-        _ => certificate(Kind::CertificateInvalid, text),
+    let concerns = facts.concerns.iter().map(|(kind, fault)| match kind {
+        ConcernKind::ExpiringCertificate => Kind::CertificateExpiring.of(fault),
+        ConcernKind::IneffectiveCrl => Kind::CrlIneffective.of(fault),
+        ConcernKind::OutdatedCrl => Kind::CrlOutdated.of(fault),
+        ConcernKind::UnusedBlock => Kind::PemBlockUnused.of(fault),
+        _ => Kind::CertificateInvalid.of(fault),
     });
     let others = [
         (facts.credentials_error.as_ref()).map(|it| Kind::CredentialsNotReloading.with(it)),
-        (facts.https_warning.as_ref()).map(|it| certificate(Kind::HttpsCertificateInvalid, it)),
+        (facts.https_warning.as_ref()).map(|it| Kind::HttpsCertificateInvalid.of(it)),
         (facts.https_error.as_ref()).map(|it| Kind::HttpsNotReloading.with(it)),
     ];
     concerns.chain(others.into_iter().flatten()).collect()
-}
-
-/// The text of a certificate's defect is `DEFECT: FIX`, where the defect's type has chosen the fix.
-fn certificate(kind: Kind, text: &str) -> Condition {
-    match text.rsplit_once(": ") {
-        Some((defect, fix)) => kind.advising(defect, fix),
-        None => kind.with(text),
-    }
 }

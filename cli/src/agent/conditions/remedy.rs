@@ -7,12 +7,11 @@ use convoke::{BootstrapSeed, Hazard};
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_core::remedy::{
-    Circumstances, Discovery, diagnose, first, last_resort, lower_static_quorum,
-    of_mismatched_seed, remove_all,
+    Circumstances, Discovery, Step, THIS_NODE, diagnose, first, last_resort, of_mismatched_seed,
 };
 
 use super::size::SIZE_WITH_MARGIN_MIN;
-use super::{Facts, losses};
+use super::{Facts, losses, name_some};
 use crate::model::{DiscoveryState, Status};
 
 pub(super) fn circumstances<'a>(status: &'a Status, facts: &'a Facts) -> Circumstances<'a> {
@@ -28,7 +27,6 @@ pub(super) fn circumstances<'a>(status: &'a Status, facts: &'a Facts) -> Circums
         running: status.cluster.size,
         failed: &status.stopped_nodes,
         unwritable: voting.map_or(&[], |it| &it.unwritable),
-        seeds: &facts.seeds,
         mismatched_seed: facts.mismatched_seeds.first().copied(),
         hazards: &facts.hazards,
     }
@@ -60,6 +58,9 @@ pub(super) fn of_failed(failed: &[NodeName], status: &Status, facts: &Facts) -> 
     if losses::partition(status, facts).is_some() {
         return "See the partition first: these members may be running".into();
     }
+    if !status.cluster.quorum {
+        return "See no_quorum first: these members may be running".into();
+    }
     let (name, likewise) = (first(failed), likewise(failed));
     let are_workers = failed.iter().all(|name| losses::is_worker(name, facts));
     if status.cluster.partition.is_some() && are_workers {
@@ -68,16 +69,9 @@ pub(super) fn of_failed(failed: &[NodeName], status: &Status, facts: &Facts) -> 
              `convoke diagnose --all`. Otherwise see `convoke why {name}`{likewise}"
         );
     }
-    if failed.len() > 1 {
-        return format!(
-            "See `convoke why {name}`, and likewise for the others. Restart them, or if all are \
-             permanently gone, {}",
-            remove_all(failed)
-        );
-    }
     format!(
-        "See `convoke why {name}`. Restart it, or remove it with `convoke cluster force-leave \
-         {name}`"
+        "See `convoke why {name}`, and start it or repair its network{likewise}. {}",
+        removal(failed)
     )
 }
 
@@ -94,7 +88,7 @@ pub(super) fn of_no_margin(running: usize, facts: &Facts) -> Option<String> {
     if matches!(facts.quorum_rule, Some(QuorumRule::Static(_))) && running >= SIZE_WITH_MARGIN_MIN {
         return Some(format!(
             "Start the missing members, or add one. If the cluster is meant to be this small, {}",
-            lower_static_quorum(running / 2 + 1)
+            Step::LowerQuorum(Some(running / 2 + 1))
         ));
     }
     let is_enough = facts.expected.count() < SIZE_WITH_MARGIN_MIN;
@@ -108,9 +102,9 @@ fn of_absent(absent: &[NodeName], is_enough: bool) -> String {
         false => ". If the cluster is meant to be this small, also set cluster.expect and reload",
     };
     format!(
-        "Bring the missing members back, or add one. A member that is permanently gone counts, \
-         also after `cluster leave`, until you {}{resize}",
-        remove_all(absent)
+        "Bring the missing members back, or add one. A member counts until it is removed, also after \
+         `cluster leave`. {}{resize}",
+        removal(absent)
     )
 }
 
@@ -124,18 +118,16 @@ pub(super) fn of_missing_seeds(facts: &Facts) -> String {
         return "See foreign_seed first: a seed runs, but in another cluster".into();
     }
     let Some(seed) = facts.missing_seeds.first() else {
-        return "Start the missing seeds. If they are permanently gone, delete them from \
-                cluster.static.seeds on every node, and reload"
-            .into();
+        return of_removed_seeds(&facts.removed_seeds);
     };
     let member = |seed: &BootstrapSeed| match seed {
         BootstrapSeed::Name(name) if facts.absent.contains(name) => Some(name.clone()),
         _ => None,
     };
     let members: Vec<_> = facts.missing_seeds.iter().filter_map(member).collect();
-    let removal = match members.as_slice() {
+    let then = match members.as_slice() {
         [] => String::new(),
-        members => format!("{}, ", remove_all(members)),
+        members => format!(". {}", removal(members)),
     };
     let (subject, object) = match facts.missing_seeds.len() {
         1 => ("it is", "it"),
@@ -143,9 +135,31 @@ pub(super) fn of_missing_seeds(facts: &Facts) -> String {
     };
     format!(
         "Start {seed}, or test the path with `convoke diagnose {seed}`{}. If {subject} permanently \
-         gone, {removal}delete {object} from cluster.static.seeds on every node, and reload",
+         gone, delete {object} from cluster.static.seeds on every node, and reload{then}",
         likewise(&facts.missing_seeds)
     )
+}
+
+fn of_removed_seeds(removed: &[BootstrapSeed]) -> String {
+    if removed.is_empty() {
+        return "Start the missing seeds, and follow the remedies in their status. If they are \
+                permanently gone, delete them from cluster.static.seeds on every node, and reload"
+            .into();
+    }
+    format!(
+        "Delete {} from cluster.static.seeds on every node, and reload. A removed seed stays out even \
+         if it runs: to bring it back instead, follow the remedy in its own status",
+        name_some(removed)
+    )
+}
+
+/// The removal on a node that has quorum.
+fn removal(members: &[NodeName]) -> String {
+    let step = Step::Remove {
+        members,
+        has_quorum: true,
+    };
+    step.sentence()
 }
 
 fn merge(status: &Status, facts: &Facts) -> String {
@@ -153,13 +167,13 @@ fn merge(status: &Status, facts: &Facts) -> String {
         (false, _) => "The sides merge by themselves, so restart nothing that runs".into(),
         (true, has_quorum) => {
             let lost = unreachable(status, facts);
-            let (target, place) = match has_quorum {
+            let (target, on) = match has_quorum {
                 true => (status.local.as_str(), "a node of the other side"),
-                false => (first(&lost), "this node"),
+                false => (first(&lost), THIS_NODE),
             };
             format!(
-                "With cluster.autoheal off, the sides stay apart: once the network works, run \
-                 `convoke cluster join {target}` on {place}"
+                "With cluster.autoheal off, the sides stay apart. {}",
+                Step::Reunite { on, target }.sentence()
             )
         }
     }

@@ -6,6 +6,8 @@
 //! Added hosts do not make up for a static seed. Every member that may vote counts until it is removed. Only a value of `cluster.expect` that the cluster has
 //! not outgrown since it was set overrides that.
 
+use std::fmt::Display;
+
 use convoke_core::config::QuorumRule;
 
 use super::{Facts, Kind, name_some, remedy};
@@ -47,6 +49,11 @@ pub(crate) fn needs_absent_members(cluster: &Cluster, facts: &Facts) -> bool {
         && (margin == Some(0) || is_short)
 }
 
+/// Whether they depend on the static seeds that are not running.
+pub(crate) fn needs_absent_seeds(cluster: &Cluster, facts: &Facts) -> bool {
+    matches!(facts.expected, Expected::Seeds(_)) || counted(cluster, facts) < facts.expected.count()
+}
+
 /// A static quorum counts members, and the other rules count voters.
 pub(crate) fn workers_add_margin(rule: Option<QuorumRule>) -> bool {
     matches!(rule, Some(QuorumRule::Static(_)))
@@ -84,14 +91,11 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
         Expected::Stated(nodes) if nodes >= running && !facts.is_outgrown => nodes,
         expected => expected.count().max(weighed + facts.absent.len()),
     };
-    let details = [
+    let details = lines(&[
         // Members cannot tell `cluster leave` from a stop.
         ("stopped, failed or left", &facts.absent),
         ("cannot write", &voting.unwritable),
-    ];
-    let details = details.into_iter().filter(|(_, names)| !names.is_empty());
-    let details =
-        Vec::from_iter(details.map(|(what, names)| format!("{what}: {}", name_some(names))));
+    ]);
 
     let has_no_margin =
         voting.margin == Some(0) && meant.max(voting.voters) >= SIZE_WITH_MARGIN_MIN;
@@ -105,12 +109,28 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
             None => Kind::NoMargin.with(message),
         }
     });
-    let missing = shortfall(running, facts);
-    let detailed = |condition| Condition {
+    let no_margin = no_margin.map(|condition| Condition {
         details: details.clone(),
         ..condition
-    };
-    no_margin.into_iter().chain(missing).map(detailed).collect()
+    });
+    let seeds = lines(&[
+        ("missing seeds", &facts.missing_seeds),
+        ("removed seeds", &facts.removed_seeds),
+        ("missing or removed seeds", &facts.unidentified_seeds),
+    ]);
+    let missing = shortfall(running, facts).map(|condition| Condition {
+        details: [details, seeds].concat(),
+        ..condition
+    });
+    no_margin.into_iter().chain(missing).collect()
+}
+
+/// A line for each group that has members.
+fn lines<T: Display>(groups: &[(&str, &Vec<T>)]) -> Vec<String> {
+    let groups = groups.iter().filter(|(_, names)| !names.is_empty());
+    groups
+        .map(|(what, names)| format!("{what}: {}", name_some(names)))
+        .collect()
 }
 
 fn shortfall(running: usize, facts: &Facts) -> Option<Condition> {

@@ -9,12 +9,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::NodeName;
+use convoke_core::remedy::{Source, Step, quoted};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use super::Kind;
-use crate::agent::stored_state;
+use crate::agent::stored_state::{self, Owner};
 use crate::model::conditions::Condition;
 
 /// The most entries of the parent directory that are examined.
@@ -29,8 +30,10 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct UnusedDirectory {
     pub(super) name: NodeName,
     pub(super) path: PathBuf,
-    /// This node's `cluster.name`.
-    pub(super) cluster: String,
+    /// Its stored `cluster.name`, if that is readable. A start under another one would set its keys aside.
+    pub(super) cluster: Option<String>,
+    /// This node's name.
+    pub(super) local: NodeName,
 }
 
 /// The directories that are still unused. Clones share the list.
@@ -40,12 +43,12 @@ pub(crate) struct UnusedDirectories(watch::Sender<Vec<UnusedDirectory>>);
 impl UnusedDirectories {
     /// Finds them beside `data_dir`, and drops each once it is used or deleted. Call this before the
     /// node creates `data_dir`.
-    pub(crate) fn follow(name: &NodeName, cluster: &str, data_dir: &Path) -> Self {
+    pub(crate) fn follow(name: &NodeName, data_dir: &Path) -> Self {
         let created = match fs::metadata(data_dir.join("lock")) {
             Ok(lock) => lock.created().unwrap_or(SystemTime::UNIX_EPOCH),
             Err(_) => SystemTime::now(),
         };
-        let list = watch::Sender::new(find(name, cluster, data_dir, created));
+        let list = watch::Sender::new(find(name, data_dir, created));
         tokio::spawn(prune(list.clone(), created));
         Self(list)
     }
@@ -60,22 +63,37 @@ impl UnusedDirectory {
     pub(super) fn condition(&self) -> Condition {
         let (name, path) = (&self.name, self.path.display());
         let message = format!("{path} holds the data of {name}, which this node does not use");
-        // Quoting fails only for a NUL, which no argument can hold.
-        let quoted = |word: &str| shlex::try_quote(word).unwrap_or_default().into_owned();
-        let (cluster, dir) = (quoted(&self.cluster), quoted(&path.to_string()));
+        let mut steps = vec![format!(
+            "If this node was renamed by mistake, set node.name to {name} again"
+        )];
+        steps.extend(self.copy());
+        steps.push(Kind::UnusedDataDirectory.remedy().into());
+        Kind::UnusedDataDirectory.advising(message, steps.join(". "))
+    }
+
+    /// How to copy its keys into this node's cluster.
+    fn copy(&self) -> Option<String> {
+        let name = quoted(self.name.as_str());
+        let cluster = quoted(self.cluster.as_ref()?);
+        let dir = quoted(&self.path.to_string_lossy());
         // The host's file has the running node's ports, certificate, checks and handlers. The
         // listeners are also given as flags, because the environment may set them.
-        let remedy = format!(
-            "If that was this host's name, set node.name to it again. To copy its keys instead, run \
-             `convoke start --config /dev/null --node-name {name} --cluster-name={cluster} \
+        let start = &format!(
+            "convoke start --config /dev/null --node-name {name} --cluster-name={cluster} \
              --data-dir {dir} --listen 127.0.0.1:0 --discovery manual --rpc-listen 127.0.0.1:0 \
-             --http-listen off --set dns.listen=off`, and pipe its \
-             `kv list --json --stale` into `kv import -` here. If it is obsolete, delete it"
+             --http-listen off --set dns.listen=off"
         );
-        Condition {
-            remedy,
-            ..Kind::UnusedDataDirectory.with(message)
-        }
+        let import = Step::Import {
+            source: Source::Agent {
+                name: &self.name,
+                start,
+            },
+            node: Some(&self.local),
+        };
+        Some(format!(
+            "Otherwise you can copy its keys. {}. Stop the old node afterwards",
+            import.sentence()
+        ))
     }
 }
 
@@ -86,12 +104,7 @@ impl fmt::Display for UnusedDirectory {
     }
 }
 
-fn find(
-    own: &NodeName,
-    cluster: &str,
-    data_dir: &Path,
-    created: SystemTime,
-) -> Vec<UnusedDirectory> {
+fn find(own: &NodeName, data_dir: &Path, created: SystemTime) -> Vec<UnusedDirectory> {
     let entries = data_dir.parent().and_then(|it| fs::read_dir(it).ok());
     let mut found = Vec::new();
     for entry in entries.into_iter().flatten().flatten().take(ENTRIES_MAX) {
@@ -103,11 +116,16 @@ fn find(
             && !stored_state::is_blank(&path)
             && !is_locked(&path)
         {
-            let cluster = cluster.to_owned();
+            let owner = Owner::of(&path);
+            // A directory that was moved aside, as to `a@host.old`, only looks like a node's.
+            if owner.as_ref().is_some_and(|owner| owner.node != name) {
+                continue;
+            }
             found.push(UnusedDirectory {
                 name,
                 path,
-                cluster,
+                cluster: owner.map(|owner| owner.cluster_name),
+                local: own.clone(),
             });
         }
     }

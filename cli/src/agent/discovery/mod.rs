@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use convoke::discovery::SeedList;
-use convoke::{Bootstrap, BootstrapSeed, Node, View};
+use convoke::{Bootstrap, Node};
+use convoke_core::remedy::Step;
 use convoke_discovery::{Seed, Strategy, WatchOptions};
 use tokio_util::sync::CancellationToken;
 
@@ -31,8 +32,6 @@ pub(crate) struct Discovery {
     implementation: Arc<dyn Strategy>,
     /// The seeds of the static strategy. `None` with any other strategy.
     list: Option<Arc<SeedList>>,
-    /// Those seeds as of the start.
-    first_seeds: Vec<String>,
     /// Whether `cluster.founder` lets every node form a cluster.
     may_any_found: AtomicBool,
     attached: convoke::discovery::Discovery,
@@ -56,13 +55,11 @@ impl Discovery {
             // message is more useful.
             options.timeout += settings.cluster.exec.timeout;
         }
-        let listed = settings.cluster.seeds.iter().filter(|_| list.is_some());
         let attached = node.discover_with(implementation.clone(), options);
         Self {
             node: node.clone(),
             strategy: settings.cluster.discovery,
             implementation,
-            first_seeds: Vec::from_iter(listed.map(ToString::to_string)),
             list,
             may_any_found: settings.may_any_found().into(),
             attached,
@@ -134,13 +131,12 @@ impl Discovery {
         self.list.as_ref().map(|list| list.node_count())
     }
 
-    /// The static seeds that are neither running nor removed. Empty while discovery is disabled, because
-    /// the node then does not learn which member answers at a seed's address.
-    pub(crate) async fn missing_seeds(&self) -> Vec<BootstrapSeed> {
-        match self.list.as_ref().filter(|_| self.node.discovery_enabled()) {
-            Some(list) => list.missing().await,
-            None => Vec::new(),
-        }
+    /// The static seeds. `None` while discovery is disabled, because the node then does not learn which
+    /// member answers at a seed's address.
+    pub(crate) fn followed_seeds(&self) -> Option<&SeedList> {
+        self.list
+            .as_deref()
+            .filter(|_| self.node.discovery_enabled())
     }
 
     /// The seeds that run, but with other credentials or another name. Empty while discovery is disabled.
@@ -149,18 +145,6 @@ impl Discovery {
             true => self.node.mismatched_seeds(),
             false => Vec::new(),
         }
-    }
-
-    /// The nodes other than this one that the last lookup has found, or else the static seeds.
-    pub(crate) fn other_seeds(&self, view: &View) -> Vec<String> {
-        let last = self.attached.watch().status().last;
-        let mut seeds = match last.and_then(|pass| pass.outcome.ok()) {
-            Some(found) => Vec::from_iter(found.seeds.iter().map(Seed::to_string)),
-            None => self.first_seeds.clone(),
-        };
-        let own = view.member(view.local()).map(|it| it.address.to_string());
-        seeds.retain(|seed| seed != view.local().as_str() && Some(seed) != own.as_ref());
-        seeds
     }
 
     /// Totals for monitoring.
@@ -207,9 +191,7 @@ impl Discovery {
     pub(crate) async fn run(&self) -> Result<(Vec<String>, Vec<SeedState>), String> {
         self.configured()?;
         if !self.node.discovery_enabled() {
-            return Err(
-                "discovery is disabled on this node: run `convoke cluster discovery enable`".into(),
-            );
+            return Err(format!("discovery is disabled: {}", Step::EnableDiscovery));
         }
         let found = self
             .attached
@@ -220,7 +202,7 @@ impl Discovery {
         let seeds: Vec<String> = found.seeds.iter().map(Seed::to_string).collect();
         let seeds = seeds.join(", ");
         let notes = vec![
-            format!("Discovery ({}) found: [{seeds}]", self.strategy),
+            DiscoveryState::lookup_note(self.strategy, &seeds),
             format!("Source: {}", self.implementation.source()),
         ];
         Ok((
@@ -230,25 +212,21 @@ impl Discovery {
     }
 
     /// Stops polling after a leave. Returns a message for the operator, if a strategy is
-    /// configured.
+    /// configured. It names no command, because discovery would merge the keys that the node writes alone.
     pub(crate) fn stopped_by_leave(&self) -> Option<String> {
         self.attached.watch().disable();
         let strategy = self.strategy;
-        self.is_configured().then(|| {
-            format!(
-                "Discovery ({strategy}) is stopped: run `convoke cluster discovery enable` to \
-                 resume."
-            )
-        })
+        self.is_configured()
+            .then(|| format!("Discovery ({strategy}) is stopped."))
     }
 
     /// The same for a join that has moved the node out of the cluster of its seeds.
     pub(crate) fn stopped_by_move(&self) -> Option<String> {
         self.stopped_by_leave().map(|_| {
             format!(
-                "Discovery ({}) is off. Replace its seeds with those of the new cluster before you \
-                 run `convoke cluster discovery enable`.",
-                self.strategy
+                "Discovery ({}) is off. Replace its seeds with those of the new cluster. Then {}.",
+                self.strategy,
+                Step::EnableDiscovery
             )
         })
     }

@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::client::Client;
-use crate::commands::print_json;
+use crate::commands::{footer, print_json};
 use crate::exit::{Code, Exit};
 use crate::model::diagnosis::Diagnosis;
 use crate::model::{Member, NodeRequest};
@@ -33,6 +33,9 @@ pub(super) async fn run(client: &Client, json: bool, out: &mut dyn Write) -> any
     } else {
         writeln!(out, "Checked from {}:", client.name())?;
         print(&results, out)?;
+        if results.iter().any(|result| result.failed().is_some()) {
+            footer::write(out, client.channel(), client.name())?;
+        }
     }
     match results.iter().filter_map(Diagnosis::failed).count() {
         0 => Ok(()),

@@ -2,6 +2,7 @@
 //! none is running, this process runs them with the configuration that `start` would use.
 
 mod all;
+mod stranger;
 
 use std::io::Write;
 
@@ -10,7 +11,7 @@ use convoke::Options;
 use convoke::diagnose::Check;
 
 use super::short_names::Names;
-use super::{Wanted, config, print_json};
+use super::{Wanted, config, footer, print_json};
 use crate::agent::credentials::Credentials;
 use crate::agent::epmd::Epmd;
 use crate::args::{DiagnoseArgs, StartArgs};
@@ -31,19 +32,22 @@ pub(super) async fn run(
     let Some(target) = &args.target else {
         return all::run(&wanted.client().await?, args.json, out).await;
     };
-    let (diagnosis, checked_from) = match wanted.client().await {
-        Ok(client) => {
+    let client = match wanted.client().await {
+        // There is no fallback if the user named a node.
+        Err(error) if wanted.node.is_some() || !is_no_node(&error) => return Err(error),
+        found => found.ok(),
+    };
+    let (diagnosis, checked_from) = match &client {
+        Some(client) => {
             let details: Details = client.get("/v1/node").await?;
             let checked_from = format!("checked from {} at {}", details.name, details.gossip);
-            let diagnosis = ask(&client, target).await?;
+            let diagnosis = ask(client, target).await?;
             if !args.json {
-                refuse_mistaken_word(&client, target, &diagnosis).await?;
+                refuse_mistaken_word(client, target, &diagnosis).await?;
             }
             (diagnosis, checked_from)
         }
-        // There is no fallback if the user named a node.
-        Err(error) if wanted.node.is_some() || !is_no_node(&error) => return Err(error),
-        Err(_) => diagnose_without_node(args, target).await?,
+        None => diagnose_without_node(args, target).await?,
     };
     if args.json {
         print_json(out, &diagnosis)?;
@@ -52,6 +56,7 @@ pub(super) async fn run(
         let at = at.map_or_else(String::new, |at| format!(" at {at}"));
         let report = format!("{}{at}, {checked_from}:\n{diagnosis}", diagnosis.node);
         writeln!(out, "{}", escape::lines(&report))?;
+        advise(client.as_ref(), &diagnosis, out).await?;
     }
     match diagnosis.failed() {
         None => Ok(()),
@@ -63,6 +68,27 @@ pub(super) async fn run(
             ),
         )),
     }
+}
+
+/// Ends the report with the advice that depends on the node that ran the checks.
+async fn advise(
+    client: Option<&Client>,
+    diagnosis: &Diagnosis,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    let is_stranger = diagnosis.verdict == "ok";
+    if is_stranger {
+        let status = match client {
+            Some(client) => Some(client.get("/v1/status").await?),
+            None => None,
+        };
+        let advice = stranger::advice(&diagnosis.node, status.as_ref());
+        writeln!(out, "{}", escape::line(&advice))?;
+    }
+    if let Some(client) = client.filter(|_| is_stranger || diagnosis.failed().is_some()) {
+        footer::write(out, client.channel(), client.name())?;
+    }
+    Ok(())
 }
 
 /// Asks a running node to run the checks.

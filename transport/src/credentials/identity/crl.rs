@@ -99,7 +99,7 @@ impl Crl {
     fn concern(&self, kind: ConcernKind, problem: &str) -> Concern {
         let (path, line) = (self.path.display(), self.line);
         let message = format!("the CRL at line {line} of {path} {}", renamed(&problem));
-        Concern { kind, message }
+        Concern::new(kind, message)
     }
 }
 

@@ -148,13 +148,12 @@ impl Pki {
     /// Everything about the files that needs attention now.
     pub(crate) fn concerns(&self) -> Vec<Concern> {
         let now = UnixTime::now().as_secs();
-        let invalid = self.defect().map(|defect| Concern {
-            kind: ConcernKind::InvalidCertificate,
-            message: format!(
-                "this node's certificate {}, so peers refuse it: {}",
-                defect.defect(),
-                defect.fix()
-            ),
+        let invalid = self.defect().map(|why| {
+            let defect = format!(
+                "this node's certificate {}, so peers refuse it",
+                why.defect()
+            );
+            Concern::with_fix(ConcernKind::InvalidCertificate, defect, why.fix())
         });
         let certificate = invalid.or_else(|| expiring(&self.status(), now));
         let crls = self.authorities.crls.iter();
@@ -219,18 +218,18 @@ impl<'a> Used<'a> {
         let mut blocks = file.pem.of(Kind::Crl).chain(&file.pem.0);
         let (block, path) = (blocks.find(is_unused)?, file.path.display());
         Some(match block.kind() {
-            Kind::Crl => Concern {
-                kind: ConcernKind::IneffectiveCrl,
-                message: format!(
+            Kind::Crl => Concern::new(
+                ConcernKind::IneffectiveCrl,
+                format!(
                     "the CRL at line {} of {path} is not applied: move it to the file that {} names",
                     block.line,
                     Setting("security.crl")
                 ),
-            },
-            _ => Concern {
-                kind: ConcernKind::UnusedBlock,
-                message: format!("{path}: {}", block.unused()),
-            },
+            ),
+            _ => Concern::new(
+                ConcernKind::UnusedBlock,
+                format!("{path}: {}", block.unused()),
+            ),
         })
     }
 }
@@ -261,12 +260,9 @@ fn expiring(certificate: &CertificateStatus, now: u64) -> Option<Concern> {
         seconds @ ..172_800 => format!("{} hours", seconds / 3600),
         seconds => format!("{} days", seconds / 86_400),
     };
-    (now >= certificate.renew_after).then(|| Concern {
-        kind: ConcernKind::ExpiringCertificate,
-        message: format!(
-            "this node's certificate, or one in its chain, expires in {left}: renew it"
-        ),
-    })
+    let defect = format!("this node's certificate, or one in its chain, expires in {left}");
+    (now >= certificate.renew_after)
+        .then(|| Concern::with_fix(ConcernKind::ExpiringCertificate, defect, "renew it"))
 }
 
 /// Verifies the chain at the current time. If a certificate is not valid now, verifies the chain as

@@ -10,6 +10,27 @@ pub struct Concern {
     pub kind: ConcernKind,
     /// What is wrong, where, and how to fix it. It never contains a key.
     pub message: String,
+    /// The two parts of the message, for a certificate that is invalid or expiring.
+    #[doc(hidden)]
+    pub defect_and_fix: Option<(String, String)>,
+}
+
+impl Concern {
+    pub(crate) fn new(kind: ConcernKind, message: String) -> Self {
+        Self {
+            kind,
+            message,
+            defect_and_fix: None,
+        }
+    }
+
+    pub(crate) fn with_fix(kind: ConcernKind, defect: String, fix: impl fmt::Display) -> Self {
+        Self {
+            kind,
+            message: format!("{defect}: {fix}"),
+            defect_and_fix: Some((defect, fix.to_string())),
+        }
+    }
 }
 
 /// The kind of a [`Concern`].

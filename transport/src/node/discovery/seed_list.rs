@@ -15,7 +15,7 @@ use crate::peer::Peer;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
-use crate::shared::command::Command;
+use crate::shared::command::{AbsentSeeds, Command};
 use crate::view::publish::Published;
 use crate::view::{MemberView, View};
 
@@ -118,8 +118,14 @@ impl SeedList {
     /// The seeds that are not running members and were not removed, sorted. One that has been a member
     /// is listed by its name. Empty once the node has stopped. Cancel safe.
     pub async fn missing(&self) -> Vec<BootstrapSeed> {
+        self.absent().await.missing.into_iter().collect()
+    }
+
+    /// Like [`SeedList::missing`], but also with the seeds that were removed.
+    #[doc(hidden)]
+    pub async fn absent(&self) -> AbsentSeeds {
         let Some(node) = self.node.upgrade() else {
-            return Vec::new();
+            return AbsentSeeds::default();
         };
         let view = node.view();
         let identify = |seed: BootstrapSeed| {
@@ -138,7 +144,7 @@ impl SeedList {
         };
         let seeds = Vec::from_iter(self.counted().into_iter().filter_map(identify));
         if seeds.is_empty() {
-            return Vec::new();
+            return AbsentSeeds::default();
         }
         let missing = node.command(|reply| Command::ListMissing(seeds, reply));
         missing.await.unwrap_or_default()

@@ -173,7 +173,7 @@ async fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
         let (seeds, with_new) = (testbed.names([0, 2]), |hosts: &[usize]| {
             [hosts, &[4]].concat()
         });
-        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "Options::cluster_name");
+        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "from the seeds");
         testbed[4].configure(short_timers);
         testbed.start_seeded(4..5, &seeds, SHORT_INTERVAL).await;
         testbed.wait(secs(8), [4], warns).await;
@@ -227,7 +227,7 @@ async fn the_remedy_for_seeds_in_two_clusters_makes_them_one() {
         testbed.start_seeded(n..n + 1, &seeds, SHORT_INTERVAL).await;
         sleep(secs(2)).await;
     }
-    let remedy = "delete their data directories, and start them again";
+    let remedy = "move aside everything in the data directory on each";
     let advises = |_, view: &View| has_hazard(view, "foreign_seed", remedy);
     testbed.wait(secs(8), 0..4, advises).await;
     for n in 2..4 {

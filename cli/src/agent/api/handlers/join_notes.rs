@@ -4,10 +4,10 @@ use std::path::{self, PathBuf};
 use std::sync::Arc;
 
 use convoke::{MemberView, Node, NodeName, View};
+use convoke_core::remedy::{Source, Step, THIS_NODE};
 
 use crate::agent::api::service::Service;
 use crate::agent::conditions::name_some;
-use crate::text::shell::quoted;
 
 const MOVED: &str = "Both clusters have keys, so only this node has moved. It has announced its \
     removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
@@ -80,26 +80,30 @@ impl Before {
         let when = if member.state.is_running() {
             ""
         } else {
-            ", once that member is reachable"
+            " once that member is reachable"
         };
         let then = if self.had_discovery && !node.discovery_enabled() {
-            " Then run `convoke cluster discovery enable`."
+            format!(" Then {}.", Step::EnableDiscovery)
         } else {
-            ""
+            String::new()
         };
-        let command = join_command(&member.name);
-        Some(format!(
-            "To return, run `{command}` on this node{when}.{then}"
-        ))
+        let join = Step::Join {
+            on: THIS_NODE,
+            target: Some(member.name.as_str()),
+        };
+        Some(format!("To return{when}, {join}.{then}"))
     }
 }
 
 /// The remedy for a join that was refused to protect the cluster's keys.
 pub(super) fn opposite_join(local: &NodeName, target: &NodeName) -> String {
+    let join = Step::Join {
+        on: target.as_str(),
+        target: Some(local.as_str()),
+    };
     format!(
-        "To add it, run `{}` on {target}, which replaces its keys. To move this node, take it off \
-         the seed lists and run `convoke cluster leave` first",
-        join_command(local)
+        "To add it, {join}. To move this node instead, take it off the seed lists and run \
+         `convoke cluster leave` first"
     )
 }
 
@@ -111,26 +115,20 @@ fn left_behind<'a>(before: &'a View, after: &'a View) -> impl Iterator<Item = &'
     })
 }
 
-fn join_command(target: &NodeName) -> String {
-    let name = quoted(target.as_str());
-    let end_of_options = if name.starts_with('-') { "-- " } else { "" };
-    format!("convoke cluster join {end_of_options}{name}")
-}
-
 fn keys_note(count: usize, backup: Option<PathBuf>) -> String {
     let plural = if count == 1 { "" } else { "s" };
     let replaced = format!("The join has replaced this node's {count} cluster-wide key{plural}.");
     let Some(backup) = backup else {
         return format!(
             "{replaced} The backup is not on the disk yet. Keep the node running until its log names \
-             the file, which `convoke kv import` reads."
+             the file."
         );
     };
     // The command may run in another directory than the agent.
     let backup = path::absolute(&backup).unwrap_or(backup);
-    format!(
-        "{replaced} If no other node has them, run `convoke kv import {}` on this node. That overwrites \
-         the cluster's keys of the same names.",
-        quoted(&backup.to_string_lossy())
-    )
+    let import = Step::Import {
+        source: Source::File(&backup),
+        node: None,
+    };
+    format!("{replaced} {}.", import.sentence())
 }

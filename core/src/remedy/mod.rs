@@ -5,21 +5,21 @@
 //! for every node.
 //!
 //! Every command runs as it is written. `NODE` stands in only where no name is known. A cause that
-//! explains the others comes first.
+//! explains the others comes first. Whatever can lose data or split a cluster is a [`Step`].
+
+mod step;
 
 use std::fmt::{self, Display};
 use std::net::SocketAddr;
+use std::slice;
 
+pub use self::step::{Source, Step, THIS_NODE, quoted};
 use crate::config::QuorumRule;
 use crate::hazard::Hazard;
 use crate::name::NodeName;
 use crate::setting_names::{Setting, either};
-use crate::voting::NoQuorum;
+use crate::voting::{NoQuorum, UnsafeStop};
 
-/// The most seeds in a `cluster join`, which tries them in order.
-const JOIN_TARGETS_MAX: usize = 3;
-/// Room for the names in a `force-leave`. Errors and logs would cut a much longer command short.
-const REMOVAL_BYTES_MAX: usize = 640;
 const QUORUM: Setting = Setting("cluster.quorum");
 
 /// What is known about the node that needs the advice. The default knows nothing.
@@ -35,8 +35,6 @@ pub struct Circumstances<'a> {
     pub failed: &'a [NodeName],
     /// The voters that have reported a failing disk.
     pub unwritable: &'a [NodeName],
-    /// The other nodes that discovery has found.
-    pub seeds: &'a [String],
     /// A seed that runs, but with other credentials or another name.
     pub mismatched_seed: Option<SocketAddr>,
     /// The node's hazards.
@@ -73,6 +71,22 @@ impl Display for Hazard {
     }
 }
 
+impl Display for UnsafeStop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.observation(f)?;
+        match self {
+            Self::NoMargin(voters) if !voters.is_empty() => {
+                let removal = Step::Remove {
+                    members: voters,
+                    has_quorum: true,
+                };
+                write!(f, ". Under the majority rule, you can instead {removal}")
+            }
+            Self::NoMargin(_) | Self::NoQuorum => Ok(()),
+        }
+    }
+}
+
 /// The observation, followed by its remedy. The wait of a first start needs none: it ends by itself,
 /// or its observation names what it needs.
 pub fn explain(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
@@ -94,10 +108,7 @@ pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
     let unless_mismatched = |remedy| known.mismatched_seed.map_or(remedy, of_mismatched_seed);
     let of_missing = |what, names| format!("{}. {}", start(what, names), last_resort(names));
     match wait {
-        NoQuorum::Removed => format!(
-            "To rejoin, {}. To run it alone, restart it without discovery",
-            rejoin(known)
-        ),
+        NoQuorum::Removed => format!("To rejoin, {}", rejoin(known)),
         NoQuorum::Overloaded => "Check CPU and network saturation: quorum returns by itself".into(),
         NoQuorum::OnlySeed => unless_mismatched("Wait: the node then goes on by itself".into()),
         NoQuorum::Bootstrap { met, needed, .. } if met >= needed => unless_mismatched(format!(
@@ -120,14 +131,17 @@ pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
             Some(QuorumRule::Majority) => of_missing("members", known.failed),
             // A removal does not raise the number of running members.
             Some(QuorumRule::Static(_) | QuorumRule::None) => format!(
-                "{}. If they are permanently gone, add new members, or {}",
+                "{}. {}. In that case, you can add new members instead",
                 start("members", known.failed),
-                lower_static_quorum(known.running)
+                Step::LowerQuorum(Some(known.running)).sentence()
             ),
             None => format!(
-                "Start more members. If some are permanently gone, lower a static {QUORUM}, or \
-                 under the majority rule {}, on this side only",
-                remove_all(known.failed)
+                "Start the missing members. Otherwise, under the majority rule {}. Under a static rule, {}",
+                Step::Remove {
+                    members: known.failed,
+                    has_quorum: false
+                },
+                Step::LowerQuorum(None)
             ),
         }),
     }
@@ -147,18 +161,19 @@ pub fn of_hazard(hazard: &Hazard, known: &Circumstances<'_>) -> String {
         // Both clusters report this, and only the operator knows which has the data. A join would move
         // only one node.
         Hazard::ForeignSeed(seed) => format!(
-            "Remove {seed} from the seeds, or give each cluster its own {}. To make them one, stop \
-             all nodes of the cluster whose keys you can give up, delete their data directories, \
-             and start them again",
-            Setting("cluster.name")
+            "Remove {seed} from the seeds. To make the two clusters one instead, stop all nodes of one \
+             of them, and {}. Then start them with the seeds of the other",
+            Step::Erase {
+                on: "each",
+                dir: None
+            }
         ),
         Hazard::ForeignKeys(seed) => format!(
-            "To give up this node's keys and take those of that cluster, {}. Or stop the node, and \
-             start it with an empty data directory",
-            either(
-                format!("run `convoke cluster join {seed}`").as_str(),
-                "call Node::join"
-            )
+            "To take the keys of that cluster, {}",
+            Step::Join {
+                on: THIS_NODE,
+                target: Some(seed.as_str())
+            }
         ),
         Hazard::NameInUse(_) => format!("Give each of the two its own {}", Setting("node.name")),
         Hazard::RulesDiffer(_) => format!(
@@ -170,7 +185,10 @@ pub fn of_hazard(hazard: &Hazard, known: &Circumstances<'_>) -> String {
             either("\"majority\"", "QuorumRule::Majority")
         ),
         Hazard::VotingSuspended(member) => {
-            format!("Upgrade {member}, or {} to remove it", remove(member))
+            format!(
+                "Upgrade {member}, or stop it. {}",
+                last_resort(slice::from_ref(member))
+            )
         }
         Hazard::Withdrawn => format!("Stop it, or to rejoin, {}", rejoin(known)),
     }
@@ -188,53 +206,21 @@ pub fn of_mismatched_seed(seed: SocketAddr) -> String {
 
 /// How a side that counts a majority gives up its missing members.
 pub fn last_resort(missing: &[NodeName]) -> String {
-    format!(
-        "If the missing members are permanently gone, {}, on this side only",
-        remove_all(missing)
-    )
-}
-
-/// The clause that removes these members with one command.
-pub fn remove_all(members: &[NodeName]) -> String {
-    let mut bytes = 0;
-    let fitting = members.iter().take_while(|name| {
-        bytes += name.as_str().len() + 1;
-        bytes <= REMOVAL_BYTES_MAX
-    });
-    let (named, rest) = members.split_at(fitting.count());
-    let names: Vec<_> = named.iter().map(NodeName::as_str).collect();
-    let (targets, then) = match (named, rest.len()) {
-        ([only], 0) => return remove(only),
-        ([], _) => ("NODE".into(), " with all of their names".into()),
-        (_, 0) => (names.join(" "), String::new()),
-        (_, more) => (names.join(" "), format!(" with the other {more} added")),
+    let removal = Step::Remove {
+        members: missing,
+        has_quorum: false,
     };
-    remove(targets) + &either(then, " for each".into())
-}
-
-/// The clause that makes `members` enough for a static quorum.
-pub fn lower_static_quorum(members: usize) -> String {
-    let rule = either(
-        format!("\"static:{members}\""),
-        format!("QuorumRule::Static({members})"),
-    );
-    format!("set {QUORUM} to {rule} on every member and restart them")
+    removal.sentence()
 }
 
 /// The clause that brings back a node that left or was removed. A join does not turn discovery on.
 pub fn rejoin(known: &Circumstances<'_>) -> String {
-    let seeds = &known.seeds[..known.seeds.len().min(JOIN_TARGETS_MAX)];
-    let targets = match seeds {
-        [] => "NODE".into(),
-        _ => seeds.join(" "),
-    };
-    let enable = either("`convoke cluster discovery enable`", "Node::set_discovery");
     let then = match known.discovery {
-        Some(Discovery::Manual) => String::new(),
-        Some(Discovery::Disabled | Discovery::Enabled) => format!(", and then {enable}"),
-        None => format!(", and then {enable} if it has discovery"),
+        Some(Discovery::Manual) => return Step::JOIN_A_MEMBER.to_string(),
+        Some(Discovery::Disabled | Discovery::Enabled) => "Then",
+        None => "With discovery, then",
     };
-    format!("{} on it{then}", join(&targets))
+    format!("{}. {then} {}", Step::JOIN_A_MEMBER, Step::EnableDiscovery)
 }
 
 /// The test of the path to a node, or to all of them.
@@ -251,22 +237,18 @@ pub fn first(names: &[NodeName]) -> &str {
 
 /// A voter that has just stopped still appears to be alive, so only a voter's own report blames a disk.
 fn confirm(known: &Circumstances<'_>) -> String {
-    match known.unwritable {
-        [voter] => format!(
-            "Repair the disk of {voter}, or stop it and {}",
-            remove(voter)
-        ),
-        voters @ [voter, ..] => format!(
-            "Repair the disk of {voter} and of each other voter that cannot write, or stop them and {}",
-            remove_all(voters)
+    let repair = match known.unwritable {
+        [voter] => format!("Repair the disk of {voter}, or stop it"),
+        [voter, ..] => format!(
+            "Repair the disk of {voter} and of each other voter that cannot write, or stop them"
         ),
         [] => format!(
-            "If this lasts, start the voters that have stopped, and test the paths with {}. For a \
-             voter that cannot write, or has the data directory of another cluster, {}",
-            diagnose(None::<&str>),
-            remove("NODE")
+            "If this lasts, start the voters that have stopped, and test the paths with {}. Stop a \
+             voter that cannot write, or has the data directory of another cluster",
+            diagnose(None::<&str>)
         ),
-    }
+    };
+    format!("{repair}. {}", last_resort(known.unwritable))
 }
 
 fn start(what: &str, nodes: &[impl Display]) -> String {
@@ -282,19 +264,9 @@ fn find(known: &Circumstances<'_>) -> String {
             "check what discovery finds",
         )
         .into(),
-        Some(Discovery::Manual | Discovery::Disabled) | None => join("NODE"),
+        Some(Discovery::Manual | Discovery::Disabled) | None => Step::JOIN_A_MEMBER.to_string(),
     };
     format!("Start the cluster's other nodes. If they are running, {next}")
-}
-
-fn join(targets: &str) -> String {
-    let command = format!("run `convoke cluster join {targets}`");
-    either(command, "call Node::join".into())
-}
-
-fn remove(member: impl Display) -> String {
-    let command = format!("run `convoke cluster force-leave {member}`");
-    either(command, "call Node::remove_member".into())
 }
 
 #[cfg(test)]

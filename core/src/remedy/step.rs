@@ -1,0 +1,285 @@
+//! The steps that can lose data or split a cluster.
+//!
+//! A node cannot tell a dead member from one that is cut off, or the only copy of a key from an outdated
+//! one. The operator can. So a step is never printed without its host, and the caution under which it
+//! is safe.
+
+use std::fmt::{self, Display};
+use std::path::Path;
+
+use super::QUORUM;
+use crate::name::NodeName;
+use crate::setting_names::either;
+
+/// The host of a step for the node that gives the advice.
+pub const THIS_NODE: &str = "this node";
+/// Room for the names in a `force-leave`. Errors and logs would cut a much longer command short.
+const REMOVAL_BYTES_MAX: usize = 640;
+/// Members that are gone may have successors, which this node has never met.
+const NOWHERE_ELSE: &str = "and the cluster runs nowhere else";
+
+/// A risky step. It displays as the end of a sentence: `ACTION on HOST, but only if CAUTION`.
+#[derive(Clone, Copy, Debug)]
+pub enum Step<'a> {
+    /// Moves a node into another cluster, which replaces its keys.
+    Join {
+        /// The node that moves.
+        on: &'a str,
+        /// A member of that cluster. A seed is only a guess, because it may have been removed.
+        target: Option<&'a str>,
+    },
+    /// Merges the sides of a partition with a join.
+    Reunite {
+        /// A node of one side.
+        on: &'a str,
+        /// A node of the other.
+        target: &'a str,
+    },
+    /// Turns discovery on, which merges this node's keys with those of its seeds.
+    EnableDiscovery,
+    /// Removes members.
+    Remove {
+        /// Empty if their names are not known.
+        members: &'a [NodeName],
+        /// Whether this node is known to have quorum, so that a vote checks the removal.
+        has_quorum: bool,
+    },
+    /// Writes a copy of keys over those of the cluster.
+    Import {
+        /// The copy.
+        source: Source<'a>,
+        /// This node, if the command has to select it.
+        node: Option<&'a NodeName>,
+    },
+    /// Gives stopped nodes an empty state.
+    Erase {
+        /// Their hosts.
+        on: &'a str,
+        /// The data directory, if it is known.
+        dir: Option<&'a Path>,
+    },
+    /// Lowers a static quorum to this number of members, if it is known.
+    LowerQuorum(Option<usize>),
+}
+
+/// Where the keys of an import are.
+#[derive(Clone, Copy, Debug)]
+pub enum Source<'a> {
+    /// In a backup.
+    File(&'a Path),
+    /// In the data directory of a stopped agent on this host.
+    Agent {
+        /// Its name.
+        name: &'a NodeName,
+        /// The command that starts it beside this node.
+        start: &'a str,
+    },
+}
+
+impl Step<'_> {
+    /// Brings this node into a cluster whose members it does not know.
+    pub const JOIN_A_MEMBER: Self = Self::Join {
+        on: THIS_NODE,
+        target: None,
+    };
+
+    /// The step as a sentence of its own, without the final period: `If CAUTION, ACTION on HOST`.
+    pub fn sentence(&self) -> String {
+        format!(
+            "If {}, {} on {}{}",
+            self.caution(),
+            self.action(),
+            self.host(),
+            self.remark()
+        )
+    }
+
+    fn action(&self) -> String {
+        match *self {
+            Self::Join { target, .. } => join(target.unwrap_or("NODE")),
+            Self::Reunite { target, .. } => join(target),
+            Self::EnableDiscovery => either(
+                "run `convoke cluster discovery enable`",
+                "call Node::set_discovery",
+            )
+            .into(),
+            Self::Remove { members, .. } => remove(members),
+            Self::Import { source, node } => import(source, node),
+            Self::Erase { dir: Some(dir), .. } => {
+                format!("move aside everything in {}", dir.display())
+            }
+            Self::Erase { dir: None, .. } => "move aside everything in the data directory".into(),
+            Self::LowerQuorum(Some(members)) => {
+                let rule = either(
+                    format!("\"static:{members}\""),
+                    format!("QuorumRule::Static({members})"),
+                );
+                format!("set {QUORUM} to {rule}")
+            }
+            Self::LowerQuorum(None) => format!("lower {QUORUM}"),
+        }
+    }
+
+    fn host(&self) -> &str {
+        match self {
+            Self::Join { on, .. } | Self::Reunite { on, .. } | Self::Erase { on, .. } => on,
+            Self::EnableDiscovery | Self::Remove { .. } | Self::Import { .. } => THIS_NODE,
+            Self::LowerQuorum(_) => "every running member",
+        }
+    }
+
+    fn caution(&self) -> String {
+        match *self {
+            Self::Join { on, target } => {
+                let kept =
+                    target.map(|target| format!(", and {target} is in the cluster that you keep"));
+                format!(
+                    "{on} can give up its own keys and peers{}",
+                    kept.unwrap_or_default()
+                )
+            }
+            Self::Reunite { .. } => "the network works again".into(),
+            Self::EnableDiscovery => {
+                "this node has joined the cluster of its seeds or has no keys".into()
+            }
+            Self::Remove {
+                members,
+                has_quorum: true,
+            } => gone(members),
+            Self::Remove {
+                members,
+                has_quorum: false,
+            } => format!("{} {NOWHERE_ELSE}", gone(members)),
+            Self::Import { .. } => "the cluster has never had these keys".into(),
+            Self::Erase { .. } => "the keys and tags there can be given up".into(),
+            Self::LowerQuorum(_) => format!("{} {NOWHERE_ELSE}", gone(&[])),
+        }
+    }
+
+    /// A further sentence, with the period that precedes it.
+    fn remark(&self) -> &'static str {
+        match self {
+            Self::Join { target: None, .. } => either(
+                ". NODE must be a current member of the cluster",
+                ". The target must be a current member of the cluster",
+            ),
+            Self::Remove {
+                has_quorum: false, ..
+            } => ". Do that on one side only",
+            Self::Import { .. } => {
+                ". The copy may be outdated: an import overwrites newer values, and restores deleted keys"
+            }
+            Self::Erase { .. } => {
+                ". Keep the files, which may be the only copy of the keys, and put back any secret, \
+                 token or certificate"
+            }
+            Self::LowerQuorum(_) => ". Do that on one side only, and restart its members",
+            Self::Join { .. }
+            | Self::Reunite { .. }
+            | Self::EnableDiscovery
+            | Self::Remove { .. } => "",
+        }
+    }
+}
+
+impl Display for Step<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} on {}, but only if {}{}",
+            self.action(),
+            self.host(),
+            self.caution(),
+            self.remark()
+        )
+    }
+}
+
+/// Quotes a word for the shell, if necessary.
+pub fn quoted(word: &str) -> String {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "=.,:_-/%+@".contains(c);
+    if word.chars().all(plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
+/// A node's name may begin with a hyphen.
+fn operands(words: &[&str]) -> String {
+    let end_of_options = words
+        .iter()
+        .any(|word| word.starts_with('-'))
+        .then_some(&"--");
+    let words: Vec<_> = end_of_options
+        .into_iter()
+        .chain(words)
+        .map(|word| quoted(word))
+        .collect();
+    words.join(" ")
+}
+
+fn gone(members: &[NodeName]) -> String {
+    match members {
+        [only] => format!("{only} is permanently gone"),
+        _ => "the missing members are permanently gone".into(),
+    }
+}
+
+fn join(target: &str) -> String {
+    let command = format!("run `convoke cluster join {}`", operands(&[target]));
+    either(command, "call Node::join".into())
+}
+
+fn remove(members: &[NodeName]) -> String {
+    let mut bytes = 0;
+    let fits = |name: &&str| {
+        bytes += name.len() + 1;
+        bytes <= REMOVAL_BYTES_MAX
+    };
+    let named: Vec<_> = members
+        .iter()
+        .map(NodeName::as_str)
+        .take_while(fits)
+        .collect();
+    let command = |names| format!("run `convoke cluster force-leave {}`", operands(names));
+    let for_agent = match (named.len(), members.len() - named.len()) {
+        (0, _) => format!("{} with all of their names", command(&["NODE"])),
+        (_, 0) => command(&named),
+        (_, more) => format!("{} with the other {more} added", command(&named)),
+    };
+    let each = if members.len() == 1 { "" } else { " for each" };
+    either(for_agent, format!("call Node::remove_member{each}"))
+}
+
+fn import(source: Source<'_>, node: Option<&NodeName>) -> String {
+    let select = |node: &NodeName| format!("convoke --node {}", quoted(node.as_str()));
+    let program = node.map_or("convoke".into(), select);
+    match source {
+        Source::File(file) => {
+            let file = quoted(&file.to_string_lossy());
+            either(
+                format!("run `{program} kv import {file}`"),
+                format!("write the entries of {file} again"),
+            )
+        }
+        Source::Agent { name, start } => {
+            let agent = select(name);
+            format!(
+                "start the old node with `{start}`, and pipe `{agent} kv list --json --stale` into \
+                 `{program} kv import -`"
+            )
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operand_is_neither_an_option_nor_shell_syntax() {
+        assert_eq!(operands(&["a@h", "b@h"]), "a@h b@h");
+        assert_eq!(operands(&["[::1]:4370", "-b@h"]), "-- '[::1]:4370' -b@h");
+    }
+}
