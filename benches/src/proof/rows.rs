@@ -189,7 +189,13 @@ fn leave(plan: &mut Plan) {
     }
     for scale in [SMALL, MEDIUM, LARGE] {
         let case = plan.case("leave", scale);
-        plan.row("messages per node", case, Messages, &[AtMost(5.0)]);
+        // Five for the leave, and twelve of idle traffic.
+        plan.row(
+            "all messages per node in 10 s",
+            case,
+            Messages,
+            &[AtMost(17.0)],
+        );
     }
 }
 

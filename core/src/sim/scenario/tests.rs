@@ -136,6 +136,24 @@ fn the_load_of_a_short_run_is_all_in_its_bins() {
 }
 
 #[test]
+fn the_load_of_a_leave_is_all_that_was_sent() {
+    for protocol in [Contender::Convoke, Contender::Lifeguard, Contender::Swim] {
+        for (nodes, loss) in [(2, 0.0), (13, 0.0), (13, 0.05), (13, 0.2)] {
+            let setup = Setup {
+                protocol,
+                loss,
+                ..setup(Scenario::Leave, nodes, Params::default())
+            };
+            let run = played(&setup);
+            let bins = run.load.bins.iter();
+            let sent = bins.fold((0, 0), |sum, bin| (sum.0 + bin.0, sum.1 + bin.1));
+            assert_eq!((run.messages, run.bytes), sent, "{setup:?}");
+            assert!(run.bytes > 0, "{setup:?}");
+        }
+    }
+}
+
+#[test]
 fn operations_converge_under_every_protocol_at_every_share() {
     for protocol in [Contender::Convoke, Contender::Lifeguard, Contender::Swim] {
         for (nodes, share, waves) in [(2, None, 2), (20, None, 10), (20, Some(1.0), 2)] {
