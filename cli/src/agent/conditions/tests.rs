@@ -269,12 +269,8 @@ fn a_lost_quorum_names_the_voters_to_start_and_the_members_that_cannot_help() {
     facts.standbys.push(status.local.clone());
     let conditions = list(&status, &facts);
     assert!(conditions[0].details[0].ends_with("cannot restore quorum: a@h"));
-    for condition in conditions {
-        assert!(
-            condition.remedy.contains("force-leave c@h"),
-            "{condition:?}"
-        );
-    }
+    assert!(conditions[0].remedy.contains("force-leave c@h"));
+    assert!(conditions[1].remedy.starts_with("See no_quorum"));
 }
 
 #[test]
@@ -301,20 +297,47 @@ fn a_remedy_removes_several_members_with_one_command() {
     facts.wait = Some(NoQuorum::VotersUnreachable(lost.clone()));
     facts.missing_seeds = lost.iter().cloned().map(BootstrapSeed::Name).collect();
     facts.absent = lost;
-    let others = [
+    let remedies = [
+        list(&status, &facts).remove(0).remedy,
+        remedy::of_failed(&facts.absent, &healthy(), &facts),
         remedy::of_down(&status, &facts),
         remedy::of_missing_seeds(&facts),
         remedy::of_no_margin(2, &facts).unwrap(),
     ];
-    let listed = list(&status, &facts).into_iter().map(|it| it.remedy);
-    for text in listed.chain(others) {
+    for text in remedies {
         assert!(text.contains("force-leave c@h d@h`"), "{text}");
     }
 
     let rack: Vec<NodeName> = (100..300)
         .map(|n| format!("w@h{n}").parse().unwrap())
         .collect();
-    let text = remedy::of_failed(&rack, &status, &facts);
-    assert!(text.ends_with("w@h190` with the other 109 added"), "{text}");
+    let text = remedy::of_failed(&rack, &healthy(), &facts);
+    assert!(text.contains("w@h190` with the other 109 added"), "{text}");
     assert_eq!(crate::text::escape::message(&text), text);
+}
+
+#[test]
+fn no_restart_is_advised_that_would_fail_or_rename_the_node() {
+    for kind in [Kind::ReloadRefused, Kind::HostRenamed] {
+        let (status, mut facts) = cause(kind);
+        facts.pending_keys.push("dns.ttl");
+        let remedy = list(&status, &facts).remove(1).remedy;
+        assert!(
+            remedy.starts_with(&format!("See {}", kind.id())),
+            "{remedy}"
+        );
+    }
+}
+
+#[test]
+fn a_removed_seed_is_named_and_is_not_to_be_started() {
+    let (status, mut facts) = cause(Kind::MembersMissing);
+    facts.removed_seeds = vec![BootstrapSeed::Name("c@h".parse().unwrap())];
+    assert_eq!(list(&status, &facts)[0].details, ["removed seeds: c@h"]);
+    facts.expected = Expected::Seeds(6);
+    assert!(
+        list(&status, &facts)[0]
+            .remedy
+            .starts_with("Delete c@h from")
+    );
 }

@@ -91,7 +91,7 @@ impl UnusedDirectory {
             node: Some(&self.local),
         };
         Some(format!(
-            "Otherwise you can copy its keys. {}. Stop the old node afterwards",
+            "The directory may have keys. {}. Stop the old node afterwards",
             import.sentence()
         ))
     }

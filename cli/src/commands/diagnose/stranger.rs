@@ -19,5 +19,8 @@ pub(super) fn advice(stranger: &str, local: Option<&Status>) -> String {
         _ => (THIS_NODE, Some(stranger)),
     };
     let join = Step::Join { on, target }.sentence();
-    format!("A join moves the node that runs it. {join}.")
+    format!(
+        "A join moves the node that runs it. {join}. With the same cluster ID, the keys may merge \
+         instead: to prevent that, first restart {on} with a new data directory."
+    )
 }

@@ -214,7 +214,10 @@ fn a_node_that_leaves_is_seen_as_left_and_continues_alone() {
             "This node stays out of the cluster after a restart. To stop or restart a member, \
              use `convoke stop` instead.",
             &format!(
-                "To return, run `convoke cluster join {seed}` on this node. Then run `convoke cluster discovery enable`."
+                "To return, run `convoke cluster join {seed}` on this node, but only if this node can \
+                 give up its own keys and peers, and {seed} is in the cluster that you keep. Then run \
+                 `convoke cluster discovery enable` on this node, but only if this node has joined the \
+                 cluster of its seeds or has no keys."
             ),
         ],
     );

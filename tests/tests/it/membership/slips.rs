@@ -2,24 +2,16 @@
 
 use std::net::UdpSocket;
 use std::os::unix::process::ExitStatusExt as _;
-use std::process::{Child, Command};
+use std::process::Child;
 
 use convoke_tests::discovering::start_at_once;
-use convoke_tests::{Fleet, Node, eventually, run};
+use convoke_tests::{Fleet, Node, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::monitoring::advice::operator::run_printed;
 use crate::services::elections::wrapped;
 use crate::services::supervision::children;
 use crate::services::{output, wait_for_output};
-
-/// Runs the command in `text` that begins with `start` on the node, with the words that a shell finds in it.
-#[track_caller]
-fn follow(node: &Node, text: &str, start: &str) {
-    let printed = text.split('`').find(|part| part.starts_with(start));
-    let printed = printed.unwrap_or_else(|| panic!("no `{start}` in {text}"));
-    let words = run(Command::new("sh").args(["-c", &format!("printf '%s\\n' {printed}")]));
-    output(node, &words.stdout.lines().skip(1).collect::<Vec<_>>());
-}
 
 #[track_caller]
 fn expect_one_with_key(nodes: &[&Node]) {
@@ -30,7 +22,7 @@ fn expect_one_with_key(nodes: &[&Node]) {
 }
 
 /// Two nodes that are their own seeds.
-fn seeded_pair(fleet: &Fleet, numbers: [u8; 2]) -> Vec<Node> {
+pub(crate) fn seeded_pair(fleet: &Fleet, numbers: [u8; 2]) -> Vec<Node> {
     let seeds = numbers.map(|n| fleet.name(n)).join(",");
     let nodes = start_at_once(
         numbers
@@ -55,48 +47,11 @@ fn a_join_counts_the_keys_that_it_replaced_and_names_their_backup() {
         let said = node.join(&target.name).stdout;
         assert!(said.contains(count), "{said}");
         node.convoke(&["kv", "get", "db"]).expect_code(1);
-        follow(&node, &said, "convoke kv import");
+        run_printed(&node, &said, "convoke kv import");
         expect_one_with_key(&[&node, target]);
         output(&node, &["kv", "put", &target.name, "visited"]);
     }
     wait_for_output(&node, &["kv", "get", &targets[0].name], "visited");
-}
-
-#[test]
-fn a_member_that_moves_or_leaves_names_the_way_back() {
-    let fleet = Fleet::new();
-    let old = fleet.start_cluster(3);
-    let new = fleet.start(4);
-    let all = [&old[0], &old[1], &old[2], &new];
-    output(&old[0], &["kv", "put", "db", "production"]);
-    let said = old[0].join(&new.name).stdout;
-    let left = format!("left the cluster of {}, {}.", old[1].name, old[2].name);
-    assert!(said.contains(&left), "{said}");
-    for node in [&old[0], &new] {
-        follow(node, &said, "convoke cluster join");
-    }
-    expect_one_with_key(&all);
-
-    follow(
-        &new,
-        &output(&new, &["cluster", "leave"]),
-        "convoke cluster join",
-    );
-    expect_one_with_key(&all);
-}
-
-#[test]
-fn a_survivor_restores_its_keys_in_a_cluster_that_had_only_owned_ones() {
-    let fleet = Fleet::new();
-    let [mut old, new] = [[1, 2], [3, 4]].map(|numbers| seeded_pair(&fleet, numbers));
-    output(&old[0], &["kv", "put", "db", "production"]);
-    output(&new[0], &["kv", "put", "load", "1", "--owned"]);
-    old[1].kill();
-    old[0].wait_for_state(&old[1].name, "failed");
-    let said = old[0].join(&new[0].name).stdout;
-    assert!(said.contains("once that member is reachable"), "{said}");
-    follow(&old[0], &said, "convoke kv import");
-    expect_one_with_key(&[&old[0], &new[0], &new[1]]);
 }
 
 #[test]
@@ -119,7 +74,7 @@ fn a_member_with_discovery_adds_a_host_or_names_the_join_that_does() {
 
     let said = members[0].join(&empty.name).stdout;
     assert_eq!(said.lines().count(), 2, "{said}");
-    follow(&tried, &refused.stderr, "convoke cluster join");
+    run_printed(&tried, &refused.stderr, "convoke cluster join");
     expect_one_with_key(&[&members[0], &members[1], &empty, &tried]);
 }
 
@@ -144,8 +99,8 @@ fn a_member_that_has_left_and_returned_protects_the_keys_again() {
     output(&tried, &["kv", "put", "db", "trial"]);
     let said = output(&members[0], &["cluster", "leave"]);
     let (_, way_back) = said.split_once("To return").expect(&said);
-    follow(&members[0], way_back, "convoke cluster join");
-    follow(&members[0], way_back, "convoke cluster discovery");
+    run_printed(&members[0], way_back, "convoke cluster join");
+    run_printed(&members[0], way_back, "convoke cluster discovery");
     Node::wait_until_voters(&members);
     output(&members[0], &["cluster", "discovery", "run"]);
     members[0]
@@ -155,7 +110,10 @@ fn a_member_that_has_left_and_returned_protects_the_keys_again() {
 }
 
 /// A join that has begun, and the silent socket that it waits for.
-fn hanging_join(fleet: &Fleet, spawn: impl FnOnce(&[&str]) -> Child) -> (Child, UdpSocket) {
+pub(crate) fn hanging_join(
+    fleet: &Fleet,
+    spawn: impl FnOnce(&[&str]) -> Child,
+) -> (Child, UdpSocket) {
     let silent = UdpSocket::bind((fleet.address(9), 0)).expect("a port is free");
     silent.set_nonblocking(true).expect("the socket is open");
     let target = silent.local_addr().expect("it is bound");

@@ -1,6 +1,8 @@
 //! What operators watch. This file tests the metrics, alert rules and Grafana dashboard against a
 //! real Prometheus.
 
+pub(crate) mod advice;
+mod command_log;
 pub(crate) mod conditions;
 mod dashboard;
 mod diagnose;

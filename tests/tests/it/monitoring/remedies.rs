@@ -1,7 +1,8 @@
-//! Each remedy for a lack of quorum, followed as it is printed until quorum returns.
+//! The remedies for a lack of quorum, followed until quorum returns. [`super::advice`] tests the cautions.
 
 use convoke_tests::{Fleet, Launch, Node, eventually, run};
 
+use super::advice::operator::run_printed;
 use super::conditions::text;
 
 const RULES: [&str; 3] = ["majority", "static:2", "none"];
@@ -50,39 +51,18 @@ fn wait_for_quorum(node: &Node) {
     });
 }
 
-/// Runs the remedy's `convoke cluster` commands in order, and returns how many it has.
-#[track_caller]
-fn follow(node: &Node, remedy: &str) -> usize {
-    let commands = remedy
-        .split('`')
-        .filter(|it| it.starts_with("convoke cluster "));
-    let run = |command: &str| {
-        let words: Vec<_> = command.split(' ').skip(1).collect();
-        node.convoke(&words).expect_code(0);
-    };
-    commands.map(run).count()
-}
-
 #[test]
-fn under_the_majority_rule_quorum_returns_with_a_voter_or_by_removals() {
+fn under_the_majority_rule_quorum_returns_with_a_voter() {
     let fleet = Fleet::new();
     let mut nodes = three(&fleet, "majority");
     lose_two(&mut nodes);
     wait_for_remedy(&nodes[0], "Start the missing voters");
     nodes[1].restart();
     wait_for_quorum(&nodes[0]);
-
-    nodes[2].restart();
-    Node::wait_until_one(&Vec::from_iter(&nodes));
-    lose_two(&mut nodes);
-    let both = format!("force-leave {} {}`", nodes[1].name, nodes[2].name);
-    let remedy = wait_for_remedy(&nodes[0], &both);
-    assert_eq!(follow(&nodes[0], &remedy), 1, "{remedy}");
-    wait_for_quorum(&nodes[0]);
 }
 
 #[test]
-fn under_a_static_rule_quorum_returns_with_a_member_or_a_lower_rule() {
+fn under_a_static_rule_quorum_returns_with_an_old_or_a_new_member() {
     let fleet = Fleet::new();
     let mut nodes = three(&fleet, "static:2");
     lose_two(&mut nodes);
@@ -97,11 +77,8 @@ fn under_a_static_rule_quorum_returns_with_a_member_or_a_lower_rule() {
 
     nodes[1].kill();
     wait_for_remedy(&nodes[0], "add new members");
-    let mut added = launch(&fleet, 4, "static:2").start();
+    let _added = launch(&fleet, 4, "static:2").start();
     wait_for_quorum(&nodes[0]);
-
-    added.kill();
-    lower_the_rule(&mut nodes[0]);
 }
 
 fn lower_the_rule(node: &mut Node) {
@@ -140,22 +117,6 @@ fn without_a_rule_a_survivor_needs_no_remedy() {
 }
 
 #[test]
-fn a_removed_node_rejoins_with_its_discovery_under_each_rule() {
-    for rule in RULES {
-        let fleet = Fleet::new();
-        let nodes = three(&fleet, rule);
-        let removal = ["cluster", "force-leave", &nodes[2].name];
-        nodes[0].convoke(&removal).expect_code(0);
-        let remedy = wait_for_remedy(&nodes[2], "To rejoin");
-        follow(&nodes[2], &remedy);
-        wait_for_quorum(&nodes[2]);
-        Node::wait_until_voters(&nodes);
-        let details = nodes[2].api().json("/v1/node").unwrap();
-        assert_eq!(details["discovery"]["enabled"], true, "{rule}: {remedy}");
-    }
-}
-
-#[test]
 fn a_new_node_gains_quorum_from_its_seeds_or_a_join_under_each_rule() {
     for rule in RULES {
         let fleet = Fleet::new();
@@ -167,21 +128,39 @@ fn a_new_node_gains_quorum_from_its_seeds_or_a_join_under_each_rule() {
         let manual = fleet.launch(4).env(RULE, rule);
         let manual = manual.env("CONVOKE_CLUSTER_FOUNDER", "none").start();
         let remedy = wait_for_remedy(&manual, "`convoke cluster join NODE`");
-        follow(&manual, &remedy.replace("NODE", &first.name));
+        run_printed(
+            &manual,
+            &remedy.replace("NODE", &first.name),
+            "convoke cluster join",
+        );
         wait_for_quorum(&manual);
     }
 }
 
 #[test]
-fn the_status_of_a_remote_node_says_where_to_run_its_remedies() {
+fn a_command_for_a_remote_node_says_where_to_run_its_remedies() {
     let fleet = Fleet::new();
-    let node = fleet.launch(1).start();
-    node.convoke(&["maintenance", "enable"]).expect_code(0);
-    let note = format!("The remedies are for {}", node.name);
-    assert!(!node.convoke(&["cluster", "status"]).stdout.contains(&note));
+    let node = fleet
+        .launch(1)
+        .env("CONVOKE_CLUSTER_FOUNDER", "none")
+        .start();
+    let stranger = fleet.start(2);
     let url = node.http_address().to_string();
-    let remote = run(&mut fleet
-        .launch(2)
-        .command(&["--url", &url, "cluster", "status"]));
-    assert!(remote.stdout.contains(&note), "{remote:?}");
+    for (command, subject) in [
+        (&["cluster", "status"][..], &node.name),
+        (&["diagnose", &stranger.name], &node.name),
+        (&["health"], &url),
+    ] {
+        let local = node.convoke(command);
+        assert!(!format!("{local:?}").contains("--url"), "{local:?}");
+        let mut remote = fleet.command(command);
+        remote.args(["--url", &url, "--token-file"]);
+        let remote = run(remote.arg(node.data_dir().join("http.token")));
+        assert_eq!(remote.code, local.code);
+        let printed = remote.stdout + &remote.stderr;
+        assert!(
+            printed.contains(&format!("\nThe remedies are for {subject}")),
+            "{printed}"
+        );
+    }
 }

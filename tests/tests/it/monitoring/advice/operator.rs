@@ -1,0 +1,114 @@
+//! An operator who takes every printed step literally, unless its sentence has an untrue caution.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::Path;
+
+use convoke_tests::{Node, eventually, run};
+
+use super::incident::{Incident, RULE};
+use crate::services::elections::Process;
+use crate::services::output;
+
+pub(super) const GONE: &str = "permanently gone";
+pub(super) const NOWHERE_ELSE: &str = "the cluster runs nowhere else";
+pub(super) const ONLY_COPY: &str = "the cluster has never had these keys";
+pub(super) const DISPENSABLE: &str = "can be given up";
+pub(super) const NETWORK_WORKS: &str = "the network works again";
+pub(super) const JOINED: &str = "has joined the cluster of its seeds";
+
+const RISKY_COMMANDS: [&str; 4] = [
+    "convoke cluster join",
+    "convoke cluster force-leave",
+    "convoke cluster discovery enable",
+    "convoke kv import",
+];
+
+impl Incident {
+    /// Follows the advice that was read on a host, and returns what its commands print. Host 1 is the
+    /// current member that `NODE` stands for.
+    #[track_caller]
+    pub(super) fn follow(&mut self, read_on: u8, advice: &str, untrue: &[&str]) -> String {
+        let advice = advice.replace("join NODE", &format!("join {}", self[1].name));
+        let this_node = self
+            .named_after("The remedies are for", &advice)
+            .unwrap_or(read_on);
+        let sentences = advice.lines().flat_map(|line| line.split(". "));
+        // Several conditions may advise the same step.
+        let mut seen = BTreeSet::new();
+        let mut printed = String::new();
+        for sentence in sentences.filter(|it| !untrue.iter().any(|caution| it.contains(caution))) {
+            if seen.insert(sentence.split('`').nth(1).unwrap_or(sentence)) {
+                let host = self.named_after("` on", sentence).unwrap_or(this_node);
+                printed += &self.take(host, sentence);
+            }
+        }
+        printed
+    }
+
+    /// Follows all remedies of a node, once it has these conditions.
+    #[track_caller]
+    pub(super) fn follow_status(&mut self, n: u8, ids: &[&str], untrue: &[&str]) -> String {
+        self.follow(n, &self.remedies(n, ids), untrue)
+    }
+
+    fn named_after(&self, words: &str, text: &str) -> Option<u8> {
+        let is_named = |n: &u8| text.contains(&format!("{words} {}", self[*n].name));
+        self.nodes.keys().copied().find(is_named)
+    }
+
+    #[track_caller]
+    fn take(&mut self, n: u8, sentence: &str) -> String {
+        let between = |start, end| Some(sentence.split_once(start)?.1.split_once(end)?.0);
+        if let Some(start) = RISKY_COMMANDS.iter().find(|it| sentence.contains(**it)) {
+            return run_printed(&self[n], sentence, start);
+        }
+        if let Some(rule) = between("set cluster.quorum to \"", "\"") {
+            self[n].terminate();
+            self[n].restart_as(|launch| launch.env(RULE, rule));
+        } else if let Some(dir) = between("move aside everything in ", " on ") {
+            move_aside(Path::new(dir));
+        } else if sentence.contains("`convoke start ") {
+            self.copy_keys(n, sentence);
+        }
+        String::new()
+    }
+
+    fn copy_keys(&self, n: u8, sentence: &str) {
+        let mut commands = sentence.split('`').skip(1).step_by(2).map(|printed| {
+            let mut command = self.launch(n).command(&[]);
+            command.args(arguments(printed));
+            self.network.host(n).wrap(&command)
+        });
+        let [mut start, mut list, mut import] = [(); 3].map(|()| commands.next().expect(sentence));
+        let old = Process::start(&mut start);
+        let keys = eventually("the old node lists its keys", || {
+            let keys = run(&mut list).stdout;
+            Some(keys)
+                .filter(|keys| !keys.is_empty())
+                .ok_or_else(|| old.output())
+        });
+        let pipe = self.folder.path().join("pipe");
+        fs::write(&pipe, keys).expect("the folder is writable");
+        import.stdin(fs::File::open(pipe).expect("it was just written"));
+        let imported = import.output().expect("the program starts");
+        assert!(imported.status.success(), "{imported:?}");
+    }
+}
+
+/// Runs the command in `text` that begins with `start` on the node, and returns its output.
+#[track_caller]
+pub(crate) fn run_printed(node: &Node, text: &str, start: &str) -> String {
+    let printed = text.split('`').find(|part| part.starts_with(start));
+    let words = arguments(printed.unwrap_or_else(|| panic!("no `{start}` in {text}")));
+    output(node, &words.iter().map(String::as_str).collect::<Vec<_>>())
+}
+
+fn arguments(command: &str) -> Vec<String> {
+    shlex::split(command).expect(command).split_off(1)
+}
+
+/// Moves a directory to the place that an operator would choose, where it must cause no warning.
+pub(super) fn move_aside(dir: &Path) {
+    fs::rename(dir, format!("{}.old", dir.display())).expect("the directory exists");
+}
