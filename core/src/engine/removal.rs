@@ -26,7 +26,7 @@ impl Engine {
     /// has not been seen since this node started can be removed too.
     ///
     /// On a node with quorum, a voter is voted out first. The result is then [`Removal::Pending`], and
-    /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`].
+    /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`], or 20 s if that is less.
     ///
     /// # Errors
     /// If `name` is this node or is unknown.

@@ -21,7 +21,7 @@ pub(crate) struct Replies {
     joining: Option<Reply<Result<(), JoinError>>>,
     /// Shutdowns can overlap a leave and each other. A single `Signal::LeaveEnded` ends them all.
     leaving: Vec<(Departure, Reply<Result<(), LeaveError>>)>,
-    /// Each removal ends within `suspicion_max` of the last command to remove that member.
+    /// Each removal ends within `suspicion_max` of the first command to remove that member.
     removing: Vec<(NodeName, Removal, RemovalReply)>,
 }
 

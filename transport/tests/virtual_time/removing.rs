@@ -1,6 +1,9 @@
 //! How a removal that did not happen is reported.
 
-use convoke::{Removal, RemoveError};
+use convoke::engine::config::Tuning;
+use convoke::testing::Cluster;
+use convoke::{Node, Removal, RemoveError};
+use tokio::time::sleep;
 
 use crate::common::*;
 
@@ -17,7 +20,7 @@ async fn only_another_member_can_be_removed() {
 #[tokio::test(start_paused = true)]
 async fn an_unconfirmed_removal_is_not_an_unknown_name() {
     let ((cluster, nodes), log) = (stored_fleet(3).await, Log::capture());
-    tokio::time::sleep(secs(5)).await;
+    sleep(secs(5)).await;
     cluster.cut_off([0]);
     let (node, name) = (&nodes[0], nodes[2].name());
     let (new, old) = tokio::join!(node.remove_member(name), node.force_leave(name));
@@ -25,4 +28,46 @@ async fn an_unconfirmed_removal_is_not_an_unknown_name() {
     assert!(old.unwrap_err().to_string().contains("did not confirm"));
     log.says(&["WARN", name.as_str(), "did not confirm"]).await;
     assert!(node.view().member(name).is_some());
+}
+
+async fn fleet_with_long_timers(size: usize) -> (Cluster, Vec<Node>) {
+    let tuning = Tuning {
+        tolerate_pause: Some(secs(30)),
+        ..Tuning::default()
+    };
+    let formed = fleet(size, |options| {
+        options.engine = options.engine.clone().tuned(tuning).expect("a valid pause");
+    })
+    .await;
+    sleep(secs(5)).await;
+    formed
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_long_timers_a_removal_fails_before_its_command_and_stays_undone() {
+    let (cluster, nodes) = fleet_with_long_timers(3).await;
+    cluster.cut_off([0]);
+    let name = nodes[2].name();
+    let remove = async |delay| {
+        sleep(delay).await;
+        let result = within(secs(21), nodes[0].remove_member(name)).await;
+        assert_eq!(result, Err(RemoveError::Unconfirmed(name.clone())));
+    };
+    tokio::join!(remove(secs(0)), remove(secs(10)));
+    cluster.heal();
+    sleep(secs(150)).await;
+    converged(secs(1), &nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_long_timers_a_dead_member_is_removed_at_once() {
+    for (size, dead_for) in [(2, 150), (3, 0), (3, 10), (3, 150), (13, 0), (13, 10)] {
+        let (cluster, nodes) = fleet_with_long_timers(size).await;
+        cluster[0].power_off().await;
+        sleep(secs(dead_for)).await;
+        within(secs(1), nodes[1].remove_member(nodes[0].name()))
+            .await
+            .unwrap();
+        converged(secs(5), &nodes[1..]).await;
+    }
 }

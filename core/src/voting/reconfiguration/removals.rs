@@ -31,7 +31,9 @@ pub enum Removal {
 pub(in crate::voting) struct Removals(BTreeMap<NodeId, (Life, Instant)>);
 
 impl Removals {
+    /// A repeated removal keeps its deadline, because the first command is still waiting for the result.
     pub(in crate::voting) fn insert(&mut self, id: NodeId, life: Life, deadline: Instant) {
+        let deadline = self.0.get(&id).map_or(deadline, |&(_, first)| first);
         self.0.insert(id, (life, deadline));
     }
 

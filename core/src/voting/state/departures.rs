@@ -1,5 +1,7 @@
 //! How members leave the voter set: by a graceful leave, a change of cluster, or `force-leave`.
 
+use std::time::Duration;
+
 use super::VotingState;
 use crate::member::{Life, State};
 use crate::members::Roster;
@@ -12,6 +14,10 @@ use crate::voting::reconfiguration::hand_over::{self, Facts, HandOver};
 use crate::voting::reconfiguration::leaving::Leaving;
 use crate::voting::reconfiguration::renewal::Renewal;
 use crate::voting::voters::Voter;
+
+/// The longest wait for the vote on a removal. A command waits 25 s for its node, and no member may be
+/// removed after that command has failed.
+const REMOVAL_WAIT_MAX: Duration = Duration::from_secs(20);
 
 impl VotingState {
     // ---- the local node ----
@@ -152,7 +158,7 @@ impl VotingState {
 
     /// Proposes a set without a voter. [`Self::take_removal`] returns the voter once that set is chosen.
     pub(crate) fn dismiss(&mut self, fleet: Fleet<'_>, id: NodeId, life: Life) {
-        let deadline = fleet.now + fleet.config.suspicion_max;
+        let deadline = fleet.now + fleet.config.suspicion_max.min(REMOVAL_WAIT_MAX);
         self.per_cluster.removals.insert(id, life, deadline);
         self.review_soon(fleet, true);
     }
