@@ -163,7 +163,7 @@ impl Services {
         let limit = self.cx.config.sync_interval * OUT_OF_SYNC_INTERVALS;
         let unconfirmed = self
             .unconfirmed_since
-            .map(|since| self.cx.now.instant - since);
+            .map(|since| self.cx.now.instant.since(since + self.pause()));
         let out_of_sync = unconfirmed.filter(|span| *span >= limit);
         Lifecycle {
             phase,
@@ -337,7 +337,11 @@ impl Services {
     /// Runs the timers that are due. An early or repeated call does nothing.
     pub fn handle_timeout(&mut self, now: Now) {
         self.cx.now = now;
+        let pause = self.pause();
         if self.tick_at.take_if(|at| *at <= now.instant).is_some() {
+            self.unconfirmed_since = self
+                .unconfirmed_since
+                .map(|since| now.instant.min(since + pause));
             self.tick();
         }
         if let Some((_, peer)) = self.repair.take_if(|(at, _)| *at <= now.instant) {
@@ -397,6 +401,12 @@ impl Services {
         (!self.cx.is_draining || self.is_handing_over)
             .then_some(())
             .ok_or(Rejected::Draining)
+    }
+
+    /// How long the next digest is overdue. The node did not run in that time, so it compared no keys.
+    fn pause(&self) -> Duration {
+        self.tick_at
+            .map_or(Duration::ZERO, |due| self.cx.now.instant.since(due))
     }
 
     fn advance_lifecycle(&mut self) {

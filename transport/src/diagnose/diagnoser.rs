@@ -11,7 +11,7 @@ use super::advertised::name_conflict;
 use super::comparison::other_version;
 use super::findings::Findings;
 use super::handshake::{Handshake, try_handshake};
-use super::{Check, Diagnosis, Outcome, hints, path};
+use super::{Check, DIFFERENT_SECRET, Diagnosis, Outcome, hints, path};
 use crate::identity::{self, Identity};
 use crate::network::Network;
 use crate::peer::Peer;
@@ -26,6 +26,8 @@ pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2500);
 /// The remaining wait for the handshake after an ICMP error. It is not zero, because such an error
 /// can be forged.
 const HOPELESS_TIMEOUT: Duration = Duration::from_millis(300);
+/// A check makes only one attempt, so it can fail on a link over which the failure detector gets through.
+const PACKET_LOSS: &str = "This member counts as running, so first repeat the check: a result that varies points to packet loss";
 
 /// The local side of a diagnosis: its identity, endpoints and settings.
 pub(super) struct Diagnoser<'a> {
@@ -57,6 +59,9 @@ impl Diagnoser<'_> {
                 .extend(rpc.map(|outcome| (Check::Rpc, outcome)));
             findings.add(Check::Udp, &hints);
         }
+        if self.is_running_member(peer) {
+            findings.add_to_fixes(PACKET_LOSS);
+        }
         let steps = Check::steps().map(|check| {
             let found = findings.steps.iter().find(|(of, _)| *of == check);
             found.cloned().unwrap_or((check, Outcome::Untested))
@@ -68,6 +73,14 @@ impl Diagnoser<'_> {
             is_myself: false,
             steps: steps.collect(),
         }
+    }
+
+    fn is_running_member(&self, peer: &Peer) -> bool {
+        let member = self.view.and_then(|view| match peer {
+            Peer::Name(name) => view.member(name),
+            Peer::Address(address) => view.members().find(|member| member.address == *address),
+        });
+        member.is_some_and(|member| member.state.is_running())
     }
 
     /// Runs the checks from `udp` onwards against one address.
@@ -232,7 +245,7 @@ impl Diagnoser<'_> {
                 let fingerprint = self.identity.fingerprint();
                 findings.bad(
                     Check::Secret,
-                    format!("the peer uses a different secret (local fingerprint {fingerprint})"),
+                    format!("the peer uses {DIFFERENT_SECRET} (local fingerprint {fingerprint})"),
                     "compare `convoke secret fingerprint` on both hosts, and copy the correct secret file to the other host (mode 0600): the current one, if the secret was rotated. A running agent reads it within 3 s",
                 );
             }

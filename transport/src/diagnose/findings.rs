@@ -53,6 +53,15 @@ impl Findings {
         }
     }
 
+    /// Adds a sentence to the fix of each check that failed.
+    pub(super) fn add_to_fixes(&mut self, sentence: &str) {
+        for (_, outcome) in &mut self.steps {
+            if let Outcome::Bad { fix, .. } = outcome {
+                *fix = format!("{fix}. {sentence}");
+            }
+        }
+    }
+
     /// Records a failure, which replaces an earlier outcome of the check.
     pub(super) fn bad(&mut self, check: Check, found: impl Into<String>, fix: impl Into<String>) {
         let (found, fix) = (renamed(&found.into()), renamed(&fix.into()));

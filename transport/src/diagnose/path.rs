@@ -152,20 +152,20 @@ impl Path {
             ),
             (PortState::Silent, Host::Up) => bad(
                 format!("no UDP response from {to}, but the host is up (it responds over TCP)"),
-                format!("open UDP port {port} in both directions in the firewalls on and between both hosts, or check whether another program is using the port (`ss -ulpn 'sport = :{port}'` on that host)"),
+                format!("check whether the node's process is frozen, as by swapping or a paused container; if not, open UDP port {port} in both directions in the firewalls on and between both hosts, or check whether another program is using the port (`ss -ulpn 'sport = :{port}'` on that host)"),
             ),
             // A closed port can be silent too. Hosts limit their ICMP errors, and the members'
             // attempts to reach a stopped node use up that allowance.
             (PortState::Silent, Host::Refusing) => bad(
                 format!("no UDP response from {to}, and the host is up but refuses TCP on that port: the node is probably stopped"),
-                format!("start the node; if it is running, check its gossip address (`convoke cluster status` on its host), and open UDP port {port} in both directions in the firewalls on and between both hosts"),
+                format!("start the node; if it is running and not frozen, check its gossip address (`convoke cluster status` on its host), and open UDP port {port} in both directions in the firewalls on and between both hosts"),
             ),
             (PortState::Silent, Host::Unreached) => bad(
                 format!("host {} is unreachable: the address is unused, or there is no route to it", to.ip()),
                 "check the node name and address, that the host is up, and the routes on both hosts".to_owned(),
             ),
             (PortState::Silent, Host::Silent) => bad(
-                format!("no response from {to} or its host: a firewall is dropping packets, the host is down, or the address is wrong"),
+                format!("no response from {to} or its host: a firewall is dropping packets, the host is down or frozen, or the address is wrong"),
                 format!("check that the host is up and has this address, then open UDP port {port} in both directions in the firewalls on and between both hosts"),
             ),
         }

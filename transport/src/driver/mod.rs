@@ -13,6 +13,7 @@
 mod callbacks;
 mod commands;
 mod outputs;
+mod pauses;
 pub(crate) mod reaped;
 mod removals;
 mod replies;
@@ -29,6 +30,7 @@ use tokio::sync::mpsc;
 
 use crate::crash_hints::Observer;
 use crate::driver::callbacks::CallbackRunner;
+use crate::driver::pauses::PauseLog;
 use crate::driver::reaped::ReapedRecord;
 use crate::driver::replies::Replies;
 use crate::elections::Campaigns;
@@ -83,6 +85,7 @@ pub(crate) struct Driver {
     swept: Instant,
     replies: Replies,
     beat: Beat,
+    pauses: PauseLog,
     queried: removals::RecentQueries,
     /// [`Membership::admitted`](convoke_core::Membership::admitted), as last signalled.
     is_admitted: bool,
@@ -124,6 +127,7 @@ impl Driver {
             absent,
             deadline: None,
             beat,
+            pauses: PauseLog::new(now),
             queried: removals::RecentQueries::default(),
             local_state: LocalState::default(),
         }
@@ -182,13 +186,16 @@ impl Driver {
         .fold(self.swept + SWEEP_INTERVAL_MAX, Instant::min);
         self.beat = Beat::new(now, wake, self.engine.config().suspicion_min);
         self.shared.heartbeat.renew(self.beat);
+        self.pauses.on_sleep(wake.max(now));
         self.shared.clock.timer(wake)
     }
 
     /// Makes the engine confirm its quorum again after a stall. The shared heartbeat is not renewed
     /// here, so other tasks see it as expired until the end of the turn.
     fn check_stall(&mut self, now: Instant) {
-        if self.beat.has_expired(now) {
+        let has_stalled = self.beat.has_expired(now);
+        self.pauses.on_running(self.shared.name(), now, has_stalled);
+        if has_stalled {
             self.beat = Beat::new(now, now, self.engine.config().suspicion_min);
             self.engine.handle_pause(now);
         }

@@ -9,7 +9,7 @@ use convoke_core::Instant;
 use dashmap::DashMap;
 use quinn::{ConnectionError, TransportErrorCode};
 
-use crate::identity::rejection::Rejection;
+use crate::identity::rejection::{DIFFERENT_SECRET, Rejection};
 
 /// Minimum time between two log lines about one address.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -127,8 +127,7 @@ pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
 fn describe_local_error(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret): copy the same secret file to every node, and the current one if the secret was rotated"
-                .to_owned()
+            format!("was refused: its certificate is not signed by this cluster's secret (it probably uses {DIFFERENT_SECRET}): copy the same secret file to every node, and the current one if the secret was rotated")
         }
         Some(CERTIFICATE_EXPIRED) => {
             "was refused: its certificate is expired or not yet valid (compare the clocks of both hosts)"
@@ -148,7 +147,7 @@ fn describe_local_error(code: TransportErrorCode, reason: &str) -> String {
 fn describe_peer_error(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            "refused this node's certificate: it uses a different secret, or one side missed a rotation".to_owned()
+            format!("refused this node's certificate: it uses {DIFFERENT_SECRET}, or one side missed a rotation")
         }
         Some(CERTIFICATE_EXPIRED) => {
             "refused this node's certificate as expired or not yet valid: compare the clocks of both hosts"

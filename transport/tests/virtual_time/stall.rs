@@ -78,3 +78,30 @@ async fn a_reader_and_a_subscriber_that_stop_for_ever_delay_no_detection() {
         "{burdened:?} against {free:?}"
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn pauses_are_logged_at_a_limited_rate_and_blame_no_port() {
+    let (_cluster, nodes) = fleet(2, |_| ()).await;
+    nodes[0].kv().put("db", "production").await.unwrap();
+    let log = Log::capture();
+    let name = nodes[0].name().as_str();
+    let lengths = || -> Vec<f64> {
+        let text = log.text();
+        let own = text.lines().filter(|line| line.contains(name));
+        own.filter_map(|line| {
+            let (_, rest) = line.split_once("was paused for at least ")?;
+            rest.split_once("s:")?.0.parse().ok()
+        })
+        .collect()
+    };
+    sleep(secs(10)).await;
+    for pause in [40, 10, 10] {
+        advance(secs(pause)).await;
+        sleep(secs(5)).await;
+        assert!(matches!(lengths()[..], [38.0..=40.1]), "{}", log.text());
+    }
+    sleep(secs(120)).await;
+    assert!(matches!(lengths()[..], [_, 16.0..=20.1]), "{}", log.text());
+    log.says(&[name, "pauses=2"]).await;
+    assert!(!log.text().contains("RPC port"), "{}", log.text());
+}
