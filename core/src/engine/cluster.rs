@@ -42,6 +42,7 @@ impl Engine {
     ) -> Result<(), JoinError> {
         self.lifecycle.join(&mut self.shared.at(now), target)?;
         self.meetings.has_only_owned_keys = has_only_owned_keys;
+        self.meetings.has_merged_keys = false;
         Ok(())
     }
 

@@ -10,6 +10,13 @@ use crate::time::Instant;
 use crate::voting::{VotePacket, VotingState};
 
 impl Engine {
+    /// Whether the latest explicit join has merged this side with one that has the same cluster id, and may
+    /// have keys.
+    #[doc(hidden)]
+    pub fn has_merged_keys(&self) -> bool {
+        self.meetings.has_merged_keys
+    }
+
     pub(super) fn on_join_granted(
         &mut self,
         now: Instant,
@@ -64,6 +71,9 @@ impl Engine {
             self.vote(now, |voting, fleet| voting.on_keys_mixed(fleet, &seed));
         }
         if let Some(grant) = own {
+            let is_other_side = !self.shared.roster.is_present(seed.id());
+            self.meetings.has_merged_keys |=
+                grant.is_explicit() && is_other_side && grant.may_bring_keys();
             self.apply_grant(now, &grant);
         }
         self.update_formation(now);

@@ -35,6 +35,12 @@ impl Grant {
         self.seed_introduces() || !members.any(|it| it.supports(Capability::Voting).is_no())
     }
 
+    /// Whether the seed's side may have keys. A node that has never had quorum does not announce its own.
+    pub(crate) fn may_bring_keys(&self) -> bool {
+        let mut members = self.message.members.iter();
+        !self.message.quorum || members.any(|member| member.announcement().words.holds_keys)
+    }
+
     pub(super) fn seed_introduces(&self) -> bool {
         let seed = self.message.members.first().map(|it| it.announcement());
         seed.is_some_and(|seed| seed.supports(Capability::Introductions).is_yes())

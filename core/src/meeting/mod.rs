@@ -50,6 +50,8 @@ pub(crate) struct Meetings {
     invited: BTreeMap<NodeId, Instant>,
     /// See [`Situation::has_only_owned_keys`].
     pub(crate) has_only_owned_keys: bool,
+    /// See [`Engine::has_merged_keys`](crate::Engine::has_merged_keys).
+    pub(crate) has_merged_keys: bool,
 }
 
 /// What is left for the engine to do about a grant.

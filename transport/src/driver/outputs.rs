@@ -86,6 +86,7 @@ impl Driver {
                 Outcome::Join(result) => {
                     // Store the new peers, so that the node can rejoin them after a crash.
                     self.checkpointer.write(&self.engine);
+                    self.publisher.on_join_ended(&self.engine);
                     self.replies.end_join(result);
                 }
                 Outcome::Leave => self.replies.end_leave(self.engine.membership().withdrawn),

@@ -53,11 +53,15 @@ impl Node {
     /// If the peer cannot be resolved or reached, refuses this node, is this node or is already in
     /// the same cluster, or if another join or leave is in progress. The node stays in its previous
     /// cluster, except after [`Incomplete`](convoke_core::output::JoinError::Incomplete).
+    /// A failed join also replaces the keys if discovery moves the node meanwhile, or if a node that started
+    /// with discovery gets its first peer. The log then says so.
     pub async fn join(&self, peer: &Peer) -> Result<(), JoinError> {
         let target = self.resolve(peer).await?;
-        self.request_join(target)
-            .await
-            .ok_or(JoinError::Stopped)??;
+        let before = self.view();
+        if let Err(error) = self.request_join(target).await.ok_or(JoinError::Stopped)? {
+            self.report_replaced_keys(&before).await;
+            return Err(error.into());
+        }
         let has_reached = |view: &View| view.uncertainty != Some(Uncertainty::NotReached);
         let _ = tokio::time::timeout(REACH_WAIT, self.wait_for(has_reached)).await;
         let services = &self.0.started.services;
@@ -70,6 +74,12 @@ impl Node {
     #[doc(hidden)]
     pub fn moves(&self) -> u32 {
         self.0.started.published.moves.load(Ordering::Relaxed)
+    }
+
+    /// How many [joins](Node::join) have merged this node's side with one that may have had keys.
+    #[doc(hidden)]
+    pub fn merges(&self) -> u32 {
+        self.0.started.published.merges.load(Ordering::Relaxed)
     }
 
     /// How many cluster-wide keys a [join](Node::join) has replaced since the node had this view, and
@@ -149,7 +159,7 @@ impl Node {
     /// # Errors
     /// If the name is unknown or is this node's, this node is not [permitted](Node::check_force_leave)
     /// to remove members, the voters do not confirm the removal within
-    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s), or the node has stopped.
+    /// [`suspicion_max`](crate::EngineConfig::suspicion_max) (default 12 s) or at most 20 s, or the node has stopped.
     #[doc(alias("force-leave", "evict"))]
     pub async fn remove_member(&self, name: &NodeName) -> Result<Removal, RemoveError> {
         let mut results = self.remove_members(std::slice::from_ref(name)).await?;
@@ -224,6 +234,14 @@ impl Node {
     pub async fn set_bootstrap(&self, bootstrap: Bootstrap) {
         let set = self.command(|reply| Command::SetBootstrap(bootstrap, reply));
         let _ = set.await;
+    }
+
+    /// If a failed join has replaced keys, logs that and waits for their backup.
+    async fn report_replaced_keys(&self, before: &View) {
+        if let Some((keys, _)) = self.keys_replaced_since(before).await {
+            tracing::warn!(node = %self.name(), keys, "the join has replaced this node's keys, although it failed");
+            self.0.started.services.flush().await;
+        }
     }
 
     /// Hands this node's writes and events to its current cluster, and then joins. `None` if the node stops.

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
 use convoke_core::release::Announcement;
-use convoke_core::{Engine, Event, Instant, Membership, NodeId, NodeName};
+use convoke_core::{ClusterId, Engine, Event, Instant, Membership, NodeId, NodeName};
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
@@ -43,6 +43,8 @@ pub(crate) struct Published {
     pub(crate) discovery: AtomicBool,
     /// See [`Engine::moves`].
     pub(crate) moves: AtomicU32,
+    /// How many joins [have merged keys](Engine::has_merged_keys).
+    pub(crate) merges: AtomicU32,
     /// Addresses by service name. Unlike the rest, the application writes these.
     pub(crate) services: DashMap<String, SocketAddr>,
 }
@@ -128,6 +130,7 @@ impl Publisher {
             subscriptions,
             discovery: AtomicBool::new(engine.membership().discovery),
             moves: AtomicU32::new(0),
+            merges: AtomicU32::new(0),
             services: DashMap::with_shard_amount(2),
         });
         let mut publisher = Self {
@@ -224,14 +227,29 @@ impl Publisher {
         moves: u32,
     ) -> bool {
         let has_moved_alone = self.published.moves.swap(moves, Ordering::Relaxed) != moves;
-        // The first admission counts as a change of cluster even if the id stays the same, because
-        // nodes that start with discovery share a cluster id before they have met.
-        let has_moved =
-            !self.is_admitted || membership.cluster != self.published.view.load().cluster_id;
+        let has_moved = self.has_moved_to(membership.cluster);
         self.manual_joins +=
             u32::from(has_moved_alone || (is_joining && has_moved && membership.admitted));
         self.is_admitted = membership.admitted;
         has_moved_alone
+    }
+
+    /// Whether a node that now has peers in this cluster has come to them, and not they to it.
+    fn has_moved_to(&self, cluster: ClusterId) -> bool {
+        if cluster != self.published.view.load().cluster_id {
+            return true;
+        }
+        // The engine reports a grant before the members in it, so this peer has come by itself.
+        let is_arrival = matches!(self.events.last(), Some(Event::MemberJoined(_)));
+        // Nodes that start with discovery share this id before they have met. Such a peer may belong to the
+        // cluster that the node is joining.
+        let is_derived = cluster == ClusterId::from_name(&self.cluster_name);
+        !self.is_admitted && (is_derived || !is_arrival)
+    }
+
+    pub(crate) fn on_join_ended(&self, engine: &Engine) {
+        let merges = u32::from(engine.has_merged_keys());
+        self.published.merges.fetch_add(merges, Ordering::Relaxed);
     }
 
     /// Queues an event, which is delivered after the view that reflects it.
