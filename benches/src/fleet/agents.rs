@@ -31,7 +31,11 @@ pub(super) struct Agents {
     declared: HashSet<usize>,
     failures: u64,
     false_failures: u64,
+    /// The agents outside the rack that those events were about.
+    pub(super) falsely_failed: HashSet<usize>,
     read_at: Instant,
+    /// When the last change of any view was read.
+    changed_at: Instant,
 }
 
 struct Member {
@@ -53,7 +57,9 @@ impl Agents {
             declared: HashSet::new(),
             failures: 0,
             false_failures: 0,
+            falsely_failed: HashSet::new(),
             read_at: Instant::now(),
+            changed_at: Instant::now(),
         }
     }
 
@@ -152,22 +158,50 @@ impl Agents {
 
     /// Waits until every agent lists exactly the running ones.
     pub(super) fn converge(&mut self) {
-        self.wait_for_all(|view, running| {
-            view.len() + 1 == running.len() && view.is_subset(running)
-        });
+        self.wait_until(Self::is_converged);
         self.excused.retain(|number| !self.running.contains(number));
+    }
+
+    fn is_converged(&self) -> bool {
+        // The sizes come first, because comparing the members at every read would take CPU from the agents.
+        self.views()
+            .all(|view| view.len() + 1 == self.running.len())
+            && self.views().all(|view| view.is_subset(&self.running))
+    }
+
+    /// The running agents that an agent does not list, summed over all agents.
+    pub(super) fn missing_entries(&self) -> usize {
+        self.views()
+            .map(|view| self.running.difference(view).count() - 1)
+            .sum()
+    }
+
+    /// The time from `began` to the last change of any view, or zero if there was none.
+    pub(super) fn last_change_after(&self, began: Instant) -> Duration {
+        self.changed_at.saturating_duration_since(began)
+    }
+
+    /// Waits until the views are exact, and none has changed for `quiet`, which counts from `began` at the earliest.
+    pub(super) fn wait_until_stable(&mut self, began: Instant, quiet: Duration) {
+        self.wait_until(|agents| {
+            agents.changed_at.max(began).elapsed() >= quiet && agents.is_converged()
+        });
     }
 
     /// Waits until no agent lists this one as running.
     pub(super) fn wait_until_gone(&mut self, number: usize) {
-        self.wait_for_all(|view, _| !view.contains(&number));
+        self.wait_until(|agents| agents.views().all(|view| !view.contains(&number)));
+    }
+
+    fn views(&self) -> impl Iterator<Item = &HashSet<usize>> {
+        self.members.values().map(|member| &member.view)
     }
 
     /// Has no time limit: the watchdog ends the run.
-    fn wait_for_all(&mut self, done: impl Fn(&HashSet<usize>, &HashSet<usize>) -> bool) {
+    pub(super) fn wait_until(&mut self, done: impl Fn(&Self) -> bool) {
         loop {
             self.read_logs();
-            if (self.members.values()).all(|member| done(&member.view, &self.running)) {
+            if done(self) {
                 return;
             }
             self.wait_for_next_read();
@@ -184,10 +218,13 @@ impl Agents {
         for (&number, Member { log, view, .. }) in &mut self.members {
             let changes = log.filter_map(|line| kind.change(&line));
             for (other, status) in changes.filter(|(other, _)| *other != number) {
-                match status {
+                let has_changed = match status {
                     Status::Up => view.insert(other),
                     Status::Failed | Status::Gone => view.remove(&other),
                 };
+                if has_changed {
+                    self.changed_at = Instant::now();
+                }
                 let is_false = status == Status::Failed
                     && !self.excused.contains(&other)
                     && self.rack.contains(&number) == self.rack.contains(&other);
@@ -196,6 +233,9 @@ impl Agents {
                     self.declared.insert(other);
                 }
                 self.false_failures += u64::from(is_false);
+                if is_false && !self.rack.contains(&other) {
+                    self.falsely_failed.insert(other);
+                }
             }
         }
         self.read_at = Instant::now();

@@ -9,6 +9,7 @@ mod agents;
 mod layout;
 mod pause;
 mod phases;
+mod rack;
 
 use std::fs;
 use std::mem::ManuallyDrop;
@@ -18,6 +19,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use clap::Parser;
+use rustix::process::geteuid;
 use serde::{Deserialize, Serialize};
 
 use crate::harness::agent::{Kind, Launcher};
@@ -47,9 +49,12 @@ struct Args {
         default_value = "idle,kill,freeze,restart,churn,churn-with-dead,starve"
     )]
     phases: Vec<Phase>,
-    /// Duration of the idle, rack, churn and starve phases, in seconds
+    /// Duration of the idle, churn and starve phases, and the time without a change that ends a heal, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
+    /// Durations of the cuts that the rack phase makes in turn [default: one of --seconds]
+    #[arg(long, value_name = "SECONDS", value_delimiter = ',', value_parser = clap::value_parser!(u64).range(1..=3600))]
+    cuts: Vec<u64>,
     /// Minimum time between two starts in the boot, in milliseconds
     #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=60_000))]
     pace: u64,
@@ -73,6 +78,36 @@ struct Args {
     svg: Option<PathBuf>,
 }
 
+impl Args {
+    fn cuts(&self) -> Vec<Duration> {
+        if self.cuts.is_empty() {
+            return vec![Duration::from_secs(self.seconds)];
+        }
+        self.cuts.iter().copied().map(Duration::from_secs).collect()
+    }
+
+    /// Only Convoke sends everything from its own address, which then suffices to cut it off.
+    fn needs_groups(&self, kind: Kind) -> bool {
+        kind != Kind::Convoke && self.phases.contains(&Phase::Rack)
+    }
+
+    fn check(&self) -> anyhow::Result<()> {
+        ensure!(
+            self.workers.is_none() || self.subjects == [Kind::Convoke],
+            "only Convoke has workers: add --subjects convoke"
+        );
+        ensure!(
+            self.cuts.is_empty() || self.phases.contains(&Phase::Rack),
+            "only the rack phase makes cuts: add --phases rack"
+        );
+        ensure!(
+            geteuid().is_root() || !self.subjects.iter().any(|&kind| self.needs_groups(kind)),
+            "only root can cut off Serf or Erlang: run as root, or use --subjects convoke"
+        );
+        Ok(())
+    }
+}
+
 /// What differs between the fleets of one command.
 #[derive(Clone, Copy, Serialize, Deserialize)]
 struct Fleet {
@@ -88,14 +123,12 @@ struct Fleet {
 /// If a fleet cannot be started or does not finish all phases.
 pub fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    ensure!(
-        args.workers.is_none() || args.subjects == [Kind::Convoke],
-        "only Convoke has workers: add --subjects convoke"
-    );
+    args.check()?;
     namespace::serve(|(fleet, keep): (Fleet, Option<PathBuf>), namespace| {
         let folder = keep.unwrap_or_else(|| namespace.folder().to_owned());
         let mut launcher = Launcher {
             fleet: true,
+            has_groups: args.needs_groups(fleet.kind),
             ..Launcher::new(fleet.kind, &args.program, folder)?
         };
         if let Some(source) = args.workers {
@@ -106,22 +139,10 @@ pub fn main() -> anyhow::Result<()> {
             launcher.configure(&format!("detector.tolerate_pause = \"{millis}ms\"\n"))?;
             selected = &[Phase::Pause];
         }
-        let (pace, duration) = (
-            Duration::from_millis(args.pace),
-            Duration::from_secs(args.seconds),
-        );
         // Never dropped, so the kernel ends all agents at once when this process exits. Killing
         // them one by one would cause a storm of failure reports.
         let mut agents = ManuallyDrop::new(Agents::new(launcher, args.burst));
-        phases::run(
-            &mut agents,
-            namespace,
-            fleet.nodes,
-            pace,
-            args.wave,
-            selected,
-            duration,
-        )
+        phases::run(&mut agents, namespace, fleet.nodes, selected, &args)
     });
     for kind in &args.subjects {
         kind.find(&args.program)?;
@@ -152,6 +173,11 @@ pub fn main() -> anyhow::Result<()> {
     }
     report::print(&runs);
     if let Some(path) = &args.svg {
+        // Bars of a single freeze would compare only the default timers.
+        for run in &mut runs {
+            run.records
+                .retain(|record| !record.name.starts_with(phases::FROZEN));
+        }
         let written = fs::write(path, plot::bars(&runs)?);
         written.with_context(|| format!("cannot write {}", path.display()))?;
     }

@@ -8,17 +8,16 @@ use clap::ValueEnum;
 use rustix::process::Signal;
 
 use super::agents::Agents;
-use super::pause;
-use crate::harness::address;
+use super::{Args, pause, rack};
 use crate::harness::meter::{Cost, Scope};
 use crate::harness::namespace::{Namespace, report};
 
+/// How the figure of the freeze phase begins.
+pub(super) const FROZEN: &str = "Frozen process";
 /// Agents that are killed one after another; the median time is reported.
 const KILLS: usize = 5;
 /// Agents that stay dead during the second churn phase.
 const DEAD: usize = 3;
-/// The share of the fleet that is cut off.
-const RACK_PERCENT: usize = 3;
 /// By default, a rolling restart replaces the fleet in this many waves.
 const WAVES: usize = 8;
 /// Time between two replacements under churn.
@@ -44,7 +43,7 @@ pub(super) enum Phase {
     /// SIGSTOP and SIGCONT, to find the longest pause that is survived. Beside Serf, Convoke then runs this
     /// phase again at Serf's tolerance. Needs a --deadline of about 900
     Pause,
-    /// 3% of the agents are cut off, and then return
+    /// 3% of the agents are cut off, and then return. Needs root, except with Convoke alone
     Rack,
     /// Every agent but the seed leaves gracefully and restarts, one wave at a time
     Restart,
@@ -60,11 +59,11 @@ pub(super) fn run(
     agents: &mut Agents,
     namespace: &Namespace,
     nodes: usize,
-    pace: Duration,
-    wave: Option<NonZeroUsize>,
     phases: &[Phase],
-    duration: Duration,
+    args: &Args,
 ) -> anyhow::Result<()> {
+    let pace = Duration::from_millis(args.pace);
+    let duration = Duration::from_secs(args.seconds);
     total("Rolling boot", agents, |agents| {
         for number in 0..nodes {
             let began = Instant::now();
@@ -100,11 +99,14 @@ pub(super) fn run(
                 }
             }
             Phase::Kill => detect("`kill -9`", agents, Signal::KILL, KILLS)?,
-            Phase::Freeze => detect("Frozen process", agents, Signal::STOP, 1)?,
+            Phase::Freeze => detect(FROZEN, agents, Signal::STOP, 1)?,
             Phase::Pause => pause::measure(agents)?,
-            Phase::Rack => cut_off_rack(agents, namespace, duration)?,
+            Phase::Rack => {
+                report_false_failures("Before the cut", agents);
+                rack::measure(agents, namespace, &args.cuts(), duration)?;
+            }
             Phase::Restart => {
-                let wave = wave.map_or(nodes.div_ceil(WAVES), NonZeroUsize::get);
+                let wave = args.wave.map_or(nodes.div_ceil(WAVES), NonZeroUsize::get);
                 let before = agents.failures();
                 total("Rolling restart", agents, |agents| restart(agents, wave))?;
                 let failures = (agents.failures() - before) as f64;
@@ -133,38 +135,6 @@ fn report_false_failures(name: &str, agents: &mut Agents) {
     agents.converge();
     let count = agents.take_false_failures() as f64;
     report(format!("{name}: false failure events"), "", count);
-}
-
-fn cut_off_rack(
-    agents: &mut Agents,
-    namespace: &Namespace,
-    duration: Duration,
-) -> anyhow::Result<()> {
-    report_false_failures("Before the cut", agents);
-    let numbers = agents.numbers();
-    let (rest, rack) =
-        numbers.split_at(numbers.len() - (numbers.len() * RACK_PERCENT).div_ceil(100));
-    let [near, far] =
-        [rest, rack].map(|side| format!("{}-{}", address(side[0]), address(side[side.len() - 1])));
-    agents.rack = rack.iter().copied().collect();
-    namespace.filter(&format!(
-        "ip saddr {near} ip daddr {far} drop\nip saddr {far} ip daddr {near} drop"
-    ))?;
-    Cost::of_waiting(duration)?.report_total("Cut-off rack", numbers.len());
-    agents.read_logs();
-    let heal = Cost::of(|| {
-        namespace.filter("")?;
-        let began = Instant::now();
-        agents.converge();
-        report("Heal: time", "s", began.elapsed().as_secs_f64());
-        // Refutations go on after the lists agree.
-        sleep(TRAFFIC_WINDOW);
-        Ok(())
-    })?;
-    heal.report_total("Heal", numbers.len());
-    report_false_failures("Cut and heal", agents);
-    agents.rack.clear();
-    Ok(())
 }
 
 /// The fleet has recovered when every agent lists exactly the running agents, and traffic in the

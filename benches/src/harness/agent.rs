@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader};
 use std::ops::Range;
 use std::os::fd::OwnedFd;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
@@ -22,6 +23,8 @@ use super::{address, program};
 
 /// The default port of Convoke's HTTP listener.
 pub(crate) const HTTP_PORT: u16 = 18083;
+/// Above the groups of users, and within the IDs that a container maps.
+const FIRST_GROUP: u32 = 60_001;
 const POLL: Duration = Duration::from_millis(2);
 const READY_POLL: Duration = Duration::from_millis(50);
 /// A configuration file, at first without settings, beside the data directories. It keeps agents from loading
@@ -89,6 +92,8 @@ pub(crate) struct Launcher {
     pub(crate) args: &'static [&'static str],
     /// If set, only this many of Convoke's agents vote, and the later ones are workers.
     pub(crate) voters: Option<usize>,
+    /// If set, each agent runs in its own [`group`], which needs root.
+    pub(crate) has_groups: bool,
 }
 
 impl Launcher {
@@ -103,6 +108,7 @@ impl Launcher {
             http: true,
             args: &[],
             voters: None,
+            has_groups: false,
         })
     }
 
@@ -216,6 +222,9 @@ impl Launcher {
         fs::create_dir_all(&home)?;
         let mut command = Command::new("nice");
         command.args(["-n", if self.fleet { "19" } else { "0" }]);
+        if self.has_groups {
+            command.gid(group(number));
+        }
         self.isolate(&mut command, number).arg(&self.program);
         match self.kind {
             Kind::Convoke => command
@@ -269,6 +278,11 @@ impl Launcher {
         let child = child.context("cannot start an agent")?;
         Ok(Agent { child, home })
     }
+}
+
+/// The group ID by which a packet filter recognizes the sockets of agent `number`.
+pub(crate) fn group(number: usize) -> u32 {
+    FIRST_GROUP + number as u32
 }
 
 /// A running agent. Dropping it kills the process.

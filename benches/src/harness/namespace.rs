@@ -161,11 +161,17 @@ impl Namespace {
     /// Replaces the nftables rules for incoming packets. Dropping a packet on input gives its
     /// sender no error.
     pub(crate) fn filter(&self, rules: &str) -> anyhow::Result<()> {
+        self.mark_and_filter("", rules)
+    }
+
+    /// Like [`Self::filter`], and also sets rules for outgoing packets, whose socket is still known.
+    pub(crate) fn mark_and_filter(&self, outgoing: &str, incoming: &str) -> anyhow::Result<()> {
+        let chain = |hook, rules| {
+            format!("chain {hook} {{\ntype filter hook {hook} priority 0;\n{rules}\n}}\n")
+        };
+        let chains = chain("output", outgoing) + &chain("input", incoming);
         let table = "table inet benchmark";
-        let script = format!(
-            "{table}\ndelete {table}\n{table} {{ chain in {{\n\
-             type filter hook input priority 0; policy accept;\n{rules}\n}}\n}}\n"
-        );
+        let script = format!("{table}\ndelete {table}\n{table} {{\n{chains}}}\n");
         let mut nft = Command::new(program::in_path("nft", "nftables")?);
         execute(nft.args(["-f", "-"]), &script)
     }
