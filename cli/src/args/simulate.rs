@@ -109,9 +109,9 @@ Scenario parameters for --set (defaults in brackets):
 To sweep a setting, give a list to --loss or to one --set, such as stop=2s,5s,10s. pause-tolerance
 takes one list for Convoke and one for the models.
 
-Runs are deterministic: a command gives the same results and trace hash on every 64-bit machine. If a run
-does not converge or violates an invariant, its seed and a replay command are printed and the exit
-code is 1. Ctrl-C prints the results of the completed runs and exits with 130.";
+Runs are deterministic: within a release, a command gives the same results and trace hash on every
+64-bit machine. If a run does not converge or violates an invariant, its seed and a replay command
+are printed and the exit code is 1. Ctrl-C prints the completed runs' results and exits with 130.";
 
 /// The scenario argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -132,7 +132,7 @@ pub(crate) enum ScenarioArg {
     Partition,
     /// Some nodes have heavy packet loss or intermittent one-way link failures
     Asymmetric,
-    /// Members join and leave continuously
+    /// Members continuously join, leave, crash silently and restart
     Churn,
     /// Steady state with no membership changes
     Steady,
@@ -142,7 +142,7 @@ pub(crate) enum ScenarioArg {
     RestartAll,
     /// All nodes share a CPU budget, which falls below what idle nodes need, then returns
     CpuStarvation,
-    /// The same, but every link slows to 100 bytes per second instead
+    /// All nodes share a CPU budget, and every link slows to 100 B/s, then recovers
     BandwidthStarvation,
     /// All members restart gracefully, in waves
     RollingRestart,
@@ -291,6 +291,16 @@ pub(crate) fn share(text: &str) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_help_is_not_wrapped_a_second_time() {
+        let command = <crate::args::Cli as clap::CommandFactory>::command();
+        let help = command
+            .term_width(100)
+            .try_get_matches_from(["convoke", "simulate", "--help"]);
+        let help = help.unwrap_err().to_string();
+        assert!(help.contains(AFTER_HELP), "{help}");
+    }
 
     #[test]
     fn shares_are_fractions_or_percent() {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use convoke_core::sim::report::{Outcome, Progress, Scenario, Script, Setup};
+use convoke_core::sim::report::{Operation, Outcome, Progress, Scenario, Script, Setup};
 use convoke_core::sim::{self, baseline};
 
 use super::set;
@@ -13,6 +13,8 @@ use crate::args::{NetArg, ProtocolArg, SimulateArgs, word};
 use crate::exit::{Code, Exit};
 use crate::text::shell::quoted;
 
+/// The release that a result names, because another one gives other results and trace hashes.
+pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// The default packet loss of the loss scenario.
 const LOSS_DEFAULT: f64 = 0.1;
 
@@ -154,6 +156,16 @@ impl Plan {
         match &self.model {
             Some(model) => model.suspicion_min(self.setup.nodes),
             None => self.setup.config.suspicion_min,
+        }
+    }
+
+    /// What each sample of a time stands for, if a run has several. A series shows only the longest.
+    pub(super) fn sampled_per(&self) -> Option<&'static str> {
+        match (self.script, self.setup.scenario) {
+            (Script::Operation(Operation::RollingRestart), _) => Some("per wave"),
+            (_, Scenario::MassCrash) => Some("per crash"),
+            (_, Scenario::Anomalies) => Some("per long pause"),
+            _ => None,
         }
     }
 

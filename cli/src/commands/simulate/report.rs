@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::figures::{Figures, Never};
-use super::plan::Plan;
+use super::plan::{Plan, VERSION};
 use super::row::{Row, Traffic, millis};
 use super::sides::SideReport;
 use crate::text::distribution::Percentiles;
@@ -26,6 +26,7 @@ pub(super) struct Report {
     probe_interval_ms: Duration,
     #[serde(serialize_with = "millis")]
     suspicion_min_ms: Duration,
+    version: &'static str,
     trace_hash: String,
     failed_seeds: Vec<u64>,
     result: Outcome,
@@ -112,6 +113,7 @@ impl Report {
             set: plan.set.clone(),
             probe_interval_ms: plan.probe_interval(),
             suspicion_min_ms: plan.suspicion_min(),
+            version: VERSION,
             trace_hash: figures.trace_hash(),
             failed_seeds: figures.failed_seeds.clone(),
             result: Outcome::new(figures, figures.never(setup)),

@@ -6,10 +6,10 @@ use convoke_core::sim::report::{Contender, Operation, Scenario, Script};
 use serde::Serialize;
 
 use super::figures::{FalseFailures, Fault, Figures, Never};
-use super::plan::Plan;
+use super::plan::{Plan, VERSION};
 use super::report::Report;
 use super::row::{Row, has_sides};
-use super::table::{LOWER_BOUNDS, lower_first, name, percent};
+use super::table::{LEAVE_TRAFFIC, LOWER_BOUNDS, lower_first, name, percent};
 use super::words::{bytes, count, counted, human_duration};
 
 /// The runs of one plan. Unlike [`Figures`], it has no histograms, which take megabytes each.
@@ -60,16 +60,22 @@ impl Headline {
                 })
             }
             JoinStorm => ("until all member lists agree", |row| row.known_by_all),
-            Crash | MassCrash => ("until all nodes have detected the crash", |row| {
+            MassCrash => ("until all nodes have detected all crashes", |row| {
                 row.failed_everywhere
             }),
-            Anomalies => ("until all nodes have detected a long pause", |row| {
+            Crash => ("until all nodes have detected the crash", |row| {
+                row.failed_everywhere
+            }),
+            Anomalies => ("until all have detected a long pause, at worst", |row| {
                 row.failed_everywhere
             }),
             Partition => ("until every node lists only its side", |row| {
                 row.failed_everywhere
             }),
-            RestartAll | Loss | Asymmetric | Churn | Steady | Flapping => {
+            Churn => ("from the end of the churn until all lists agree", |row| {
+                row.healed
+            }),
+            RestartAll | Loss | Asymmetric | Steady | Flapping => {
                 ("until the cluster has recovered", |row| row.healed)
             }
         };
@@ -320,7 +326,7 @@ pub(super) fn table(command: &str, points: &[Point]) -> String {
         );
     }
     format!(
-        "{}: {}\n{} network: {}{}\n\n{}\n{}\nreproduce with: {command}\n",
+        "{}: {}\n{} network: {}{}\n\n{}\n{}\nversion {VERSION}\nreproduce with: {command}\n",
         plan.scenario,
         lower_first(&plan.meaning),
         plan.net,
@@ -362,6 +368,9 @@ fn notes(points: &[Point]) -> Vec<String> {
     };
     if points.iter().any(|point| point.timeouts().is_some()) {
         notes.push("Traffic leaves out the runs that did not finish.".to_owned());
+    }
+    if plan.setup.scenario == Scenario::Leave {
+        notes.push(LEAVE_TRAFFIC.to_owned());
     }
     if points[0].is_partition() {
         notes.push(

@@ -6,13 +6,15 @@ use std::time::Duration;
 use convoke_core::sim::report::{Contender, Scenario};
 
 use super::figures::{Fault, Figures, Time};
-use super::plan::Plan;
+use super::plan::{Plan, VERSION};
 use super::row::Traffic;
 use super::words::{bytes, count, counted, human_duration, number, round};
 
 /// A note for every report that has times.
 pub(super) const LOWER_BOUNDS: &str =
     "Simulated milliseconds are lower bounds: they leave out most of the processing.";
+/// A note for the reports of a leave, whose traffic counts for far longer than its time.
+pub(super) const LEAVE_TRAFFIC: &str = "Traffic includes idle traffic, and counts for 10 s or, if that is later, until all nodes know.";
 
 const BOLD: &str = "\x1b[1m";
 const DIM: &str = "\x1b[2m";
@@ -92,30 +94,6 @@ impl Page {
     }
 
     fn times(&mut self, plan: &Plan, figures: &Figures) {
-        // The anomalies scenario has no crashes, only members that pause for too long.
-        let (suspected, failed, everywhere) = match plan.setup.scenario {
-            Scenario::Anomalies => (
-                "from a long pause to the first suspicion",
-                "until the first node declared it failed",
-                "until all other nodes declared it failed",
-            ),
-            Scenario::Partition => ("", "", "until every node listed only its side"),
-            _ => (
-                "from a crash to the first suspicion",
-                "until the first node declared it failed",
-                "until all live nodes declared it failed",
-            ),
-        };
-        let known = match plan.setup.scenario {
-            Scenario::JoinStorm | Scenario::RestartAll => "until all views converged",
-            Scenario::Partition => "until every node reported the partition",
-            _ => "from the event until all nodes observed it",
-        };
-        let healed = match plan.setup.scenario {
-            Scenario::RestartAll => "from the first shutdown to reconvergence",
-            Scenario::Steady => "from the end of starvation to quorum and idle traffic",
-            _ => "from the end of the fault to reconvergence",
-        };
         let rows = figures.timings(figures.never(&plan.setup));
         if rows.is_empty() {
             return;
@@ -127,14 +105,6 @@ impl Page {
         self.line(&self.paint(DIM, &head));
         for row in rows {
             let (label, times) = (row.time.label(), row.samples);
-            let meaning = match row.time {
-                Time::KnownByAll => known,
-                Time::Known => "the same, measured per node",
-                Time::FirstSuspected => suspected,
-                Time::FirstFailed => failed,
-                Time::FailedEverywhere => everywhere,
-                Time::Healed => healed,
-            };
             if let Some(timeouts) = row.timeouts {
                 self.line(&self.paint(RED, &format!("{label:<18} {timeouts}")));
             }
@@ -144,7 +114,11 @@ impl Page {
             let [p50, p99, max] = [times.quantile(0.5), times.quantile(0.99), times.max()]
                 .map(|time| time.map_or_else(String::new, human_duration));
             let samples = count(times.len());
-            let meaning = self.paint(DIM, meaning);
+            let meaning = meaning(row.time, plan.setup.scenario);
+            let meaning = match plan.sampled_per() {
+                Some(per) => self.paint(DIM, &format!("{per}, {meaning}")),
+                None => self.paint(DIM, meaning),
+            };
             self.line(&format!(
                 "{label:<18} {p50:>9} {p99:>9} {max:>9} {samples:>9}  {meaning}"
             ));
@@ -164,7 +138,6 @@ impl Page {
     }
 
     fn load(&mut self, plan: &Plan, figures: &Figures) {
-        let above_rest = plan.setup.scenario == Scenario::Leave;
         let head = format!("{:<18} {:>9} {:>9}", "LOAD PER NODE", "PER SEC", "TOTAL");
         self.line(&self.paint(DIM, &head));
         if let Some(note) = figures.traffic_note() {
@@ -180,30 +153,24 @@ impl Page {
             "messages",
             cell(|it| number(it.messages_per_node_per_s)),
             cell(|it| number(it.messages_per_node)),
-            match above_rest {
-                true => "protocol messages sent above the idle baseline",
-                false => "mean protocol messages sent",
-            },
+            "mean protocol messages sent",
         );
         row(
             "bytes",
             cell(|it| bytes(it.bytes_per_node_per_s)),
             cell(|it| bytes(it.bytes_per_node)),
-            match above_rest {
-                true => "sent above idle, including headers, acks and handshakes",
-                false => "sent, including headers, acks and handshakes",
-            },
+            "sent, including headers, acks and handshakes",
         );
         let busiest = cell(|it| bytes(it.bytes_of_busiest_node as f64));
         row(
             "bytes, busiest",
             String::new(),
             busiest,
-            match above_rest {
-                true => "sent by the busiest node, including idle traffic",
-                false => "sent by the busiest node",
-            },
+            "sent by the busiest node",
         );
+        if plan.setup.scenario == Scenario::Leave {
+            self.line(&self.paint(DIM, LEAVE_TRAFFIC));
+        }
         self.line("");
     }
 
@@ -284,10 +251,32 @@ impl Page {
             times(factor)
         ));
         self.line(&format!(
-            "trace {}, reproduce with: {}",
+            "trace {}, version {VERSION}\nreproduce with: {}",
             figures.trace_hash(),
             plan.command()
         ));
+    }
+}
+
+/// What a row of the times measures.
+const fn meaning(time: Time, scenario: Scenario) -> &'static str {
+    use Scenario::*;
+    match (time, scenario) {
+        (Time::KnownByAll, JoinStorm | RestartAll) => "until all views converged",
+        (Time::KnownByAll, Partition) => "until every node reported the partition",
+        (Time::KnownByAll, MassCrash | Anomalies) => "until all nodes observed it",
+        (Time::KnownByAll, _) => "from the event until all nodes observed it",
+        (Time::Known, _) => "the same, measured per node",
+        (Time::FirstSuspected, MassCrash | Anomalies) => "until the first node suspected it",
+        (Time::FirstSuspected, _) => "from a crash to the first suspicion",
+        (Time::FirstFailed, _) => "until the first node declared it failed",
+        (Time::FailedEverywhere, Anomalies) => "until all others declared it failed",
+        (Time::FailedEverywhere, Partition) => "until every node listed only its side",
+        (Time::FailedEverywhere, _) => "until all live nodes declared it failed",
+        (Time::Healed, RestartAll) => "from the first shutdown to reconvergence",
+        (Time::Healed, Steady) => "from the end of starvation to quorum and idle traffic",
+        (Time::Healed, Churn) => "only the final settling, after the churn ended",
+        (Time::Healed, _) => "from the end of the fault to reconvergence",
     }
 }
 

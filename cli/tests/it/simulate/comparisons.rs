@@ -220,3 +220,28 @@ fn a_series_says_which_partitions_did_not_heal() {
         assert_eq!(text.matches("did not heal").count(), 1, "{text}");
     }
 }
+
+#[test]
+fn tables_and_plots_say_what_was_timed_and_by_which_release() {
+    let version = env!("CARGO_PKG_VERSION");
+    for (line, labels) in [
+        ("mass-crash --nodes 8", &["per crash"][..]),
+        ("mass-crash --nodes 4,8", &["detected all crashes"]),
+        ("rolling-restart --nodes 4", &["per wave"]),
+        (
+            "churn --nodes 8 --set share=1 --seeds 3",
+            &["crash silently", "the churn ended"],
+        ),
+        (
+            "churn --nodes 4,8",
+            &["crash silently", "from the end of the churn"],
+        ),
+    ] {
+        let (table, plot) = plotted(0, line);
+        for label in labels.iter().chain([&version]) {
+            assert!(table.contains(label), "{label}: {table}");
+            assert!(plot.contains(label), "{label}: the plot of {line}");
+        }
+    }
+    assert_eq!(report(0, "crash --nodes 4")["version"], version);
+}

@@ -36,6 +36,7 @@ impl<'a> Subject<'a> {
     pub(super) fn of(figures: &'a Figures, scenario: Scenario) -> Option<Self> {
         let healing = match scenario {
             Scenario::RestartAll => "time since the first node stopped",
+            Scenario::Churn => "time since the churn ended",
             _ => "time since the fault ended",
         };
         let subjects = [

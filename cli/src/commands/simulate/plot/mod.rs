@@ -23,7 +23,7 @@ use convoke_core::sim::report::Run;
 use plotters::prelude::*;
 
 use super::figures::Figures;
-use super::plan::Plan;
+use super::plan::{Plan, VERSION};
 use super::table::{name, percent, timers};
 use super::words::{count, counted};
 use clock::Clock;
@@ -75,7 +75,7 @@ pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result
             None => known::nothing(&left, never)?,
         }
         let right = right.margin(0, 0, 36, 0);
-        summary::draw(&right, figures, never)?;
+        summary::draw(&right, plan, figures)?;
         load::draw(&middle, first, &clock, &marks)?;
         states::draw(&below, &rows, first, plan.setup.nodes, &clock, &marks)?;
         footer(&foot, plan, figures)?;
@@ -128,7 +128,7 @@ fn header(area: &Area<'_>, plan: &Plan) -> anyhow::Result<()> {
 }
 
 fn footer(area: &Area<'_>, plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
-    let trace = format!("trace {}", figures.trace_hash());
+    let trace = format!("trace {}, version {VERSION}", figures.trace_hash());
     let (right, room) = (
         area.dim_in_pixel().0 as i32,
         theme::width(&trace, SMALL) + 20,

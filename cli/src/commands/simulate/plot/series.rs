@@ -6,6 +6,7 @@
 use convoke_core::sim::report::Script;
 use plotters::prelude::*;
 
+use super::super::plan::VERSION;
 use super::super::series::{Headline, Point, Spread, has_time, lines, loss, seconds, unhealed};
 use super::super::sweep::Step;
 use super::super::table::{LOWER_BOUNDS, name, timers};
@@ -63,8 +64,9 @@ pub(in super::super) fn svg(command: &str, points: &[Point]) -> anyhow::Result<S
             charts(&area, &across, points)?;
             rest = below;
         }
-        let command = fitted(command, SMALL, (WIDTH - 2 * MARGIN) as i32);
-        rest.draw_text(&command, &regular(SMALL, FAINT), (0, 14))?;
+        let footer = format!("version {VERSION}: {command}");
+        let footer = fitted(&footer, SMALL, (WIDTH - 2 * MARGIN) as i32);
+        rest.draw_text(&footer, &regular(SMALL, FAINT), (0, 14))?;
         root.present()?;
     }
     Ok(text)

@@ -1,6 +1,7 @@
 //! Panel: the table of results beside the curve.
 
-use super::super::figures::{Figures, Never};
+use super::super::figures::Figures;
+use super::super::plan::Plan;
 use super::super::words::{bytes, count, counted, human_duration, number};
 use super::theme::{
     Area, BODY, FAINT, GRID, RED, SMALL, TEXT, bold, heading, regular, right_aligned,
@@ -13,12 +14,18 @@ pub(in crate::commands) const LINE_PIXELS: i32 = 22;
 /// The right edges of the three numeric columns, in pixels from the panel's right edge.
 const COLUMNS: [i32; 3] = [190, 100, 10];
 
-pub(super) fn draw(area: &Area<'_>, figures: &Figures, never: Never) -> anyhow::Result<()> {
-    heading(area, 0, "Summary (milliseconds are lower bounds)", "")?;
+pub(super) fn draw(area: &Area<'_>, plan: &Plan, figures: &Figures) -> anyhow::Result<()> {
+    let times = figures.timings(figures.never(&plan.setup));
+    let per = plan.sampled_per().filter(|_| !times.is_empty());
+    heading(
+        area,
+        0,
+        "Summary (milliseconds are lower bounds)",
+        per.unwrap_or_default(),
+    )?;
     let right = area.dim_in_pixel().0 as i32 - 10;
     let mut y = 34;
     let small = right_aligned(&regular(SMALL, FAINT));
-    let times = figures.timings(never);
     let names: &[&str] = if times.is_empty() {
         &[]
     } else {
