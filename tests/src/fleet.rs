@@ -14,6 +14,10 @@ use crate::program::{Run, binary, run};
 use crate::server::Issued;
 use crate::wait::TIMEOUT;
 
+/// A library that limits the socket buffers of a process to those of stock Linux, when preloaded.
+pub const STOCK_BUFFERS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/stock_buffers.so"));
+const STOCK_BUFFERS_FILE: &str = "stock_buffers.so";
+
 /// A home directory and a block of loopback addresses, which act as one user's machine. Both are
 /// released when the fleet and all its nodes are dropped.
 #[derive(Clone, Debug)]
@@ -37,6 +41,8 @@ impl Fleet {
         let folder = tempfile::Builder::new().prefix("convoke-").tempdir();
         let folder = folder.expect("the temporary folder is writable");
         std::fs::create_dir(folder.path().join("run")).expect("a fresh folder is writable");
+        std::fs::write(folder.path().join(STOCK_BUFFERS_FILE), STOCK_BUFFERS)
+            .expect("a fresh folder is writable");
         Self {
             resources: Arc::new(Resources {
                 folder,
@@ -354,9 +360,11 @@ impl Launch {
         command
     }
 
-    /// The command that starts the node.
+    /// The command that starts the node, with the socket buffers of a stock Linux host.
     pub fn start_command(&self) -> Command {
-        let mut command = self.command(&["start", "--node-name", &self.name]);
+        let library = self.fleet.folder().join(STOCK_BUFFERS_FILE);
+        let launch = self.clone().preload(&library.to_string_lossy());
+        let mut command = launch.command(&["start", "--node-name", &self.name]);
         command.args(&self.args);
         if let Some((path, folder)) = &self.files {
             command = with_files_at(&command, path, folder);

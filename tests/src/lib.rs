@@ -41,7 +41,7 @@ pub use curl::curl;
 pub use cut::{Cut, Hosts};
 pub use delay::Delay;
 pub use disk::Disk;
-pub use fleet::{Fleet, Launch};
+pub use fleet::{Fleet, Launch, STOCK_BUFFERS};
 pub use host::Host;
 pub use long::{lasting, long, rounds};
 pub use network::Network;

@@ -4,6 +4,8 @@
 //! silently in the bridge's forward hook, like a failed switch. Only IPv4 is dropped, so hosts keep
 //! each other's hardware addresses. If ARP were dropped too, a one-way partition would soon become
 //! two-way, and healing would wait up to a second for the next ARP request.
+//!
+//! Hosts know each other's hardware addresses for good, unless a test asks for [`Network::with_arp`].
 
 use std::fmt::Write;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -28,6 +30,7 @@ pub struct Network {
     fleet: Fleet,
     hosts: Vec<Host>,
     bridge: Namespace,
+    has_arp: bool,
 }
 
 impl Network {
@@ -36,12 +39,28 @@ impl Network {
     /// # Panics
     /// Without root privileges, `ip` (package iproute2) or `nft` (package nftables).
     pub fn new(hosts: u8) -> Self {
+        Self::create(hosts, false)
+    }
+
+    /// Creates up to 12 hosts that ask for each other's hardware addresses, as on a real subnet. Each
+    /// address that a host sends to takes an entry of the neighbor table. All namespaces share that
+    /// table, which has 1,024 entries by default, so a test should use at most 200.
+    pub fn with_arp(hosts: u8) -> Self {
+        assert!(
+            hosts <= 12,
+            "{hosts} hosts take too much of the neighbor table"
+        );
+        Self::create(hosts, true)
+    }
+
+    fn create(hosts: u8, has_arp: bool) -> Self {
         let fleet = Fleet::new();
         fleet.make_secret();
         let network = Self {
             fleet,
             hosts: (0..hosts).map(|_| Host::new()).collect(),
             bridge: Namespace::new(),
+            has_arp,
         };
         network.connect();
         network.bridge.nft(
@@ -81,7 +100,10 @@ impl Network {
         );
         // Add permanent ARP entries, because learned ones are limited to 1024 by default across all
         // namespaces. Eight networks of twelve hosts would exceed that.
-        for (peer, _) in self.numbered().filter(|(peer, _)| *peer != n) {
+        for (peer, _) in self
+            .numbered()
+            .filter(|(peer, _)| *peer != n && !self.has_arp)
+        {
             let (ip, mac) = (Self::address(peer), Self::mac(peer));
             let _ = writeln!(
                 lines,
@@ -99,6 +121,22 @@ impl Network {
     pub fn replug(&self, n: u8) {
         self.bridge.ip(&format!("link del h{n}\n"));
         self.plug(n);
+    }
+
+    /// Takes the switch port of host `n` down, so that the host loses its carrier.
+    pub fn link_down(&self, n: u8) {
+        self.bridge.ip(&format!("link set h{n} down\n"));
+    }
+
+    /// Undoes [`Self::link_down`], or reconnects a host that was switched off.
+    pub fn link_up(&self, n: u8) {
+        self.bridge.ip(&format!("link set h{n} up\n"));
+    }
+
+    /// Cuts the power of host `n`, which runs these nodes. No reset or ICMP error reaches their peers.
+    pub fn switch_off(&self, n: u8, nodes: &mut [Node]) {
+        self.link_down(n);
+        Node::kill_together(nodes);
     }
 
     fn numbered(&self) -> impl Iterator<Item = (u8, &Host)> {

@@ -60,6 +60,12 @@ impl Machine {
         }
         machine.write("etc/passwd", USERS);
         machine.write("etc/group", GROUPS);
+        fs::write(
+            machine.path("etc/stock_buffers.so"),
+            convoke_tests::STOCK_BUFFERS,
+        )
+        .expect("the folder is writable");
+        machine.write("etc/ld.so.preload", "/etc/stock_buffers.so\n");
         machine.write("etc/machine-id", &"1".repeat(32));
         machine.install_program("programs/scp");
         machine.power_on();
