@@ -41,6 +41,8 @@ pub struct NodeStats {
     /// Gossip packets dropped before sending, because a queue or buffer was full or a dial took too
     /// long.
     pub sends_dropped: u64,
+    /// Sends to silent hosts that [`Udp`](crate::Udp) skipped, because a socket's buffer was half full.
+    pub sends_withheld: u64,
     /// Port checks and host checks that were skipped because too many were in progress.
     #[doc(alias = "port check")]
     pub knocks_dropped: u64,

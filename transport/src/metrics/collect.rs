@@ -259,6 +259,11 @@ fn transport(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
         "UDP payload received",
         stats.bytes_received,
     )?;
+    out.counter(
+        "sends_withheld",
+        "Sends to silent hosts that were skipped to keep room in a socket buffer",
+        stats.sends_withheld,
+    )?;
     let sent = [
         ("datagram", stats.datagrams_sent),
         ("stream", stats.streams_sent),

@@ -1,4 +1,4 @@
-//! A [`Network`] that counts the UDP payload of its sockets.
+//! A [`Network`] that counts the UDP payload of its sockets, and the packets that they withhold.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, SocketAddr};
@@ -12,12 +12,14 @@ use quinn::udp::{RecvMeta, Transmit};
 use quinn::{AsyncUdpSocket, UdpPoller};
 
 use super::Network;
+use super::dead_hosts::DeadHosts;
 
-/// Bytes sent and received by all sockets of a node.
+/// The totals of all sockets of a node. Other crates cannot name this type.
 #[derive(Debug, Default)]
-pub(crate) struct Traffic {
+pub struct Traffic {
     sent: AtomicU64,
     received: AtomicU64,
+    withheld: AtomicU64,
 }
 
 impl Traffic {
@@ -28,21 +30,22 @@ impl Traffic {
     pub(crate) fn received(&self) -> u64 {
         self.received.load(Relaxed)
     }
+
+    pub(crate) fn withheld(&self) -> u64 {
+        self.withheld.load(Relaxed)
+    }
 }
 
-/// Wraps a network, or one of its sockets.
+/// Wraps a network.
 #[derive(Debug)]
-pub(crate) struct Metered<T: ?Sized> {
-    pub(crate) inner: Arc<T>,
+pub(crate) struct Metered {
+    pub(crate) inner: Arc<dyn Network>,
     pub(crate) traffic: Arc<Traffic>,
 }
 
-impl Network for Metered<dyn Network> {
+impl Network for Metered {
     fn bind(&self, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>> {
-        Ok(Arc::new(Metered {
-            inner: self.inner.bind(address)?,
-            traffic: self.traffic.clone(),
-        }))
+        self.inner.bind_metered(address, self.traffic.clone())
     }
 
     fn carries_knock(&self, from: SocketAddr, to: SocketAddr) -> bool {
@@ -66,13 +69,35 @@ impl Network for Metered<dyn Network> {
     }
 }
 
-impl AsyncUdpSocket for Metered<dyn AsyncUdpSocket> {
+/// Wraps a socket.
+#[derive(Debug)]
+pub(super) struct MeteredSocket {
+    pub(super) inner: Arc<dyn AsyncUdpSocket>,
+    pub(super) traffic: Arc<Traffic>,
+    /// `None` unless `inner` is a socket of Linux.
+    pub(super) dead_hosts: Option<DeadHosts>,
+}
+
+impl AsyncUdpSocket for MeteredSocket {
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
         self.inner.clone().create_io_poller()
     }
 
     fn try_send(&self, transmit: &Transmit<'_>) -> io::Result<()> {
+        let to = transmit.destination.ip();
+        if self
+            .dead_hosts
+            .as_ref()
+            .is_some_and(|hosts| hosts.withholds(to))
+        {
+            self.traffic.withheld.fetch_add(1, Relaxed);
+            // After `WouldBlock`, quinn would offer the same packet again.
+            return Ok(());
+        }
         self.inner.try_send(transmit)?;
+        if let Some(hosts) = &self.dead_hosts {
+            hosts.on_sent(to);
+        }
         let bytes = transmit.contents.len() as u64;
         self.traffic.sent.fetch_add(bytes, Relaxed);
         Ok(())
@@ -85,6 +110,11 @@ impl AsyncUdpSocket for Metered<dyn AsyncUdpSocket> {
         meta: &mut [RecvMeta],
     ) -> Poll<io::Result<usize>> {
         let count = ready!(self.inner.poll_recv(cx, bufs, meta))?;
+        if let Some(hosts) = &self.dead_hosts {
+            for packet in &meta[..count] {
+                hosts.on_received(packet.addr.ip());
+            }
+        }
         let bytes = meta[..count].iter().map(|meta| meta.len as u64).sum();
         self.traffic.received.fetch_add(bytes, Relaxed);
         Poll::Ready(Ok(count))

@@ -1,5 +1,6 @@
 //! The source of a node's UDP sockets, which tests can replace.
 
+mod dead_hosts;
 pub(crate) mod metered;
 
 use std::fmt;
@@ -11,6 +12,9 @@ use std::time::SystemTime;
 use quinn::udp::Transmit;
 use quinn::{AsyncUdpSocket, Runtime, TokioRuntime};
 use socket2::SockRef;
+
+use dead_hosts::DeadHosts;
+use metered::{MeteredSocket, Traffic};
 
 /// Requested size of the send and receive buffers, which the system may reduce. This is enough for the
 /// burst of packets from a few hundred simultaneous joins.
@@ -27,6 +31,20 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// # Errors
     /// If the address cannot be bound. Return [`io::ErrorKind::AddrInUse`] for a port in use.
     fn bind(&self, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>>;
+
+    /// Like [`Network::bind`], for a socket that adds to the totals of a node.
+    #[doc(hidden)]
+    fn bind_metered(
+        &self,
+        address: SocketAddr,
+        traffic: Arc<Traffic>,
+    ) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+        Ok(Arc::new(MeteredSocket {
+            inner: self.bind(address)?,
+            traffic,
+            dead_hosts: None,
+        }))
+    }
 
     /// Whether a port check, a host check or a reset probe, and its reply, may pass between two gossip addresses.
     /// Default `true`.
@@ -84,17 +102,31 @@ pub(crate) fn datagram(destination: SocketAddr, contents: &[u8]) -> Transmit<'_>
 
 /// The default [`Network`]: the operating system's UDP sockets, with segmentation offload where
 /// available. Requests buffers of 4 MiB in each direction, which the system may reduce.
+///
+/// On Linux, a socket whose send buffer is half full withholds most packets for hosts that do not answer.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Udp;
 
 impl Network for Udp {
     fn bind(&self, address: SocketAddr) -> io::Result<Arc<dyn AsyncUdpSocket>> {
+        self.bind_metered(address, Arc::default())
+    }
+
+    fn bind_metered(
+        &self,
+        address: SocketAddr,
+        traffic: Arc<Traffic>,
+    ) -> io::Result<Arc<dyn AsyncUdpSocket>> {
         let socket = UdpSocket::bind(address)?;
         let options = SockRef::from(&socket);
         // Best effort: a smaller buffer drops datagrams earlier, which gossip survives.
         let _ = options.set_recv_buffer_size(SOCKET_BUFFER_BYTES);
         let _ = options.set_send_buffer_size(SOCKET_BUFFER_BYTES);
-        TokioRuntime.wrap_udp_socket(socket)
+        Ok(Arc::new(MeteredSocket {
+            dead_hosts: DeadHosts::watch(&socket)?,
+            inner: TokioRuntime.wrap_udp_socket(socket)?,
+            traffic,
+        }))
     }
 
     fn carries_tcp(&self) -> bool {

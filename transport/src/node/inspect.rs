@@ -124,6 +124,7 @@ impl Node {
             gossip_limits: shared.peers.gate(Port::Gossip).stats(),
             rpc_limits: shared.peers.gate(Port::Rpc).stats(),
             connections_revoked: shared.peers.rejected.value(),
+            sends_withheld: started.traffic.withheld(),
             bytes_sent: started.traffic.sent(),
             bytes_received: started.traffic.received(),
             inputs_queued: (shared.inputs.max_capacity() - shared.inputs.capacity()) as u64,

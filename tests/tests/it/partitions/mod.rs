@@ -7,6 +7,7 @@ mod apart;
 mod autoclean;
 mod crash;
 mod credentials;
+mod dead_hosts;
 mod forging;
 mod links;
 mod loss;
