@@ -37,7 +37,7 @@ pub(super) fn keys() -> Vec<Key> {
         key("security.force_leave_by", |s| &mut s.security.force_leave_by, "In pki mode, the nodes that may force-leave others. An empty list allows every member. Use the same list on all nodes."),
         key("limits.handshakes", |s| &mut s.limits.handshakes, "Inbound handshakes in progress on each port; more wait. From a quarter of this number, clients must first prove their address (QUIC Retry).").within(1, 65_536),
         key("limits.handshakes_per_source", |s| &mut s.limits.handshakes_per_source, "Handshakes in progress on each port from one IPv4 address or IPv6 /64; more are ignored until the client repeats them.").within(1, 65_536),
-        key("limits.connections_per_source", |s| &mut s.limits.connections_per_source, "Open connections on each port from one IPv4 address or IPv6 /64; more are closed. Raise it if more nodes than this share a source.").within(1, 1_000_000),
+        key("limits.connections_per_source", |s| &mut s.limits.connections_per_source, "Open connections on each port from one IP address; more are closed. Raise it if more nodes than this share an address.").within(1, 1_000_000),
         key("limits.messages_per_peer", |s| &mut s.limits.messages_per_peer, "Messages per second on each port from one peer. Further gossip is dropped, and further requests are delayed.").within(100, 100_000_000),
     ]
 }

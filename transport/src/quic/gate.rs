@@ -106,9 +106,10 @@ impl Gate {
         }
     }
 
-    /// Counts an authenticated connection, unless its source has too many.
+    /// Counts an authenticated connection, unless its IP address has too many. The members of a fleet
+    /// often share one IPv6 /64, so that is no source here.
     pub(super) fn connection(&self, address: SocketAddr) -> Option<Place> {
-        let key = Key::SourceConnections(source(address));
+        let key = Key::SourceConnections(address.ip());
         let place = self.take(key, self.limits.connections_per_source);
         if place.is_none() {
             self.connections_refused.add();
@@ -180,7 +181,7 @@ impl Drop for Place {
     }
 }
 
-/// The source that an address counts against. For IPv6 that is the /64, because one host commonly
+/// The source that a handshake counts against. For IPv6 that is the /64, because one host commonly
 /// controls all of it.
 fn source(address: SocketAddr) -> IpAddr {
     match address.ip() {
@@ -208,5 +209,16 @@ mod tests {
         assert_eq!(held.each_ref().map(Vec::len), [64, 8, 64, 64]);
         drop(held);
         assert!(gate.counts.is_empty());
+    }
+
+    #[test]
+    fn connections_are_limited_by_host_and_not_by_subnet() {
+        let gate = Gate::new(Limits::default());
+        let held = ["10.0.0.1:N", "[fd00::1]:N", "[fd01::N]:1"].map(|pattern| {
+            let addresses = (1..=300).map(|n| pattern.replace('N', &n.to_string()));
+            let places = addresses.filter_map(|address| gate.connection(address.parse().unwrap()));
+            places.collect::<Vec<_>>()
+        });
+        assert_eq!(held.each_ref().map(Vec::len), [256, 256, 300]);
     }
 }

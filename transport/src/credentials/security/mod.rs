@@ -94,16 +94,16 @@ pub struct PkiFiles {
 }
 
 /// Limits on what others can make a node do. Each applies to the gossip port and the RPC port
-/// separately. A source is an IPv4 address or an IPv6 /64 network. A limit of 0 counts as 1.
+/// separately. A limit of 0 counts as 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Inbound handshakes in progress; further ones wait. Once a quarter of this number are in
     /// progress, clients must first prove their address with a QUIC Retry. Default 256.
     pub handshakes: u32,
-    /// Handshakes in progress from one source; further ones are ignored until the client
-    /// retransmits. Default 64.
+    /// Handshakes in progress from one IPv4 address or IPv6 /64; further ones are ignored until the
+    /// client retransmits. Default 64.
     pub handshakes_per_source: u32,
-    /// Open inbound connections from one source; more are closed. Default 256.
+    /// Open inbound connections from one IP address; more are closed. Default 256.
     pub connections_per_source: u32,
     /// Messages per second from one peer, with a burst of one second. Further gossip is dropped, and
     /// further requests are delayed. Default 10,000.
