@@ -26,6 +26,7 @@ mod budget;
 mod compatibility;
 mod error;
 mod iface;
+mod lost_replies;
 mod options;
 mod query;
 mod rejections;
@@ -33,6 +34,7 @@ mod responder;
 mod route;
 mod socket;
 
+use std::fmt;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -46,6 +48,7 @@ use beacon::Sealer;
 pub use beacon::{BeaconKey, fuzz_beacon};
 pub use error::McastError;
 pub use iface::{Iface, IfaceError};
+use lost_replies::LostReplies;
 pub use options::{McastOptions, McastOptionsError, PORTS_MAX};
 use rejections::Rejections;
 use responder::Responder;
@@ -67,10 +70,20 @@ pub struct Mcast {
     me: ArcSwap<Me>,
     sealer: Arc<Sealer>,
     rejections: Arc<Rejections>,
+    lost_replies: Arc<LostReplies>,
+    has_peers: HasPeers,
     /// The first query of the next pass is answered by one listener in 4^`share`.
     share: AtomicU8,
     /// One listener per interface. Never held across a wait.
     responders: Mutex<Vec<Responder>>,
+}
+
+struct HasPeers(Box<dyn Fn() -> bool + Send + Sync>);
+
+impl fmt::Debug for HasPeers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("HasPeers")
+    }
 }
 
 impl Mcast {
@@ -96,11 +109,25 @@ impl Mcast {
         Self {
             sealer: Arc::new(sealer),
             rejections: Arc::default(),
+            lost_replies: Arc::default(),
+            has_peers: HasPeers(Box::new(|| false)),
             share: AtomicU8::new(query::SHARE_FIRST),
             responders: Mutex::default(),
             options,
             me: ArcSwap::from_pointee(me),
         }
+    }
+
+    /// Reports no lost replies while `has_peers` is true, because the node then needs none.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn quiet_while(mut self, has_peers: impl Fn() -> bool + Send + Sync + 'static) -> Self {
+        self.has_peers = HasPeers(Box::new(has_peers));
+        self
+    }
+
+    fn is_alone(&self) -> bool {
+        !(self.has_peers.0)()
     }
 
     /// The number of messages that were ignored because they came from another cluster or program,
@@ -116,12 +143,18 @@ impl Mcast {
     async fn ask(&self) -> Result<Vec<Seed>, McastError> {
         let Routes { primary, fallback } = self.routes();
         let found = self.ask_on(&primary).await;
-        match fallback {
+        let found = match fallback {
             Some(fallback) if found.as_ref().map_or(true, Vec::is_empty) => {
                 self.ask_on(&fallback).await.or(found)
             }
             _ => found,
+        }?;
+        if found.is_empty() && self.is_alone() {
+            self.lost_replies.on_pass_without_reply();
+        } else {
+            self.lost_replies.clear();
         }
+        Ok(found)
     }
 
     async fn ask_on(&self, options: &McastOptions) -> Result<Vec<Seed>, McastError> {
@@ -139,9 +172,13 @@ impl Mcast {
         let mut listen_on = |options: McastOptions| {
             let listener = match previous.iter().position(|open| open.serves(&options, &me)) {
                 Some(index) => previous.swap_remove(index),
-                None => {
-                    Responder::open(&options, &me, self.sealer.clone(), self.rejections.clone())?
-                }
+                None => Responder::open(
+                    &options,
+                    &me,
+                    self.sealer.clone(),
+                    self.rejections.clone(),
+                    self.lost_replies.clone(),
+                )?,
             };
             self.held().push(listener);
             Ok(())
@@ -181,6 +218,9 @@ impl Strategy for Mcast {
     }
 
     fn remark(&self) -> Option<String> {
+        if let Some(remark) = self.lost_replies.remark().filter(|_| self.is_alone()) {
+            return Some(remark.to_owned());
+        }
         let count = self.strangers();
         (count > 0).then(|| {
             format!("ignored {count} messages from other clusters or programs, or signed with a different secret")
@@ -209,6 +249,7 @@ impl Strategy for Mcast {
             for open in listeners {
                 open.close().await;
             }
+            self.lost_replies.clear();
             Ok(())
         })
     }

@@ -15,6 +15,7 @@ use tracing::debug;
 use super::beacon::{BEACON_BYTES_MAX, Beacon, Kind, Nonce, Sealer};
 use super::budget::{Budget, Budgets, Rate};
 use super::error::McastError;
+use super::lost_replies::LostReplies;
 use super::options::McastOptions;
 use super::rejections::Rejections;
 use super::{route, socket};
@@ -57,12 +58,13 @@ impl Responder {
         me: &Me,
         sealer: Arc<Sealer>,
         rejections: Arc<Rejections>,
+        lost_replies: Arc<LostReplies>,
     ) -> Result<Self, McastError> {
         options.check()?;
         let link = options.iface.link(options.group.is_ipv4())?;
         let socket = Arc::new(socket::listener(options, link)?);
         let sender = socket::sender(options, link)?;
-        let policy = ReplyPolicy::new(me.clone(), sealer, rejections, Instant::now());
+        let policy = ReplyPolicy::new(me.clone(), sealer, rejections, lost_replies, Instant::now());
         let task = tokio::spawn(answer(socket.clone(), sender, policy));
         Ok(Self {
             socket,
@@ -125,6 +127,7 @@ struct ReplyPolicy {
     me: Me,
     sealer: Arc<Sealer>,
     rejections: Arc<Rejections>,
+    lost_replies: Arc<LostReplies>,
     budgets: Budgets,
     /// The nonces of the most recently answered queries.
     answered: VecDeque<Nonce>,
@@ -132,11 +135,18 @@ struct ReplyPolicy {
 }
 
 impl ReplyPolicy {
-    fn new(me: Me, sealer: Arc<Sealer>, rejections: Arc<Rejections>, now: Instant) -> Self {
+    fn new(
+        me: Me,
+        sealer: Arc<Sealer>,
+        rejections: Arc<Rejections>,
+        lost_replies: Arc<LostReplies>,
+        now: Instant,
+    ) -> Self {
         Self {
             me,
             sealer,
             rejections,
+            lost_replies,
             budgets: Budgets::new(TO_EACH, TO_ALL, now),
             answered: VecDeque::new(),
             rng: fastrand::Rng::with_seed(RandomState::new().hash_one(0)),
@@ -156,6 +166,10 @@ impl ReplyPolicy {
             return None;
         };
         let own = beacon.name == self.me.name && beacon.address == self.me.address;
+        // A node on another host's loopback address sends queries, but never replies to ours.
+        if !own && !beacon.address.ip().is_loopback() {
+            self.lost_replies.on_query();
+        }
         let chosen = !own && !self.answered.contains(&beacon.nonce) && self.is_one_in(share);
         if !chosen || !self.budgets.take(from.ip(), now) {
             return None;
@@ -207,7 +221,7 @@ mod tests {
 
     fn policy(now: Instant) -> ReplyPolicy {
         let sealer = Arc::new(sealer(1, "convoke"));
-        ReplyPolicy::new(me(1), sealer, Arc::default(), now)
+        ReplyPolicy::new(me(1), sealer, Arc::default(), Arc::default(), now)
     }
 
     const FROM: ([u8; 4], u16) = ([10, 0, 0, 2], 40_000);

@@ -41,7 +41,9 @@ pub(super) fn choose(
 fn mcast(settings: &Settings, me: &Me, node: &Node) -> Mcast {
     let keys = node.shared_keys("mcast discovery");
     let keys = move || keys().iter().map(|key| BeaconKey::new(key)).collect();
+    let node = node.clone();
     Mcast::with_keys(me.clone(), settings.cluster.mcast.options(), keys)
+        .quiet_while(move || node.view().size() > 1)
 }
 
 fn dns(settings: &Settings) -> Dns {

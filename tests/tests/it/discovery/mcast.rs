@@ -147,6 +147,46 @@ fn hosts_of_a_network_query_the_gossip_interface_and_then_the_default_route() {
 }
 
 #[test]
+fn hosts_of_a_network_name_their_firewall_and_meet_with_the_manuals_rule() {
+    const HINT: &str = "a firewall may drop the replies";
+    let network = Network::new(2);
+    let nodes = [1, 2].map(|n| {
+        network.host(n).firewall(
+            "table inet filter {
+                chain input {
+                    type filter hook input priority 0; policy drop;
+                    iif lo accept
+                    ct state established,related accept
+                    udp dport { 4369-4372, 5370-5372 } accept
+                }
+            }\n",
+        );
+        let launch = network.launch(n).env("CONVOKE_CLUSTER_DISCOVERY", "mcast");
+        launch
+            .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "500ms")
+            .start()
+    });
+    for node in &nodes {
+        node.wait_for_status_line(&[HINT]);
+        node.wait_for_log(&["WARN", HINT]);
+        eventually("it is as ready as any single node", || node.ready());
+    }
+
+    // One host with the rule is enough, and the other then needs no replies.
+    let manual = include_str!("../../../../cli/docs/ports.md");
+    let rule = manual.lines().find_map(|line| line.strip_prefix("nft "));
+    network
+        .host(1)
+        .firewall(&(rule.unwrap().replace("10.0.0.0", "10.77.0.0") + "\n"));
+    Node::wait_until_one(&nodes.each_ref());
+    for node in &nodes {
+        let status = node.wait_for_status_line(&["mcast"]);
+        assert!(!status.contains(HINT), "{status}");
+        assert_eq!(node.log().matches(HINT).count(), 1);
+    }
+}
+
+#[test]
 fn wrong_clocks_do_not_affect_beacons() {
     const YEAR: i64 = 365 * 86_400;
     let fleet = Fleet::new();
