@@ -2,9 +2,10 @@
 //! validates DNSSEC.
 
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use convoke_tests::server::{Dnsmasq, Process};
-use convoke_tests::{Fleet, Network, eventually, require, run};
+use convoke_tests::{Fleet, Network, eventually, require, run, throughout};
 
 use super::{PORT, recipe, server, web_server};
 
@@ -14,35 +15,42 @@ const UNBOUND_PORT: u16 = 5302;
 const TRUST_ANCHOR: &str =
     ". DS 20326 8 2 E06D44B80B8F1D39A95C0B0D7C65D08458E880409BBC683457104237C7F8EC8D";
 
-#[test]
-fn dnsmasq_and_unbound_forward_the_zone_and_follow_its_changes() {
-    let fleet = Fleet::new();
-    let (_agent, ip) = (server(&fleet).start(), fleet.address(1));
-    let recipe = |resolver| {
-        let recipe = recipe(resolver).replace("127.0.0.1", &ip.to_string());
-        recipe.replace("8600", &PORT.to_string())
-    };
-    let _dnsmasq = Dnsmasq::start(
-        ip,
-        DNSMASQ_PORT,
-        &["stop-dns-rebind".into(), recipe("dnsmasq")],
-    );
+/// The manual's recipe, with the address of the fleet's DNS server.
+fn recipe_for(fleet: &Fleet, resolver: &str) -> String {
+    let recipe = recipe(resolver).replace("127.0.0.1", &fleet.address(1).to_string());
+    recipe.replace("8600", &PORT.to_string())
+}
+
+fn start_unbound(fleet: &Fleet) -> Process {
+    let ip = fleet.address(1);
     // Unbound forwards all other zones to the agent, which refuses them, so no query leaves this host.
     let config = format!(
         "server:\ninterface: {ip}@{UNBOUND_PORT}\nusername: \"\"\nchroot: \"\"\npidfile: \"\"\n\
          private-address: 127.0.0.0/8\ntrust-anchor: \"{TRUST_ANCHOR}\"\n\
          forward-zone:\nname: \".\"\nforward-addr: {ip}@{PORT}\n{}",
-        recipe("unbound")
+        recipe_for(fleet, "unbound")
     );
     let file = fleet.folder().join("unbound.conf");
-    std::fs::write(&file, config).unwrap();
+    std::fs::write(&file, config).expect("the folder is writable");
     convoke_tests::require("unbound");
     convoke_tests::require("dig");
     let mut unbound = Command::new("unbound");
-    let _unbound = Process::start(
+    Process::start(
         unbound.args(["-dd", "-c"]).arg(file),
         &fleet.folder().join("log"),
+    )
+}
+
+#[test]
+fn dnsmasq_and_unbound_forward_the_zone_and_follow_its_changes() {
+    let fleet = Fleet::new();
+    let (_agent, ip) = (server(&fleet).start(), fleet.address(1));
+    let _dnsmasq = Dnsmasq::start(
+        ip,
+        DNSMASQ_PORT,
+        &["stop-dns-rebind".into(), recipe_for(&fleet, "dnsmasq")],
     );
+    let _unbound = start_unbound(&fleet);
 
     let expect = |question: &str, answer: &str| {
         for port in [DNSMASQ_PORT, UNBOUND_PORT] {
@@ -68,6 +76,39 @@ fn dnsmasq_and_unbound_forward_the_zone_and_follow_its_changes() {
     );
     web.terminate();
     expect("web.role.tag.convoke", "NXDOMAIN");
+}
+
+/// Unbound doubles its timeout with every query that a server ignores.
+#[test]
+#[ignore = "long: Unbound takes over a minute to back off"]
+fn unbound_recovers_as_soon_as_the_agent_is_back() {
+    let fleet = Fleet::new();
+    let mut agent = server(&fleet).start();
+    let _unbound = start_unbound(&fleet);
+    // A new name each time, so that no answer comes from the cache.
+    let mut lookups = 0;
+    let mut look_up = || {
+        lookups += 1;
+        let ip = fleet.address(1);
+        let line =
+            format!("-r @{ip} -p {UNBOUND_PORT} +tries=1 +time=1 n{lookups}.role.tag.convoke");
+        let output = run(Command::new("dig").args(line.split(' '))).stdout;
+        output.contains("NXDOMAIN").then_some(()).ok_or(output)
+    };
+    eventually("Unbound forwards", &mut look_up);
+    agent.terminate();
+    throughout("lookups fail", Duration::from_secs(90), || {
+        look_up().err().map(drop).ok_or("one was answered".into())
+    });
+    agent.restart();
+    eventually("the agent is ready", || agent.ready());
+    let back = Instant::now();
+    eventually("Unbound forwards again", &mut look_up);
+    assert!(
+        back.elapsed() < Duration::from_secs(10),
+        "{:?}",
+        back.elapsed()
+    );
 }
 
 /// It runs as `nobody`, with a network, `/run` and `/etc/systemd` of its own, so it cannot reach or
