@@ -111,6 +111,20 @@ fn send(api: &Api, request: &str, body: &str) -> String {
     reply.body
 }
 
+/// Writes a key, and repeats that while the disk is too slow to confirm it.
+fn store(api: &Api, key: &str, value: &str) {
+    let reply = eventually(&format!("{key} is stored"), || {
+        let reply = api
+            .send(&format!("PUT /v1/kv/{key}"), value)
+            .expect("the node answers");
+        if reply.body.contains("urn:convoke:problem:not-persisted") {
+            return Err(reply.body);
+        }
+        Ok(reply)
+    });
+    assert_eq!(reply.status, 200, "{key}: {}", reply.body);
+}
+
 /// Writes `count` keys named `fill/N`, each with a value of `bytes` random letters.
 fn fill(node: &Node, count: usize, bytes: usize) -> Keys {
     let mut rng = fastrand::Rng::with_seed(1);
@@ -123,7 +137,7 @@ fn fill(node: &Node, count: usize, bytes: usize) -> Keys {
             let api = node.api();
             scope.spawn(move || {
                 for (key, value) in part {
-                    send(&api, &format!("PUT /v1/kv/{key}"), value);
+                    store(&api, key, value);
                 }
             });
         }
