@@ -37,6 +37,11 @@ impl Problem {
         }
     }
 
+    /// The last part of the problem type.
+    pub(crate) fn slug(&self) -> &str {
+        self.kind.rsplit(':').next().unwrap_or_default()
+    }
+
     pub(crate) fn malformed(detail: impl Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, "malformed", detail.to_string())
     }

@@ -7,6 +7,7 @@
 //! requests, and the `Host` check stops DNS rebinding. A rebinding page has no token, so a request
 //! with a token may use any `Host`, as scrapers do.
 
+use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -47,9 +48,19 @@ pub(super) struct Caller {
     pub(super) role: Role,
     /// Whether the client is on this host.
     pub(super) is_local: bool,
+    pub(super) source: Source,
 }
 
 impl Caller {
+    /// A client of the control socket, whose file mode has authenticated it.
+    pub(super) fn over_control_socket(uid: Option<u32>) -> Self {
+        Self {
+            role: Role::Owner,
+            is_local: true,
+            source: Source::User(uid),
+        }
+    }
+
     /// A TCP client before its first request. It counts as local only if both ends of the
     /// connection are on loopback. The source alone proves nothing: a sidecar forwards remote
     /// requests from 127.0.0.6 to the pod's address.
@@ -58,6 +69,24 @@ impl Caller {
         Self {
             role: Role::Anonymous,
             is_local: is_loopback(source) && destination.is_some_and(is_loopback),
+            source: Source::Address((source.ip().to_canonical(), source.port()).into()),
+        }
+    }
+}
+
+/// The other end of a connection, according to the system. Behind a proxy, that is the proxy.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Source {
+    User(Option<u32>),
+    Address(SocketAddr),
+}
+
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::User(Some(uid)) => write!(f, "uid:{uid}"),
+            Self::User(None) => f.write_str("uid:unknown"),
+            Self::Address(address) => write!(f, "{address}"),
         }
     }
 }
@@ -244,7 +273,11 @@ pub(super) async fn authorize(
         }
         Role::Reader | Role::Service | Role::Operator | Role::Owner => {}
     }
-    request.extensions_mut().insert(Caller { role, is_local });
+    request.extensions_mut().insert(Caller {
+        role,
+        is_local,
+        ..connection
+    });
     Ok(request)
 }
 

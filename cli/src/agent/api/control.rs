@@ -13,7 +13,7 @@ use convoke::file_watch::FileWatch;
 use tokio::net::UnixListener;
 use tracing::warn;
 
-use super::access::{Caller, Role};
+use super::access::Caller;
 use super::connections::{Connections, Server};
 use super::routes;
 use super::service::Service;
@@ -24,12 +24,6 @@ use crate::model::Details;
 
 /// Lets a cleanup job finish with a directory before files reappear in it.
 const REPAIR_DELAY: Duration = Duration::from_secs(2);
-
-/// The socket's file mode authenticates its clients.
-const OWNER: Caller = Caller {
-    role: Role::Owner,
-    is_local: true,
-};
 
 /// A bound and registered control socket. Dropping it removes both files.
 pub(super) struct ControlSocket {
@@ -103,7 +97,8 @@ impl ControlSocket {
             loop {
                 tokio::select! {
                     (stream, _) = connections.accept(&self.listener, || self.listener.accept()) => {
-                        connections.admit(stream, None, OWNER).await;
+                        let uid = stream.peer_cred().ok().map(|peer| peer.uid());
+                        connections.admit(stream, None, Caller::over_control_socket(uid)).await;
                     }
                     () = &mut changed => break,
                 }

@@ -7,6 +7,7 @@ mod access;
 mod campaigns;
 mod census;
 pub(crate) mod check;
+mod command_log;
 mod connections;
 mod control;
 mod handlers;

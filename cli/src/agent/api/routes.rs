@@ -17,7 +17,7 @@ use super::handlers::{
     monitoring, node, probes, removals, tags,
 };
 use super::service::Service;
-use super::{limits, openapi};
+use super::{command_log, limits, openapi};
 use crate::model::problem::Problem;
 
 /// The routes of the control socket, which needs no token.
@@ -101,6 +101,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/cluster/force-leave", post(removals::force_leave))
         .route("/v1/cluster/removals", post(removals::remove_members))
         .route("/v1/cluster/discovery", post(cluster::discovery))
+        .route_layer(from_fn_with_state(service.clone(), command_log::record))
         .with_state(service)
         .merge(extra)
         .fallback(unknown_path)

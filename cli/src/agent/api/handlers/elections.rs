@@ -217,6 +217,11 @@ pub(in crate::agent::api) async fn resign(
     }
 }
 
+/// Whether a request to [`resign`] is valid, and asks another client to step down.
+pub(in crate::agent::api) fn is_forced(service: &Service, name: &str, uri: &Uri) -> bool {
+    grant(name, uri).is_ok_and(|(grant, id)| service.campaigns.is_foreign(&grant, id.as_deref()))
+}
+
 /// Make every later token of all elections larger than a given one
 ///
 /// Current leaders keep their leases and their tokens. The floor never falls.
