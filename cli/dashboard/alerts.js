@@ -3,6 +3,7 @@
 import { commandButton } from "./commands.js";
 import { conditionCards } from "./conditions.js";
 import { byId, html, render } from "./dom.js";
+import { sortNaturally } from "./fleet.js";
 import { clock, count, icon, memberLink, printable } from "./format.js";
 
 /** @import { Member, Partition, Status } from "./api.js" */
@@ -74,7 +75,7 @@ function sides({ unreachable }, members) {
       "alive",
       near.map(({ name }) => name),
     ),
-    side("Unreachable", "failed", unreachable),
+    side("Unreachable", "failed", sortNaturally(unreachable, String)),
   );
 }
 

@@ -82,7 +82,7 @@ const COMMAND_TIMEOUT_MS = 30_000;
 /** Three of the node's keep-alive intervals. */
 const STREAM_TIMEOUT_MS = 45_000;
 
-/** An error response. */
+/** An error response or, with the status 0, a command that got none. */
 export class ApiError extends Error {
   /** @param {number} status @param {string} detail */
   constructor(status, detail) {
@@ -117,6 +117,9 @@ export async function post(path, token, body) {
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify(body),
     signal: AbortSignal.timeout(COMMAND_TIMEOUT_MS),
+  }).catch((error) => {
+    if (error instanceof ApiError) throw error;
+    throw new ApiError(0, "The node did not respond. The change may still happen.");
   });
   return response.json();
 }

@@ -140,9 +140,8 @@ onClick("data-demo", (action, button) =>
   dialog.run(demoCommand(action, button.getAttribute("data-node"))),
 );
 onClick("data-command", (command, button) => {
-  dialog.confirm(
-    COMMANDS[command](button.getAttribute("data-node") ?? live.status?.local ?? "This node"),
-  );
+  const name = button.getAttribute("data-node") ?? live.status?.local ?? "This node";
+  dialog.confirm(COMMANDS[command](name, live.status?.cluster.quorum ?? false));
 });
 search.addEventListener("input", () => update({ search: search.value }));
 grouping.addEventListener("change", () => update({ group: grouping.value }));

@@ -14,7 +14,10 @@ import { html } from "./dom.js";
  * @property {(token: string, node: string) => ReturnType<typeof post>} send
  */
 
-/** Each takes the name of the node that it acts on. @type {Record<string, (name: string) => Command>} */
+/**
+ * Each takes the name of the node that it acts on, and whether the local node has quorum.
+ * @type {Record<string, (name: string, hasQuorum: boolean) => Command>}
+ */
 export const COMMANDS = {
   join: (name) => ({
     title: "Join a cluster",
@@ -35,9 +38,14 @@ export const COMMANDS = {
     destructive: true,
     send: (token) => post("v1/cluster/leave", token, {}),
   }),
-  "force-leave": (name) => ({
+  "force-leave": (name, hasQuorum) => ({
     title: `Remove ${name}?`,
-    text: "It will be removed on every member, even if it is running, and will not rejoin by itself.",
+    text: hasQuorum
+      ? "It will be removed on every member, even if it is running, and will not rejoin by itself. " +
+        "Remove a member that cannot be reached only if it is permanently gone."
+      : "This node has no quorum, so no vote confirms the removal. Remove the member only if it is " +
+        "permanently gone and the cluster runs nowhere else. If it is only cut off, both sides may " +
+        "elect leaders, also after the network is repaired.",
     verb: "Remove",
     done: `Removed ${name}.`,
     destructive: true,

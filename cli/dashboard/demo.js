@@ -34,12 +34,20 @@ export function renderDemo(faults) {
     html(
       "div",
       { class: "actions" },
-      html("button", { "data-demo": "kill" }, "Kill a node"),
-      html("button", { "data-demo": "restart", disabled: killed === 0 && "" }, "Restart killed"),
-      html("button", { "data-demo": "partition", disabled: cutOff > 0 && "" }, "Partition"),
-      html("button", { "data-demo": "heal" }, "Heal"),
+      control("kill", "Kill a node"),
+      control("restart", "Restart killed", killed === 0),
+      control("partition", "Partition", cutOff > 0),
+      control("heal", "Heal"),
     ),
   );
+}
+
+/**
+ * Unlike `disabled`, `aria-disabled` lets a button keep the focus after its own action.
+ * @param {string} action @param {string} label
+ */
+function control(action, label, isDisabled = false) {
+  return html("button", { "data-demo": action, "aria-disabled": isDisabled && "true" }, label);
 }
 
 /** @param {DemoFaults} faults @param {string} name */

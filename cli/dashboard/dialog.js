@@ -1,7 +1,7 @@
 // Asks for confirmation and a token, runs a command, and reports the outcome.
 
 import { explain, isDenied } from "./api.js";
-import { byId, render } from "./dom.js";
+import { byId, rememberFocus, render } from "./dom.js";
 import { printable } from "./format.js";
 import { token } from "./storage.js";
 
@@ -15,6 +15,7 @@ export class CommandDialog {
   #form = byId("dialog-form", HTMLFormElement);
   #node = byId("dialog-node", HTMLInputElement);
   #token = byId("dialog-token", HTMLInputElement);
+  #cancel = byId("dialog-cancel", HTMLElement);
   #confirm = byId("dialog-confirm", HTMLButtonElement);
   /** @type {Command | null} */
   #command = null;
@@ -24,7 +25,7 @@ export class CommandDialog {
   /** @param {() => void} onDone Called after a command has succeeded. */
   constructor(onDone) {
     this.#onDone = onDone;
-    byId("dialog-cancel", HTMLElement).addEventListener("click", () => this.#dialog.close());
+    this.#cancel.addEventListener("click", () => this.#dialog.close());
     this.#form.addEventListener("submit", (event) => {
       event.preventDefault();
       this.#confirm.disabled = true;
@@ -49,6 +50,8 @@ export class CommandDialog {
     render("dialog-title", command.title);
     render("dialog-text", command.text);
     this.#prompt(command, "");
+    // The command can remove the button to which the browser would return the focus.
+    this.#dialog.addEventListener("close", rememberFocus(), { once: true });
     this.#dialog.showModal();
   }
 
@@ -80,6 +83,8 @@ export class CommandDialog {
   /** @param {Command} command @param {unknown} error */
   #retry(command, error) {
     this.#prompt(command, explain(error));
+    // The button lost the focus while it was disabled. A second Enter must not repeat the command.
+    (command.asksForNode ? this.#node : this.#cancel).focus();
     if (!isDenied(error)) return;
     this.#token.disabled = false;
     this.#token.value = "";

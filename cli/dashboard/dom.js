@@ -34,7 +34,20 @@ export function byId(id, type) {
  * @param {string} id @param {Child[]} children
  */
 export function render(id, ...children) {
+  const restoreFocus = rememberFocus();
   patchChildren(byId(id, Element), html("div", {}, ...children));
+  restoreFocus();
+}
+
+/** Returns a function that focuses the panel of the element that has the focus now, if that is gone. */
+export function rememberFocus() {
+  const focused = document.activeElement;
+  const panel = focused?.closest("section, footer, main");
+  return () => {
+    if (focused?.isConnected || !(panel instanceof HTMLElement)) return;
+    panel.tabIndex = -1;
+    panel.focus({ preventScroll: true });
+  };
 }
 
 /** @param {Element} current @param {Element} wanted */
@@ -65,12 +78,13 @@ function patch(current, wanted) {
 }
 
 /**
- * Handles clicks on all present and future elements that have an attribute.
+ * Handles clicks on all present and future enabled elements that have an attribute.
  * @param {string} attribute @param {(value: string, element: Element) => void} handler
  */
 export function onClick(attribute, handler) {
   document.addEventListener("click", ({ target }) => {
-    const element = target instanceof Element && target.closest(`[${attribute}]`);
+    const element =
+      target instanceof Element && target.closest(`[${attribute}]:not([aria-disabled])`);
     if (element) handler(element.getAttribute(attribute) ?? "", element);
   });
 }

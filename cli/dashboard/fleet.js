@@ -136,6 +136,6 @@ function commonTagKeys(members) {
 const { compare } = new Intl.Collator("en", { numeric: true });
 
 /** Puts `n2` before `n10`. @template T @param {T[]} items @param {(item: T) => string} text */
-function sortNaturally(items, text) {
+export function sortNaturally(items, text) {
   return items.toSorted((a, b) => compare(text(a), text(b)));
 }

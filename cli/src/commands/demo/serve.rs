@@ -24,6 +24,7 @@ use crate::config::http::Listen;
 use crate::host::signals::Signals;
 use crate::model::Details;
 use crate::model::problem::Problem;
+use crate::text::shell::quoted;
 
 /// Actions run on the main task, so a client that disconnects cannot cancel one halfway.
 #[derive(Clone)]
@@ -37,8 +38,7 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
     let mut cluster = Cluster::new()?;
     cluster.start_all(args.nodes).await?;
     let (endpoint, service) = open_api(&mut cluster, args.http_listen)?;
-    let token = std::fs::read_to_string(endpoint.token_file()).context("cannot read the token")?;
-    let link = link(endpoint.address(), token.trim());
+    let directions = directions(&endpoint)?;
     let mut controls = Controls::new(cluster);
     controls.join_all().await?;
 
@@ -47,10 +47,10 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
     let routes = Router::new()
         .route("/v1/demo", get(show).post(act))
         .with_state(Remote { actions, faults });
-    let _server = endpoint.serve(service, routes);
+    let _server = endpoint.serve(service.clone(), routes);
     writeln!(
         out,
-        "{} nodes are running on loopback. Open the dashboard:\n\n  {link}\n\nPress Ctrl-C to stop.",
+        "{} nodes are running on loopback. {directions}\n\nPress Ctrl-C to stop.",
         args.nodes
     )?;
     out.flush()?;
@@ -65,6 +65,7 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
     };
     tokio::select! {
         () = serve => {}
+        () = service.stop_requested() => {}
         _ = signals.next() => {}
     }
     controls.stop().await;
@@ -93,12 +94,21 @@ fn open_api(
     Ok((endpoint, service))
 }
 
-/// The token goes in the fragment, which browsers do not send.
-fn link(mut address: SocketAddr, token: &str) -> String {
+/// How to reach the node. The link has the token in its fragment, which browsers do not send.
+fn directions(endpoint: &Endpoint) -> anyhow::Result<String> {
+    let token = std::fs::read_to_string(endpoint.token_file()).context("cannot read the token")?;
+    let mut address = endpoint.address();
     if address.ip().is_unspecified() {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
-    format!("http://{address}/#token={token}")
+    let url = format!("http://{address}");
+    Ok(format!(
+        "Open the dashboard:\n\n  {url}/#token={}\n\n\
+         Or run commands in another terminal:\n\n  convoke --url {} --token-file {} members",
+        token.trim(),
+        quoted(&url),
+        quoted(&endpoint.token_file().to_string_lossy())
+    ))
 }
 
 async fn show(State(remote): State<Remote>) -> Json<Faults> {

@@ -1,7 +1,7 @@
 //! Tokens and operator commands, from a browser on another host.
 
 use convoke_tests::server::{Authority, Nginx};
-use convoke_tests::{Network, Node};
+use convoke_tests::{Cut, Network, Node};
 
 use super::browser::{Browser, tile};
 
@@ -45,16 +45,44 @@ fn commands_need_the_operator_token_and_confirmation() {
     page.lacks("#dialog");
     Node::wait_until_one(&[&node, &peer]);
     page.click_button("Force leave…");
+    page.sees("#dialog-text", "removed on every member");
     page.click_button("Remove");
     page.sees("#detail", "was removed");
     page.lacks(&tile(&peer.name));
+    page.sees("#detail:focus-within", "Not in the cluster");
 
     page.click_button("Leave…");
     page.click_button("Leave");
     page.sees("#dialog-error", "not in a cluster");
+    page.sees("#dialog :focus", "Cancel");
     page.press("Escape");
     page.click_button("Forget token");
     page.sees("#lost", "requires a token");
+}
+
+#[test]
+fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal() {
+    let network = Network::new(3);
+    let nodes = [(1, "n1"), (2, "n9"), (3, "n10")].map(|(n, word)| {
+        network
+            .launch_named(n, &format!("{word}@{}", Network::address(n)))
+            .start()
+    });
+    Node::form_cluster(&nodes);
+    Node::wait_until_voters(&nodes);
+    network.cut(&Cut::sides(&[1..=1, 2..=3]));
+    let page = &mut Browser::open(
+        network.host(1),
+        &format!("http://{}/", nodes[0].http_address()),
+    );
+    page.sees("[aria-label=Unreachable] p > :nth-child(2)", "n10@");
+    page.sees("#quorum strong", "No");
+    page.click(&tile(&nodes[2].name));
+    page.click_button("Force leave…");
+    page.sees(
+        "#dialog-text",
+        "permanently gone and the cluster runs nowhere else",
+    );
 }
 
 fn submit(page: &mut Browser, field: &str, text: &str) {

@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 
-use convoke_tests::{Fleet, Host};
+use convoke_tests::{Fleet, Host, run};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::browser::{Browser, tile};
@@ -25,11 +25,19 @@ fn the_controls_partition_heal_kill_and_restart() {
     command.env("TMPDIR", temporary.path());
     let mut demo = Demo(command.stdout(Stdio::piped()).spawn().unwrap());
     let output = BufReader::new(demo.0.stdout.as_mut().unwrap());
-    let link = output
+    let mut urls = output
         .lines()
         .map(Result::unwrap)
-        .find(|line| line.contains("http://"));
-    let link = link.expect("the demo prints a link");
+        .filter(|line| line.contains("http://"));
+    let link = urls.next().expect("the demo prints a link");
+    let printed = urls.next().expect("the demo prints a command");
+    let words: Vec<_> = printed
+        .split_whitespace()
+        .skip(1)
+        .map(|word| word.trim_matches('\''))
+        .collect();
+    let members = run(&mut host.wrap(&fleet.command(&words)));
+    assert!(members.expect_code(0).stdout.contains("n6@"), "{members:?}");
 
     let mut page = Browser::open(&host, link.trim());
     page.has_url("http://127.0.0.1:18084/");
@@ -37,6 +45,7 @@ fn the_controls_partition_heal_kill_and_restart() {
     page.click_button("Partition");
     page.sees("#map [aria-label='zone=c']", "failed");
     page.sees("#counts", "failed 2");
+    page.sees("button:focus[aria-disabled]", "Partition");
     page.click_button("Heal");
     page.sees("#counts", "alive 6");
 
