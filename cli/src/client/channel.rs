@@ -165,8 +165,15 @@ impl Channel {
             true => read_timeout(&request),
             false => CHANGE_TIMEOUT.saturating_add(extra),
         };
-        self.within(limit, async { self.read(self.open(request).await?).await })
-            .await?
+        let is_change = is_change(&request);
+        let exchange = async { self.read(self.open(request).await?).await };
+        self.within(limit, exchange).await.map_err(|error| {
+            if is_change {
+                anyhow!(NoResponse(format!("{error}. The change may still happen")))
+            } else {
+                error
+            }
+        })?
     }
 
     /// Returns the body of a successful response, and turns any other into an error.
@@ -181,21 +188,20 @@ impl Channel {
                 server: self.to_string(),
                 status,
             })?;
-        let kind = problem.kind.rsplit(':').next();
-        let message = match kind {
-            Some("missing-token") => format!(
+        let kind = problem.slug().to_owned();
+        let message = match kind.as_str() {
+            "missing-token" => format!(
                 "{}; pass it with --token-file or CONVOKE_TOKEN",
                 problem.detail
             ),
-            Some("no-such-path") if !self.sub_path().is_empty() => {
+            "no-such-path" if !self.sub_path().is_empty() => {
                 format!("{self} has no such route: check the URL's path, and the node's version")
             }
-            Some("no-such-path") => format!("{self} runs a version without this command"),
+            "no-such-path" => format!("{self} runs a version without this command"),
             _ => problem.detail,
         };
-        let problem = kind.map(str::to_owned);
         Err(Exit {
-            problem,
+            problem: Some(kind),
             ..Exit::new(Code::Refused, message)
         }
         .into())
@@ -299,6 +305,12 @@ fn read_timeout(request: &Request) -> Duration {
         true => CHANGE_TIMEOUT,
         false => READ_TIMEOUT,
     }
+}
+
+/// Whether it matters to the user that the node may act on a request after its time limit.
+fn is_change(request: &Request) -> bool {
+    let is_test = matches!(request.uri().path(), "/v1/diagnose" | "/v1/cluster/measure");
+    !request.method().is_safe() && !is_test
 }
 
 /// Whether a path survives a proxy that decodes it, merges slashes and resolves dot segments.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use convoke_core::NodeName;
 
-use crate::client::{Client, ForeignResponse};
-use crate::exit::Exit;
+use crate::client::{Client, ForeignResponse, NoResponse};
+use crate::exit::problem;
 use crate::model::{Done, NodeRequest, RemovalOutcome, RemovalsRequest, UNCONFIRMED};
 
 /// The names of one request stay below the node's limit of 64 KiB for a body.
@@ -20,7 +20,15 @@ pub(super) struct Results {
     pub(super) failures: Vec<String>,
 }
 
-/// Continues after a failure, unless the voters did not confirm a removal.
+/// Whether further members may be removed after a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Next {
+    Continue,
+    /// The node may have lost quorum, and would remove the remaining members without a vote.
+    Stop,
+}
+
+/// Continues after a failure, unless the voters did not confirm a removal or the node did not respond.
 pub(super) async fn run(client: &Client, targets: &[NodeName]) -> anyhow::Result<Results> {
     let (mut results, mut seen) = (Results::default(), BTreeSet::new());
     let names: Vec<_> = targets.iter().filter(|name| seen.insert(*name)).collect();
@@ -30,14 +38,11 @@ pub(super) async fn run(client: &Client, targets: &[NodeName]) -> anyhow::Result
     }
     let longest = names.iter().map(|name| name.as_str().len()).max();
     let batch_max = REQUEST_BYTES_MAX / (longest.unwrap_or_default() + PUNCTUATION_BYTES);
-    let (mut rest, mut takes_many) = (&names[..], true);
+    let mut rest = &names[..];
+    let mut takes_many = true;
+    let mut next = Next::Continue;
     while let Some(&name) = rest.first() {
-        // The node may have lost quorum, and would remove the remaining members without a vote.
-        if results
-            .failures
-            .iter()
-            .any(|line| line.contains(UNCONFIRMED))
-        {
+        if next == Next::Stop {
             results
                 .failures
                 .push(format!("{name} and the members after it were not tried"));
@@ -46,23 +51,14 @@ pub(super) async fn run(client: &Client, targets: &[NodeName]) -> anyhow::Result
         if takes_many {
             let (batch, later) = rest.split_at(batch_max.min(rest.len()));
             match remove_many(client, batch).await {
-                Ok(outcomes) => outcomes
-                    .into_iter()
-                    .for_each(|outcome| results.add_outcome(outcome)),
-                Err(error) if is_unknown_route(&error) => {
-                    takes_many = false;
-                    continue;
-                }
-                Err(error) => {
-                    rest.iter()
-                        .for_each(|name| results.add(name, Err(error.to_string())));
-                    break;
+                Err(error) if is_unknown_route(&error) => takes_many = false,
+                response => {
+                    next = results.add_many(batch, response);
+                    rest = later;
                 }
             }
-            rest = later;
         } else {
-            let result = remove_one(client, name).await;
-            results.add(name, result.map_err(|error| error.to_string()));
+            next = results.add_one(name, remove_one(client, name).await);
             rest = &rest[1..];
         }
     }
@@ -85,20 +81,55 @@ async fn remove_many(client: &Client, names: &[&NodeName]) -> anyhow::Result<Vec
 
 /// Agents before 0.1.7 take one name at a time, and a proxy may pass only their routes.
 fn is_unknown_route(error: &anyhow::Error) -> bool {
-    let exit = error.downcast_ref::<Exit>();
-    exit.is_some_and(|exit| exit.problem.as_deref() == Some("no-such-path"))
+    problem(error) == Some("no-such-path")
         || error
             .downcast_ref::<ForeignResponse>()
             .is_some_and(|it| it.status.is_client_error())
 }
 
 impl Results {
-    fn add_outcome(&mut self, outcome: RemovalOutcome) {
-        let detail = outcome.problem.map(|problem| problem.detail);
-        self.add(
-            &outcome.node,
-            outcome.done.ok_or(detail.unwrap_or_default()),
-        );
+    fn add_one(&mut self, name: &NodeName, response: anyhow::Result<Done>) -> Next {
+        let next = match &response {
+            Err(error) if problem(error) == Some(UNCONFIRMED) || error.is::<NoResponse>() => {
+                Next::Stop
+            }
+            _ => Next::Continue,
+        };
+        self.add(name, response.map_err(|error| error.to_string()));
+        next
+    }
+
+    fn add_many(
+        &mut self,
+        names: &[&NodeName],
+        response: anyhow::Result<Vec<RemovalOutcome>>,
+    ) -> Next {
+        let outcomes = match response {
+            Ok(outcomes) => outcomes,
+            Err(error) => {
+                for name in names {
+                    self.add(name, Err(error.to_string()));
+                }
+                return Next::Stop;
+            }
+        };
+        let mut next = Next::Continue;
+        for RemovalOutcome {
+            node,
+            done,
+            problem,
+        } in outcomes
+        {
+            if problem
+                .as_ref()
+                .is_some_and(|problem| problem.slug() == UNCONFIRMED)
+            {
+                next = Next::Stop;
+            }
+            let detail = problem.map(|problem| problem.detail);
+            self.add(&node, done.ok_or(detail.unwrap_or_default()));
+        }
+        next
     }
 
     fn add(&mut self, name: &NodeName, result: Result<Done, String>) {
@@ -114,6 +145,38 @@ impl Results {
                 all.notes.extend(done.notes);
             }
             Err(reason) => self.failures.push(format!("{name}: {reason}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::StatusCode;
+
+    use super::*;
+    use crate::exit::{Code, Exit};
+    use crate::model::problem::Problem;
+
+    #[test]
+    fn the_type_of_a_problem_decides_whether_further_members_are_tried() {
+        let node: NodeName = "a@10.0.0.1".parse().unwrap();
+        for (slug, next) in [
+            ("unconfirmed", Next::Stop),
+            ("not-in-the-cluster", Next::Continue),
+        ] {
+            let mut results = Results::default();
+            let exit = Exit {
+                problem: Some(slug.into()),
+                ..Exit::new(Code::Refused, "any words")
+            };
+            assert_eq!(results.add_one(&node, Err(exit.into())), next);
+            let outcome = RemovalOutcome {
+                node: node.clone(),
+                done: None,
+                problem: Some(Problem::new(StatusCode::CONFLICT, slug, "any words")),
+            };
+            assert_eq!(results.add_many(&[&node], Ok(vec![outcome])), next);
+            assert_eq!(results.failures, ["a@10.0.0.1: any words"; 2]);
         }
     }
 }

@@ -4,16 +4,17 @@ use std::future::pending;
 use std::pin::pin;
 use std::time::Duration;
 
-use convoke_core::output::JoinError;
+use convoke::diagnose::Check;
+use convoke_core::output::KEYS_AT_RISK;
 use futures_util::future::maybe_done;
 use tokio::time::{sleep, timeout};
 
 use super::diagnose;
 use crate::client::Client;
-use crate::exit::{Code, Exit};
+use crate::exit::{Code, Exit, problem};
 use crate::host::logging::print_error;
 use crate::model::diagnosis::Diagnosis;
-use crate::model::{Done, NodeRequest};
+use crate::model::{Done, KEYS_REPLACED, NodeRequest};
 use crate::text::target::Target;
 
 /// A join that takes this long is diagnosed while it continues, so that a silent target is
@@ -21,8 +22,6 @@ use crate::text::target::Target;
 const DIAGNOSE_AFTER: Duration = Duration::from_secs(5);
 /// After a failed join, how long to wait for the diagnosis, which usually takes at most 3 s.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(10);
-/// Identifies the refusal that protects the keys, which has the same problem type as the others.
-const KEYS_AT_RISK: &str = "would put the cluster's keys at risk";
 
 pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     let [target] = targets else {
@@ -41,31 +40,36 @@ pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<D
     let Err(error) = outcome else {
         return outcome;
     };
-    match refusal(&error).map(|exit| exit.problem.as_deref()) {
-        // No diagnosis is needed: either the local node did not respond, or the join took effect.
-        None | Some(Some("incomplete" | "not-persisted")) => return Err(error),
-        Some(Some("unreachable" | "timeout")) => {}
+    // No diagnosis is needed if the local node did not respond, or the join took effect.
+    let Some(exit) = refusal(&error).filter(|_| !has_taken_effect(&error)) else {
+        return Err(error);
+    };
+    if !matches!(problem(&error), Some("unreachable" | "timeout")) {
         // Diagnose again, because the target may have been silent when the early diagnosis ran.
-        Some(_) => diagnosis.set(maybe_done(diagnose::ask(client, target))),
+        diagnosis.set(maybe_done(diagnose::ask(client, target)));
     }
     let _ = timeout(DIAGNOSIS_TIMEOUT, diagnosis.as_mut()).await;
-    Err(explain(error, diagnosis.take_output().and_then(Result::ok)))
+    match diagnosis.take_output() {
+        Some(Ok(diagnosis)) if diagnosis.failed().is_some() => {
+            Err(explain(exit, &diagnosis).into())
+        }
+        _ => Err(error),
+    }
 }
 
-/// Adds the diagnosis to the error of a join, if one of its checks failed.
-fn explain(error: anyhow::Error, diagnosis: Option<Diagnosis>) -> anyhow::Error {
-    let is_about_secret = |diagnosis: &Diagnosis| {
-        let detail = diagnosis.failed().and_then(|step| step.detail.as_ref());
-        detail.is_some_and(|detail| detail.contains("different secret"))
+/// Adds a diagnosis with a failed check to the error of a join.
+fn explain(exit: &Exit, diagnosis: &Diagnosis) -> Exit {
+    let only_repeats_it = diagnosis.verdict == Check::Secret.as_str()
+        && exit.problem.as_deref() == Some("unreachable")
+        && !exit.message.contains(KEYS_REPLACED);
+    let message = if only_repeats_it {
+        format!("cannot join {}\n{diagnosis}", diagnosis.node)
+    } else {
+        format!("{exit}\n{diagnosis}")
     };
-    match diagnosis.filter(|diagnosis| diagnosis.failed().is_some()) {
-        // The error would only repeat the diagnosis.
-        Some(diagnosis) if is_about_secret(&diagnosis) => Exit::error(
-            Code::Refused,
-            format!("cannot join {}\n{diagnosis}", diagnosis.node),
-        ),
-        Some(diagnosis) => Exit::error(Code::Refused, format!("{error}\n{diagnosis}")),
-        None => error,
+    Exit {
+        message,
+        ..exit.clone()
     }
 }
 
@@ -101,12 +105,21 @@ async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
     })
 }
 
-/// Whether to try the next target. A target that is already in this node's cluster, or has to join it,
-/// ends the search, because a later target could be in another cluster.
+/// Whether to try the next target. A target that has admitted this node, is already in its cluster or has
+/// to join it ends the search, because a later target could be in another cluster.
 fn is_failed_attempt(error: &anyhow::Error) -> bool {
-    let member = JoinError::AlreadyInCluster.to_string();
-    let is_final = |message: &str| message.contains(&member) || message.contains(KEYS_AT_RISK);
-    refusal(error).is_some_and(|exit| !is_final(&exit.message))
+    // The refusal that protects the keys has the same problem type as the others.
+    refusal(error).is_some_and(|exit| !exit.message.contains(KEYS_AT_RISK))
+        && !has_taken_effect(error)
+        && !is_already_member(error)
+}
+
+fn has_taken_effect(error: &anyhow::Error) -> bool {
+    matches!(problem(error), Some("incomplete" | "not-persisted"))
+}
+
+pub(super) fn is_already_member(error: &anyhow::Error) -> bool {
+    problem(error) == Some("already-in-the-cluster")
 }
 
 /// The error, if the local node responded with it.

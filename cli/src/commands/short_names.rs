@@ -9,17 +9,17 @@ use clap::Parser as _;
 use convoke::Peer;
 use convoke_core::NodeName;
 use convoke_core::name::GOSSIP_PORT_BASE;
-use convoke_core::output::JoinError;
 use serde::Deserialize;
 use tokio::time::timeout;
 
-use super::{Wanted, one_thread};
+use super::{Wanted, join, one_thread};
 use crate::agent::conditions::name_some;
 use crate::args::{Cli, ClusterCommand, Command, KvCommand, MemberArg};
 use crate::client::{self, Channel};
 use crate::exit::{self, Code, Exit};
+use crate::model::DID_YOU_MEAN;
 use crate::text::escape;
-use crate::text::target::{Target, local_name};
+use crate::text::target::{Target, has_short_name, local_name};
 
 /// How long a command that has already failed waits for the member list.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -56,11 +56,7 @@ impl Names {
     /// The members that `word` is short for. Reaped ones count only if no other does. There are
     /// none if `word@127.0.0.1` is a member, because the word then means that one.
     pub(super) fn matching(&self, word: &str) -> Vec<NodeName> {
-        let host = format!("node@{word}").parse().ok();
-        let host = host.as_ref().map(NodeName::host);
-        let matches = |name: &&NodeName| {
-            name.local_part().eq_ignore_ascii_case(word) || Some(name.host()) == host
-        };
+        let matches = &has_short_name(word);
         let mut found: Vec<_> = self.current.iter().filter(matches).cloned().collect();
         if found.is_empty() {
             found.extend(self.reaped.iter().filter(matches).cloned());
@@ -76,7 +72,8 @@ impl Names {
 pub(super) fn explain(error: anyhow::Error, cli: &Cli, wanted: &Wanted) -> anyhow::Error {
     // These pass on an exit code, or mean that stdout is closed.
     let is_silent = error.is::<exit::Status>() || error.is::<std::io::Error>();
-    if is_silent || (members(cli).is_empty() && selector(cli).is_empty()) {
+    let has_short_names = !members(cli).is_empty() || !selector(cli).is_empty();
+    if is_silent || !has_short_names || join::is_already_member(&error) {
         return error;
     }
     let Ok(runtime) = one_thread() else {
@@ -90,7 +87,7 @@ pub(super) fn explain(error: anyhow::Error, cli: &Cli, wanted: &Wanted) -> anyho
         return error;
     };
     // The node's own guess would repeat the hint.
-    let message = match failure.message.split_once("; did you mean ") {
+    let message = match failure.message.split_once(DID_YOU_MEAN) {
         Some((fact, _)) if !failure.message.contains('\n') => fact,
         _ => &failure.message,
     };
@@ -117,13 +114,12 @@ async fn hint(failure: &Exit, cli: &Cli, wanted: &Wanted) -> Option<String> {
 }
 
 fn may_have_caused(failure: &Exit, command: &Command, word: &str) -> bool {
-    let says = |text: &str| failure.message.contains(text);
     match command {
         // A word that the error does not name has removed its member. Another must not take its place.
         Command::Cluster(ClusterCommand::ForceLeave { .. }) if failure.code != Code::Usage => {
-            local_name(word).is_ok_and(|name| says(name.as_str()))
+            local_name(word).is_ok_and(|name| failure.message.contains(name.as_str()))
         }
-        _ => !says(&JoinError::AlreadyInCluster.to_string()),
+        _ => true,
     }
 }
 

@@ -8,7 +8,7 @@ use convoke_core::NodeName;
 use super::short_names::Names;
 use super::{Wanted, print_json, status};
 use crate::args::{MemberArg, WhyArgs};
-use crate::client::Client;
+use crate::client::{Client, Url};
 use crate::exit::problem;
 use crate::model::Member;
 use crate::model::why::describe::{describe, list};
@@ -48,6 +48,14 @@ async fn ask(client: &Client, target: &MemberArg) -> anyhow::Result<Account> {
     let names = Names::of_members(client.channel()).await?;
     match names.matching(word).as_slice() {
         [name] => about(name).await,
+        // No list has the removed members, so the node looks for the word itself.
+        [] => match client
+            .get(Url::new("/v1/members", &[word, "why"]).as_str())
+            .await
+        {
+            Err(error) if problem(&error) == Some("malformed") => Err(unknown),
+            answer => answer,
+        },
         _ => Err(unknown),
     }
 }
@@ -213,7 +221,7 @@ mod tests {
             asked: vec![asked("a@h", None), asked("b@h", Some("no answer"))],
             findings: vec![found(r#""finding":"refuted""#)],
             report: None,
-            report_error: Some("it is not running".into()),
+            report_error: Some("it cannot be reached".into()),
         };
         let text = |account: &Account| {
             let mut text = Vec::new();

@@ -31,8 +31,9 @@ pub(crate) use self::details::{Details, DiscoveryState, EpmdState, Trouble};
 pub(crate) use self::event_filter::{EventFilter, Interest};
 pub(crate) use self::events::{Detail, EventObject};
 pub(crate) use self::operations::{
-    DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints, NodeRequest,
-    RemovalOutcome, RemovalsRequest, SeedStanding, SeedState, UNCONFIRMED,
+    DID_YOU_MEAN, DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints,
+    KEYS_REPLACED, NodeRequest, RemovalOutcome, RemovalsRequest, SeedStanding, SeedState,
+    UNCONFIRMED,
 };
 pub(crate) use self::status::{Cluster, Forgotten, Member, Partition, Status};
 

@@ -44,8 +44,12 @@ pub(crate) struct RemovalOutcome {
     pub(crate) problem: Option<Problem>,
 }
 
-/// Part of the error for a removal that the voters have not confirmed.
-pub(crate) const UNCONFIRMED: &str = "a quorum of the voters did not confirm it";
+/// The problem type of a removal that the voters have not confirmed.
+pub(crate) const UNCONFIRMED: &str = "unconfirmed";
+/// Begins the note on replaced keys. A failed join adds that note to a problem of any type.
+pub(crate) const KEYS_REPLACED: &str = "The join has replaced";
+/// Separates the error for an unknown member from the names that it suggests.
+pub(crate) const DID_YOU_MEAN: &str = "; did you mean ";
 
 /// The result of an operator's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use convoke::diagnose::DIFFERENT_SECRET;
 use convoke::{NoQuorum, Uncertainty, View};
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
@@ -75,7 +76,7 @@ impl Voting {
         let shown = self.seed_failures.iter().take(SEEDS_SHOWN_MAX);
         let mut is_secret_explained = false;
         let line = move |failure: &SeedFailure| {
-            let is_secret = failure.reason.contains("a different secret");
+            let is_secret = failure.reason.contains(DIFFERENT_SECRET);
             if is_secret && std::mem::replace(&mut is_secret_explained, true) {
                 return format!(
                     "cannot join seed: {} has another secret too",

@@ -22,6 +22,17 @@ pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::Nam
     }
 }
 
+/// Tests whether `word` is the host of a name, or its part before the `@`.
+pub(crate) fn has_short_name(word: &str) -> impl Fn(&&NodeName) -> bool {
+    let at_host = format!("node@{word}").parse::<NodeName>().ok();
+    move |name| {
+        name.local_part().eq_ignore_ascii_case(word)
+            || at_host
+                .as_ref()
+                .is_some_and(|other| other.host() == name.host())
+    }
+}
+
 /// The name that the agent's node would have after a restart, if the host has been renamed since it
 /// started as `current`. `template` is `node.name` as it is written.
 pub(crate) fn name_after_renaming(template: &str, current: &NodeName) -> Option<String> {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use convoke::CallError;
+use convoke::{CallError, MemberState};
 use convoke_core::NodeName;
 use tokio::time::{Instant, sleep};
 
@@ -57,7 +57,11 @@ pub(super) async fn fetch(
     }
     match answer {
         Ok(json) => serde_json::from_slice(&json).map_err(|it| format!("it is malformed: {it}")),
-        Err(CallError::NotRunning(_)) => Err("it is not running".into()),
+        Err(CallError::NotRunning(_)) => match service.node.view().member(member) {
+            Some(member) if member.state == MemberState::Left => Err("it has left".into()),
+            // A failed member may only be cut off.
+            _ => Err("it cannot be reached".into()),
+        },
         Err(CallError::Draining(_)) => Err("it is stopping".into()),
         Err(CallError::NoHandler(_) | CallError::Unsupported(_)) => {
             Err("only an agent of release 0.1.5 or later reports its conditions".into())

@@ -7,11 +7,11 @@
 //! A process counts on from its start time in microseconds. The numbers of two processes therefore
 //! do not overlap, and a number from another process is reported as a gap.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
-use convoke::{Notice, Received, Subscription};
+use convoke::{NodeName, Notice, Received, Subscription};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -86,6 +86,13 @@ impl Journal {
             last: if is_own { last } else { self.origin },
             is_foreign: !is_own && last != 0,
         }
+    }
+
+    /// The members that the retained events are about.
+    pub(crate) fn members(&self) -> BTreeSet<NodeName> {
+        let events = self.lock().events.clone();
+        let member = |(_, json): (_, Arc<str>)| serde_json::from_str::<Detail>(&json).ok()?.node;
+        events.into_iter().filter_map(member).collect()
     }
 
     /// Returns the event's number.

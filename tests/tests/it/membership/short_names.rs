@@ -71,6 +71,18 @@ fn why_answers_if_exactly_one_member_matches() {
     stranger
         .expect_code(2)
         .expect_complaint(&["`convoke members`"]);
+
+    nodes[1]
+        .convoke(&["cluster", "force-leave", &nodes[0].name])
+        .expect_code(0);
+    for word in ["db", &fleet.address(1).to_string()] {
+        let answer = why(word);
+        let removed = format!("{} is not in the cluster.", nodes[0].name);
+        assert!(
+            answer.expect_code(0).stdout.starts_with(&removed),
+            "{answer:?}"
+        );
+    }
 }
 
 #[test]

@@ -1,12 +1,13 @@
-//! A member with discovery adds hosts that run the last release.
+//! A member with discovery adds hosts that run the last release, and each release's commands work with
+//! the other's agents.
 
 use std::thread;
 use std::time::Duration;
 
 use convoke_tests::discovering::start_at_once;
-use convoke_tests::{Network, Node};
+use convoke_tests::{Fleet, Network, Node, run};
 
-use super::rolling::released_binary;
+use super::rolling::{is_at_least, released_binary};
 use crate::services::{output, wait_for_output};
 
 /// Long enough for the requests of two commands to cross.
@@ -42,6 +43,42 @@ fn a_released_host_is_added_even_if_it_runs_the_opposite_join() {
         assert_eq!(host.view().cluster.id, id);
         nodes.push(host);
         Node::wait_until_voters(&nodes);
+    }
+}
+
+#[test]
+fn a_list_of_targets_ends_at_the_same_refusals_with_the_other_release() {
+    let released = released_binary();
+    for (agent, command) in [(Some(&*released), None), (None, Some(&*released))] {
+        let fleet = Fleet::new();
+        let seeds = [1, 2].map(|n| fleet.name(n)).join(",");
+        let members = start_at_once(
+            [1, 2]
+                .map(|n| fleet.launch(n).binary(agent).args(&["--seed", &seeds]))
+                .into(),
+        );
+        Node::wait_until_voters(&members);
+        let [tried, empty] = [3, 4].map(|n| fleet.start(n));
+        for node in [&members[0], &tried] {
+            output(node, &["kv", "put", "db", &node.name]);
+        }
+        let mut refusals = vec![(&members[1], "already in the cluster")];
+        // Earlier releases do not have this refusal.
+        refusals.extend(is_at_least(&released, [0, 1, 8]).then_some((&tried, "keys at risk")));
+        for (first, reason) in refusals {
+            let args = [
+                "--node",
+                &members[0].name,
+                "cluster",
+                "join",
+                &first.name,
+                &empty.name,
+            ];
+            run(&mut fleet.launch(1).binary(command).command(&args))
+                .expect_code(1)
+                .expect_complaint(&[reason]);
+            empty.expect_alone();
+        }
     }
 }
 

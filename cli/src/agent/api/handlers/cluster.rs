@@ -94,18 +94,19 @@ pub(in crate::agent::api) async fn join(
         Err(error @ JoinError::Cluster(output::JoinError::Incomplete(_))) => {
             Err(join_problem(&service.node, &error))
         }
-        Err(error) => return Err(join_problem(&service.node, &error)),
+        Err(error) => {
+            let replaced = before.replacement_note(&service.node).await;
+            return Err(with_notes(
+                join_problem(&service.node, &error),
+                replaced.as_slice(),
+            ));
+        }
     };
     // The join has taken effect, even if it reports a failure.
     let notes = before.notes(&service).await;
     match outcome {
         Ok(()) => Ok(done(true, notes)),
-        Err(mut problem) => {
-            if !notes.is_empty() {
-                problem.detail = format!("{}. {}", problem.detail, escape::line(&notes.join(" ")));
-            }
-            Err(problem)
-        }
+        Err(problem) => Err(with_notes(problem, &notes)),
     }
 }
 
@@ -186,6 +187,14 @@ pub(super) fn done(changed: bool, notes: Vec<String>) -> Json<Done> {
         notes,
         seeds: Vec::new(),
     })
+}
+
+/// Adds what a join has changed despite its problem.
+fn with_notes(mut problem: Problem, notes: &[String]) -> Problem {
+    if !notes.is_empty() {
+        problem.detail = format!("{}. {}", problem.detail, escape::line(&notes.join(" ")));
+    }
+    problem
 }
 
 fn join_problem(node: &Node, error: &JoinError) -> Problem {

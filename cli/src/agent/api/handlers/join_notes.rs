@@ -5,18 +5,25 @@ use std::sync::Arc;
 
 use convoke::{MemberView, Node, NodeName, View};
 use convoke_core::remedy::{Source, Step, THIS_NODE};
+use convoke_core::services::Phase;
 
 use crate::agent::api::service::Service;
 use crate::agent::conditions::name_some;
+use crate::model::KEYS_REPLACED;
 
 const MOVED: &str = "Both clusters have keys, so only this node has moved. It has announced its \
     removal to its former cluster, and has taken the keys of the new one. Its data directory has a \
     backup of its former keys. If it is a seed of its former cluster, take it off those lists now.";
+const MERGED: &str = "Both sides had the same cluster ID, so the join has merged any keys of the other \
+    side with those of this one. The later write of each key wins. Run `convoke kv conflicts` on both \
+    nodes to see the values that each has lost.";
 
 /// The node at the start of a join or leave.
 pub(super) struct Before {
     view: Arc<View>,
     moves: u32,
+    merges: u32,
+    had_keys: bool,
     had_discovery: bool,
 }
 
@@ -25,6 +32,10 @@ impl Before {
         Self {
             view: node.view(),
             moves: node.moves(),
+            merges: node.merges(),
+            // A node that is still fetching the keys of its side may not have any yet.
+            had_keys: node.stats().services.kv_keys > 0
+                || node.lifecycle().phase == Phase::Synchronizing,
             had_discovery: node.discovery_enabled(),
         }
     }
@@ -38,9 +49,18 @@ impl Before {
             notes.extend(service.discovery.stopped_by_move());
         }
         notes.extend(self.members_note(node));
-        let replaced = node.keys_replaced_since(&self.view).await;
-        notes.extend(replaced.map(|(count, backup)| keys_note(count, backup)));
+        match self.replacement_note(node).await {
+            Some(replaced) => notes.push(replaced),
+            None if self.had_keys && node.merges() != self.merges => notes.push(MERGED.to_owned()),
+            None => {}
+        }
         notes
+    }
+
+    /// Says which keys a join has replaced. Even one that failed may have done that.
+    pub(super) async fn replacement_note(&self, node: &Node) -> Option<String> {
+        let (count, backup) = node.keys_replaced_since(&self.view).await?;
+        Some(keys_note(count, backup))
     }
 
     fn members_note(&self, node: &Node) -> Option<String> {
@@ -117,7 +137,7 @@ fn left_behind<'a>(before: &'a View, after: &'a View) -> impl Iterator<Item = &'
 
 fn keys_note(count: usize, backup: Option<PathBuf>) -> String {
     let plural = if count == 1 { "" } else { "s" };
-    let replaced = format!("The join has replaced this node's {count} cluster-wide key{plural}.");
+    let replaced = format!("{KEYS_REPLACED} this node's {count} cluster-wide key{plural}.");
     let Some(backup) = backup else {
         return format!(
             "{replaced} The backup is not on the disk yet. Keep the node running until its log names \

@@ -9,7 +9,7 @@ use convoke_core::NodeName;
 use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 
-use super::extract::Name;
+use super::extract::{Name, Segments};
 use super::query::MembersQuery;
 use super::{Answer, RPC_TIMEOUT};
 use crate::agent::api::access::{Caller, Role};
@@ -18,7 +18,8 @@ use crate::agent::api::service::Service;
 use crate::model::problem::Problem;
 use crate::model::role::Seats;
 use crate::model::why::Account;
-use crate::model::{Forgotten, Member};
+use crate::model::{DID_YOU_MEAN, Forgotten, Member};
+use crate::text::target::{has_short_name, local_name};
 
 /// The most alternatives that an error suggests for an unknown name.
 const SUGGESTIONS_MAX: usize = 3;
@@ -101,8 +102,9 @@ pub(in crate::agent::api) async fn member(
 pub(in crate::agent::api) async fn why(
     State(service): State<Service>,
     Extension(caller): Extension<Caller>,
-    Name(name): Name,
+    Segments(word): Segments<String>,
 ) -> Answer<Account> {
+    let name = subject(&service, &word)?;
     let node = &service.node;
     let is_operator = matches!(caller.role, Role::Operator | Role::Owner);
     let (witnesses, report) = tokio::join!(
@@ -117,6 +119,32 @@ pub(in crate::agent::api) async fn why(
         Err(error) => account.report_error = Some(error),
     }
     Ok(Json(account))
+}
+
+/// The name that `why` is asked about. A former member may be given by its short name, which a client
+/// cannot look up.
+fn subject(service: &Service, word: &str) -> Result<NodeName, Problem> {
+    let literal = local_name(word).map_err(Problem::malformed);
+    let matches = has_short_name(word);
+    if word.contains('@')
+        || service
+            .node
+            .view()
+            .members()
+            .any(|member| matches(&&member.name))
+    {
+        return literal;
+    }
+    let known = service.journal.members();
+    if literal.as_ref().is_ok_and(|name| known.contains(name)) {
+        return literal;
+    }
+    let former: Vec<_> = known.iter().filter(matches).collect();
+    match former[..] {
+        [] => literal,
+        [name] => Ok(name.clone()),
+        _ => Err(not_in_the_cluster(word, former)),
+    }
 }
 
 pub(super) fn find(node: &Node, name: &NodeName) -> Option<Member> {
@@ -137,16 +165,25 @@ pub(super) fn not_removable(node: &Node, name: &NodeName) -> Problem {
 /// because a name given without a host means `name@127.0.0.1`.
 fn unknown_name(node: &Node, name: &NodeName, may_suggest: fn(&&MemberView) -> bool) -> Problem {
     let view = node.view();
-    let similar: Vec<&str> = view
+    let members = view
         .members()
         .filter(may_suggest)
-        .filter(|member| member.name.local_part() == name.local_part())
-        .map(|member| member.name.as_str())
+        .map(|member| &member.name);
+    not_in_the_cluster(
+        name.as_str(),
+        members.filter(|other| other.local_part() == name.local_part()),
+    )
+}
+
+fn not_in_the_cluster<'a>(name: &str, similar: impl IntoIterator<Item = &'a NodeName>) -> Problem {
+    let similar: Vec<_> = similar
+        .into_iter()
         .take(SUGGESTIONS_MAX)
+        .map(NodeName::as_str)
         .collect();
     let hint = match similar.as_slice() {
         [] => String::new(),
-        similar => format!("; did you mean {}?", similar.join(" or ")),
+        similar => format!("{DID_YOU_MEAN}{}?", similar.join(" or ")),
     };
     let detail = format!("{name} is not in the cluster{hint}");
     Problem::new(StatusCode::NOT_FOUND, "not-in-the-cluster", detail)

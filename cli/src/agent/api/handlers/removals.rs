@@ -114,13 +114,14 @@ async fn remove(node: &Node, names: &[NodeName]) -> Result<Vec<Answer<Done>>, Pr
     Ok(answers.collect())
 }
 
+/// The commands of 0.1.8 and earlier search for the words after the first colon.
 fn unconfirmed(name: &NodeName) -> Problem {
     let detail = format!(
-        "{name} was not removed: {UNCONFIRMED}. This node may be \
+        "{name} was not removed: a quorum of the voters did not confirm it. This node may be \
          cut off from them, or their disks may be failing. Check `convoke cluster status` \
          before you repeat the command: on a node without quorum it takes no vote"
     );
-    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "unconfirmed", detail)
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, UNCONFIRMED, detail)
 }
 
 /// A warning for a removal that cannot propagate yet, because no other member is reachable.

@@ -321,7 +321,7 @@ fn a_different_cluster_name_is_reported() {
     joined.expect_code(1).expect_complaint(&[
         "cluster",
         "orchestra",
-        "restart the one you changed",
+        "has never had peers or keys",
     ]);
 }
 
@@ -408,6 +408,22 @@ fn the_causes_of_an_unanswered_handshake_are_told_apart() {
     Diagnosis::by(looking, &target.name).expect_failed("udp", &["cannot send"], &own);
 }
 
+#[test]
+fn a_frozen_member_is_not_said_to_be_stopped_or_only_behind_a_firewall() {
+    let network = Network::new(2);
+    let nodes = network.start_cluster();
+    let target = &nodes[1].name;
+    nodes[1].freeze();
+    nodes[0].wait_for_state(target, "failed");
+    let diagnosis = Diagnosis::by(&nodes[0], target);
+    diagnosis.expect_failed("udp", &["the host is up"], &["frozen"]);
+    assert!(!diagnosis.run.stdout.contains("packet loss"));
+    let account = nodes[0].api().json(&format!("/v1/members/{target}/why"));
+    assert_eq!(account.unwrap()["report_error"], "it cannot be reached");
+    nodes[1].thaw();
+    nodes[1].wait_for_log(&["was paused for at least"]);
+}
+
 /// The host sends no ICMP error, as when it has reached its rate limit for them.
 #[test]
 fn a_stopped_node_is_not_taken_for_a_firewall() {
@@ -443,7 +459,7 @@ fn a_blocked_rpc_port_fails_the_diagnosis_on_both_sides() {
     diagnose_until(&two, &one.name, |json| {
         json.to_string().contains(unreached[0])
     })
-    .expect_failed("rpc", &unreached, &["open UDP port 6000"]);
+    .expect_failed("rpc", &unreached, &["open UDP port 6000", "packet loss"]);
     let all = two.convoke(&["diagnose", "--all"]);
     assert!(
         all.expect_code(1).stdout.contains("check failed"),

@@ -1,0 +1,77 @@
+//! A command says what has happened, also if that is more than its exit code suggests.
+
+use std::fs;
+
+use convoke_tests::{Fleet, Node, TIMEOUT, eventually, run_within};
+
+use super::slips::{hanging_join, seeded_pair};
+use crate::services::{output, wait_for_output};
+
+/// Starts a node that is its own seed, and writes a key.
+fn own_seed(fleet: &Fleet, n: u8) -> Node {
+    let node = fleet.launch(n).args(&["--seed", &fleet.name(n)]).start();
+    eventually("the node is ready", || node.ready());
+    output(&node, &["kv", "put", "db", "trial"]);
+    node
+}
+
+#[test]
+fn a_join_that_took_effect_but_was_not_stored_tries_no_further_target() {
+    let fleet = Fleet::new();
+    let [node, first, second] = [1, 2, 3].map(|n| fleet.start(n));
+    eventually("the state cannot be written", || {
+        fs::create_dir(node.data_dir().join("state.json.new")).map_err(|error| error.to_string())
+    });
+    let join = node.convoke(&["cluster", "join", &first.name, &second.name]);
+    join.expect_code(1).expect_complaint(&["took effect"]);
+    assert!(!join.stderr.contains("none of the nodes"), "{join:?}");
+    node.wait_for_state(&first.name, "alive");
+    second.expect_alone();
+}
+
+#[test]
+fn a_join_that_merges_keys_names_the_command_that_lists_the_lost_values() {
+    let fleet = Fleet::new();
+    let members = seeded_pair(&fleet, [1, 2]);
+    output(&members[0], &["kv", "put", "db", "production"]);
+    let host = own_seed(&fleet, 3);
+    let said = members[0].join(&host.name).stdout;
+    assert!(said.contains("`convoke kv conflicts`"), "{said}");
+    wait_for_output(&members[0], &["kv", "get", "db"], "trial");
+    let conflicts = output(&members[0], &["kv", "conflicts"]);
+    assert!(conflicts.contains("production"), "{conflicts}");
+
+    let said = own_seed(&fleet, 4).join(&members[0].name).stdout;
+    assert!(
+        said.contains("has replaced") && !said.contains("merged"),
+        "{said}"
+    );
+}
+
+#[test]
+fn a_failed_join_names_the_backup_of_the_keys_that_it_replaced() {
+    let fleet = Fleet::new();
+    let node = own_seed(&fleet, 1);
+    let peer = own_seed(&fleet, 2);
+    let (join, _target) = hanging_join(&fleet, |args| node.convoke_in_background(args));
+    peer.join(&node.name);
+    let failed = join.wait_with_output().unwrap();
+    let said = String::from_utf8_lossy(&failed.stderr);
+    assert_eq!(failed.status.code(), Some(1), "{said}");
+    assert!(
+        said.contains("has replaced") && said.contains("kv-backup-1.json"),
+        "{said}"
+    );
+}
+
+#[test]
+#[ignore = "waits 25 s for a command's time limit: tests/run --long"]
+fn a_command_that_times_out_says_that_the_change_may_still_happen() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    node.freeze();
+    let leave = run_within(&mut node.command(&["cluster", "leave"]), TIMEOUT);
+    leave
+        .expect_code(1)
+        .expect_complaint(&["did not respond", "may still happen"]);
+}
