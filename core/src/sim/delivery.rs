@@ -6,7 +6,8 @@
 //!                       └ nobody ▶ fail                 └ lost ▶ retry
 //! ```
 //!
-//! A packet without a connection waits for a [dial](super::dial).
+//! A packet without a connection waits for a [dial](super::dial), and a datagram of an unplugged host
+//! for [ARP](super::arp).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -157,7 +158,7 @@ impl<P: Protocol> World<P> {
     }
 
     /// Sends a packet on an established connection.
-    fn depart(&mut self, flight: Flight<P>) {
+    pub(super) fn depart(&mut self, flight: Flight<P>) {
         let quic = P::carrier() == Carrier::Quic;
         let Some(to) = self.host_of(&flight.to) else {
             // No host has that address, so there is no reply.
@@ -166,6 +167,9 @@ impl<P: Protocol> World<P> {
             }
             return;
         };
+        if self.needs_arp(&flight, to) {
+            return self.wait_for_arp(flight, to);
+        }
         let from = flight.from;
         let acks = self.connections.leave(from, to, self.now);
         let opens = !quic && !self.connections.is_exchange_open(from, to, self.now);

@@ -209,11 +209,7 @@ impl<P: Protocol> World<P> {
         }
         self.connections.open((from, life), (host, there), done);
         for flight in dial.waiting {
-            let late =
-                done.since(flight.sent) > dial.datagram_timeout.max(P::cold_patience(&self.config));
-            if flight.class == Class::Reliable || !late {
-                self.depart_at(done, flight);
-            }
+            self.depart_at(done, flight);
         }
     }
 

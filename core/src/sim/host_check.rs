@@ -56,7 +56,8 @@ impl<P: Protocol> World<P> {
             self.nodes[to].process.as_ref()?.stopped,
             Stopped::No | Stopped::Frozen { shown: None }
         );
-        let passes = !network.tcp_blocked && (network.cuts_pass_tcp || network.is_open(from, to));
+        let passes_cuts = network.cuts_pass_tcp && network.is_wired(from, to);
+        let passes = !network.tcp_blocked && (passes_cuts || network.is_open(from, to));
         if !kernel_runs || !passes || network.loses(from, to, rng) || network.loses(to, from, rng) {
             return None;
         }

@@ -22,6 +22,7 @@
 //! [`run`] executes a standard scenario, with the inputs and results in [`report`]. [`chaos`] runs
 //! random fault schedules and checks invariants.
 
+mod arp;
 pub mod baseline;
 mod burden;
 pub mod chaos;

@@ -50,6 +50,7 @@ pub struct Network {
     seed: u64,
     cut: BTreeSet<(usize, usize)>,
     datagrams_cut: BTreeSet<(usize, usize)>,
+    unplugged: BTreeSet<usize>,
     /// Each host's group. Links between groups are down.
     groups: Vec<u32>,
     /// Whether only packets from the other groups to group 0 are dropped.
@@ -123,6 +124,7 @@ impl Network {
             seed,
             cut: BTreeSet::new(),
             datagrams_cut: BTreeSet::new(),
+            unplugged: BTreeSet::new(),
             groups: Vec::new(),
             one_way: false,
         }
@@ -181,11 +183,20 @@ impl Network {
         self.datagrams_cut.extend([(a, b), (b, a)]);
     }
 
+    /// Takes a host's link down until [`Network::mend`], as when its switch restarts.
+    ///
+    /// Unlike a cut, this does not lose all of the host's datagrams. Its kernel holds them for up to
+    /// 3 s, as Linux does, and sends them late if the link returns.
+    pub fn unplug(&mut self, host: usize) {
+        self.unplugged.insert(host);
+    }
+
     /// Repairs all partitions and failed links. Loss, delay and bandwidth do not change.
     #[doc(alias = "heal")]
     pub fn mend(&mut self) {
         self.cut.clear();
         self.datagrams_cut.clear();
+        self.unplugged.clear();
         self.groups.clear();
     }
 
@@ -195,7 +206,19 @@ impl Network {
         let (ours, theirs) = (group(from), group(to));
         let apart = ours != theirs && ours != u32::MAX && theirs != u32::MAX;
         let by_group = apart && (!self.one_way || theirs == 0);
-        by_group || (!self.cut.is_empty() && self.cut.contains(&(from, to)))
+        by_group
+            || !self.is_wired(from, to)
+            || (!self.cut.is_empty() && self.cut.contains(&(from, to)))
+    }
+
+    pub(super) fn is_unplugged(&self, host: usize) -> bool {
+        self.unplugged.contains(&host)
+    }
+
+    /// Whether the links between two hosts are up. Only then can a cut be a firewall's, which may
+    /// reject packets or pass TCP.
+    pub(super) fn is_wired(&self, a: usize, b: usize) -> bool {
+        a == b || !(self.is_unplugged(a) || self.is_unplugged(b))
     }
 
     /// Whether datagrams and streams pass between two hosts in both directions, apart from random

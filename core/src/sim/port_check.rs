@@ -37,8 +37,8 @@ impl<P: Protocol> World<P> {
         let life = self.nodes[from].process_mut().life();
         let check = PortCheck { from, life, at };
         let to = self.host_at(check.at.address);
-        let rejected =
-            self.network.cuts_reject && to.is_some_and(|to| self.network.is_cut(from, to));
+        let is_filtered = |to| self.network.is_cut(from, to) && self.network.is_wired(from, to);
+        let rejected = self.network.cuts_reject && to.is_some_and(is_filtered);
         if self.network.refusals_forged || rejected {
             self.queue.schedule(self.now, Scheduled::Refused(check));
         } else if let Some(to) = to.filter(|&to| self.passes(from, to)) {

@@ -11,6 +11,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::arp::{ArpTimeout, Resolution};
 use super::burden::Burden;
 use super::check::Checks;
 use super::connection::Connections;
@@ -92,6 +93,7 @@ pub struct World<P: Protocol> {
     pub(super) cores: Cores,
     pub(super) connections: Connections,
     pub(super) dials: BTreeMap<(usize, SocketAddr), Dial<P>>,
+    pub(super) resolutions: BTreeMap<(usize, usize), Resolution<P>>,
     pub(super) addresses: BTreeMap<SocketAddr, usize>,
     numbers: HashMap<NodeId, Vec<usize>, BuildHasherDefault<IdHasher>>,
     pub(super) trace: u64,
@@ -110,6 +112,7 @@ pub(super) enum Scheduled<P: Protocol> {
     },
     Datagram(Flight<P>),
     Stream(Flight<P>),
+    Arp(ArpTimeout),
     /// A dial's next packet or its deadline is due.
     Dial {
         from: usize,
@@ -166,6 +169,7 @@ impl<P: Protocol> World<P> {
             cores: Cores::default(),
             connections: Connections::default(),
             dials: BTreeMap::new(),
+            resolutions: BTreeMap::new(),
             addresses: BTreeMap::new(),
             numbers: HashMap::default(),
             rng,
@@ -285,6 +289,7 @@ impl<P: Protocol> World<P> {
     /// If the node is stopped.
     pub fn crash(&mut self, number: usize) {
         self.end(number, false);
+        self.resolutions.retain(|&(from, _), _| from != number);
     }
 
     /// Kills a node's process. Its host keeps running, closes its connections and reports the port
@@ -502,6 +507,7 @@ impl<P: Protocol> World<P> {
             Scheduled::Work { node, life } => self.work(node, life),
             Scheduled::Datagram(flight) => self.land(flight),
             Scheduled::Stream(flight) => self.attempt(flight),
+            Scheduled::Arp(timeout) => self.on_arp_timeout(timeout),
             Scheduled::Dial { from, to } => self.dial(from, to),
             Scheduled::Unreachable {
                 node,

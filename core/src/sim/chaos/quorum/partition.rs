@@ -1,6 +1,8 @@
 //! The safety trial: partitions that grow, move or reject packets, mixed with stops, pauses and joins.
+//! With some seeds, links also go down, flap, or become slow just before a cut.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use super::overlap::Overlap;
@@ -10,13 +12,17 @@ use crate::engine::{Departure, Engine};
 use crate::members::OBSERVERS_MAX;
 use crate::message::ClusterId;
 use crate::name::{NodeId, NodeName};
-use crate::sim::Node;
+use crate::sim::{Delay, Node};
 use crate::time::Instant;
 
 const SIDES: usize = 3;
 /// Time for the healed cluster to regain quorum, in rounds of [`RECOVERY_ROUND`].
 const RECOVERY_ROUNDS: u32 = 40;
 const RECOVERY_ROUND: Duration = Duration::from_secs(5);
+/// The delay of a network that is about to fail, for a round trip or for each way.
+const SUDDEN_DELAY: Duration = Duration::from_millis(1500);
+/// Time from the start of that delay to the cut.
+const DELAY_BEFORE_CUT: Duration = Duration::from_millis(2500);
 
 /// Runs the safety trial of a seed.
 pub fn partitions(seed: u64, rule: Rule) -> Report {
@@ -29,15 +35,19 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
     }
     trial.world.grow(size);
     trial.burden(seed);
-    // Only a large cluster has patience, so busy hosts get more of those.
+    let has_unsteady_links = seed % 11 > 5;
+    // Only a large cluster has patience, or needs declarations that a slowdown delays.
+    let prefers_large = !trial.world.burdens.is_empty() || has_unsteady_links;
     let may_grow = !matches!(trial.world.config.quorum, QuorumRule::Static(_));
-    if !trial.world.burdens.is_empty() && may_grow && trial.rng.bool() {
+    if prefers_large && may_grow && trial.rng.bool() {
         trial.world.grow(OBSERVERS_MAX);
     }
     let mut run = Run {
         cluster: trial.world.nodes[0].engine().membership().cluster,
         sides: vec![0; trial.world.nodes.len()],
         disturbed: trial.world.now,
+        has_unsteady_links,
+        delayed_until: Instant::ORIGIN,
         erased: false,
         decisive: BTreeSet::new(),
         with_quorum: Overlap::default(),
@@ -81,6 +91,9 @@ struct Run {
     sides: Vec<usize>,
     /// When the network last changed, or a node last appeared on it.
     disturbed: Instant,
+    has_unsteady_links: bool,
+    /// The end of the latest [`SUDDEN_DELAY`].
+    delayed_until: Instant,
     /// Whether a node has lost its vote record. Only one node per run may, because safety assumes that
     /// some voter of every quorum keeps its record.
     erased: bool,
@@ -95,11 +108,14 @@ impl Run {
     fn play(&mut self) -> Result<(), String> {
         for _ in 0..self.trial.rng.u32(6..24) {
             self.note_decisive();
-            self.step();
+            if self.has_unsteady_links && self.trial.rng.u8(..4) == 0 {
+                self.disturb_links()?;
+            } else {
+                self.step();
+            }
             self.note_decisive();
             let longest = [100, 3_000, 15_000, 15_000, 50_000][self.trial.rng.usize(..5)];
-            let millis = self.trial.rng.u64(..longest);
-            self.pass(Duration::from_millis(millis))?;
+            self.pass_millis(0..longest)?;
         }
         let config = &self.trial.world.config;
         self.pass(config.quorum_overlap_max() + config.stable_after * 2)
@@ -139,6 +155,79 @@ impl Run {
             _ => self.erase()?,
         }
         Some(())
+    }
+
+    fn disturb_links(&mut self) -> Result<(), String> {
+        let mut hosts: Vec<_> = (0..self.sides.len()).collect();
+        self.trial.rng.shuffle(&mut hosts);
+        hosts.truncate(self.trial.rng.usize(1..=hosts.len()));
+        match self.trial.rng.u8(..3) {
+            0 => self.unplug(&hosts),
+            1 => self.flap(&hosts),
+            _ => self.delay_and_cut(&hosts),
+        }
+    }
+
+    /// Takes the links of these hosts down for seconds, up to three times.
+    fn unplug(&mut self, hosts: &[usize]) -> Result<(), String> {
+        for _ in 0..self.trial.rng.u8(1..=3) {
+            self.trial.log(format_args!("{hosts:?} are unplugged"));
+            for &host in hosts {
+                self.trial.world.network.unplug(host);
+            }
+            self.restart_bound();
+            self.pass_millis(500..8_000)?;
+            self.trial.world.network.mend();
+            self.cut();
+            self.restart_bound();
+            self.pass_millis(500..6_000)?;
+        }
+        Ok(())
+    }
+
+    /// The link to a zone fails and returns several times, and then stays down.
+    fn flap(&mut self, zone: &[usize]) -> Result<(), String> {
+        let before = self.sides.clone();
+        for _ in 0..self.trial.rng.u8(2..=4) {
+            self.cut_off(zone);
+            self.pass_millis(1_000..5_000)?;
+            self.sides.clone_from(&before);
+            self.cut();
+            self.restart_bound();
+            self.pass_millis(1_000..6_000)?;
+        }
+        self.cut_off(zone);
+        Ok(())
+    }
+
+    fn delay_and_cut(&mut self, zone: &[usize]) -> Result<(), String> {
+        let one_way = SUDDEN_DELAY / self.trial.rng.u32(1..=2);
+        self.trial.log(format_args!("packets take {one_way:?}"));
+        let slow = Delay::Uniform(one_way, one_way);
+        let usual = std::mem::replace(&mut self.trial.world.network.delay, slow);
+        let rest = Duration::from_millis(self.trial.rng.u64(..40_000));
+        self.delayed_until = self.trial.world.now + DELAY_BEFORE_CUT + rest;
+        self.pass(DELAY_BEFORE_CUT)?;
+        self.cut_off(zone);
+        self.pass(rest)?;
+        self.trial.log("the delay ends");
+        self.trial.world.network.delay = usual;
+        Ok(())
+    }
+
+    fn cut_off(&mut self, zone: &[usize]) {
+        for &node in zone {
+            self.sides[node] = SIDES - 1;
+        }
+        self.cut();
+        self.restart_bound();
+    }
+
+    /// Restarts the bound's period, as the guarantee allows at any change of the sides. Hosts that
+    /// alternate between two sides every few seconds rightly count on both.
+    fn restart_bound(&mut self) {
+        self.disturbed = self.trial.world.now;
+        self.with_quorum = Overlap::default();
     }
 
     fn note_decisive(&mut self) {
@@ -252,6 +341,11 @@ impl Run {
         world.running().into_iter().partition(is_member)
     }
 
+    fn pass_millis(&mut self, range: Range<u64>) -> Result<(), String> {
+        let millis = self.trial.rng.u64(range);
+        self.pass(Duration::from_millis(millis))
+    }
+
     fn pass(&mut self, time: Duration) -> Result<(), String> {
         let end = self.trial.world.now + time;
         while self.trial.world.now < end {
@@ -296,9 +390,11 @@ impl Run {
         let is_overdue =
             |&at: &Instant| world.now.since(at) > config.stable_after + SAMPLE_INTERVAL;
         up.retain(|node| self.scaled_down.get(node).is_none_or(is_overdue));
+        // A saturated node withholds quorum, but declares no failure on which a policy could act.
+        let steady_since = self.disturbed.max(self.delayed_until);
         // A node that changes sides within `stable_after` may stay up, so this check starts from an
         // empty `Overlap` at every sample.
-        match Overlap::default().sample(world, &up, self.disturbed) {
+        match Overlap::default().sample(world, &up, steady_since) {
             Some((time, (a, b))) if time > config.quorum_overlap_max() + config.stable_after => {
                 Err(format!(
                     "n{a} and n{b} are disconnected and both up after {time:?}"
