@@ -8,8 +8,8 @@
 //!
 //! Invariants:
 //!
-//! 1. Silence is no evidence of overload. Crashes and partitions alone never slow the node.
-//! 2. One slow peer, one pause or one burst of refutations is not enough.
+//! 1. Silence and refutations are no evidence of overload, because crashes and partitions cause them.
+//! 2. One slow peer, one pause or one burst of late acks is not enough: see [`Doubt`].
 //! 3. Without new evidence the slowdown halves every [`HALF_LIFE`] while replies are timely, and
 //!    every [`SILENT_HALF_LIFE`] while there are none.
 
@@ -43,6 +43,8 @@ const IDLE_LATENESS: Duration = Duration::from_millis(2);
 const PATIENCE_MIN: Duration = Duration::from_secs(3);
 /// Shorter delays are ordinary jitter, however low `probe_timeout_min` is.
 const LATE_MIN: Duration = Duration::from_millis(100);
+/// A kernel may hold packets for this long after its link has returned, until its next ARP request.
+const HELD_MAX: Duration = Duration::from_secs(1);
 /// Time between two dials, per unit of slowdown.
 const DIAL_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of dials that the budget holds in reserve for essential ones.
@@ -57,8 +59,8 @@ pub(crate) struct Overload {
     samples: Vec<Sample>,
     /// When the delay was last too long for any probe timeout.
     saturated: Option<Instant>,
-    /// When `on_suspicions_refuted` last counted a burst of refutations.
-    refuted: Option<Instant>,
+    /// Present while the median of the samples is late.
+    doubt: Option<Doubt>,
     /// How late timers are, on average.
     lateness: Duration,
     /// The recent maximum of `lateness`. It decays slowly, because other members need time to catch
@@ -83,6 +85,15 @@ struct Sample {
     delay: Duration,
 }
 
+/// Most recent acks were late, which has two explanations. A queue delays new pings too. A link that
+/// was down delivers the pings that the kernel held in one burst, and new ones in time. The node
+/// sends one fresh ping to tell them apart.
+#[derive(Clone, Copy, Debug)]
+struct Doubt {
+    /// When the median became late, and the fresh ping left.
+    since: Instant,
+}
+
 impl Default for Overload {
     fn default() -> Self {
         Self {
@@ -90,7 +101,7 @@ impl Default for Overload {
             changed: Instant::ORIGIN,
             samples: Vec::with_capacity(SAMPLES + 1),
             saturated: None,
-            refuted: None,
+            doubt: None,
             lateness: Duration::ZERO,
             lateness_peak: Duration::ZERO,
             timely: None,
@@ -109,6 +120,11 @@ impl Overload {
 
     pub(crate) fn is_slowed(&self) -> bool {
         self.factor > 1
+    }
+
+    /// Whether acks were late, but have not yet shown that the delay lasts.
+    pub(crate) fn is_in_doubt(&self) -> bool {
+        self.doubt.is_some() && !self.is_slowed()
     }
 
     pub(crate) fn stretch(&self, time: Duration) -> Duration {
@@ -242,19 +258,6 @@ impl Overload {
         self.add(config, sample);
     }
 
-    /// Records that several local suspicions were refuted within `cut_window`. A saturated link
-    /// with a short queue shows itself in this way, since it drops packets instead of delaying them.
-    pub(crate) fn on_suspicions_refuted(&mut self, config: &Config, now: Instant) {
-        let since = self.refuted.map(|at| now.since(at));
-        if since.is_some_and(|since| since < config.suspicion_min) {
-            return;
-        }
-        self.refuted = Some(now);
-        if since.is_some_and(|since| since < config.suspicion_max * 2) {
-            self.raise(self.factor * 2, now);
-        }
-    }
-
     pub(crate) fn sweep(&mut self, now: Instant) {
         self.lateness_peak -= self.lateness_peak / LATENESS_WEIGHT;
         let half_life = match self.timely > Some(self.changed) {
@@ -269,7 +272,6 @@ impl Overload {
     /// Adds a sample. Samples are ordered by start time, so that a peer that resumes and answers
     /// old pings does not displace newer, timely samples.
     fn add(&mut self, config: &Config, sample: Sample) {
-        let now = sample.ended;
         let same_peer = |other: &Sample| other.peer.is_some() && other.peer == sample.peer;
         let is_newer = |other: &Sample| other.began > sample.began;
         if self.samples.iter().any(|it| same_peer(it) && is_newer(it)) {
@@ -280,8 +282,37 @@ impl Overload {
         self.samples
             .insert(self.samples.partition_point(is_newer), sample);
         self.samples.truncate(SAMPLES);
-        if sample.delay >= late_min(config) {
-            self.on_delay(config, self.median(), now);
+        self.assess(config, sample);
+    }
+
+    /// Slows the node if the median is late, and the `latest` sample shows that the delay lasts.
+    fn assess(&mut self, config: &Config, latest: Sample) {
+        let delay = self.median();
+        if delay < late_min(config) {
+            self.doubt = None;
+            return;
+        }
+        let now = latest.ended;
+        let doubt = *self.doubt.get_or_insert(Doubt { since: now });
+        if latest.delay >= late_min(config) && self.delay_lasts(config, doubt, latest) {
+            self.on_delay(config, delay, now);
+        }
+    }
+
+    /// Whether a `late` sample is more than a part of the burst that raised the `doubt`.
+    fn delay_lasts(&self, config: &Config, doubt: Doubt, late: Sample) -> bool {
+        if self.is_busy() {
+            // Late timers or an earlier delay have already shown the load.
+            true
+        } else if late.began >= doubt.since + HELD_MAX {
+            // The link has worked for so long that the kernel cannot have held this ping.
+            true
+        } else if self.timely >= Some(doubt.since) {
+            // New pings pass. The kernel releases those that it held for each peer separately.
+            false
+        } else {
+            // Nothing has arrived in time, which counts once the fresh ping is late itself.
+            late.ended >= doubt.since + late_min(config)
         }
     }
 
@@ -333,6 +364,12 @@ mod tests {
         }
     }
 
+    /// Records three late acks, and the equally late one of the fresh ping.
+    fn lasting_delay(overload: &mut Overload, sent: u64, delay: u64) {
+        acks(overload, 0..3, sent, delay);
+        acks(overload, 2..3, sent + delay, delay);
+    }
+
     #[test]
     fn the_slowdown_follows_the_delay_of_most_replies() {
         for (delay, factor, saturated) in [
@@ -343,8 +380,8 @@ mod tests {
             (20_000, 32, true),
         ] {
             let mut overload = Overload::default();
-            acks(&mut overload, 0..3, 0, delay);
-            let found = (overload.factor(), overload.is_saturated(at(delay)));
+            lasting_delay(&mut overload, 0, delay);
+            let found = (overload.factor(), overload.is_saturated(at(2 * delay)));
             assert_eq!(found, (factor, saturated), "{delay} ms");
         }
     }
@@ -374,8 +411,8 @@ mod tests {
     fn slow_peers_beside_a_timely_one_do_not_saturate() {
         let mut overload = Overload::default();
         acks(&mut overload, 9..10, 0, 1);
-        acks(&mut overload, 0..3, 1000, 2000);
-        assert!(overload.is_slowed() && !overload.is_saturated(at(3000)));
+        lasting_delay(&mut overload, 500, 2000);
+        assert!(overload.is_slowed() && !overload.is_saturated(at(4500)));
     }
 
     #[test]
@@ -383,7 +420,7 @@ mod tests {
         let mut overload = Overload::default();
         overload.on_stall(&CONFIG, Duration::from_secs(2), at(2100));
         acks(&mut overload, 0..5, 0, 2100);
-        assert!(!overload.is_slowed());
+        assert!(!overload.is_slowed() && !overload.is_in_doubt());
     }
 
     #[test]
@@ -396,7 +433,7 @@ mod tests {
         for peer in (0..5).map(NodeId) {
             overload.on_ack(&config, peer, at(0), Duration::ZERO, at(50));
         }
-        assert!(!overload.is_slowed());
+        assert!(!overload.is_slowed() && !overload.is_in_doubt());
     }
 
     #[test]
@@ -404,7 +441,7 @@ mod tests {
         let mut overload = Overload::default();
         acks(&mut overload, 0..3, 7000, 1);
         acks(&mut overload, 3..10, 0, 8000);
-        assert!(!overload.is_slowed());
+        assert!(!overload.is_slowed() && !overload.is_in_doubt());
     }
 
     #[test]
@@ -419,20 +456,50 @@ mod tests {
     }
 
     #[test]
-    fn refutations_count_only_if_they_recur() {
+    fn a_burst_of_late_acks_counts_only_if_the_delay_lasts() {
+        // The burst arrives at 2,000 ms. One more late ack follows.
+        for (is_fresh_ping_timely, sent, arrived, is_slowed) in [
+            (false, 500, 2199, false),
+            (false, 500, 2200, true),
+            (false, 2000, 2200, true),
+            (true, 500, 2900, false),
+            (true, 2999, 3300, false),
+            (true, 3000, 3300, true),
+        ] {
+            let mut overload = Overload::default();
+            acks(&mut overload, 0..5, 0, 2000);
+            assert!(overload.is_in_doubt());
+            if is_fresh_ping_timely {
+                acks(&mut overload, 2..3, 2000, 1);
+            }
+            acks(&mut overload, 5..6, sent, arrived - sent);
+            assert_eq!(overload.is_slowed(), is_slowed, "{sent} to {arrived} ms");
+        }
+    }
+
+    #[test]
+    fn timely_acks_end_the_doubt_so_that_each_burst_stands_alone() {
         let mut overload = Overload::default();
-        let factors = [0, 100, 3000, 6000].map(|millis| {
-            overload.on_suspicions_refuted(&CONFIG, at(millis));
-            overload.factor()
-        });
-        assert_eq!(factors, [1, 1, 4, 8]);
+        for began in [0, 4000, 8000] {
+            acks(&mut overload, 0..5, began, 2000);
+            acks(&mut overload, 0..3, began + 2000, 1);
+            assert!(!overload.is_slowed() && !overload.is_in_doubt());
+        }
+    }
+
+    #[test]
+    fn a_busy_host_needs_no_fresh_ping() {
+        let mut overload = Overload::default();
+        overload.on_timer(&CONFIG, BUSY_LATENESS * LATENESS_WEIGHT);
+        acks(&mut overload, 0..3, 0, 2000);
+        assert!(overload.is_slowed());
     }
 
     #[test]
     fn the_slowdown_ends_without_further_evidence() {
         let mut overload = Overload::default();
-        acks(&mut overload, 0..3, 0, 2000);
-        let factors = [6, 7, 12, 17, 22, 27, 32].map(|seconds| {
+        lasting_delay(&mut overload, 0, 2000);
+        let factors = [8, 9, 14, 19, 24, 29, 34].map(|seconds| {
             acks(&mut overload, 0..1, seconds * 1000 - 1, 1);
             overload.sweep(at(seconds * 1000));
             overload.factor()
@@ -443,8 +510,8 @@ mod tests {
     #[test]
     fn it_ends_more_slowly_in_silence() {
         let mut overload = Overload::default();
-        acks(&mut overload, 0..3, 0, 2000);
-        let factors = [61, 62].map(|seconds| {
+        lasting_delay(&mut overload, 0, 2000);
+        let factors = [63, 64].map(|seconds| {
             overload.sweep(at(seconds * 1000));
             overload.factor()
         });
@@ -455,7 +522,7 @@ mod tests {
     fn only_a_slowed_node_without_acks_pings_to_measure() {
         let mut overload = Overload::default();
         assert!(!overload.take_measurement(at(10_000)));
-        acks(&mut overload, 0..3, 10_000, 2000);
+        lasting_delay(&mut overload, 10_000, 1000);
         let due = [16_999, 17_000, 21_999, 22_000].map(|now| overload.take_measurement(at(now)));
         assert_eq!(due, [false, true, false, true]);
     }
@@ -463,7 +530,7 @@ mod tests {
     #[test]
     fn optional_dials_leave_a_reserve_for_essential_ones() {
         let mut overload = Overload::default();
-        acks(&mut overload, 0..3, 0, 200);
+        lasting_delay(&mut overload, 0, 200);
         let mut take = |is_essential, millis| overload.take_dial(is_essential, at(millis));
         assert!(take(false, 1000) && !take(false, 1000));
         assert_eq!(

@@ -83,6 +83,13 @@ impl Observations {
         usual.max(timeout_min(cx))
     }
 
+    /// Whether saturation explains the missing ack of a ping that was `sent` then. It no longer does
+    /// once a much later request has been answered.
+    pub(super) fn may_ack_be_queued(&self, cx: &Context<'_>, sent: Instant) -> bool {
+        let much_later = sent + cx.config.suspicion_min / 2;
+        cx.overload.is_saturated(cx.now) && !self.awareness.has_reply_since(much_later)
+    }
+
     /// See [`Awareness::may_suspect`]. Under overload, a request sent at or after `since` must also
     /// have been answered.
     pub(super) fn may_suspect(&self, cx: &Context<'_>, since: Instant) -> bool {
@@ -91,7 +98,7 @@ impl Observations {
         let needs_proof = cx.overload.is_slowed()
             && cx.roster.present() > SMALL_CLUSTER_MAX
             && self.awareness.silence(cx.now) < cx.config.silence_max;
-        if cx.overload.is_saturated(cx.now)
+        if self.may_ack_be_queued(cx, since)
             || (needs_proof && !self.awareness.has_reply_since(since))
         {
             return false;

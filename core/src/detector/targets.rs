@@ -82,16 +82,19 @@ impl Targets {
     }
 
     /// When the probe timer is next due, usually at the next neighbor's slot. If most neighbors
-    /// have just gone, the remaining slots can be so far off that the node would take the `silence`
-    /// for isolation. The result is then the earlier time at which random pings start.
+    /// have just gone, or have longer timers, that slot can be so far off that the node would take
+    /// the `silence` for isolation. The result is then the earlier time at which random pings start.
     pub(super) fn next(&self, cx: &Context<'_>, silence: Duration) -> Option<Instant> {
         let (next, heard) = (self.schedule.next(interval(cx))?, cx.now.before(silence));
         let ping_at = heard + random_ping_silence(cx);
         let is_too_late = next > ping_at + cx.config.silence_min.max(cx.config.probe_interval);
-        Some(if is_too_late && ping_at > cx.now {
+        Some(if !is_too_late {
+            next
+        } else if ping_at > cx.now {
             ping_at
         } else {
-            next
+            // Random pings are out. Their acks name no slot, so the next silence needs a timer too.
+            next.min(cx.now + random_ping_silence(cx))
         })
     }
 

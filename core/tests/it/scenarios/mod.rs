@@ -1,6 +1,7 @@
 //! Tests of whole clusters in virtual time. Each name states a guarantee of the protocol.
 
 mod address_reuse;
+mod blips;
 mod blocked_links;
 mod burst_boot;
 mod busy_application;

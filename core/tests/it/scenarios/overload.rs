@@ -7,6 +7,7 @@ use convoke_core::voting::NoQuorum;
 use convoke_core::{Class, Config, Instant, Packet};
 
 use super::limits::{With, Without, assert_means, limit};
+use super::voting::with_quorum;
 use super::{World, group, ms, reset_packet_counters, s, seeded, settled, sum};
 
 pub(super) fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
@@ -55,6 +56,29 @@ fn a_fleet_returns_to_idle_after_bandwidth_starvation() {
     expect_recovery(Resource::Bandwidth);
 }
 
+/// Such a link drops packets instead of delaying them, so it may slow nobody.
+#[test]
+fn a_fleet_returns_to_idle_on_saturated_links_with_short_queues() {
+    let bytes_in_a_minute = |world: &mut World| {
+        reset_packet_counters(world);
+        world.run_for(s(60));
+        sum(world, |(sent, _)| sent.bytes)
+    };
+    for (seed, size) in (0..).zip([3, 13, 32]) {
+        let mut world = settled(seed, size, Config::lan());
+        let idle = bytes_in_a_minute(&mut world);
+        world.set_bandwidth(Some(100), 20);
+        world.run_for(s(60));
+        assert!(sum(&world, |(_, dropped)| dropped.uplink) > 0);
+        // The link stays narrow, and its queue holds less than a late ack would wait.
+        world.set_bandwidth(Some(20_000), 2000);
+        world.run_for(s(120));
+        assert!(world.is_converged(), "{size} nodes");
+        assert_eq!(with_quorum(&world), group(0, size));
+        assert!(bytes_in_a_minute(&mut world) < idle * 3 / 2, "{size} nodes");
+    }
+}
+
 #[test]
 fn hosts_with_heavy_loss_fail_no_other_member() {
     let params = Params {
@@ -91,9 +115,12 @@ fn the_slowdown_ends_on_a_node_that_starts_no_probes() {
         let mut world = settled(seed, 5, Config::lan());
         world.block(0);
         world.run_for(s(35));
+        let usual = world.network.delay.clone();
+        delay(&mut world, 400);
         world.resume(0);
         // Not every run ends with enough late acks to slow the node.
         if world.run_until(s(5), |it| slowdown(it) > 1).is_some() {
+            world.network.delay = usual;
             slowed += 1;
             let ended = world.run_until(s(45), |it| slowdown(it) == 1);
             assert!(ended.is_some(), "seed {seed}: {}", slowdown(&world));

@@ -1,4 +1,4 @@
-//! The quorum bound holds with timers that are shorter than those of any profile.
+//! Timers that are shorter than those of any profile keep the quorum bound, and cost no quorum.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use convoke_core::sim::chaos::quorum::{Rule, partitions};
 use convoke_core::{Config, Departure};
 
 use super::voting::{discover, ever_lost_quorum, with_quorum};
-use super::{World, group, ms, s, settled};
+use super::{World, group, ms, partitions_detected, s, settled};
 
 /// Each has a bound of 8 s.
 fn configs() -> [Config; 2] {
@@ -135,4 +135,50 @@ fn blocked_links_and_a_crashed_minority_cost_no_quorum() {
 fn a_small_side_takes_no_quorum_from_a_stale_witness() {
     let report = partitions(1_000_000_009_464, Rule::Voting);
     assert_eq!(report.violation, None, "{}", report.log);
+}
+
+fn detecting_within(time: Duration) -> Config {
+    let tuned = Config::lan().tuned(Tuning {
+        detect_within: Some(time),
+        tolerate_pause: None,
+    });
+    tuned.expect("the target can be met")
+}
+
+/// A joiner starts no probes at first, and two slower members leave long gaps between theirs.
+#[test]
+fn a_joiner_with_short_timers_does_not_consider_itself_isolated() {
+    for seed in 0..40 {
+        let mut world = settled(seed, 2, Config::lan());
+        world.config = detecting_within(ms(1500));
+        let since = world.now;
+        let joiner = world.add();
+        world.send_join(joiner, 1);
+        world.run_for(s(10));
+        assert!(world.is_converged(), "seed {seed}");
+        assert_eq!(partitions_detected(&world, since), 0, "seed {seed}");
+    }
+}
+
+/// The first step of a rolling change. The neighbors keep probing the node at their own, lower rate.
+#[test]
+fn the_first_node_with_short_timers_does_not_consider_itself_isolated() {
+    for (size, seeds) in [(2, 2), (3, 4), (8, 8), (13, 2)] {
+        for detect_within in [ms(1500), s(2), ms(2500)] {
+            for seed in 0..seeds {
+                let mut world = settled(seed, size, Config::lan());
+                world.shut_down(0);
+                world.config = detecting_within(detect_within);
+                world.nodes[0].memory.membership.discovery = true;
+                let since = world.now;
+                world.start(0);
+                discover(&mut world, 0, 1);
+                world.run_for(s(145));
+                let case = format!("{size} members, {detect_within:?}, seed {seed}");
+                assert_eq!(partitions_detected(&world, since), 0, "{case}");
+                assert_eq!(with_quorum(&world), group(0, size), "{case}");
+                assert!(!ever_lost_quorum(&world, 0), "{case}");
+            }
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Rules that make failure detection faster or cheaper.
 
-use convoke_core::sim::Delay;
+use convoke_core::sim::{Burden, Delay};
 
 use super::*;
 
@@ -128,12 +128,14 @@ fn a_partial_partition_causes_few_suspicions() {
     });
 }
 
-/// Refuted suspicions slow these nodes down, and a slowed node uses only one relay.
+/// Late timers slow these nodes down, and a slowed node uses only one relay.
 #[test]
 fn nodes_that_reach_only_three_members_keep_their_working_relays() {
-    let suspicions = limit("suspicions", 46.0, With(39.0), Without(63.0));
-    assert_means(24, [suspicions], |seed| {
+    let suspicions = limit("suspicions", 230.0, With(114.0), Without(363.0));
+    assert_means(5, [suspicions], |seed| {
         let mut world = cluster(seed, 12);
+        world.burdens = vec![Burden::None; 12];
+        world.burdens[3..].fill(Burden::Slack(ms(300)));
         for a in 3..12 {
             (3..a).for_each(|b| world.network.cut_pair(a, b));
         }

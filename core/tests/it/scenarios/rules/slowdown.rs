@@ -70,17 +70,6 @@ fn bandwidth_starvation_causes_few_suspicions() {
 }
 
 #[test]
-fn a_host_that_drops_most_packets_slows_down() {
-    let kilobytes = limit("KB per node", 330.0, With(252.0), Without(431.0));
-    assert_means(4, [kilobytes], |seed| {
-        let mut world = cluster(seed, 12);
-        world.network.host_loss.push((0, 0.85, 0.85));
-        world.run_for(s(120));
-        [kilobytes_per_node(&world)]
-    });
-}
-
-#[test]
 fn one_pause_with_pings_in_flight_slows_nobody() {
     for seed in 0..40 {
         let mut world = cluster_on(seed, 12, |world| {

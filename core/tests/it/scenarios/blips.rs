@@ -1,0 +1,86 @@
+//! Links that go down for seconds, or flap, are not taken for overload.
+
+use convoke_core::Config;
+use convoke_core::sim::Health;
+
+use super::overload::delay;
+use super::voting::{ever_lost_quorum, with_quorum};
+use super::{World, group, ms, s, settled};
+
+fn is_any_slowed(world: &World) -> bool {
+    let mut running = world.running().into_iter();
+    running.any(|node| world.nodes[node].engine().slowdown() > 1)
+}
+
+fn unplug_for(world: &mut World, hosts: usize, millis: u64) {
+    (0..hosts).for_each(|host| world.network.unplug(host));
+    world.run_for(ms(millis));
+    world.network.mend();
+}
+
+#[test]
+fn a_switch_that_restarts_slows_nobody() {
+    for (size, unplugged) in [(1, 1), (2, 2), (3, 3), (5, 5), (13, 1), (13, 4), (13, 13)] {
+        for millis in [1000, 2000, 2500, 6000, 30_000] {
+            for seed in 0..3 {
+                let case = format!("{unplugged} of {size} for {millis} ms, seed {seed}");
+                let mut world = settled(seed, size, Config::lan());
+                unplug_for(&mut world, unplugged, millis);
+                // So few members declare each other failed, and then wait for `heal_interval`.
+                let recovery = if size <= 3 { s(8) } else { s(3) };
+                assert_eq!(world.run_until(recovery, is_any_slowed), None, "{case}");
+                assert_eq!(with_quorum(&world), group(0, size), "{case}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_crash_after_a_blip_is_detected_in_the_usual_time() {
+    for seed in 0..8 {
+        let mut world = settled(seed, 12, Config::lan());
+        unplug_for(&mut world, 12, 2500);
+        world.run_for(s(3));
+        world.crash(0);
+        let detected = world.run_until(s(8), |world| world.all_hold(0, Health::Failed));
+        assert!(detected.is_some(), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_zone_that_flaps_before_it_fails_costs_the_majority_no_quorum() {
+    for seed in 0..8 {
+        let mut world = settled(seed, 15, Config::lan());
+        let sides = [group(0, 5), group(5, 15)];
+        for seconds_up in [5, 5, 4] {
+            world.network.cut_into(&sides);
+            world.run_for(s(3));
+            world.network.mend();
+            world.run_for(s(seconds_up));
+        }
+        world.network.cut_into(&sides);
+        assert_eq!(world.run_until(s(40), is_any_slowed), None, "seed {seed}");
+        assert_eq!(with_quorum(&world), sides[1], "seed {seed}");
+        let has_lapsed = (5..15).any(|node| ever_lost_quorum(&world, node));
+        assert!(!has_lapsed, "seed {seed}");
+    }
+}
+
+/// The delay is just long enough to saturate the nodes, and only for a while.
+#[test]
+fn a_minority_that_is_cut_off_just_after_a_sudden_delay_loses_quorum_in_time() {
+    for (minority, size, seeds) in [(1, 2, 2), (1, 3, 2), (4, 9, 16), (5, 11, 16), (6, 13, 4)] {
+        for seed in 0..seeds {
+            let mut world = settled(seed, size, Config::lan());
+            delay(&mut world, 750);
+            world.run_for(ms(2500));
+            world
+                .network
+                .cut_into(&[group(0, minority), group(minority, size)]);
+            world.run_for(world.config.quorum_overlap_max());
+            let has_quorum = |it: &World| (0..minority).any(|n| it.nodes[n].engine().has_quorum());
+            let late = world.run_until(s(20), has_quorum);
+            assert_eq!(late, None, "{minority} of {size}, seed {seed}");
+        }
+    }
+}
