@@ -74,7 +74,7 @@ fn two_silent_workers_are_critical_only_on_their_own_side() {
     nodes[0].wait_for_metric(PARTITION, 0..=0);
     nodes[4].wait_for_status_line(&["no_quorum", &nodes[0].name]);
     nodes[2].kill();
-    nodes[0].wait_for_status_line(&["Restart them", &nodes[2].name]);
+    nodes[0].wait_for_status_line(&["start it or repair its network", &nodes[2].name]);
 }
 
 #[test]
