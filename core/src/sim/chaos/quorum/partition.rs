@@ -35,7 +35,7 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
     }
     trial.world.grow(size);
     trial.burden(seed);
-    let has_unsteady_links = seed % 11 > 5;
+    let has_unsteady_links = (2..8).contains(&(seed % 13));
     // Only a large cluster has patience, or needs declarations that a slowdown delays.
     let prefers_large = !trial.world.burdens.is_empty() || has_unsteady_links;
     let may_grow = !matches!(trial.world.config.quorum, QuorumRule::Static(_));
