@@ -19,6 +19,7 @@ mod list_check;
 use std::collections::BTreeSet;
 
 use crate::context::{Context, Purpose, Timer};
+use crate::members::SMALL_CLUSTER_MAX;
 use crate::message::{Message, PingRequest};
 use crate::name::NodeId;
 use crate::output::Class;
@@ -136,9 +137,11 @@ pub(crate) fn is_hurried(cx: &Context<'_>) -> bool {
     cx.config.has_short_quorum_bound() && cx.roster.present() <= UNCALLED_MAX
 }
 
-/// An overloaded node opens no connections, and withholds quorum by its own rule.
+/// An overloaded node opens no connections, and withholds quorum by its own rule. That rule leaves a small
+/// cluster to the detector, which is too slow for a short bound. All members are connected there anyway.
 fn may_ask(cx: &Context<'_>, voting: &VotingState) -> bool {
-    voting.has_voters() && !cx.overload.is_slowed() && !cx.local.is_leaving()
+    let is_indispensable = is_hurried(cx) && cx.roster.present() <= SMALL_CLUSTER_MAX;
+    voting.has_voters() && (is_indispensable || !cx.overload.is_slowed()) && !cx.local.is_leaving()
 }
 
 /// Up to nine members to which the node has connections. Suspicions do not change them, so they are a

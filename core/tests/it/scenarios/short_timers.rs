@@ -6,6 +6,7 @@ use convoke_core::config::{QuorumRule, Tuning};
 use convoke_core::sim::chaos::quorum::{Rule, partitions};
 use convoke_core::{Config, Departure};
 
+use super::overload::delay;
 use super::voting::{discover, ever_lost_quorum, with_quorum};
 use super::{World, group, ms, partitions_detected, s, settled};
 
@@ -79,6 +80,26 @@ fn every_minority_loses_quorum_within_the_bound() {
                 world.run_for(world.config.quorum_overlap_max());
                 let case = format!("{side} of {size}, {quorum:?}, seed {seed}");
                 assert_eq!(with_quorum(&world), group(side, size), "{case}");
+            }
+        }
+    }
+}
+
+/// The delay has ended before the cut, but the slowdown that it caused has not.
+#[test]
+fn a_slowed_minority_keeps_a_short_bound() {
+    for config in configs() {
+        for (size, side) in [(2, 1), (3, 1), (7, 2), (9, 4), (13, 4)] {
+            for seed in 0..6 {
+                let mut world = settled(seed, size, config.clone());
+                delay(&mut world, 450);
+                world.run_for(s(4));
+                delay(&mut world, 1);
+                world.run_for(s(1));
+                world.network.cut_into(&[group(0, side), group(side, size)]);
+                world.run_for(world.config.quorum_overlap_max());
+                let is_late = with_quorum(&world).iter().any(|&node| node < side);
+                assert!(!is_late, "{side} of {size}, seed {seed}");
             }
         }
     }
