@@ -146,7 +146,11 @@ impl Engine {
             leave::notify_successors(cx);
             leave::notify_lost(cx, self.partitions.reachability().lost);
         }
+        // Between sides that have removed each other, the id stays, and so do the node's keys.
+        let keeps_keys =
+            grant.message.cluster == self.shared.local.cluster() && !grant.terms.moves_alone;
         self.reset(now, !grant.is_explicit());
+        self.meetings.has_merged_keys = keeps_keys && grant.is_explicit() && grant.may_bring_keys();
         self.formation.on_moved(grant.seed.clone());
         // Count the grant as the cluster's first packet. The silence before it would otherwise look
         // like isolation.

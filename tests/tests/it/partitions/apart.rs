@@ -6,6 +6,8 @@ use std::time::Duration;
 use convoke_tests::cluster::names;
 use convoke_tests::{Cut, Hosts, Launch, Network, Node, Status, eventually, throughout};
 
+use crate::services::{output, wait_for_output};
+
 /// Four times the mean interval between attempts to reconnect to a failed member.
 const HEALS: Duration = Duration::from_secs(20);
 
@@ -170,6 +172,10 @@ fn a_side_without_quorum_admits_joiners_that_see_the_same_partition() {
 fn sides_that_removed_each_other_stay_apart_and_a_join_leads_from_one_to_the_other() {
     let network = Network::new(5);
     let nodes = network.start_cluster();
+    output(&nodes[0], &["kv", "put", "db", "production"]);
+    for node in &nodes {
+        wait_for_output(node, &["kv", "get", "db"], "production");
+    }
     let sides: [Hosts; 2] = [1..=3, 4..=5];
     network.cut(&Cut::sides(&sides));
     let (most, few) = nodes.split_at(3);
@@ -196,7 +202,8 @@ fn sides_that_removed_each_other_stay_apart_and_a_join_leads_from_one_to_the_oth
         })
     });
     for node in few {
-        node.join(&most[0].name);
+        let said = node.join(&most[0].name).stdout;
+        assert!(said.contains("`convoke kv conflicts`"), "{said}");
     }
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     for node in most {
