@@ -19,8 +19,9 @@ pub(super) fn advice(stranger: &str, local: Option<&Status>) -> String {
         _ => (THIS_NODE, Some(stranger)),
     };
     let join = Step::Join { on, target }.sentence();
+    let erase = Step::Erase { on, dir: None };
     format!(
         "A join moves the node that runs it. {join}. With the same cluster ID, the keys may merge \
-         instead: to prevent that, first restart {on} with a new data directory."
+         instead: to prevent that, first stop {on}, and {erase}. Then start it again."
     )
 }

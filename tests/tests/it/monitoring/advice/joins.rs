@@ -4,7 +4,7 @@ use convoke_tests::{Cut, Node, run};
 
 use super::Incident;
 use super::incident::with_seeds;
-use super::operator::{GONE, JOINED, NETWORK_WORKS, ONLY_COPY};
+use super::operator::{DISPENSABLE, GONE, JOINED, NETWORK_WORKS, ONLY_COPY, SAME_ID};
 use crate::services::output;
 
 pub(super) fn one_removed_host(rule: &'static str) -> Incident {
@@ -58,7 +58,8 @@ fn diagnose(on: u8, target: u8) -> Incident {
     incident.campaign(1);
     incident.campaign(2);
     let advice = output(&incident[on], &["diagnose", &incident[target].name]);
-    incident.follow(on, &advice, &[]);
+    assert!(advice.contains(DISPENSABLE), "{advice}");
+    incident.follow(on, &advice, &[SAME_ID]);
     incident
 }
 

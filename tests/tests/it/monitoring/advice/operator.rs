@@ -15,6 +15,7 @@ pub(super) const NOWHERE_ELSE: &str = "the cluster runs nowhere else";
 pub(super) const ONLY_COPY: &str = "the cluster has never had these keys";
 pub(super) const DISPENSABLE: &str = "can be given up";
 pub(super) const NETWORK_WORKS: &str = "the network works again";
+pub(super) const SAME_ID: &str = "With the same cluster ID";
 pub(super) const JOINED: &str = "has joined the cluster of its seeds";
 
 const RISKY_COMMANDS: [&str; 4] = [
