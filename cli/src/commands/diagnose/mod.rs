@@ -76,7 +76,12 @@ async fn advise(
     diagnosis: &Diagnosis,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    let is_stranger = diagnosis.verdict == "ok";
+    // A member that has left and still answers runs outside the cluster, as after the loss of its disk.
+    let has_left = diagnosis
+        .member
+        .as_ref()
+        .is_some_and(|it| it.state == "left");
+    let is_stranger = diagnosis.verdict == "ok" || (diagnosis.verdict == "member" && has_left);
     if is_stranger {
         let status = match client {
             Some(client) => Some(client.get("/v1/status").await?),

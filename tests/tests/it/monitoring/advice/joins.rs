@@ -53,6 +53,17 @@ pub(super) fn diagnosis_on_a_member() -> Incident {
     diagnose(1, 3)
 }
 
+pub(super) fn diagnosis_of_a_member_that_left() -> Incident {
+    let mut incident = pair_and_new_host();
+    incident[3].join(&incident[1].name);
+    incident.wait_for_voters(1, 3);
+    output(&incident[3], &["cluster", "leave"]);
+    incident[1].wait_for_state(&incident[3].name, "left");
+    let advice = output(&incident[1], &["diagnose", &incident[3].name]);
+    incident.follow(1, &advice, &[SAME_ID]);
+    incident
+}
+
 fn diagnose(on: u8, target: u8) -> Incident {
     let mut incident = pair_and_new_host();
     incident.campaign(1);

@@ -35,6 +35,7 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
         } => (
             &[
                 joins::diagnosis_on_the_new_host,
+                joins::diagnosis_of_a_member_that_left,
                 joins::join_on_the_wrong_host,
             ],
             &[joins::diagnosis_on_a_member, joins::leave_through_a_url],
