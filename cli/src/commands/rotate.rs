@@ -76,6 +76,12 @@ fn conclude(rotation: &Rotation, json: bool, out: &mut dyn Write) -> anyhow::Res
             escape::line(&member.reason)
         )
     })?;
+    if !rotation.skipped.is_empty() {
+        writeln!(
+            out,
+            "A member that is locked out can return only with a copy of the new secret file."
+        )?;
+    }
     for warning in &rotation.warnings {
         writeln!(out, "Warning: {}", escape::line(warning))?;
     }

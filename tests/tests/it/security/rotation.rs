@@ -99,6 +99,7 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
             .stdout
             .contains(&format!("Locked out: {}", nodes[2].name))
     );
+    assert!(forced.stdout.contains("copy of the new secret file"));
     nodes[2].restart();
     let diagnosis = nodes[0].convoke(&["diagnose", &nodes[2].name]);
     assert!(
