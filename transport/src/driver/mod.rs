@@ -109,6 +109,7 @@ impl Driver {
         let beat = Beat::new(now, now, engine.config().suspicion_min);
         shared.heartbeat.renew(beat);
         Self {
+            pauses: PauseLog::new(shared.name().clone(), now),
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
             seed_dials: SeedDials::default(),
             seeds: Arc::default(),
@@ -127,7 +128,6 @@ impl Driver {
             absent,
             deadline: None,
             beat,
-            pauses: PauseLog::new(now),
             queried: removals::RecentQueries::default(),
             local_state: LocalState::default(),
         }
@@ -194,7 +194,7 @@ impl Driver {
     /// here, so other tasks see it as expired until the end of the turn.
     fn check_stall(&mut self, now: Instant) {
         let has_stalled = self.beat.has_expired(now);
-        self.pauses.on_running(self.shared.name(), now, has_stalled);
+        self.pauses.on_running(now, has_stalled);
         if has_stalled {
             self.beat = Beat::new(now, now, self.engine.config().suspicion_min);
             self.engine.handle_pause(now);

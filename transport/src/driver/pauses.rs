@@ -10,6 +10,7 @@ const NOTABLE: Duration = Duration::from_secs(3);
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) struct PauseLog {
+    node: NodeName,
     /// When the driver should run next. A pause may have begun while it slept, and so have been longer.
     due: Instant,
     /// The number of pauses since the last line.
@@ -20,8 +21,9 @@ pub(super) struct PauseLog {
 }
 
 impl PauseLog {
-    pub(super) fn new(now: Instant) -> Self {
+    pub(super) fn new(node: NodeName, now: Instant) -> Self {
         Self {
+            node,
             due: now,
             count: 0,
             length: Duration::ZERO,
@@ -34,7 +36,7 @@ impl PauseLog {
     }
 
     /// `has_stalled` means that the node was away for long enough to have been declared failed.
-    pub(super) fn on_running(&mut self, node: &NodeName, now: Instant, has_stalled: bool) {
+    pub(super) fn on_running(&mut self, now: Instant, has_stalled: bool) {
         if now > self.due {
             let late = now - std::mem::replace(&mut self.due, now);
             if has_stalled || late >= NOTABLE {
@@ -44,9 +46,21 @@ impl PauseLog {
         }
         if self.count > 0 && now >= self.quiet_until {
             self.quiet_until = now + LOG_INTERVAL;
-            let pauses = std::mem::take(&mut self.count);
-            let length = std::mem::take(&mut self.length);
-            tracing::warn!(%node, pauses, "this node was paused for at least {length:.1?}: its process was frozen, blocked, or starved of CPU or memory");
+            self.write();
+        }
+    }
+
+    fn write(&mut self) {
+        let pauses = std::mem::take(&mut self.count);
+        let length = std::mem::take(&mut self.length);
+        tracing::warn!(node = %self.node, pauses, "this node was paused for at least {length:.1?}: its process was frozen, blocked, or starved of CPU or memory");
+    }
+}
+
+impl Drop for PauseLog {
+    fn drop(&mut self) {
+        if self.count > 0 {
+            self.write();
         }
     }
 }

@@ -130,7 +130,8 @@ fn removal(words: &[String]) -> Option<(&'static str, String)> {
     let names = words
         .iter()
         .map(|word| Some(local_name(word).ok()?.to_string()));
-    Some(("force-leave", names.collect::<Option<Vec<_>>>()?.join(", ")))
+    let names: Vec<_> = names.collect::<Option<_>>()?;
+    (!names.is_empty()).then(|| ("force-leave", names.join(", ")))
 }
 
 fn result(status: StatusCode, body: &[u8]) -> String {
