@@ -92,6 +92,8 @@ struct Sample {
 struct Doubt {
     /// When the median became late, and the fresh ping left.
     since: Instant,
+    /// The usual round-trip time of that ping.
+    round_trip: Duration,
 }
 
 impl Default for Overload {
@@ -293,7 +295,10 @@ impl Overload {
             return;
         }
         let now = latest.ended;
-        let doubt = *self.doubt.get_or_insert(Doubt { since: now });
+        let doubt = *self.doubt.get_or_insert(Doubt {
+            since: now,
+            round_trip: now.since(latest.began).saturating_sub(latest.delay),
+        });
         if latest.delay >= late_min(config) && self.delay_lasts(config, doubt, latest) {
             self.on_delay(config, delay, now);
         }
@@ -312,7 +317,7 @@ impl Overload {
             false
         } else {
             // Nothing has arrived in time, which counts once the fresh ping is late itself.
-            late.ended >= doubt.since + late_min(config)
+            late.ended >= doubt.since + doubt.round_trip + late_min(config)
         }
     }
 
