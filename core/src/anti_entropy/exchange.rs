@@ -68,7 +68,7 @@ pub(crate) fn on_summaries(
     send_records(cx, from, &answer.send, withholds);
 }
 
-/// Sends the full records of these nodes. A node that `withholds` its verdicts omits the failed ones.
+/// Sends the full records of these nodes. A node that `withholds` its declarations omits the failed ones.
 pub(crate) fn send_records(cx: &mut Context<'_>, to: &Contact, ids: &[NodeId], withholds: bool) {
     let records = ids
         .iter()

@@ -116,10 +116,10 @@ impl Config {
 
     /// Typical time until every node knows of a silent crash: see [`Tuning::detect_within`].
     pub fn detect_within(&self) -> Duration {
-        let verdict = self.suspicion_min.max(self.confirmation_time());
+        let until_declared = self.suspicion_min.max(self.confirmation_time());
         tenths(self.probe_interval, PROBE_WAIT_TENTHS)
             .saturating_add(self.fixed_time())
-            .saturating_add(verdict)
+            .saturating_add(until_declared)
     }
 
     /// Longest pause that a member survives without being declared failed: see

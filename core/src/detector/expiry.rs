@@ -42,9 +42,9 @@ pub(super) struct Facts {
     /// Most of the members that the node probes are silent.
     pub(super) may_be_cut_off: bool,
     /// Too few members answer to confirm a failure.
-    pub(super) lacks_witnesses: bool,
+    pub(super) lacks_confirmers: bool,
     /// Time since more members began to answer again.
-    pub(super) since_regained_witnesses: Option<Duration>,
+    pub(super) since_regained_confirmers: Option<Duration>,
     /// Time since any member refuted a local report.
     pub(super) since_refutation: Option<Duration>,
     pub(super) is_slowed: bool,
@@ -52,7 +52,7 @@ pub(super) struct Facts {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Verdict {
+pub(super) enum Step {
     Wait(Reason),
     /// The local evidence is missing or too old: probe once more.
     Recheck,
@@ -72,32 +72,32 @@ pub(super) enum Reason {
     HostBusy,
 }
 
-pub(super) fn decide(facts: &Facts, config: &Config) -> Verdict {
+pub(super) fn decide(facts: &Facts, config: &Config) -> Step {
     if !facts.is_connected {
-        Verdict::Wait(Reason::Disconnected)
+        Step::Wait(Reason::Disconnected)
     } else if facts.awaits_confirmation(config) {
         // Nobody else suspects the members that a small side could not reach, so only this node can
         // ask them to refute.
         let may_answer = facts.has_reconnected_since_probe(Duration::ZERO) || facts.lingers(config);
         if may_answer && !facts.is_saturated {
-            Verdict::Recheck
+            Step::Recheck
         } else {
-            Verdict::Wait(Reason::Unconfirmed)
+            Step::Wait(Reason::Unconfirmed)
         }
     } else if facts.is_saturated || facts.is_deadline_ahead {
-        Verdict::Wait(Reason::Overloaded)
+        Step::Wait(Reason::Overloaded)
     } else if facts.is_host_busy && !facts.is_refused {
-        Verdict::Wait(Reason::HostBusy)
+        Step::Wait(Reason::HostBusy)
     } else if facts.lacks_recent_probe(config) {
-        Verdict::Recheck
+        Step::Recheck
     } else {
-        Verdict::Declare
+        Step::Declare
     }
 }
 
 impl Facts {
     fn is_unconfirmed(&self) -> bool {
-        self.reporters < self.reporters_needed || (self.lacks_witnesses && !self.is_refused)
+        self.reporters < self.reporters_needed || (self.lacks_confirmers && !self.is_refused)
     }
 
     /// After a retraction, no wave of refutations ends the suspicions that are left from the partition.
@@ -141,10 +141,10 @@ impl Facts {
         self.since_failed_probe.is_none_or(is_stale)
     }
 
-    /// Whether witnesses returned after the last failed probe, or at most `slack` before it.
+    /// Whether confirmers returned after the last failed probe, or at most `slack` before it.
     fn has_reconnected_since_probe(&self, slack: Duration) -> bool {
-        let reconnected = self.since_regained_witnesses.zip(self.since_failed_probe);
-        let reconnected = reconnected.filter(|_| !self.is_refused && !self.lacks_witnesses);
+        let reconnected = self.since_regained_confirmers.zip(self.since_failed_probe);
+        let reconnected = reconnected.filter(|_| !self.is_refused && !self.lacks_confirmers);
         reconnected.is_some_and(|(ago, age)| ago <= age + slack)
     }
 }
@@ -152,7 +152,7 @@ impl Facts {
 #[cfg(test)]
 mod tests {
     use super::Reason::*;
-    use super::Verdict::*;
+    use super::Step::*;
     use super::*;
 
     fn secs(seconds: u64) -> Duration {
@@ -161,8 +161,8 @@ mod tests {
 
     /// Each row changes the facts of an ordinary crash in a large cluster.
     #[test]
-    fn each_situation_has_its_verdict() {
-        type Row = (&'static str, fn(&mut Facts), Verdict);
+    fn each_situation_has_its_step() {
+        type Row = (&'static str, fn(&mut Facts), Step);
         #[rustfmt::skip]
         let table: [Row; 22] = [
             ("an ordinary crash", |_| (), Declare),
@@ -171,22 +171,22 @@ mod tests {
             ("the same in a small cluster", |it| (it.reporters, it.members) = (2, 12), Declare),
             ("the same after the wait", |it| (it.reporters, it.age) = (2, secs(24)), Declare),
             ("the same without a probe", |it| (it.reporters, it.since_failed_probe) = (2, None), Recheck),
-            ("the same after a reconnection", |it| (it.reporters, it.since_regained_witnesses) = (2, Some(secs(1))), Recheck),
-            ("the same once that probe has failed", |it| (it.reporters, it.since_regained_witnesses) = (2, Some(secs(3))), Wait(Unconfirmed)),
+            ("the same after a reconnection", |it| (it.reporters, it.since_regained_confirmers) = (2, Some(secs(1))), Recheck),
+            ("the same once that probe has failed", |it| (it.reporters, it.since_regained_confirmers) = (2, Some(secs(3))), Wait(Unconfirmed)),
             ("a lingering suspicion", |it| (it.reporters, it.since_failed_probe) = (2, Some(secs(13))), Recheck),
             ("the same among 64", |it| (it.reporters, it.since_failed_probe, it.members) = (2, Some(secs(13)), 64), Wait(Unconfirmed)),
             ("the same at a saturated node", |it| (it.reporters, it.since_failed_probe, it.is_saturated) = (2, Some(secs(13)), true), Wait(Unconfirmed)),
             ("a lossy link", |it| (it.reporters, it.age, it.since_refutation) = (1, secs(24), Some(secs(90))), Wait(Unconfirmed)),
-            ("a small side", |it| it.lacks_witnesses = true, Wait(Unconfirmed)),
-            ("a small side and a closed port", |it| (it.lacks_witnesses, it.is_refused) = (true, true), Declare),
+            ("a small side", |it| it.lacks_confirmers = true, Wait(Unconfirmed)),
+            ("a small side and a closed port", |it| (it.lacks_confirmers, it.is_refused) = (true, true), Declare),
             ("a saturated node", |it| it.is_saturated = true, Wait(Overloaded)),
             ("a new slowdown", |it| it.is_deadline_ahead = true, Wait(Overloaded)),
             ("a busy host", |it| it.is_host_busy = true, Wait(HostBusy)),
             ("a busy host and a closed port", |it| (it.is_host_busy, it.is_refused) = (true, true), Declare),
             ("no probe", |it| it.since_failed_probe = None, Recheck),
             ("an old probe", |it| it.since_failed_probe = Some(secs(7)), Recheck),
-            ("a probe just after a reconnection", |it| it.since_regained_witnesses = Some(secs(8)), Recheck),
-            ("a probe long after one", |it| it.since_regained_witnesses = Some(secs(9)), Declare),
+            ("a probe just after a reconnection", |it| it.since_regained_confirmers = Some(secs(8)), Recheck),
+            ("a probe long after one", |it| it.since_regained_confirmers = Some(secs(9)), Declare),
         ];
         for (situation, change, expected) in table {
             let mut facts = Facts {

@@ -57,7 +57,7 @@ impl History {
     }
 
     /// Whether the node may be cut off, and fewer than `quorum` members acked within `window`.
-    pub(super) fn lacks_witnesses(&self, quorum: usize, window: Duration, now: Instant) -> bool {
+    pub(super) fn lacks_confirmers(&self, quorum: usize, window: Duration, now: Instant) -> bool {
         self.may_be_cut_off(window, now) && self.count(true, window, now) < quorum
     }
 
@@ -156,13 +156,13 @@ mod tests {
     }
 
     #[test]
-    fn two_acks_among_many_failures_are_too_few_witnesses_and_three_are_enough() {
+    fn two_acks_among_many_failures_are_too_few_confirmers_and_three_are_enough() {
         let mut history = History::default();
         (1..=20).for_each(|id| history.on_outcome(NodeId(id), id <= 2, at(0)));
-        assert!(history.lacks_witnesses(3, WINDOW, at(1)));
+        assert!(history.lacks_confirmers(3, WINDOW, at(1)));
         history.on_outcome(NodeId(3), true, at(1));
         assert!(history.may_be_cut_off(WINDOW, at(1)));
-        assert!(!history.lacks_witnesses(3, WINDOW, at(1)));
+        assert!(!history.lacks_confirmers(3, WINDOW, at(1)));
         assert!(!history.may_be_cut_off(WINDOW, at(30)));
     }
 }

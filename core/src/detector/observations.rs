@@ -30,8 +30,8 @@ pub(super) struct Observations {
     pub(super) is_starting: bool,
     /// A probe has failed in a way that suggests a partition, and the engine has not been told.
     pub(super) has_cut_off_sign: bool,
-    /// When a probe last ended while `lacks_witnesses` was true, and how many the node then needed.
-    lacked_witnesses: Option<(Instant, u8)>,
+    /// When a probe last ended while `lacks_confirmers` was true, and how many the node then needed.
+    lacked_confirmers: Option<(Instant, u8)>,
     /// When the mass failure seen in gossip ends.
     mass_failure_until: Option<Instant>,
 }
@@ -64,7 +64,7 @@ impl Observations {
             has_ample_quorum: false,
             is_starting: false,
             has_cut_off_sign: false,
-            lacked_witnesses: None,
+            lacked_confirmers: None,
             mass_failure_until: None,
         }
     }
@@ -73,12 +73,12 @@ impl Observations {
     pub(super) fn reset(&mut self) {
         (self.paths, self.blocked, self.history) = Default::default();
         self.ports.clear();
-        self.lacked_witnesses = None;
+        self.lacked_confirmers = None;
     }
 
     pub(super) fn on_outcome(&mut self, cx: &Context<'_>, id: NodeId, acked: bool) {
-        if self.lacks_witnesses(cx) {
-            self.lacked_witnesses = Some((cx.now, failure_quorum(cx)));
+        if self.lacks_confirmers(cx) {
+            self.lacked_confirmers = Some((cx.now, failure_quorum(cx)));
         }
         self.history.on_outcome(id, acked, cx.now);
     }
@@ -121,20 +121,20 @@ impl Observations {
     }
 
     /// Whether the node may be cut off, on a side with too few members to confirm a failure.
-    pub(super) fn lacks_witnesses(&self, cx: &Context<'_>) -> bool {
-        self.has_fewer_witnesses(cx, failure_quorum(cx))
+    pub(super) fn lacks_confirmers(&self, cx: &Context<'_>) -> bool {
+        self.has_fewer_confirmers(cx, failure_quorum(cx))
     }
 
-    fn has_fewer_witnesses(&self, cx: &Context<'_>, needed: u8) -> bool {
+    fn has_fewer_confirmers(&self, cx: &Context<'_>, needed: u8) -> bool {
         let window = unconfirmed_wait(cx.config);
-        self.history.lacks_witnesses(needed.into(), window, cx.now)
+        self.history.lacks_confirmers(needed.into(), window, cx.now)
     }
 
-    /// When the node last lacked witnesses, if it has found them since. A small side also needs fewer
+    /// When the node last lacked confirmers, if it has found them since. A small side also needs fewer
     /// once it has declared most others failed, but that is no sign of a changed network.
-    pub(super) fn regained_witnesses_at(&self, cx: &Context<'_>) -> Option<Instant> {
-        let (at, needed) = self.lacked_witnesses?;
-        (!self.has_fewer_witnesses(cx, needed)).then_some(at)
+    pub(super) fn regained_confirmers_at(&self, cx: &Context<'_>) -> Option<Instant> {
+        let (at, needed) = self.lacked_confirmers?;
+        (!self.has_fewer_confirmers(cx, needed)).then_some(at)
     }
 
     /// See [`History::is_unreliable`].

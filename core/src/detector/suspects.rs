@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::expiry::{self, Facts, Reason, Verdict};
+use super::expiry::{self, Facts, Reason, Step};
 use super::flaps::Flaps;
 use super::hints::REFUSED_WAIT;
 use super::observations::Observations;
@@ -167,7 +167,7 @@ impl Suspects {
         let (facts, now) = (self.facts(cx, seen, id, suspicion), cx.now);
         let refused = facts.is_refused;
         match expiry::decide(&facts, cx.config) {
-            Verdict::Wait(reason) => {
+            Step::Wait(reason) => {
                 // A node whose neighbors start all probes gets no reply unless it asks for one.
                 let is_idle = cx.requests.is_idle_for(cx.config.silence_min, now);
                 if reason == Reason::Disconnected && is_idle {
@@ -182,11 +182,11 @@ impl Suspects {
                 cx.timers.set(Timer::Suspicion(id), now + retry);
                 None
             }
-            Verdict::Recheck => {
+            Step::Recheck => {
                 cx.timers.set(Timer::Suspicion(id), now + RETRY_INTERVAL);
                 Some(Expiry::Recheck(suspicion.life))
             }
-            Verdict::Declare => {
+            Step::Declare => {
                 cx.stats.verdicts += 1;
                 let accusers = cx.names(suspicion.reporters().iter().copied());
                 cx.record(id, suspicion.life, What::Convicted { accusers, refused });
@@ -224,8 +224,8 @@ impl Suspects {
                 .awareness
                 .may_declare(began, is_refused, members, config, now),
             may_be_cut_off: seen.may_be_cut_off(cx),
-            lacks_witnesses: seen.lacks_witnesses(cx),
-            since_regained_witnesses: since(seen.regained_witnesses_at(cx)),
+            lacks_confirmers: seen.lacks_confirmers(cx),
+            since_regained_confirmers: since(seen.regained_confirmers_at(cx)),
             since_refutation: since(seen.history.last_refuted()),
             is_slowed,
             is_saturated: cx.overload.is_saturated(now),

@@ -214,7 +214,7 @@ impl Engine {
             self.detector
                 .on_local_suspected(&mut self.shared.at(now), by);
         }
-        // A returning rack must not answer with its own verdicts.
+        // A returning rack must not answer with its own declarations.
         self.on_sign_of_heal(now, None);
         self.shared.stats.refutations += 1;
         self.announce(now, self.shared.local.profile_above(life));

@@ -36,7 +36,7 @@ impl Engine {
         self.announce(now, profile);
     }
 
-    /// Makes any minority retract its verdicts, on the word of one witness.
+    /// Makes any minority retract its declarations, on the word of one witness.
     pub(crate) fn retract_eagerly(&mut self) {
         self.retraction.thresholds = Thresholds {
             refuting_max: 0,

@@ -12,7 +12,8 @@ use crate::time::Instant;
 
 impl Engine {
     pub(super) fn on_sign_of_heal(&mut self, now: Instant, stranger: Option<&Contact>) {
-        // Without voting, no roll call would end the quorum that a stale witness's list gives.
+        // A witness may just have been cut off too, and still list everybody as alive. Its list would then
+        // give this node a false quorum. A roll call ends that in time, but only a node with voting calls one.
         if !self.quorum.is_held() && self.quorum.is_voting() {
             self.retraction
                 .on_sign_of_heal(&mut self.shared.at(now), stranger);
@@ -34,14 +35,14 @@ impl Engine {
 
     pub(super) fn on_retraction_timer(&mut self, now: Instant) {
         self.retraction.on_timer(&mut self.shared.at(now));
-        self.answer_accusation(now);
+        self.refute_deferred(now);
     }
 
     /// Passes on records that may be the answer of a witness.
     pub(super) fn hear_witness(&mut self, now: Instant, from: NodeId, records: &[Rumor]) -> Answer {
         let cx = &mut self.shared.at(now);
         let answer = self.retraction.on_records(cx, from, records);
-        self.answer_accusation(now);
+        self.refute_deferred(now);
         if let Answer::Complete(alive) = &answer {
             self.retract(now, alive);
         }
@@ -50,8 +51,8 @@ impl Engine {
 
     /// The refutation is sent at once, while the node's neighbors are still those of its own side. It
     /// spreads the news of the heal there.
-    fn answer_accusation(&mut self, now: Instant) {
-        if let Some((from, failed)) = self.retraction.take_accusation() {
+    fn refute_deferred(&mut self, now: Instant) {
+        if let Some((from, failed)) = self.retraction.take_deferred() {
             self.on_rumor_about_local(now, &from, &Rumor::Failed(failed));
             self.flush(now);
         }
@@ -59,7 +60,8 @@ impl Engine {
 
     /// Lists these members as alive again, without gossip.
     fn retract(&mut self, now: Instant, alive: &[Arc<Profile>]) {
-        // The witness's list may be outdated, so it must not give quorum by itself.
+        // The witness's list may be outdated, so it must not give quorum by itself. Where voters
+        // are counted, the inquiry sees to that. Where members are, they have to answer pings first.
         if self.counts_members() {
             self.partitions.begin_verification(now);
         }

@@ -18,7 +18,7 @@
 //! | Is unknown | Everything | A request for its profile |
 //!
 //! Two kinds of message are taken out of a packet that counts: those above the [ceiling](super::ceiling),
-//! and a failed member's accusations of this node during a [retraction](crate::retraction). The detector
+//! and a failed member's suspicions of this node during a [retraction](crate::retraction). The detector
 //! also ignores what a member that is listed as failed or left reports about others.
 //! [`Engine::handle_vote`] screens the packets of voting.
 

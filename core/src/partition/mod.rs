@@ -186,7 +186,7 @@ impl Partitions {
         !same
     }
 
-    /// Records a member whose verdict was retracted. Its profile does not name its present `side`.
+    /// Records a member whose declaration was retracted. Its profile does not name its present `side`.
     pub(crate) fn on_retracted(&mut self, cx: &Context<'_>, id: NodeId, side: Option<NodeId>) {
         self.classifier
             .on_returned(id, Return::SameProcess(side), cx.config, cx.now);

@@ -59,7 +59,7 @@ impl Reconnect {
         cx.timers.is_set(Timer::Rejoin)
     }
 
-    /// A node that `withholds` its verdicts asks no failed member to refute.
+    /// A node that `withholds` its declarations asks no failed member to refute.
     pub(crate) fn on_reconnect_timer(&mut self, cx: &mut Context<'_>, withholds: bool) {
         self.failed.on_timer(cx, withholds);
     }

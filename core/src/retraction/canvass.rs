@@ -25,13 +25,14 @@ pub(super) struct Canvass {
     witnesses: usize,
     witnesses_min: usize,
     /// The number of answers from small sides.
-    outcasts: usize,
+    small_side_answers: usize,
     until: Instant,
     /// An earlier deadline, while all answers are from small sides.
     merge_at: Option<Instant>,
 }
 
-pub(super) enum Finding {
+/// Whom the canvass has reached.
+pub(super) enum Reached {
     /// Enough witnesses have answered. The last answer is from one of them.
     LargeSide,
     SmallSides,
@@ -50,7 +51,7 @@ impl Canvass {
             has_stranger: false,
             witnesses: 0,
             witnesses_min,
-            outcasts: 0,
+            small_side_answers: 0,
             // An overloaded fleet takes seconds to answer, and a wave of refutations would add to its load.
             until: cx.now + cx.config.suspicion_max,
             merge_at: None,
@@ -80,7 +81,7 @@ impl Canvass {
         for contact in &self.silent {
             self.ask_one(cx, contact);
         }
-        if self.outcasts <= self.witnesses {
+        if self.small_side_answers <= self.witnesses {
             self.widen(cx, self.sample.len());
         }
         self.set_timer(cx);
@@ -147,14 +148,14 @@ impl Canvass {
         cx: &mut Context<'_>,
         from: NodeId,
         records: &[Rumor],
-    ) -> Option<Finding> {
+    ) -> Option<Reached> {
         self.silent.retain(|asked| asked.id() != from);
         let reachable = records.iter().filter(|record| self.can_answer(cx, record));
         if reachable.count() * 2 >= self.sample.len() {
             // A stranger was not chosen at random, so its answer does not show that many can be reached.
             self.witnesses += usize::from(self.sample.contains(&from));
             if self.witnesses >= self.witnesses_min {
-                return Some(Finding::LargeSide);
+                return Some(Reached::LargeSide);
             }
             // Some of those that were asked may be dead or slow.
             self.widen(cx, 2);
@@ -164,8 +165,8 @@ impl Canvass {
         let merge_at = cx.now + cx.overload.stretch(cx.config.cold_patience());
         self.merge_at.get_or_insert(merge_at);
         cx.timers.set_by(Timer::Retraction, self.deadline());
-        self.outcasts += 1;
-        let is_hopeless = self.outcasts >= self.witnesses + self.witnesses_min;
-        is_hopeless.then_some(Finding::SmallSides)
+        self.small_side_answers += 1;
+        let is_hopeless = self.small_side_answers >= self.witnesses + self.witnesses_min;
+        is_hopeless.then_some(Reached::SmallSides)
     }
 }

@@ -1,8 +1,8 @@
-//! Retraction: a small side takes back its verdicts, so that the rest of the cluster need not refute them.
+//! Retraction: a small side takes back its failure declarations, so that the others need not refute them.
 //!
 //! A rack that was cut off lists everybody else as failed. If it said so at its return, every member
 //! would refute, and every node would handle all of those refutations. Instead, each node of the rack
-//! asks a *witness* on the large side which members are alive, and forgets its verdicts about them.
+//! asks a *witness* on the large side which members are alive, and lists those as alive again.
 //!
 //! ```text
 //!          a sign of a heal              three witnesses            the whole answer
@@ -17,7 +17,8 @@
 //! 1. A retraction is local, and restores exactly the version that had failed. The node is then like
 //!    one that was paused throughout the partition, and regains quorum in the same way.
 //! 2. A member that the witness does not list as alive stays failed.
-//! 3. During an attempt, the node sends its verdicts to no other side. One list of them makes everybody refute.
+//! 3. During an attempt, the node sends its declarations to no other side. One list of them makes
+//!    everybody refute.
 //! 4. Each state of an attempt lasts at most `suspicion_max`. While the node rests, sides merge by
 //!    refutation.
 
@@ -33,7 +34,7 @@ use crate::message::{Contact, Failed, Message, Messages, Rumor};
 use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
-use canvass::{Canvass, Finding};
+use canvass::{Canvass, Reached};
 use fetch::Fetch;
 
 /// In a cluster of up to this size, refutations are cheap.
@@ -47,7 +48,7 @@ const QUORUM_BOUND_MIN: Duration = Duration::from_secs(16);
 pub(crate) struct Retraction {
     state: State,
     /// The latest claim of the other side that the local node has failed, and its sender.
-    accusation: Option<(Contact, Failed)>,
+    deferred: Option<(Contact, Failed)>,
     pub(crate) thresholds: Thresholds,
 }
 
@@ -95,12 +96,12 @@ impl Default for Thresholds {
 }
 
 impl Retraction {
-    /// Whether an attempt is running, so that the node keeps its verdicts to itself.
+    /// Whether an attempt is running, so that the node keeps its declarations to itself.
     pub(crate) fn withholds(&self) -> bool {
         matches!(self.state, State::Canvassing(_) | State::Fetching(_))
     }
 
-    /// Whether to omit the verdicts from a sync. A peer with the same live members, such as a joiner, has
+    /// Whether to omit the declarations from a sync. A peer with the same live members, such as a joiner, has
     /// nobody to tell, and needs them to know that it is on a small side.
     pub(crate) fn withholds_from(&self, cx: &Context<'_>, peer: Fingerprint) -> bool {
         self.withholds() && peer != cx.roster.fingerprint()
@@ -116,7 +117,7 @@ impl Retraction {
     /// Forgets the current cluster.
     pub(crate) fn reset(&mut self) {
         self.state = State::Idle;
-        self.accusation = None;
+        self.deferred = None;
     }
 
     /// A node without quorum has seen a refutation, or a sign of life from outside its side. `stranger` is the
@@ -147,30 +148,31 @@ impl Retraction {
             && cx.roster.present() * 100 <= size * self.thresholds.side_percent_max
     }
 
-    /// Call this during an attempt. It takes the other side's accusations out of a packet. A refutation would make
-    /// dozens of members dial this node, and so delay the witness's answer. A removal stays in the packet.
+    /// Call this during an attempt. It takes out of a packet the other side's claims that this node has
+    /// failed. A refutation would make dozens of members dial this node, and so delay the witness's answer.
+    /// A removal stays in the packet.
     pub(crate) fn defer(&mut self, cx: &Context<'_>, from: &Contact, messages: &mut Messages) {
         if !cx.roster.member(from.id()).is_some_and(Member::is_failed) {
             return;
         }
         messages.retain(|message| {
-            let accused = match message {
+            let claimed = match message {
                 Message::Ping(ping) => ping.suspect,
                 Message::Rumor(Rumor::Failed(failed)) if failed.id == cx.me => Some(failed.life),
                 _ => None,
             };
-            let Some(life) = accused.filter(|&life| life >= cx.local.life()) else {
+            let Some(life) = claimed.filter(|&life| life >= cx.local.life()) else {
                 return true;
             };
-            self.accusation = Some((from.clone(), Failed::new(cx.me, life, from.id(), 0)));
+            self.deferred = Some((from.clone(), Failed::new(cx.me, life, from.id(), 0)));
             false
         });
     }
 
-    /// The deferred accusation, once the attempt is over.
-    pub(crate) fn take_accusation(&mut self) -> Option<(Contact, Failed)> {
+    /// The deferred declaration about the local node, once the attempt is over.
+    pub(crate) fn take_deferred(&mut self) -> Option<(Contact, Failed)> {
         let is_over = !self.withholds();
-        self.accusation.take_if(|_| is_over)
+        self.deferred.take_if(|_| is_over)
     }
 
     pub(crate) fn on_records(
@@ -182,12 +184,12 @@ impl Retraction {
         match &mut self.state {
             State::Canvassing(canvass) if canvass.is_answer(from, records) => {
                 match canvass.on_answer(cx, from, records) {
-                    Some(Finding::LargeSide) => {
+                    Some(Reached::LargeSide) => {
                         alert_neighbors(cx, &records[0]);
                         self.state =
                             State::Fetching(Box::new(Fetch::start(cx, from, canvass.sample())));
                     }
-                    Some(Finding::SmallSides) => self.end(cx),
+                    Some(Reached::SmallSides) => self.end(cx),
                     None => {}
                 }
                 Answer::Sample
@@ -225,7 +227,7 @@ impl Retraction {
 }
 
 /// Gives the neighbors a sign of the heal. They will soon sync with this node, and must be withholding their
-/// verdicts by then.
+/// declarations by then.
 fn alert_neighbors(cx: &mut Context<'_>, witness: &Rumor) {
     for id in cx.neighbors() {
         cx.send(id, Class::Reliable, [Message::Rumor(witness.clone())]);

@@ -57,7 +57,7 @@ pub(super) enum Violation {
 
 /// Situations that an exploration must reach for its result to mean anything.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Witness {
+pub(super) enum Milestone {
     LastSetConfirmed,
     /// Fewer than half of all nodes were confirmed.
     MinorityConfirmed,
@@ -71,7 +71,7 @@ pub(super) enum Witness {
 pub(super) struct Cluster {
     scope: Scope,
     ids: Vec<NodeId>,
-    pub(super) witnesses: BTreeSet<Witness>,
+    pub(super) milestones: BTreeSet<Milestone>,
 }
 
 impl Cluster {
@@ -82,7 +82,7 @@ impl Cluster {
         Self {
             scope,
             ids,
-            witnesses: BTreeSet::new(),
+            milestones: BTreeSet::new(),
         }
     }
 
@@ -145,7 +145,7 @@ impl Cluster {
         record: &VoteRecord,
         mut body: Body,
     ) -> Vec<Answer> {
-        self.witness(Witness::BallotRejected, matches!(body, Body::Rejected(_)));
+        self.note(Milestone::BallotRejected, matches!(body, Body::Rejected(_)));
         if let (Body::Promise(_, accepted), true) =
             (&mut body, self.has(Defect::PromiseOmitsProposal))
         {
@@ -218,8 +218,8 @@ impl Cluster {
                 Some(_) => Err(Violation::TwoSuccessors),
             },
             progress => {
-                self.witness(
-                    Witness::EarlierProposalResumed,
+                self.note(
+                    Milestone::EarlierProposalResumed,
                     matches!(progress, Progress::Proposed),
                 );
                 let wanted = self
@@ -253,7 +253,7 @@ impl Cluster {
         if is_quorum && !self.has(Defect::QuorumLosesRecord) {
             return None;
         }
-        self.witness(Witness::AcceptedProposalLost, record.accepted().is_some());
+        self.note(Milestone::AcceptedProposalLost, record.accepted().is_some());
         let history = History {
             lost: Some(node),
             ..history.clone()
@@ -310,10 +310,13 @@ impl Cluster {
                 let needs_lost = each(side).any(|node| {
                     intact(node) == Some(false) && !confirmed.contains(&(side ^ (1 << node)))
                 });
-                self.witness(Witness::ConfirmedWithLostRecord, needs_lost);
-                self.witness(Witness::LastSetConfirmed, index == self.scope.ballots.len());
-                self.witness(
-                    Witness::MinorityConfirmed,
+                self.note(Milestone::ConfirmedWithLostRecord, needs_lost);
+                self.note(
+                    Milestone::LastSetConfirmed,
+                    index == self.scope.ballots.len(),
+                );
+                self.note(
+                    Milestone::MinorityConfirmed,
                     each(side).count() * 2 < self.scope.nodes,
                 );
             }
@@ -339,7 +342,7 @@ impl Cluster {
         self.scope.defect == Some(defect)
     }
 
-    fn witness(&mut self, witness: Witness, reached: bool) {
-        self.witnesses.extend(reached.then_some(witness));
+    fn note(&mut self, milestone: Milestone, reached: bool) {
+        self.milestones.extend(reached.then_some(milestone));
     }
 }

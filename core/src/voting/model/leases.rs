@@ -77,7 +77,7 @@ enum Violation {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Witness {
+enum Milestone {
     SecondGrant,
     GrantsUnderBothSets,
     RenewedUnderSuccessor,
@@ -140,7 +140,7 @@ struct Search {
     floor: u64,
     lost_token: u64,
     records: Table<VoteRecord>,
-    witnesses: BTreeSet<Witness>,
+    milestones: BTreeSet<Milestone>,
 }
 
 impl Campaign {
@@ -172,7 +172,7 @@ impl Campaign {
 }
 
 impl Search {
-    fn explore(bounds: Bounds) -> Result<(usize, BTreeSet<Witness>), Violation> {
+    fn explore(bounds: Bounds) -> Result<(usize, BTreeSet<Milestone>), Violation> {
         let scope = Scope {
             rule: bounds.rule,
             ..super::scope(NODES, &[1])
@@ -202,7 +202,7 @@ impl Search {
             floor,
             lost_token,
             records,
-            witnesses: BTreeSet::new(),
+            milestones: BTreeSet::new(),
         };
         let (mut states, mut next, mut current) = (Table::new(), Vec::new(), 0);
         states.id(State {
@@ -225,7 +225,7 @@ impl Search {
             assert!(states.len() <= STATES_MAX, "too many states: {bounds:?}");
             current += 1;
         }
-        Ok((states.len(), search.witnesses))
+        Ok((states.len(), search.milestones))
     }
 
     fn campaign_steps(
@@ -351,8 +351,8 @@ impl Search {
             self.check(&won, index, is_renewal)?;
             let is_provisional =
                 request.tally.pending == request.tally.consents & self.bounds.sets[0];
-            self.witnesses.extend(
-                (is_provisional && request.set == 0).then_some(Witness::RenewedProvisionally),
+            self.milestones.extend(
+                (is_provisional && request.set == 0).then_some(Milestone::RenewedProvisionally),
             );
             next.push(won);
         }
@@ -406,7 +406,7 @@ impl Search {
         let (campaign, other) = (state.campaigns[index], state.campaigns[1 - index]);
         let set = |request: Option<Request>| request.map(|request| request.set);
         if is_renewal && set(campaign.renewal) > set(campaign.claim) {
-            self.witnesses.insert(Witness::RenewedUnderSuccessor);
+            self.milestones.insert(Milestone::RenewedUnderSuccessor);
         }
         if self.bounds.clocks_hold && other.leads() {
             return Err(Violation::TwoLeaders);
@@ -418,9 +418,9 @@ impl Search {
             return Err(Violation::TokenDidNotRise);
         }
         if !is_renewal && other.is_granted() {
-            self.witnesses.insert(Witness::SecondGrant);
-            self.witnesses.extend(
-                (set(campaign.claim) != set(other.claim)).then_some(Witness::GrantsUnderBothSets),
+            self.milestones.insert(Milestone::SecondGrant);
+            self.milestones.extend(
+                (set(campaign.claim) != set(other.claim)).then_some(Milestone::GrantsUnderBothSets),
             );
             let (token, earlier) = (self.token(&campaign), self.token(&other));
             // Without clocks, a grant that was decided first can arrive last.
@@ -610,19 +610,19 @@ fn verify(scopes: &[Bounds], long: &[Bounds]) {
         .chain(long.iter().filter(|_| super::is_long()))
     {
         let explored = Search::explore(bounds);
-        let (states, witnesses) =
+        let (states, milestones) =
             explored.unwrap_or_else(|found| panic!("{found:?} in {bounds:?}"));
         println!("{states} states in {bounds:?}");
-        assert!(witnesses.contains(&Witness::SecondGrant), "{bounds:?}");
-        for (witness, is_expected) in [
-            (Witness::GrantsUnderBothSets, bounds.restored == 0),
-            (Witness::RenewedUnderSuccessor, bounds.renews),
-            (Witness::RenewedProvisionally, bounds.renews),
+        assert!(milestones.contains(&Milestone::SecondGrant), "{bounds:?}");
+        for (milestone, is_expected) in [
+            (Milestone::GrantsUnderBothSets, bounds.restored == 0),
+            (Milestone::RenewedUnderSuccessor, bounds.renews),
+            (Milestone::RenewedProvisionally, bounds.renews),
         ] {
             assert_eq!(
-                witnesses.contains(&witness),
+                milestones.contains(&milestone),
                 is_expected,
-                "{witness:?} in {bounds:?}"
+                "{milestone:?} in {bounds:?}"
             );
         }
     }

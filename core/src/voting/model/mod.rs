@@ -44,7 +44,7 @@ mod table;
 
 use std::collections::BTreeSet;
 
-use cluster::{Violation, Witness};
+use cluster::{Milestone, Violation};
 use scope::Rule::{Alternating, KeepOldest, Majority, OldestBreaksTies};
 use scope::{Defect, Nodes, Rule, Scope};
 use search::explore;
@@ -88,7 +88,7 @@ fn is_long() -> bool {
     std::env::var_os("TESTS_LONG").is_some_and(|value| value == "1")
 }
 
-/// Explores each scope under each of its rules. Together they must reach every witness.
+/// Explores each scope under each of its rules. Together they must reach every milestone.
 fn verify(scopes: &[(Scope, &[Rule])], long: &[(Scope, &[Rule])]) {
     let mut reached = BTreeSet::new();
     for &(scope, rules) in scopes.iter().chain(long.iter().filter(|_| is_long())) {
@@ -96,32 +96,32 @@ fn verify(scopes: &[(Scope, &[Rule])], long: &[(Scope, &[Rule])]) {
             reached.extend(verify_scope(Scope { rule, ..scope }));
         }
     }
-    assert!(reached.contains(&Witness::MinorityConfirmed));
-    assert!(reached.contains(&Witness::ConfirmedWithLostRecord));
+    assert!(reached.contains(&Milestone::MinorityConfirmed));
+    assert!(reached.contains(&Milestone::ConfirmedWithLostRecord));
 }
 
 #[expect(
     clippy::print_stdout,
     reason = "`--nocapture` shows the size of each search"
 )]
-fn verify_scope(scope: Scope) -> BTreeSet<Witness> {
+fn verify_scope(scope: Scope) -> BTreeSet<Milestone> {
     let explored = explore(scope)
         .unwrap_or_else(|found| panic!("{:?} in {scope:?}\n{}", found.violation, found.trace));
     println!("{} states in {scope:?}", explored.states);
     let contended = scope.ballots.iter().any(|&ballots| ballots > 1);
-    for (witness, expected) in [
-        (Witness::LastSetConfirmed, true),
-        (Witness::BallotRejected, contended),
-        (Witness::EarlierProposalResumed, contended),
-        (Witness::AcceptedProposalLost, scope.may_lose != 0),
+    for (milestone, expected) in [
+        (Milestone::LastSetConfirmed, true),
+        (Milestone::BallotRejected, contended),
+        (Milestone::EarlierProposalResumed, contended),
+        (Milestone::AcceptedProposalLost, scope.may_lose != 0),
     ] {
         assert_eq!(
-            explored.witnesses.contains(&witness),
+            explored.milestones.contains(&milestone),
             expected,
-            "{witness:?} in {scope:?}"
+            "{milestone:?} in {scope:?}"
         );
     }
-    explored.witnesses
+    explored.milestones
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use smallvec::SmallVec;
 
-use super::cluster::{Answer, Cluster, History, Status, Violation, Witness};
+use super::cluster::{Answer, Cluster, History, Milestone, Status, Violation};
 use super::scope::{NODES_MAX, Scope};
 use super::table::{Id, Map, Table};
 use crate::voting::message::Body;
@@ -30,7 +30,7 @@ struct State {
 
 pub(super) struct Explored {
     pub(super) states: usize,
-    pub(super) witnesses: BTreeSet<Witness>,
+    pub(super) milestones: BTreeSet<Milestone>,
 }
 
 #[derive(Debug)]
@@ -84,7 +84,7 @@ pub(super) fn explore(scope: Scope) -> Result<Explored, Counterexample> {
     }
     Ok(Explored {
         states: states.len(),
-        witnesses: search.cluster.witnesses,
+        milestones: search.cluster.milestones,
     })
 }
 

@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::voting::counting::confirm::Inquiry;
-use crate::voting::counting::verdict::{self, Facts, Verdict};
+use crate::voting::counting::decision::{self, Decision, Facts};
 use crate::voting::fleet::Fleet;
 use crate::voting::paxos::record::{Basis, Origin};
 use crate::voting::reconfiguration::renewal::Renewal;
@@ -111,27 +111,27 @@ impl VotingState {
         status
     }
 
-    /// Updates the outcome from the [`verdict`], and starts the inquiry or the vote that it calls for.
+    /// Updates the outcome from the [`decision`], and starts the inquiry or the vote that it calls for.
     pub(super) fn count(&mut self, fleet: Fleet<'_>) {
         let before = self.outcome;
         let Some(set) = self.record.set().cloned() else {
             return self.count_without_set(fleet);
         };
         let facts = self.facts(fleet, &set);
-        let verdict = match verdict::decide(&facts) {
-            Verdict::Unconfirmed if self.inquire(fleet, &facts) => Verdict::Held,
-            verdict => verdict,
+        let decision = match decision::decide(&facts) {
+            Decision::Unconfirmed if self.inquire(fleet, &facts) => Decision::Held,
+            decision => decision,
         };
-        if verdict != Verdict::Unconfirmed {
+        if decision != Decision::Unconfirmed {
             self.per_set.inquiry = None;
         }
-        self.outcome = self.describe(&facts, verdict);
-        let is_news = match verdict {
+        self.outcome = self.describe(&facts, decision);
+        let is_news = match decision {
             // The neighbors may be waiting for a confirmed node, and changes of the set for a quorum.
-            Verdict::Held => !before.confirmed,
+            Decision::Held => !before.confirmed,
             // A vote would settle the doubt.
-            Verdict::Contradicted => !before.doubtful,
-            Verdict::TooFewVoters | Verdict::Unconfirmed => false,
+            Decision::Contradicted => !before.doubtful,
+            Decision::TooFewVoters | Decision::Unconfirmed => false,
         };
         if is_news {
             self.per_set.spread.announce(fleet.now);
@@ -176,16 +176,16 @@ impl VotingState {
         inquiry.confirms(fleet, facts.set, facts.base)
     }
 
-    fn describe(&self, facts: &Facts<'_>, verdict: Verdict) -> Outcome {
+    fn describe(&self, facts: &Facts<'_>, decision: Decision) -> Outcome {
         let mut unwritable = Seats::default();
         for seat in self.disks.failing().filter_map(|id| facts.set.seat(id)) {
             unwritable.set(seat, true);
         }
-        let confirmed = verdict == Verdict::Held;
+        let confirmed = decision == Decision::Held;
         Outcome {
             confirmed,
             majority: confirmed && facts.set.is_majority(facts.side, facts.base, facts.tie),
-            doubtful: matches!(verdict, Verdict::Contradicted | Verdict::Unconfirmed),
+            doubtful: matches!(decision, Decision::Contradicted | Decision::Unconfirmed),
             shared: self.outcome.shared,
             hand_over: Duration::ZERO,
             missing: facts.base.without(facts.side),

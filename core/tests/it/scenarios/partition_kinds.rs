@@ -550,7 +550,7 @@ fn a_node_that_was_unheard_at_the_start_of_a_partition_is_no_side_of_its_own() {
     }
 }
 
-/// Its last declarations need fewer witnesses, which must not count as a reconnection.
+/// Its last declarations need fewer confirmers, which must not count as a reconnection.
 #[test]
 fn a_small_side_of_twelve_lists_only_itself_within_ten_seconds() {
     for (seed, size) in (0..12).flat_map(|seed| [(seed, 2), (seed, 3)]) {

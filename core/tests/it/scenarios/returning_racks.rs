@@ -1,4 +1,4 @@
-//! The return of a small side, which takes back its verdicts instead of making everybody refute them.
+//! The return of a small side, which takes back its declarations instead of making everybody refute them.
 
 #![expect(clippy::print_stdout, reason = "the scenarios show their margins")]
 

@@ -4,7 +4,7 @@
 //! voters in its member list, and both that list and the set can be outdated. The list must therefore
 //! show a quorum, nothing may contradict it, and an inquiry must have confirmed it since it was last lost.
 //!
-//! [`crate::quorum`] turns this verdict into [`Engine::has_quorum`](crate::Engine::has_quorum).
+//! [`crate::quorum`] turns this decision into [`Engine::has_quorum`](crate::Engine::has_quorum).
 
 use crate::config::QuorumTie;
 use crate::voting::voters::{Seats, VoterSet};
@@ -27,7 +27,7 @@ pub(in crate::voting) struct Facts<'a> {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::voting) enum Verdict {
+pub(in crate::voting) enum Decision {
     TooFewVoters,
     /// The list shows a quorum, but other evidence speaks against it.
     Contradicted,
@@ -36,21 +36,21 @@ pub(in crate::voting) enum Verdict {
     Held,
 }
 
-pub(in crate::voting) fn decide(facts: &Facts<'_>) -> Verdict {
+pub(in crate::voting) fn decide(facts: &Facts<'_>) -> Decision {
     let is_quorum = |seats| facts.set.is_quorum(seats, facts.base, facts.tie);
     if !is_quorum(facts.listed) {
         // The missing voters may be a quorum on another side.
-        Verdict::TooFewVoters
+        Decision::TooFewVoters
     } else if facts.is_expired || !is_quorum(facts.side) {
         // A side that cannot complete a vote may be counting a set that was replaced. One whose voters
         // do not answer has a list that lags behind a partition.
-        Verdict::Contradicted
+        Decision::Contradicted
     } else if !facts.was_held {
         // While the node was away, the others may have voted without it.
-        Verdict::Unconfirmed
+        Decision::Unconfirmed
     } else {
         // Keeping quorum takes no message, because the failure detector watches the voters.
-        Verdict::Held
+        Decision::Held
     }
 }
 
@@ -79,16 +79,16 @@ mod tests {
                     is_expired: bits & 2 != 0,
                     was_held: bits & 4 != 0,
                 };
-                let verdict = decide(&facts);
+                let decision = decide(&facts);
                 if facts.side == set.all() && !facts.is_expired {
                     let expected = if facts.was_held {
-                        Verdict::Held
+                        Decision::Held
                     } else {
-                        Verdict::Unconfirmed
+                        Decision::Unconfirmed
                     };
-                    assert_eq!(verdict, expected, "{facts:?}");
+                    assert_eq!(decision, expected, "{facts:?}");
                 }
-                if verdict == Verdict::Held {
+                if decision == Decision::Held {
                     assert!(facts.was_held && !facts.is_expired, "{facts:?}");
                     holders.push(facts.side);
                 }
