@@ -4,4 +4,5 @@ pub(super) mod confirm;
 pub(super) mod decision;
 pub(super) mod disks;
 pub(super) mod disputes;
+mod presence;
 pub(super) mod tally;

@@ -1,14 +1,10 @@
 //! Which voters are on this node's side, according to the failure detector.
 //!
-//! A voter that is suspected or not yet known still counts for a grace period of `suspicion_min`. The
-//! tally does not wait for a failure declaration, which can take up to `suspicion_max` on a small
-//! side, where few nodes confirm a suspicion. A leaving voter counts for `suspicion_max`, the longest
-//! that it stays to be voted out. A removed one has the grace period too, because gossip about its
-//! removal can arrive before the set without it. So does a voter that has returned, because the set
-//! with it can arrive before the gossip about its return.
+//! [`presence`] decides about each voter. The tally keeps the results, and the time to count again.
 
 use std::time::Duration;
 
+use super::presence::{self, Facts, Listing, Presence};
 use crate::config::Config;
 use crate::member::State;
 use crate::time::Instant;
@@ -91,43 +87,60 @@ impl Tally {
     }
 
     pub(in crate::voting) fn count(&mut self, fleet: Fleet<'_>, seat: usize, voter: &Voter) {
-        let config = fleet.config;
-        let reachable = match fleet.roster.member(voter.id()) {
-            Some(member) if member.is_healthy() || voter.id() == fleet.me() => true,
-            Some(member) => match member.standing.state {
-                State::Failed => false,
-                State::Left => self.in_grace(fleet, member.since, config.suspicion_max),
-                _ => self.in_grace(fleet, member.since, config.suspicion_min),
-            },
-            None if fleet.is_removed(voter) && self.reachable.contains(seat) => {
-                let since = *self.first_removal.get_or_insert(fleet.now);
-                self.in_grace(fleet, since, config.suspicion_min)
-            }
-            None if fleet.is_reaped(voter.id()) || fleet.is_removed(voter) => false,
-            None => self.is_learning(fleet),
+        let facts = Facts {
+            listing: self.listing(fleet, seat, voter),
+            has_returned: has_returned(fleet, voter),
+            learning_until: self.learning_until(fleet),
         };
-        let reachable = reachable || (has_returned(fleet, voter) && self.is_learning(fleet));
-        self.reachable.set(seat, reachable);
+        if let Listing::Removed(since) = facts.listing {
+            self.first_removal = Some(since);
+        }
+        let presence = presence::decide(&facts, fleet.config, fleet.now);
+        if let Presence::Until(end) = presence {
+            self.expire_by(end);
+        }
+        self.reachable.set(seat, presence != Presence::Missing);
         self.healthy.set(seat, fleet.is_healthy(voter.id()));
         self.base
             .set(seat, !(self.overridden && fleet.is_removed(voter)));
     }
 
-    /// Whether the member list or the voter set may still be on its way to this node.
+    fn listing(&self, fleet: Fleet<'_>, seat: usize, voter: &Voter) -> Listing {
+        match fleet.roster.member(voter.id()) {
+            Some(member) if member.is_healthy() || voter.id() == fleet.me() => Listing::Healthy,
+            Some(member) if member.is_failed() => Listing::Gone,
+            Some(member) if member.standing.state == State::Left => Listing::Left(member.since),
+            Some(member) => Listing::Suspect(member.since),
+            // A removal must not make a missing voter count again. All removals from one set share a
+            // grace period.
+            None if fleet.is_removed(voter) && self.reachable.contains(seat) => {
+                Listing::Removed(self.first_removal.unwrap_or(fleet.now))
+            }
+            None if fleet.is_reaped(voter.id()) || fleet.is_removed(voter) => Listing::Gone,
+            None => Listing::Unknown,
+        }
+    }
+
+    /// Whether the member list or the voter set may still be on its way to this node. If so, the tally
+    /// expires when that time is over.
     pub(in crate::voting) fn is_learning(&mut self, fleet: Fleet<'_>) -> bool {
+        let end = self.learning_until(fleet);
+        if fleet.now < end {
+            self.expire_by(end);
+        }
+        fleet.now < end
+    }
+
+    fn learning_until(&self, fleet: Fleet<'_>) -> Instant {
         let since = fleet.catching_up_since.map_or(self.since, |began| {
             let last_renewal = began + renewal_max(fleet.config);
             fleet.now.min(last_renewal).max(self.since)
         });
-        self.in_grace(fleet, since, fleet.config.suspicion_min)
+        since + fleet.config.suspicion_min
     }
 
-    fn in_grace(&mut self, fleet: Fleet<'_>, since: Instant, grace: Duration) -> bool {
-        let end = since + grace;
-        if fleet.now < end {
-            self.expires = Some(self.expires.map_or(end, |at| at.min(end)));
-        }
-        fleet.now < end
+    fn expire_by(&mut self, end: Instant) {
+        self.expires = Some(self.expires.map_or(end, |at| at.min(end)));
     }
 }
 

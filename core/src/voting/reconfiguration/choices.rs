@@ -87,21 +87,35 @@ mod tests {
         (0..8).map(|bits| [1, 2, 4].map(|bit| bits & bit != 0))
     }
 
+    /// The set has `working` and `failed` ordinary voters, and `seated` of the cluster's three workers.
     #[test]
-    fn workers_lose_seats_only_if_that_lasts_and_gain_them_only_as_a_last_resort() {
-        for [others_suffice, would_be_undone, has_no_other_heirs] in flags() {
-            let facts = WorkerFacts {
-                others_suffice,
-                would_be_undone,
-                has_no_other_heirs,
-            };
-            let are_needed = !others_suffice || would_be_undone;
-            assert_eq!(workers(facts) != Workers::Unseated, are_needed, "{facts:?}");
-            assert_eq!(
-                workers(facts) == Workers::Eligible,
-                are_needed && has_no_other_heirs,
-                "{facts:?}"
-            );
+    fn the_wish_of_workers_never_costs_a_majority_or_leaves_a_set_empty() {
+        for [working, failed, seated] in (0..64).map(|n| [n % 4, n / 4 % 4, n / 16]) {
+            for has_old_release in [false, true] {
+                let others = working + failed;
+                let has_majority = |workers| working + workers > failed;
+                let next = match workers(WorkerFacts {
+                    others_suffice: has_majority(0),
+                    would_be_undone: has_old_release,
+                    has_no_other_heirs: others == 0,
+                }) {
+                    Workers::Unseated => 0,
+                    Workers::Kept => seated,
+                    Workers::Eligible => 3,
+                };
+                let case = (working, failed, seated, has_old_release);
+                assert!(others + next > 0, "nobody votes: {case:?}");
+                assert!(
+                    has_majority(next) || !has_majority(seated),
+                    "quorum is lost: {case:?}"
+                );
+                assert!(next <= seated || others == 0, "a needless seat: {case:?}");
+                if has_old_release {
+                    assert!(next >= seated, "the votes would never end: {case:?}");
+                } else if has_majority(0) {
+                    assert_eq!(next, 0, "the wish is ignored: {case:?}");
+                }
+            }
         }
     }
 

@@ -109,37 +109,46 @@ fn members(change: &Change<'_>, set: &VoterSet, fits: &dyn Fn(NodeId) -> bool) -
         tally,
         ..
     } = *change;
+    // A voter need not work to stay, so that a short absence takes no vote.
     let staying = set.voters.iter();
     let staying = staying.filter(|voter| fits(voter.id()) && stays(fleet, voter, tally));
     let mut voters: Vec<_> = staying.map(|voter| renewed(fleet, record, voter)).collect();
+    // A new seat for a member that cannot vote, or is about to move away, would only count against quorum.
     let working = || {
         let members = fleet.roster.by_id();
         members
             .filter(|&(id, _)| change.works(id) && fits(id) && !change.movers.contains_key(&id))
             .map(|(_, member)| member)
     };
+    // Failed voters make way, or a series of replaced hosts would use up the margin.
     let unseated = yielding::unseated(change, set, &voters, working);
     voters.retain(|voter| !unseated.contains(&voter.id()));
+    // The lowest ids are a sample on which all proposers agree. It may lack the oldest member.
     let age_decides = fleet.age_decides(set);
     let oldest =
         age_decides.then(|| working().min_by_key(|member| member.profile.instance.started_ms()));
     let candidates = working().take(VOTERS_MAX).chain(oldest.flatten());
     voters.extend(candidates.map(|member| Voter::of(&member.profile)));
-    // Seniority must not pass to a voter on another side when the oldest leaves or restarts.
     if age_decides {
-        let oldest = voters
-            .iter()
-            .filter(|voter| fleet.is_healthy(voter.id()))
-            .map(Voter::seniority)
-            .min();
-        let incumbent = set.voters.iter().map(Voter::seniority).min();
-        if !voters
-            .iter()
-            .any(|voter| Some(voter.seniority()) == incumbent)
-        {
-            voters.retain(|voter| Some(voter.seniority()) >= oldest);
-        }
+        keep_seniority_on_this_side(fleet, set, &mut voters);
     }
+    fill_seats(voters)
+}
+
+/// When the oldest voter leaves or restarts, the next oldest decides ties. An unhealthy one may be on
+/// another side, so those that are older than every healthy voter lose their seats.
+fn keep_seniority_on_this_side(fleet: Fleet<'_>, set: &VoterSet, voters: &mut Vec<Voter>) {
+    let incumbent = set.voters.iter().map(Voter::seniority).min();
+    let is_incumbent = |voter: &Voter| Some(voter.seniority()) == incumbent;
+    if !voters.iter().any(is_incumbent) {
+        let healthy = voters.iter().filter(|voter| fleet.is_healthy(voter.id()));
+        let heir = healthy.map(Voter::seniority).min();
+        voters.retain(|voter| Some(voter.seniority()) >= heir);
+    }
+}
+
+/// Gives the seats to the lowest ids. `voters` lists the sitting voters before the candidates.
+fn fill_seats(mut voters: Vec<Voter>) -> Vec<Voter> {
     // The sort is stable, so a sitting voter keeps its entry.
     voters.sort_by_key(Voter::id);
     voters.dedup_by_key(|voter| voter.id());

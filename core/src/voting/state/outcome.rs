@@ -18,7 +18,8 @@ use crate::voting::voters::{Seats, VOTERS_MAX, Version, VoterSet};
 /// The quorum state of this node's side.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Outcome {
-    /// This side holds a quorum of the voter set. No other side does.
+    /// This side holds a quorum of the voter set. Another side may still report one too, for up to
+    /// [`Config::quorum_overlap_max`] after a partition.
     pub(crate) confirmed: bool,
     /// That quorum is a majority, as it always is except under `keep-oldest`.
     pub(crate) majority: bool,
