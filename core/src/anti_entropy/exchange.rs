@@ -50,20 +50,24 @@ pub(crate) fn on_summaries(
     summaries: &Summaries,
     withholds: bool,
 ) {
-    let mut answer = reconcile::answer_summaries(&cx.roster.sync_view(), summaries);
+    let answer = reconcile::answer_summaries(&cx.roster.sync_view(), summaries);
     // If the peer lists an outdated state of a member that was reaped here, send the newer state instead
     // of requesting the record. A peer that was away at the time would not learn it otherwise.
     let theirs: BTreeMap<_, _> = summaries.items.iter().copied().collect();
     let mut reaped = Vec::new();
-    answer.want.retain(|&id| {
+    let mut wanted = Vec::new();
+    for id in answer.want {
         let update = theirs
             .get(&id)
             .and_then(|&theirs| cx.roster.uncompared_update(id, theirs, cx.now));
-        update.map(|update| reaped.push(update)).is_none()
-    });
+        match update {
+            Some(update) => reaped.push(update),
+            None => wanted.push(id),
+        }
+    }
     send_in_packets(cx, from, reaped);
-    if !answer.want.is_empty() {
-        cx.reply(from, Class::Reliable, [Message::Want(answer.want)]);
+    if !wanted.is_empty() {
+        cx.reply(from, Class::Reliable, [Message::Want(wanted)]);
     }
     send_records(cx, from, &answer.send, withholds);
 }

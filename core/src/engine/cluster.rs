@@ -40,8 +40,8 @@ impl Engine {
         target: Target,
         has_only_owned_keys: bool,
     ) -> Result<(), JoinError> {
-        self.lifecycle.join(&mut self.shared.at(now), target)?;
-        self.meetings.has_only_owned_keys = has_only_owned_keys;
+        let cx = &mut self.shared.at(now);
+        self.lifecycle.join(cx, target, has_only_owned_keys)?;
         self.meetings.has_merged_keys = false;
         Ok(())
     }

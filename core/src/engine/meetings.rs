@@ -136,7 +136,7 @@ impl Engine {
             awaited: self.lifecycle.awaited_request(),
             is_expected: self.lifecycle.expects(other),
             is_declined: self.lifecycle.is_declined(),
-            has_only_owned_keys: self.meetings.has_only_owned_keys,
+            has_only_owned_keys: self.lifecycle.has_only_owned_keys(),
         }
     }
 }

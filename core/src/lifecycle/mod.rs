@@ -45,6 +45,8 @@ pub(crate) struct Lifecycle {
     phase: Phase,
     name_checks: NameChecks,
     crossings: Crossings,
+    /// It outlasts a phase, because a join starts over if its seed moves.
+    has_only_owned_keys: bool,
 }
 
 #[derive(Debug, Default)]

@@ -22,7 +22,7 @@ fn formation() -> Formation {
 fn joining() -> (Fixture, Lifecycle, SeqNo) {
     let (mut node, mut lifecycle) = (Fixture::new(1), idle());
     lifecycle
-        .join(&mut node.cx(), Target::Node(contact(1)))
+        .join(&mut node.cx(), Target::Node(contact(1)), false)
         .unwrap();
     let [(_, Message::JoinRequest(request))] = &node.take().sent[..] else {
         panic!("a join sends one request");
@@ -131,7 +131,7 @@ fn only_an_accepted_command_ends_an_automatic_catch_up() {
         (1, Err(JoinError::AlreadyInCluster)),
         (5, Ok(())),
     ] {
-        let result = lifecycle.join(&mut node.cx(), Target::Node(contact(n)));
+        let result = lifecycle.join(&mut node.cx(), Target::Node(contact(n)), false);
         assert_eq!(result, expected);
         assert_eq!(lifecycle.is_catching_up(), expected.is_err());
     }

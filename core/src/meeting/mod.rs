@@ -48,8 +48,6 @@ pub(crate) struct Meetings {
     held: BTreeMap<NodeId, (Instant, Grant)>,
     /// The seeds that were told to ask this node, and until when it expects their requests.
     invited: BTreeMap<NodeId, Instant>,
-    /// See [`Situation::has_only_owned_keys`].
-    pub(crate) has_only_owned_keys: bool,
     /// See [`Engine::has_merged_keys`](crate::Engine::has_merged_keys).
     pub(crate) has_merged_keys: bool,
 }

@@ -12,7 +12,12 @@ use crate::output::{Change, JoinError, Signal, Target};
 use crate::time::Instant;
 
 impl Lifecycle {
-    pub(crate) fn join(&mut self, cx: &mut Context<'_>, target: Target) -> Result<(), JoinError> {
+    pub(crate) fn join(
+        &mut self,
+        cx: &mut Context<'_>,
+        target: Target,
+        has_only_owned_keys: bool,
+    ) -> Result<(), JoinError> {
         if self.is_busy() {
             return Err(JoinError::Busy);
         }
@@ -24,7 +29,13 @@ impl Lifecycle {
         }
         self.end_catch_up(cx, true);
         self.phase = Phase::Joining(Joining::begin(cx, target, cx.now + cx.config.join_timeout));
+        self.has_only_owned_keys = has_only_owned_keys;
         Ok(())
+    }
+
+    /// Whether all keys of the local cluster were node-owned when the latest explicit join began.
+    pub(crate) fn has_only_owned_keys(&self) -> bool {
+        self.has_only_owned_keys
     }
 
     pub(crate) fn on_unreachable(&mut self, cx: &mut Context<'_>, to: &Target, cause: &str) {
