@@ -1,5 +1,6 @@
-//! Finds the members that conditions and metrics are about. It takes one pass, because each pass
-//! over a large view adds milliseconds to every scrape. Only its short results are sorted.
+//! Finds the members that conditions and metrics are about. The census reads the view once and in
+//! no order, because each pass over a large view adds milliseconds to every scrape. It then sorts only the
+//! members that it has found.
 
 use convoke::{MemberState, MemberView, NotServing, View};
 use convoke_core::NodeName;
@@ -10,12 +11,15 @@ use crate::model::role::{Role, Seats};
 /// The lists are sorted by name.
 #[derive(Default)]
 pub(super) struct Census<'a> {
+    /// The number of running workers.
     pub(super) workers: usize,
+    /// The first member, by name, whose release is so old that it gives votes to workers.
     pub(super) old: Option<&'a NodeName>,
-    /// A running member that may vote, and takes a member of unknown release for an old one.
+    /// The first running member that may vote and has release 0.1.6. That release gives votes to workers
+    /// while the release of any member is unknown.
     pub(super) mistaken_voter: Option<&'a NodeName>,
     pub(super) failed: Vec<&'a MemberView>,
-    /// Listed only without quorum.
+    /// A standby may vote, but has no seat. This list is empty while the local node has quorum.
     pub(super) running_standbys: Vec<NodeName>,
     pub(super) absent_standbys: Vec<NodeName>,
     pub(super) not_serving: Vec<(&'a NodeName, NotServing)>,
@@ -59,7 +63,8 @@ impl<'a> Census<'a> {
         census
     }
 
-    /// Beside workers, a member that has no seat and is known only from before a restart counts as one.
+    /// A member that has no seat, and is known only from before this node's restart, has no known role.
+    /// It is taken for a worker if any worker is running.
     pub(super) fn failed_workers(&self, seats: &Seats) -> Vec<NodeName> {
         let workers = self.failed.iter().filter(|it| match seats.role(it) {
             Some(role) => role == Role::Worker,

@@ -73,9 +73,10 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
         job.order(&Order::Start { token, deadline }).await;
         has_led = true;
         let resign = resignation.send(candidate.client());
-        let (term, checks) = ((grant, deadline), candidate.checks());
-        if let Some(code) = lead(args, term, job, resign, checks, &mut signals).await? {
-            break code;
+        let checks = candidate.checks();
+        match lead(args, (grant, deadline), job, resign, checks, &mut signals).await? {
+            AfterTerm::Exit(code) => break code,
+            AfterTerm::Campaign => {}
         }
     };
     Status::result(code)
@@ -94,8 +95,15 @@ fn give_up(args: &LeadArgs, has_led: bool, reason: &str) -> u8 {
     args.wait_exit_code
 }
 
-/// Keeps the lease until the command has ended, and resigns. Returns the exit code, or `None` to
-/// campaign again.
+/// What this process does once it no longer leads.
+enum AfterTerm {
+    /// The command has ended by itself or could not run, or a signal has told this process to stop.
+    Exit(u8),
+    /// The command was interrupted, and runs again in the next term.
+    Campaign,
+}
+
+/// Keeps the lease until the command has ended, and resigns.
 async fn lead(
     args: &LeadArgs,
     (grant, mut deadline): (Grant, Duration),
@@ -103,9 +111,12 @@ async fn lead(
     resign: impl Future<Output = bool>,
     mut checks: Reports,
     signals: &mut Signals,
-) -> anyhow::Result<Option<u8>> {
+) -> anyhow::Result<AfterTerm> {
     let mut updates = pin!(grant.updates());
-    let (mut is_exiting, mut is_healthy, mut reason) = (false, true, None);
+    let mut is_exiting = false;
+    let mut is_healthy = true;
+    // Of several reasons to stop the command, the first is reported.
+    let mut reason = None;
     let outcome = loop {
         tokio::select! {
             outcome = job.outcome() => break outcome,
@@ -140,10 +151,10 @@ async fn lead(
         job.order(&Order::Resigned).await;
     }
     let (code, reason) = match outcome? {
-        Outcome::Exited(code) => return Ok(Some(code)),
+        Outcome::Exited(code) => return Ok(AfterTerm::Exit(code)),
         Outcome::NotRun { code, reason } => {
             report(&reason);
-            return Ok(Some(code));
+            return Ok(AfterTerm::Exit(code));
         }
         Outcome::Stopped(code) => (code, reason.unwrap_or(NOT_RENEWED.into())),
         // On a busy host, a supervisor that kills the command in time may still report it late.
@@ -153,7 +164,12 @@ async fn lead(
             (status_after(Signal::KILL), reason)
         }
     };
-    let tell = if is_exiting { report } else { report_problem };
-    tell(&format!("no longer leading {}: {reason}", args.name));
-    Ok(is_exiting.then_some(code))
+    let message = format!("no longer leading {}: {reason}", args.name);
+    if is_exiting {
+        report(&message);
+        Ok(AfterTerm::Exit(code))
+    } else {
+        report_problem(&message);
+        Ok(AfterTerm::Campaign)
+    }
 }

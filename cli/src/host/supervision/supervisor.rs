@@ -12,7 +12,7 @@ use std::future::pending;
 use std::io::Read as _;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::process::CommandExt as _;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -162,6 +162,13 @@ fn missing_interpreter(program: &str) -> Option<String> {
     })
 }
 
+/// What ends the wait for a program.
+enum Ending {
+    Exited(ExitStatus),
+    OutputLimit,
+    TimeLimit,
+}
+
 /// Waits for the program to exit. Kills it at the time limit, and also at the output limit if the
 /// job asks for that.
 async fn run(
@@ -187,24 +194,26 @@ async fn run(
     let mut reading = Box::pin(reading.fuse());
     let exit = async {
         tokio::select! {
-            status = descendants.leader_exited() => Some(status),
-            () = overflow.notified(), if job.ends_at_output_limit => None,
+            status = descendants.leader_exited() => Ending::Exited(status),
+            () = overflow.notified(), if job.ends_at_output_limit => Ending::OutputLimit,
             never = async { (&mut reading).await; pending().await } => never,
         }
     };
-    let status = timeout(job.timeout, exit).await;
-    if !matches!(status, Ok(Some(_))) {
+    let ending = timeout(job.timeout, exit)
+        .await
+        .unwrap_or(Ending::TimeLimit);
+    if !matches!(ending, Ending::Exited(_)) {
         descendants.kill();
     }
     if !reading.is_terminated() {
         let _ = timeout(OUTPUT_LINGER, &mut reading).await;
     }
     drop(reading);
-    let mut reason = match status {
-        Ok(Some(status)) if status.success() => return Ok(stdout),
-        Ok(Some(status)) => status.to_string(),
-        Ok(None) => "killed".into(),
-        Err(_) => format!("killed after {:.1?}", job.timeout),
+    let mut reason = match ending {
+        Ending::Exited(status) if status.success() => return Ok(stdout),
+        Ending::Exited(status) => status.to_string(),
+        Ending::OutputLimit => "killed".into(),
+        Ending::TimeLimit => format!("killed after {:.1?}", job.timeout),
     };
     if stdout.len() > limit {
         reason = format!("{reason}; printed more than {limit} bytes");
