@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use convoke_tests::{Fleet, Node, require};
 use rustix::process::Signal;
@@ -71,7 +72,11 @@ fn the_mixed_mode_keeps_the_deadline_of_the_lease() {
     let lead = Process::start(&mut command(&node, wrapper, &["sh", "-c", script]));
     let processes = ["job", "pid"].map(|label| lead.number(label, 0));
     node.freeze();
+    let frozen = Instant::now();
     processes.into_iter().for_each(wait_until_gone);
+    // The lease, and as long again for a busy host to end the processes and for this test to see that.
+    let took = frozen.elapsed();
+    assert!(took < Duration::from_secs(6), "{took:?}");
 }
 
 #[test]
