@@ -45,7 +45,7 @@ const HELLOS_MAX: usize = 16;
 /// 2.5 s apart.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(1500);
 
-/// The state that a node's tasks share. Sending or receiving a packet takes none of this crate's locks.
+/// The state that a node's tasks share. `core/docs/architecture.md` lists the locks that the driver takes.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) identity: Identity,

@@ -27,7 +27,16 @@ pub(crate) enum DataFile {
 
 /// The state of the writes to each [`DataFile`]. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct DiskHealth(Arc<Mutex<[Writes; 4]>>);
+pub(crate) struct DiskHealth(Arc<[FileHealth; 4]>);
+
+#[derive(Debug, Default)]
+struct FileHealth {
+    /// The driver takes this lock at each sweep, so nothing may wait or log under it.
+    writes: Mutex<Writes>,
+    /// Whether a problem has been logged and the recovery has not been logged yet. The lock keeps those
+    /// two lines in order. Only a write and its timer take it.
+    is_logged: Mutex<bool>,
+}
 
 #[derive(Debug, Default)]
 struct Writes {
@@ -35,8 +44,6 @@ struct Writes {
     began: Option<Instant>,
     /// Why the last write failed.
     failure: Option<String>,
-    /// Whether a problem has been logged and the recovery has not been logged yet.
-    is_logged: bool,
 }
 
 /// A write in progress. One that never ends, as after a panic, stays in progress and becomes overdue.
@@ -63,13 +70,13 @@ impl DiskHealth {
     /// Records the start of a write. The writer must retry after a failure, because the failure is
     /// reported as a problem until a write to the same file succeeds.
     pub(crate) fn begin(&self, tasks: &Tasks, file: DataFile) -> Write {
-        self.lock()[file as usize].began = Some(Instant::now());
+        self.writes(file).began = Some(Instant::now());
         let (health, ended) = (self.clone(), CancellationToken::new());
         let timer = ended.clone().drop_guard();
         tasks.spawn(async move {
             tokio::select! {
                 () = ended.cancelled() => {}
-                () = sleep(OVERDUE_AFTER) => health.lock()[file as usize].log_change(file),
+                () = sleep(OVERDUE_AFTER) => health.log_change(file),
             }
         });
         Write {
@@ -92,11 +99,26 @@ impl DiskHealth {
     }
 
     pub(crate) fn problem_of(&self, file: DataFile) -> Option<String> {
-        self.lock()[file as usize].problem(file)
+        self.writes(file).problem(file)
     }
 
-    fn lock(&self) -> MutexGuard<'_, [Writes; 4]> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn log_change(&self, file: DataFile) {
+        let is_logged = &self.0[file as usize].is_logged;
+        let mut is_logged = is_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let problem = self.problem_of(file);
+        match (&problem, *is_logged) {
+            (Some(problem), false) => {
+                tracing::error!("{problem}. The node keeps running and trying to write");
+            }
+            (None, true) => tracing::info!("{} is writable again", file.name()),
+            _ => {}
+        }
+        *is_logged = problem.is_some();
+    }
+
+    fn writes(&self, file: DataFile) -> MutexGuard<'_, Writes> {
+        let writes = &self.0[file as usize].writes;
+        writes.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -112,26 +134,16 @@ impl Writes {
             _ => self.failure.clone(),
         }
     }
-
-    fn log_change(&mut self, file: DataFile) {
-        let problem = self.problem(file);
-        match (&problem, self.is_logged) {
-            (Some(problem), false) => {
-                tracing::error!("{problem}. The node keeps running and trying to write");
-            }
-            (None, true) => tracing::info!("{} is writable again", file.name()),
-            _ => {}
-        }
-        self.is_logged = problem.is_some();
-    }
 }
 
 impl Write {
     pub(crate) fn end(self, result: &Result<(), StoreError>) {
-        let writes = &mut self.health.lock()[self.file as usize];
-        writes.began = None;
-        writes.failure = result.as_ref().err().map(ToString::to_string);
-        writes.log_change(self.file);
+        let failure = result.as_ref().err().map(ToString::to_string);
+        *self.health.writes(self.file) = Writes {
+            began: None,
+            failure,
+        };
+        self.health.log_change(self.file);
     }
 }
 
@@ -154,6 +166,26 @@ mod tests {
             write.end(&Ok(()));
             assert_eq!(health.problem(), None);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_log_subscriber_runs_under_no_lock_that_the_driver_takes() {
+        let health = DiskHealth::default();
+        let files = health.0.clone();
+        let (report, were_free) = std::sync::mpsc::channel();
+        let subscriber = tracing_subscriber::fmt().with_writer(move || {
+            let are_free = files.iter().all(|file| file.writes.try_lock().is_ok());
+            report.send(are_free).unwrap();
+            std::io::sink()
+        });
+        // With a single subscriber, `tracing` lets the thread of another test disable a log line for all.
+        let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
+        let _default = tracing::subscriber::set_default(subscriber.finish());
+
+        let write = health.begin(&Tasks::new(true), DataFile::State);
+        sleep(OVERDUE_AFTER * 2).await;
+        write.end(&Ok(()));
+        assert_eq!(were_free.try_iter().collect::<Vec<_>>(), [true, true]);
     }
 
     #[tokio::test]
