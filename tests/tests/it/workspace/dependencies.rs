@@ -191,6 +191,21 @@ fn packages_use_only_what_the_architecture_allows() {
     }
 }
 
+/// They share hidden items, which no test of compatibility pins.
+#[test]
+fn our_packages_require_each_others_exact_version() {
+    let metadata = metadata();
+    let is_ours = |package: &&Value| MAY_USE.iter().any(|&(_, name, _)| package["name"] == name);
+    for package in list(&metadata, "packages").iter().filter(is_ours) {
+        let name = text(package, "name");
+        let ours = list(package, "dependencies").iter().filter(is_ours);
+        for used in ours.filter(|used| used["name"] != name) {
+            let exact = concat!("=", env!("CARGO_PKG_VERSION"));
+            assert_eq!(text(used, "req"), exact, "{name} uses {}", used["name"]);
+        }
+    }
+}
+
 #[test]
 fn nothing_under_the_engine_brings_a_runtime_a_socket_a_clock_or_randomness() {
     let metadata = metadata();
