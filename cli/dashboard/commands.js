@@ -23,7 +23,7 @@ export const COMMANDS = {
     title: "Join a cluster",
     text:
       `${name} will leave its current cluster and join the cluster of the node below, whose keys ` +
-      "replace its own. A member with discovery stays, and adds that node if it is new and alone. " +
+      "replace its own. A member with a seed in its own cluster adds a new, single node instead. " +
       "To add any other host, run the join on that host.",
     verb: "Join",
     done: "Joined the cluster.",

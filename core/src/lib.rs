@@ -31,13 +31,14 @@
 //!     address: "127.0.0.1:4371".parse()?,
 //!     rpc_port: 5371,
 //!     instance: Instance::new(unix_ms, random),
-//!     version: "0.1.2".into(), // Convoke's release, not the application's
+//!     version: "0.1.9".into(), // The release of this crate, not of the application
 //!     tags: Default::default(),
 //!     cluster_name: "convoke".into(),
 //!     membership: Membership::founding(ClusterId(7), Incarnation(unix_ms), false),
 //!     contacts: Vec::new(),
 //!     tombstones: Vec::new(),
 //! };
+//! # assert_eq!(&*start.version, env!("CARGO_PKG_VERSION"));
 //! let stored_votes = None;
 //! let bootstrap = Bootstrap::Expect(3);
 //! let mut engine = Engine::with_voting(Config::lan(), start, stored_votes, bootstrap, seed, now);

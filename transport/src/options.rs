@@ -23,8 +23,8 @@ use crate::security::{Limits, NameBinding, Security};
 /// The settings for [`Node::start_discovering`](crate::Node::start_discovering) and
 /// [`Node::start`](crate::Node::start).
 ///
-/// [`Options::new`] gives the defaults. An application that relies on quorum should also set
-/// [`Options::data_dir`]:
+/// [`Options::new`] gives the defaults. Any release may add fields, so end a struct expression or
+/// pattern with `..`. An application that relies on quorum should also set [`Options::data_dir`]:
 ///
 /// ```
 /// use convoke::{NodeName, Options, Secret};

@@ -183,9 +183,9 @@ pub(crate) enum ClusterCommand {
     /// Run it on the node that is to move: to add a host, run it on that host. The node leaves its
     /// current cluster, and the keys of NODE's cluster replace its own, of which it keeps a backup.
     ///
-    /// A member with discovery adds a single NODE to its own cluster instead, if NODE is new and
-    /// ready. The command fails and changes nothing if that would put the cluster's keys at risk. A NODE that
-    /// already runs discovery merges its keys with the cluster's, and the later write of each wins.
+    /// A member that has a seed in its own cluster may add a single NODE instead, or fail to protect the
+    /// cluster's keys. A NODE that already runs discovery merges its keys with the cluster's, and the later
+    /// write of each wins. "Explicit joins" in the manual's core/docs/meetings.md has the rule.
     ///
     /// Several nodes are tried in order, until one of them can be joined.
     Join {

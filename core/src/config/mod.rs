@@ -25,6 +25,8 @@ macro_rules! declare_config {
         /// [`Config::tuned`]. The defaults below are those of [`Config::lan`]. The engine does
         /// not check its settings: call [`Config::validate`].
         ///
+        /// Any release may add fields, so end a struct expression or pattern with `..`:
+        ///
         /// ```
         /// use std::time::Duration;
         ///

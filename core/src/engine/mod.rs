@@ -77,7 +77,7 @@ pub struct Start {
     pub rpc_port: u16,
     /// Identifies this process.
     pub instance: Instance,
-    /// The Convoke release that the node runs, such as `0.1.2`, in at most 64 bytes. Peers choose
+    /// The Convoke release that the node runs, such as `0.1.9`, in at most 64 bytes. Peers choose
     /// protocol features by it, and `0.1.0` suspends voting in the whole cluster, so do not pass
     /// the application's version.
     pub version: Arc<str>,
@@ -118,7 +118,8 @@ pub struct Engine {
     hazards: Vec<Hazard>,
     /// The quorum status at the last sweep, to detect a change.
     swept_status: QuorumStatus,
-    /// A failure of the local node at a lower incarnation has been counted, or was that of an earlier process.
+    /// The lowest incarnation at which a failure declaration about the local node still adds to
+    /// [`Stats::declared_failed`]. Declarations below it are repeats, or concern an earlier process.
     uncounted: Incarnation,
     declared: declared::Declared,
 }

@@ -333,7 +333,9 @@ pub enum Refusal {
         /// The admission that ended.
         admission: Admission,
     },
-    /// The joiner's cluster is the larger one, so the target joins it instead.
+    /// The joiner's cluster is the larger one, so the target joins it instead. As the result of an
+    /// explicit join, it means that the join would put the keys of the joiner's cluster at risk: nothing
+    /// has changed, and the join has to be run on the target.
     #[error("the target's cluster is smaller, so the clusters merge in the other direction")]
     SmallerCluster,
     /// The target is leaving its cluster or joining another.
@@ -462,7 +464,7 @@ impl fmt::Debug for ClusterTag {
 
 impl Refusal {
     /// Whether the refusal is expected while clusters form and merge, and needs no action from an
-    /// operator.
+    /// operator. That does not apply to the result of an explicit join: see [`Self::SmallerCluster`].
     pub fn is_ordinary(&self) -> bool {
         matches!(
             self,

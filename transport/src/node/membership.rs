@@ -28,10 +28,9 @@ impl Node {
     /// Returns when this node has the peer's member list, or after
     /// [`join_timeout`](crate::EngineConfig::join_timeout) (default 10 s).
     ///
-    /// A member with quorum and discovery stays where it is if `peer` is a single node, and adds that
-    /// node instead. If the cluster has cluster-wide keys, and `peer` has any keys or declines, the join is
-    /// [refused](convoke_core::output::JoinError::Refused): call it on `peer`. If the cluster has none
-    /// and `peer` declines, this node moves.
+    /// To add a node, call this on that node. A member that has a seed in its own cluster may add a single
+    /// `peer` instead of moving, or the join may be [refused](convoke_core::output::JoinError::Refused) to
+    /// protect the cluster's keys. "Explicit joins" in the manual's `core/docs/meetings.md` has the rule.
     ///
     /// If the two clusters were formed separately and both have keys, nobody follows. The node announces
     /// its removal to its former cluster, and turns its [discovery](Node::set_discovery) off.
