@@ -10,6 +10,7 @@ mod chaos;
 mod churn;
 mod clocks;
 mod connections;
+mod cut_to_heal;
 mod decision_log;
 mod detecting;
 mod dissemination;

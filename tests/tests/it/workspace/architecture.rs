@@ -1,4 +1,4 @@
-//! The architecture pages name every folder of their crate, and only files that exist.
+//! The architecture pages name every folder of their crate, and only files and functions that exist.
 
 use std::fs;
 use std::path::Path;
@@ -36,4 +36,18 @@ fn the_architecture_pages_match_the_folders() {
         }
     }
     assert!(faults.is_empty(), "{faults:#?}");
+}
+
+#[test]
+fn the_maps_of_the_engine_name_functions_that_exist() {
+    let core = Path::new(env!("CARGO_MANIFEST_DIR")).join("../core");
+    let page = fs::read_to_string(core.join("docs/architecture.md")).unwrap();
+    let spans: Vec<_> = page.split('`').collect();
+    let is_place = |spans: &&[&str]| spans[1] == " in " && spans[2].contains(".rs");
+    let places: Vec<_> = spans.windows(3).filter(is_place).collect();
+    assert!(!places.is_empty());
+    for place in places {
+        let source = fs::read_to_string(core.join("src").join(place[2])).expect(place[2]);
+        assert!(source.contains(&format!("fn {}(", place[0])), "{place:?}");
+    }
 }
