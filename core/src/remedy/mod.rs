@@ -35,6 +35,8 @@ pub struct Circumstances<'a> {
     pub failed: &'a [NodeName],
     /// The voters that have reported a failing disk.
     pub unwritable: &'a [NodeName],
+    /// Ignored, because a seed may have been removed. Released agents set it.
+    pub seeds: &'a [String],
     /// A seed that runs, but with other credentials or another name.
     pub mismatched_seed: Option<SocketAddr>,
     /// The node's hazards.
@@ -211,6 +213,20 @@ pub fn last_resort(missing: &[NodeName]) -> String {
         has_quorum: false,
     };
     removal.sentence()
+}
+
+/// [`Step::Remove`] for released agents, which accept later versions of this crate.
+pub fn remove_all(members: &[NodeName]) -> String {
+    let removal = Step::Remove {
+        members,
+        has_quorum: false,
+    };
+    removal.to_string()
+}
+
+/// [`Step::LowerQuorum`] for released agents.
+pub fn lower_static_quorum(members: usize) -> String {
+    Step::LowerQuorum(Some(members)).to_string()
 }
 
 /// The clause that brings back a node that left or was removed. A join does not turn discovery on.
