@@ -1,6 +1,6 @@
 //! Cuts off a few agents, and measures the heal when they return.
 //!
-//! Lists that are complete need not stay so: the rack brings its verdicts on the others with it. A heal
+//! Lists that are complete need not stay so: the rack brings its failure declarations with it. A heal
 //! therefore has two times, and ends only when no list has changed for a while.
 
 use std::time::{Duration, Instant};
