@@ -8,7 +8,8 @@
 //!
 //! Invariants:
 //!
-//! 1. Silence and refutations are no evidence of overload, because crashes and partitions cause them.
+//! 1. Silence is no evidence of overload, and on a node with quorum neither are refutations. Crashes
+//!    and partitions cause both.
 //! 2. One slow peer, one pause or one burst of late acks is not enough: see [`Doubt`].
 //! 3. Without new evidence the slowdown halves every [`HALF_LIFE`] while replies are timely, and
 //!    every [`SILENT_HALF_LIFE`] while there are none.
@@ -45,6 +46,8 @@ const PATIENCE_MIN: Duration = Duration::from_secs(3);
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// A kernel may hold packets for this long after its link has returned, until its next ARP request.
 const HELD_MAX: Duration = Duration::from_secs(1);
+/// From this queueing delay, a missing ack means nothing even if later ones arrive.
+const DEEP_QUEUE: Duration = Duration::from_secs(4);
 /// Time between two dials, per unit of slowdown.
 const DIAL_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of dials that the budget holds in reserve for essential ones.
@@ -61,6 +64,9 @@ pub(crate) struct Overload {
     saturated: Option<Instant>,
     /// Present while the median of the samples is late.
     doubt: Option<Doubt>,
+    has_quorum: bool,
+    /// When a burst of refutations last counted.
+    refuted: Option<Instant>,
     /// How late timers are, on average.
     lateness: Duration,
     /// The recent maximum of `lateness`. It decays slowly, because other members need time to catch
@@ -104,6 +110,8 @@ impl Default for Overload {
             samples: Vec::with_capacity(SAMPLES + 1),
             saturated: None,
             doubt: None,
+            has_quorum: false,
+            refuted: None,
             lateness: Duration::ZERO,
             lateness_peak: Duration::ZERO,
             timely: None,
@@ -182,6 +190,11 @@ impl Overload {
         self.was_saturated(HALF_LIFE, now)
     }
 
+    /// Whether the node is saturated so badly that its queues probably overflow.
+    pub(crate) fn has_deep_queue(&self, now: Instant) -> bool {
+        self.is_saturated(now) && self.median() >= DEEP_QUEUE
+    }
+
     /// Takes one dial from the budget, if there is one left.
     pub(crate) fn take_dial(&mut self, is_essential: bool, now: Instant) -> bool {
         let interval = self.stretch(DIAL_INTERVAL);
@@ -258,6 +271,27 @@ impl Overload {
             delay: stall,
         };
         self.add(config, sample);
+    }
+
+    pub(crate) fn set_quorum(&mut self, has_quorum: bool) {
+        self.has_quorum = has_quorum;
+    }
+
+    /// Records that several local suspicions were refuted within `cut_window`. A saturated link
+    /// with a short queue shows itself in this way, since it drops packets instead of delaying them.
+    pub(crate) fn on_suspicions_refuted(&mut self, config: &Config, now: Instant) {
+        // A flapping zone looks the same to the majority, which a slowdown would cost its quorum.
+        if self.has_quorum {
+            return;
+        }
+        let since = self.refuted.map(|at| now.since(at));
+        if since.is_some_and(|since| since < config.suspicion_min) {
+            return;
+        }
+        self.refuted = Some(now);
+        if since.is_some_and(|since| since < config.suspicion_max * 2) {
+            self.raise(self.factor * 2, now);
+        }
     }
 
     pub(crate) fn sweep(&mut self, now: Instant) {
@@ -489,6 +523,19 @@ mod tests {
             acks(&mut overload, 0..5, began, 2000);
             acks(&mut overload, 0..3, began + 2000, 1);
             assert!(!overload.is_slowed() && !overload.is_in_doubt());
+        }
+    }
+
+    #[test]
+    fn refutations_count_only_if_they_recur_without_quorum() {
+        for (has_quorum, expected) in [(false, [1, 1, 4, 8]), (true, [1; 4])] {
+            let mut overload = Overload::default();
+            overload.set_quorum(has_quorum);
+            let factors = [0, 100, 3000, 6000].map(|millis| {
+                overload.on_suspicions_refuted(&CONFIG, at(millis));
+                overload.factor()
+            });
+            assert_eq!(factors, expected);
         }
     }
 

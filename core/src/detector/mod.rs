@@ -547,6 +547,7 @@ impl Detector {
                     .on_refuted(id, cx.config.cut_window, cx.now);
                 if self.seen.is_unreliable(cx) {
                     self.prober.stop_scan();
+                    cx.overload.on_suspicions_refuted(cx.config, cx.now);
                 }
             }
             let is_long = |held: &suspicion::Suspicion| held.is_long(cx.now);

@@ -90,10 +90,11 @@ impl Observations {
     }
 
     /// Whether saturation explains the missing ack of a ping that was `sent` then. It no longer does
-    /// once a much later request has been answered.
+    /// once a much later request has been answered, unless queues overflow.
     pub(super) fn may_ack_be_queued(&self, cx: &Context<'_>, sent: Instant) -> bool {
         let much_later = sent + cx.config.suspicion_min / 2;
-        cx.overload.is_saturated(cx.now) && !self.awareness.has_reply_since(much_later)
+        cx.overload.has_deep_queue(cx.now)
+            || (cx.overload.is_saturated(cx.now) && !self.awareness.has_reply_since(much_later))
     }
 
     /// See [`Awareness::may_suspect`]. Under overload, a request sent at or after `since` must also

@@ -402,7 +402,7 @@ fn log_hazards(before: &View, engine: &Engine) {
 fn log_slowdown(node: &NodeName, before: u32, slowdown: u32) {
     match (before > 1, slowdown > 1) {
         (false, true) => {
-            tracing::warn!(%node, slowdown, "overload detected: replies or timers are late, so failure detection and gossip slow down. Check CPU and network saturation");
+            tracing::warn!(%node, slowdown, "overload detected: replies are late or lost, or timers are late, so failure detection and gossip slow down. Check CPU and network saturation, and firewalls");
         }
         (true, false) => tracing::info!(%node, "overload ended"),
         _ => {}

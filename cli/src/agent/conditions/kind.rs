@@ -217,7 +217,7 @@ impl Kind {
             }
             Self::StillVoting => "Start or add members that may vote",
             Self::Overloaded => {
-                "Free CPU or bandwidth. If neither is short, test the paths with `convoke \
+                "Free CPU or bandwidth. If neither is short, look for a firewall with `convoke \
                  diagnose --all`. The node recovers by itself, and a restart only adds work"
             }
             Self::TimersLate => {

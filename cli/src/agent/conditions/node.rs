@@ -42,7 +42,7 @@ fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
         (health.keys.as_ref()).map(|it| condition(Kind::KeysOutOfSync, it, facts.keys.as_ref())),
         facts.is_overloaded.then(|| {
             Kind::Overloaded.with(
-                "replies or timers are late, so failure detection and gossip \
+                "replies are late or lost, or timers are late, so failure detection and gossip \
                  slow down",
             )
         }),

@@ -86,3 +86,39 @@ fn one_pause_with_pings_in_flight_slows_nobody() {
         assert!(slowdowns.all(|slowdown| slowdown == 1), "seed {seed}");
     }
 }
+
+#[test]
+fn a_lossy_link_with_a_short_queue_slows_the_nodes_that_lose_quorum() {
+    let failures = limit("false failure events", 62.0, With(43.0), Without(80.0));
+    assert_means(6, [failures], |seed| {
+        let mut world = cluster(seed, 32);
+        world.network.loss = 0.3;
+        world.set_bandwidth(Some(2000), 300);
+        world.run_for(s(60));
+        [world.ledger.false_failed_events as f64]
+    });
+}
+
+#[test]
+fn probes_that_waited_through_a_long_cut_fail_no_healthy_member() {
+    for seed in 0..4 {
+        let mut world = cluster(seed, 6);
+        for round in 0..27 {
+            if round == 7 {
+                world.network.cut_into(&[vec![0], (1..6).collect()]);
+            }
+            world.pause(0);
+            world.run_for(ms(2200));
+            world.resume(0);
+            world.run_for(ms(100));
+        }
+        world.network.mend();
+        let before = world.nodes[0].engine().stats().suspicions;
+        world.run_for(s(35));
+        assert_eq!(
+            world.nodes[0].engine().stats().suspicions,
+            before,
+            "seed {seed}"
+        );
+    }
+}
