@@ -26,6 +26,7 @@ pub(super) fn two_removed_hosts() -> Incident {
         incident.wait_for_voters(1, usize::from(n) - 1);
     }
     incident.write_new_keys(1);
+    incident[2].wait_for_status_line(&["withdrawn:"]);
     let diagnosis = output(&incident[2], &["diagnose", &incident[3].name]);
     assert!(diagnosis.contains("join NODE`"), "{diagnosis}");
     for n in [2, 3] {
