@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use convoke::identity::{GOSSIP_ALPN, server_name};
-use convoke::{Identity, Network as _, NodeName, Secret, Udp};
+use convoke::{Identity, NodeName, Secret};
 use quinn::{ClientConfig, Connection, Endpoint};
 use tokio::runtime::{Builder, Runtime};
 
@@ -81,12 +81,10 @@ fn identity(n: u8, secret: &Secret) -> Identity {
 }
 
 fn endpoint(identity: &Identity) -> Endpoint {
-    let socket = Udp
-        .bind((Ipv4Addr::LOCALHOST, 0).into())
-        .expect("a free port");
+    let socket = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
     let server = identity.server_config(GOSSIP_ALPN);
     let runtime = quinn::default_runtime().expect("within tokio");
-    Endpoint::new_with_abstract_socket(identity.endpoint_config(), Some(server), socket, runtime)
+    Endpoint::new(identity.endpoint_config(), Some(server), socket, runtime)
         .expect("the socket is usable")
 }
 
