@@ -41,6 +41,14 @@ pub(super) fn unconfirmed_wait(config: &Config) -> Duration {
     config.suspicion_max * UNCONFIRMED_WAIT
 }
 
+/// Whether the node is saturated, and retries would sustain that: its queues overflow, or the cluster
+/// is so large that the rumors of false suspicions would fill them.
+pub(super) fn discards_probes(cx: &Context<'_>) -> bool {
+    const RETRYING_MEMBERS_MAX: usize = 64;
+    let is_large = cx.roster.present() > RETRYING_MEMBERS_MAX;
+    cx.overload.has_deep_queue(cx.now) || (is_large && cx.overload.is_saturated(cx.now))
+}
+
 /// The shortest direct probe timeout at the current slowdown.
 pub(super) fn timeout_min(cx: &Context<'_>) -> Duration {
     let stretched = cx.overload.stretch(cx.config.probe_timeout_min);
@@ -90,10 +98,10 @@ impl Observations {
     }
 
     /// Whether saturation explains the missing ack of a ping that was `sent` then. It no longer does
-    /// once a much later request has been answered, unless queues overflow.
+    /// once a much later request has been answered, unless the node [`discards_probes`].
     pub(super) fn may_ack_be_queued(&self, cx: &Context<'_>, sent: Instant) -> bool {
         let much_later = sent + cx.config.suspicion_min / 2;
-        cx.overload.has_deep_queue(cx.now)
+        discards_probes(cx)
             || (cx.overload.is_saturated(cx.now) && !self.awareness.has_reply_since(much_later))
     }
 
