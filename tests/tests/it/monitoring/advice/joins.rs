@@ -153,6 +153,8 @@ fn cut_without_autoheal() -> Incident {
 pub(super) fn sides_without_autoheal() -> Incident {
     let mut incident = cut_without_autoheal();
     let remedies = incident.remedies(1, &["partition"]);
+    // Dials and pings that are still pending heal a short cut even without autoheal.
+    std::thread::sleep(std::time::Duration::from_secs(15));
     incident.network.mend();
     incident.follow(1, &remedies, &[GONE]);
     incident
