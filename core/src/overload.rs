@@ -8,15 +8,15 @@
 //!
 //! Invariants:
 //!
-//! 1. Silence is no evidence of overload, and on a node with quorum neither are refutations. Crashes
-//!    and partitions cause both.
+//! 1. Silence is no evidence of overload, and neither are refutations while peers give the node quorum.
+//!    Crashes and partitions cause both.
 //! 2. One slow peer, one pause or one burst of late acks is not enough: see [`Doubt`].
 //! 3. Without new evidence the slowdown halves every [`HALF_LIFE`] while replies are timely, and
 //!    every [`SILENT_HALF_LIFE`] while there are none.
 
 use std::time::Duration;
 
-use crate::config::Config;
+use crate::config::{Config, QuorumRule};
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -281,7 +281,9 @@ impl Overload {
     /// with a short queue shows itself in this way, since it drops packets instead of delaying them.
     pub(crate) fn on_suspicions_refuted(&mut self, config: &Config, now: Instant) {
         // A flapping zone looks the same to the majority, which a slowdown would cost its quorum.
-        if self.has_quorum {
+        // Where a single node has quorum, having it does not show that most members answer.
+        let needs_peers = !matches!(config.quorum, QuorumRule::None | QuorumRule::Static(..=1));
+        if self.has_quorum && needs_peers {
             return;
         }
         let since = self.refuted.map(|at| now.since(at));
@@ -536,6 +538,22 @@ mod tests {
                 overload.factor()
             });
             assert_eq!(factors, expected);
+        }
+    }
+
+    #[test]
+    fn refutations_count_where_a_single_node_has_quorum() {
+        use crate::config::QuorumRule as Rule;
+        for (quorum, expected) in [(Rule::None, 4), (Rule::Static(1), 4), (Rule::Static(2), 1)] {
+            let config = Config {
+                quorum,
+                ..Config::lan()
+            };
+            let mut overload = Overload::default();
+            overload.set_quorum(true);
+            overload.on_suspicions_refuted(&config, at(0));
+            overload.on_suspicions_refuted(&config, at(3000));
+            assert_eq!(overload.factor(), expected, "{:?}", config.quorum);
         }
     }
 
