@@ -4,7 +4,7 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use convoke::identity::{GOSSIP_ALPN, server_name};
-use convoke::{Identity, NodeName, Secret};
+use convoke::{Identity, Network, NodeName, Secret, Udp};
 use quinn::{ClientConfig, Connection, Endpoint};
 use tokio::runtime::{Builder, Runtime};
 
@@ -80,11 +80,14 @@ fn identity(n: u8, secret: &Secret) -> Identity {
     Identity::new(&name, secret).expect("a certificate can be made")
 }
 
+/// Uses a node's kind of socket, so that it is counted too, and has to work under Valgrind.
 fn endpoint(identity: &Identity) -> Endpoint {
-    let socket = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).expect("a free port");
+    let socket = Udp
+        .bind((Ipv4Addr::LOCALHOST, 0).into())
+        .expect("a free port");
     let server = identity.server_config(GOSSIP_ALPN);
     let runtime = quinn::default_runtime().expect("within tokio");
-    Endpoint::new(identity.endpoint_config(), Some(server), socket, runtime)
+    Endpoint::new_with_abstract_socket(identity.endpoint_config(), Some(server), socket, runtime)
         .expect("the socket is usable")
 }
 

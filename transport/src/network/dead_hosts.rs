@@ -20,7 +20,6 @@ use std::net::{IpAddr, UdpSocket};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::time::{ClockId, clock_gettime};
 
 /// How long Linux holds a packet: three ARP or NDP requests, one second apart.
 const HOLD_MS: u32 = 3000;
@@ -30,12 +29,6 @@ const ANSWER_MS: u32 = 100;
 const IGNORED_MAX: u32 = 2;
 /// Twice the entries of a stock neighbor table, which limits the hosts that packets can wait for.
 const SLOTS: usize = 2048;
-
-/// Reading the coarse clock needs no system call, whatever the machine's clock source is.
-#[cfg(target_os = "linux")]
-const CLOCK: ClockId = ClockId::MonotonicCoarse;
-#[cfg(not(target_os = "linux"))]
-const CLOCK: ClockId = ClockId::Monotonic;
 
 /// Decides which packets of one socket are withheld.
 #[derive(Debug)]
@@ -76,10 +69,21 @@ impl DeadHosts {
     }
 }
 
-/// Wraps around after 49 days.
+/// Wraps around after 49 days. Reading the coarse clock needs no system call, whatever the machine's
+/// clock source is. This goes through libc, because rustix's search for the vDSO crashes under Valgrind.
+#[cfg(target_os = "linux")]
 fn now_ms() -> u32 {
-    let now = clock_gettime(CLOCK);
-    (now.tv_sec * 1000 + now.tv_nsec / 1_000_000) as u32
+    use nix::time::{ClockId, clock_gettime};
+    let now = clock_gettime(ClockId::CLOCK_MONOTONIC_COARSE).expect("Linux has this clock");
+    (now.tv_sec() as u32)
+        .wrapping_mul(1000)
+        .wrapping_add(now.tv_nsec() as u32 / 1_000_000)
+}
+
+/// Other systems watch no socket.
+#[cfg(not(target_os = "linux"))]
+fn now_ms() -> u32 {
+    0
 }
 
 /// The recent [`Record`] of each host, without a lock. Hosts that share a slot erase each other's
