@@ -46,8 +46,8 @@ const PATIENCE_MIN: Duration = Duration::from_secs(3);
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// A kernel may hold packets for this long after its link has returned, until its next ARP request.
 const HELD_MAX: Duration = Duration::from_secs(1);
-/// From this queueing delay, a missing ack means nothing even if later ones arrive.
-const DEEP_QUEUE: Duration = Duration::from_secs(4);
+/// A shorter queueing delay saturates a node only until its round-trip estimates have adapted.
+const DEEP_QUEUE: Duration = Duration::from_secs(2);
 /// Time between two dials, per unit of slowdown.
 const DIAL_INTERVAL: Duration = Duration::from_millis(250);
 /// Number of dials that the budget holds in reserve for essential ones.
@@ -80,6 +80,8 @@ pub(crate) struct Overload {
     stalled: Instant,
     /// When the dial budget is full again.
     dials_refilled: Instant,
+    /// When a confirmation probe last dialed outside the budget.
+    confirmation_dialed: Instant,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -118,6 +120,7 @@ impl Default for Overload {
             measured: Instant::ORIGIN,
             stalled: Instant::ORIGIN,
             dials_refilled: Instant::ORIGIN,
+            confirmation_dialed: Instant::ORIGIN,
         }
     }
 }
@@ -190,7 +193,7 @@ impl Overload {
         self.was_saturated(HALF_LIFE, now)
     }
 
-    /// Whether the node is saturated so badly that its queues probably overflow.
+    /// Whether the node is saturated, and will stay so while the delay lasts.
     pub(crate) fn has_deep_queue(&self, now: Instant) -> bool {
         self.is_saturated(now) && self.median() >= DEEP_QUEUE
     }
@@ -204,6 +207,18 @@ impl Overload {
             self.dials_refilled = self.dials_refilled.max(now) + interval;
         }
         allowed
+    }
+
+    /// Takes the occasional dial that confirmation probes have outside the budget. In a partition,
+    /// dials to failed members can use up the budget for minutes. The node could then verify no
+    /// declaration, and would count unreachable members towards its quorum.
+    pub(crate) fn take_confirmation_dial(&mut self, config: &Config, now: Instant) -> bool {
+        let is_early = now.since(self.confirmation_dialed) < config.suspicion_max / 2;
+        if is_early || self.is_saturated(now) {
+            return false;
+        }
+        self.confirmation_dialed = now;
+        true
     }
 
     /// Whether to send a ping now, only to measure the delay. A node whose neighbors start all

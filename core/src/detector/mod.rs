@@ -169,7 +169,12 @@ impl Detector {
 
     /// Whether a probe or confirmation probe of this member is in progress.
     pub(crate) fn is_checking(&self, id: NodeId) -> bool {
-        self.prober.is_probing(id) || self.investigations.probe_started(id).is_some()
+        self.prober.is_probing(id) || self.is_confirming(id)
+    }
+
+    /// Whether a confirmation probe of the member is running.
+    pub(crate) fn is_confirming(&self, id: NodeId) -> bool {
+        self.investigations.probe_started(id).is_some()
     }
 
     /// The round-trip time to a node without queueing. If none is known, the result allows for a

@@ -41,12 +41,12 @@ pub(super) fn unconfirmed_wait(config: &Config) -> Duration {
     config.suspicion_max * UNCONFIRMED_WAIT
 }
 
-/// Whether the node is saturated, and retries would sustain that: its queues overflow, or the cluster
-/// is so large that the rumors of false suspicions would fill them.
+/// Whether the node is saturated, and retries would sustain that: its queue is deep, and the cluster
+/// is so large that the rumors of false suspicions would keep it full.
 pub(super) fn discards_probes(cx: &Context<'_>) -> bool {
     const RETRYING_MEMBERS_MAX: usize = 64;
     let is_large = cx.roster.present() > RETRYING_MEMBERS_MAX;
-    cx.overload.has_deep_queue(cx.now) || (is_large && cx.overload.is_saturated(cx.now))
+    is_large && cx.overload.has_deep_queue(cx.now)
 }
 
 /// The shortest direct probe timeout at the current slowdown.

@@ -49,7 +49,8 @@ impl Engine {
     ///
     /// A node without a [`Engine::slowdown`] may always dial. Otherwise dials share a budget, in
     /// which neighbors and reliable packets come first. Joins by address are exempt. Dials to the
-    /// voters that the node is asking for their vote are exempt too, unless the node is saturated.
+    /// voters that the node is asking for their vote are exempt too, as is an occasional confirmation
+    /// probe, unless the node is saturated.
     pub fn admit_dial(&mut self, now: Instant, to: &Target, class: Class) -> bool {
         let cx = &mut self.shared.at(now);
         let Target::Node(contact) = to else {
@@ -58,6 +59,9 @@ impl Engine {
         let id = contact.id();
         let is_voting = self.quorum.voting().is_some_and(|it| it.is_canvassing(id));
         if !cx.overload.is_slowed() || (is_voting && !cx.overload.is_saturated(now)) {
+            return true;
+        }
+        if self.detector.is_confirming(id) && cx.overload.take_confirmation_dial(cx.config, now) {
             return true;
         }
         let is_essential = class == Class::Reliable

@@ -17,6 +17,7 @@ mod decision;
 mod list_check;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::context::{Context, Purpose, Timer};
 use crate::members::SMALL_CLUSTER_MAX;
@@ -135,6 +136,17 @@ impl RollCall {
 /// Whether a small cluster needs roll calls, because its detector is too slow for its quorum bound.
 pub(crate) fn is_hurried(cx: &Context<'_>) -> bool {
     cx.config.has_short_quorum_bound() && cx.roster.present() <= UNCALLED_MAX
+}
+
+/// The length of each of the four rounds, which together tolerate the same pause as a suspicion. A slowed
+/// node's answers are late, so it waits for at least a quarter of the bound.
+fn hurried_round(cx: &Context<'_>) -> Duration {
+    let usual = (cx.config.suspicion_min / 4).max(cx.config.probe_timeout_min);
+    if cx.overload.is_slowed() {
+        usual.max(cx.config.suspicion_max / 8)
+    } else {
+        usual
+    }
 }
 
 /// An overloaded node opens no connections, and withholds quorum by its own rule. That rule leaves a small
@@ -273,9 +285,8 @@ impl Call {
             }
         }
         let wait = match self.stage {
-            // All rounds together tolerate the same pause as a suspicion.
             Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) if is_hurried(cx) => {
-                (cx.config.suspicion_min / 4).max(cx.config.probe_timeout_min)
+                hurried_round(cx)
             }
             Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) => cx.config.cold_patience(),
             Stage::Waiting | Stage::Isolated => cx.config.probe_timeout_max,

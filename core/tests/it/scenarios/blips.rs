@@ -84,3 +84,58 @@ fn a_minority_that_is_cut_off_just_after_a_sudden_delay_loses_quorum_in_time() {
         }
     }
 }
+
+/// Delays all packets, cuts off just under half of the nodes, and waits for the bound. Returns those nodes.
+fn split_after_delay(world: &mut World, millis: u64, seed: u64) -> Vec<usize> {
+    delay(world, millis);
+    world.run_for(ms(2500));
+    let mut minority = group(0, world.nodes.len());
+    fastrand::Rng::with_seed(seed).shuffle(&mut minority);
+    let majority = minority.split_off(world.nodes.len() / 2);
+    world.network.cut_into(&[minority.clone(), majority]);
+    world.run_for(world.config.quorum_overlap_max());
+    minority
+}
+
+fn has_quorum_within(world: &mut World, side: &[usize], seconds: u64) -> bool {
+    let has_quorum = |it: &World| side.iter().any(|&n| it.nodes[n].engine().has_quorum());
+    world.run_until(s(seconds), has_quorum).is_some()
+}
+
+#[test]
+fn a_large_minority_stays_without_quorum_when_it_adapts_to_a_delay() {
+    for seed in 1..3 {
+        let mut world = settled(seed, 81, Config::lan());
+        let minority = split_after_delay(&mut world, 850, seed);
+        assert!(!has_quorum_within(&mut world, &minority, 12), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_small_minority_stays_without_quorum_when_a_long_delay_ends() {
+    for (size, seed, seconds) in [(9, 16, 29), (11, 7, 25), (11, 14, 15), (11, 16, 29)] {
+        let mut world = settled(seed, size, Config::lan());
+        let usual = world.network.delay.clone();
+        let minority = split_after_delay(&mut world, 1250, seed);
+        assert!(
+            !has_quorum_within(&mut world, &minority, seconds),
+            "seed {seed}"
+        );
+        world.network.delay = usual;
+        assert!(!has_quorum_within(&mut world, &minority, 30), "seed {seed}");
+    }
+}
+
+/// The guard withholds quorum only while failures keep being found, and one overlooked member decides
+/// a split of 20 against 21.
+#[test]
+fn a_slowed_minority_finds_the_last_unreachable_member() {
+    for seed in [3, 26, 39] {
+        let mut world = settled(seed, 41, Config::lan());
+        let minority = split_after_delay(&mut world, 750, seed);
+        assert!(!has_quorum_within(&mut world, &minority, 60), "seed {seed}");
+        for &node in &minority {
+            assert_eq!(world.nodes[node].engine().size(), 20, "seed {seed}");
+        }
+    }
+}

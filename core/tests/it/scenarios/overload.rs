@@ -193,6 +193,20 @@ fn a_saturated_node_withholds_quorum_and_sends_little_more_than_probes() {
 }
 
 #[test]
+fn loss_adds_no_retries_to_the_deep_queues_of_a_large_fleet() {
+    let messages = limit("messages per node", 1.0, With(0.0), Without(0.0));
+    assert_means(2, [messages], |seed| {
+        let mut world = settled(seed, 72, Config::lan());
+        delay(&mut world, 1500);
+        world.run_for(s(30));
+        reset_packet_counters(&mut world);
+        world.network.loss = 0.3;
+        world.run_for(s(30));
+        [sum(&world, |(sent, _)| sent.messages()) as f64 / 72.0]
+    });
+}
+
+#[test]
 fn a_slowed_minority_loses_quorum_in_time() {
     let large =
         [(250, 3), (400, 30), (600, 12), (1500, 30)].map(|(millis, side)| (millis, side, 64));

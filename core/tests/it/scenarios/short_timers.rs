@@ -6,6 +6,7 @@ use convoke_core::config::{QuorumRule, Tuning};
 use convoke_core::sim::chaos::quorum::{Rule, partitions};
 use convoke_core::{Config, Departure};
 
+use super::limits::{With, Without, assert_means, limit};
 use super::overload::delay;
 use super::voting::{discover, ever_lost_quorum, with_quorum};
 use super::{World, group, ms, partitions_detected, s, settled};
@@ -103,6 +104,30 @@ fn a_slowed_minority_keeps_a_short_bound() {
             }
         }
     }
+}
+
+#[test]
+fn a_roll_call_waits_for_the_answers_on_a_congested_link() {
+    let [_, config] = configs();
+    let lapses = limit(
+        "node-seconds without quorum",
+        160.0,
+        With(125.0),
+        Without(198.0),
+    );
+    assert_means(16, [lapses], |seed| {
+        let mut lapses = 0;
+        for size in [3, 6, 9] {
+            let mut world = settled(seed, size, config.clone());
+            delay(&mut world, 300);
+            world.network.loss = 0.3;
+            for _ in 0..60 {
+                world.run_for(s(1));
+                lapses += size - with_quorum(&world).len();
+            }
+        }
+        [lapses as f64]
+    });
 }
 
 #[test]
