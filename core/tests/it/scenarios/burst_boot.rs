@@ -41,7 +41,7 @@ fn a_seed_that_falls_behind_in_a_burst_boot_is_not_declared_failed() {
 
 #[test]
 fn a_burst_boot_on_a_saturated_host_sends_few_packets() {
-    let packets = limit("packets per node", 130.0, With(111.0), Without(151.0));
+    let packets = limit("packets per node", 93.0, With(87.0), Without(98.0));
     assert_means(32, [packets], |seed| {
         let mut world = burst_boot(seed, 64, 8, 0);
         assert!(run_until(&mut world, s(120), World::is_converged));

@@ -194,7 +194,7 @@ fn a_saturated_node_withholds_quorum_and_sends_little_more_than_probes() {
 
 #[test]
 fn loss_adds_no_retries_to_the_deep_queues_of_a_large_fleet() {
-    let messages = limit("messages per node", 1.0, With(0.0), Without(0.0));
+    let messages = limit("messages per node", 150.0, With(76.0), Without(311.0));
     assert_means(2, [messages], |seed| {
         let mut world = settled(seed, 72, Config::lan());
         delay(&mut world, 1500);

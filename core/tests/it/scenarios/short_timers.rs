@@ -112,8 +112,8 @@ fn a_roll_call_waits_for_the_answers_on_a_congested_link() {
     let lapses = limit(
         "node-seconds without quorum",
         160.0,
-        With(125.0),
-        Without(198.0),
+        With(128.0),
+        Without(213.0),
     );
     assert_means(16, [lapses], |seed| {
         let mut lapses = 0;

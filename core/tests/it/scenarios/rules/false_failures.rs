@@ -130,16 +130,23 @@ fn a_few_disconnected_nodes_do_not_fail_the_rest_within_twenty_seconds() {
 
 #[test]
 fn a_small_side_keeps_no_suspicion_after_a_heal() {
-    for (side, seeds) in [(1, 1), (2, 4), (3, 1), (4, 1)] {
+    // Above 64 members, a second rule also ends suspicions that linger.
+    for (side, size, seeds) in [
+        (1, 100, 1),
+        (2, 100, 4),
+        (3, 100, 1),
+        (4, 100, 1),
+        (2, 60, 4),
+    ] {
         for seed in 0..seeds {
-            let mut world = cluster(seed, 100);
+            let mut world = cluster(seed, size);
             isolate(&mut world, 0..side);
             world.run_for(s(18));
             world.network.mend();
             world.run_for(s(15));
-            let pairs = (0..side).flat_map(|node| (0..100).map(move |other| (node, other)));
+            let pairs = (0..side).flat_map(|node| (0..size).map(move |other| (node, other)));
             let doubts = pairs.filter(|&(node, other)| world.health(node, other) != Health::Alive);
-            assert_eq!(doubts.count(), 0, "{side} nodes, seed {seed}");
+            assert_eq!(doubts.count(), 0, "{side} of {size}, seed {seed}");
         }
     }
 }
