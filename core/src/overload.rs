@@ -8,7 +8,7 @@
 //!
 //! Invariants:
 //!
-//! 1. Silence is no evidence of overload, and neither are refutations while peers give the node quorum.
+//! 1. Silence is no evidence of overload, and on a node with quorum at stake neither are refutations.
 //!    Crashes and partitions cause both.
 //! 2. One slow peer, one pause or one burst of late acks is not enough: see [`Doubt`].
 //! 3. Without new evidence the slowdown halves every [`HALF_LIFE`] while replies are timely, and
@@ -16,7 +16,7 @@
 
 use std::time::Duration;
 
-use crate::config::{Config, QuorumRule};
+use crate::config::Config;
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -64,7 +64,8 @@ pub(crate) struct Overload {
     saturated: Option<Instant>,
     /// Present while the median of the samples is late.
     doubt: Option<Doubt>,
-    has_quorum: bool,
+    /// Whether a slowdown could cost the quorum of a healthy side.
+    is_quorum_at_stake: bool,
     /// When a burst of refutations last counted.
     refuted: Option<Instant>,
     /// How late timers are, on average.
@@ -112,7 +113,7 @@ impl Default for Overload {
             samples: Vec::with_capacity(SAMPLES + 1),
             saturated: None,
             doubt: None,
-            has_quorum: false,
+            is_quorum_at_stake: false,
             refuted: None,
             lateness: Duration::ZERO,
             lateness_peak: Duration::ZERO,
@@ -288,17 +289,15 @@ impl Overload {
         self.add(config, sample);
     }
 
-    pub(crate) fn set_quorum(&mut self, has_quorum: bool) {
-        self.has_quorum = has_quorum;
+    pub(crate) fn set_quorum_at_stake(&mut self, is_quorum_at_stake: bool) {
+        self.is_quorum_at_stake = is_quorum_at_stake;
     }
 
     /// Records that several local suspicions were refuted within `cut_window`. A saturated link
     /// with a short queue shows itself in this way, since it drops packets instead of delaying them.
     pub(crate) fn on_suspicions_refuted(&mut self, config: &Config, now: Instant) {
         // A flapping zone looks the same to the majority, which a slowdown would cost its quorum.
-        // Where a single node has quorum, having it does not show that most members answer.
-        let needs_peers = !matches!(config.quorum, QuorumRule::None | QuorumRule::Static(..=1));
-        if self.has_quorum && needs_peers {
+        if self.is_quorum_at_stake {
             return;
         }
         let since = self.refuted.map(|at| now.since(at));
@@ -545,30 +544,14 @@ mod tests {
 
     #[test]
     fn refutations_count_only_if_they_recur_without_quorum() {
-        for (has_quorum, expected) in [(false, [1, 1, 4, 8]), (true, [1; 4])] {
+        for (is_quorum_at_stake, expected) in [(false, [1, 1, 4, 8]), (true, [1; 4])] {
             let mut overload = Overload::default();
-            overload.set_quorum(has_quorum);
+            overload.set_quorum_at_stake(is_quorum_at_stake);
             let factors = [0, 100, 3000, 6000].map(|millis| {
                 overload.on_suspicions_refuted(&CONFIG, at(millis));
                 overload.factor()
             });
             assert_eq!(factors, expected);
-        }
-    }
-
-    #[test]
-    fn refutations_count_where_a_single_node_has_quorum() {
-        use crate::config::QuorumRule as Rule;
-        for (quorum, expected) in [(Rule::None, 4), (Rule::Static(1), 4), (Rule::Static(2), 1)] {
-            let config = Config {
-                quorum,
-                ..Config::lan()
-            };
-            let mut overload = Overload::default();
-            overload.set_quorum(true);
-            overload.on_suspicions_refuted(&config, at(0));
-            overload.on_suspicions_refuted(&config, at(3000));
-            assert_eq!(overload.factor(), expected, "{:?}", config.quorum);
         }
     }
 

@@ -1,6 +1,7 @@
 //! Links that go down for seconds, or flap, are not taken for overload.
 
 use convoke_core::Config;
+use convoke_core::config::QuorumRule;
 use convoke_core::sim::Health;
 
 use super::overload::delay;
@@ -47,22 +48,57 @@ fn a_crash_after_a_blip_is_detected_in_the_usual_time() {
     }
 }
 
+fn settled_under(seed: u64, size: usize, quorum: QuorumRule) -> World {
+    settled(
+        seed,
+        size,
+        Config {
+            quorum,
+            ..Config::lan()
+        },
+    )
+}
+
+/// The link to 5 of 15 nodes has failed three times, and now stays down.
+fn with_flapping_zone(seed: u64, quorum: QuorumRule) -> World {
+    let mut world = settled_under(seed, 15, quorum);
+    let sides = [group(0, 5), group(5, 15)];
+    for seconds_up in [5, 5, 4] {
+        world.network.cut_into(&sides);
+        world.run_for(s(3));
+        world.network.mend();
+        world.run_for(s(seconds_up));
+    }
+    world.network.cut_into(&sides);
+    world
+}
+
 #[test]
 fn a_zone_that_flaps_before_it_fails_costs_the_majority_no_quorum() {
     for seed in 0..8 {
-        let mut world = settled(seed, 15, Config::lan());
-        let sides = [group(0, 5), group(5, 15)];
-        for seconds_up in [5, 5, 4] {
-            world.network.cut_into(&sides);
-            world.run_for(s(3));
-            world.network.mend();
-            world.run_for(s(seconds_up));
-        }
-        world.network.cut_into(&sides);
+        let mut world = with_flapping_zone(seed, QuorumRule::Majority);
         assert_eq!(world.run_until(s(40), is_any_slowed), None, "seed {seed}");
-        assert_eq!(with_quorum(&world), sides[1], "seed {seed}");
+        assert_eq!(with_quorum(&world), group(5, 15), "seed {seed}");
         let has_lapsed = (5..15).any(|node| ever_lost_quorum(&world, node));
         assert!(!has_lapsed, "seed {seed}");
+    }
+}
+
+#[test]
+fn where_one_node_is_a_quorum_flapping_costs_none_but_a_choked_link_slows() {
+    for quorum in [QuorumRule::None, QuorumRule::Static(1)] {
+        for seed in 0..4 {
+            let mut world = with_flapping_zone(seed, quorum);
+            world.run_for(s(40));
+            let has_lapsed = (5..15).any(|node| ever_lost_quorum(&world, node));
+            assert!(!has_lapsed, "{quorum:?}, seed {seed}");
+
+            let mut world = settled_under(seed, 11, quorum);
+            world.network.loss = 0.5;
+            world.set_bandwidth(Some(2000), 300);
+            let slowed = world.run_until(s(120), is_any_slowed);
+            assert!(slowed.is_some(), "{quorum:?}, seed {seed}");
+        }
     }
 }
 
