@@ -6,7 +6,7 @@ use convoke_core::sim::Health;
 
 use super::overload::delay;
 use super::voting::{ever_lost_quorum, with_quorum};
-use super::{World, group, ms, s, settled};
+use super::{World, group, ms, s, seeded, settled};
 
 fn is_any_slowed(world: &World) -> bool {
     let mut running = world.running().into_iter();
@@ -126,7 +126,7 @@ fn split_after_delay(world: &mut World, millis: u64, seed: u64) -> Vec<usize> {
     delay(world, millis);
     world.run_for(ms(2500));
     let mut minority = group(0, world.nodes.len());
-    fastrand::Rng::with_seed(seed).shuffle(&mut minority);
+    seeded::rng(seed).shuffle(&mut minority);
     let majority = minority.split_off(world.nodes.len() / 2);
     world.network.cut_into(&[minority.clone(), majority]);
     world.run_for(world.config.quorum_overlap_max());
