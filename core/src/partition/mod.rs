@@ -121,8 +121,12 @@ impl Partitions {
         self.classifier.retains_lost(wait, cx.now)
     }
 
-    /// The side id for a new local profile.
-    pub(crate) fn take_side(&mut self, cx: &Context<'_>) -> Option<NodeId> {
+    /// The side id for a new local profile. `restated` means that only its incarnation is new.
+    pub(crate) fn take_side(&mut self, cx: &Context<'_>, restated: bool) -> Option<NodeId> {
+        // Under overload most members refute, and correcting all their side ids would add to the load.
+        if !restated {
+            self.classifier.mark_profile_ahead();
+        }
         self.classifier.take_side(cx.config.suspicion_max, cx.now)
     }
 
@@ -318,6 +322,7 @@ impl Partitions {
     /// - A node whose outbound packets are lost refutes suspicions before it detects the partition, so
     ///   those refutations carry no side id.
     /// - A node that was isolated has named itself as a side, and may since have found its real side.
+    /// - After such a correction or a change of tags, the member that the profile names may be lost too.
     pub(crate) fn publish(
         &mut self,
         cx: &mut Context<'_>,
@@ -348,11 +353,15 @@ impl Partitions {
         let is_misleading = self.classifier.active().is_some_and(|active| {
             let matters = match isolated {
                 true => active.kind == PartitionKind::OneWay,
-                false => named == Some(cx.me),
+                false => named.is_some_and(|id| id == cx.me || self.classifier.is_outdated(id)),
             };
             matters && active.side != named
         });
-        assessment.transition == Transition::Detected && is_misleading
+        let corrects = assessment.transition == Transition::Detected && is_misleading;
+        if corrects {
+            self.classifier.mark_profile_ahead();
+        }
+        corrects
     }
 
     /// Emits the event for an assessment, if it has one.

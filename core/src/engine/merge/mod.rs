@@ -409,8 +409,8 @@ impl Engine {
 
     /// Replaces the local profile and gossips it.
     pub(super) fn announce(&mut self, now: Instant, profile: Profile) {
-        let side = self.partitions.take_side(&self.shared.at(now));
         let restated = profile.restates(self.profile());
+        let side = self.partitions.take_side(&self.shared.at(now), restated);
         self.shared.local.set_profile(Profile { side, ..profile });
         self.dissemination.on_profile_changed();
         let rumor = self.shared.local.alive_rumor();

@@ -73,6 +73,8 @@ pub(crate) struct Active {
     pub(crate) side: Option<NodeId>,
     /// Whether the local node has gossiped that id.
     announced: bool,
+    /// Whether the local node has announced a profile that the other sides will accept without a refutation.
+    is_profile_ahead: bool,
     /// The affected members that have returned.
     back: BTreeSet<NodeId>,
     /// When an affected member last returned.
@@ -161,6 +163,17 @@ impl Classifier {
         if let Some(open) = &mut self.open {
             open.side = side;
         }
+    }
+
+    pub(crate) fn mark_profile_ahead(&mut self) {
+        if let Some(open) = &mut self.open {
+            open.is_profile_ahead = true;
+        }
+    }
+
+    /// Whether the side id in the local profile belongs to a lost member, and no refutation will replace it.
+    pub(crate) fn is_outdated(&self, side: NodeId) -> bool {
+        self.active().is_some_and(|open| open.is_profile_ahead) && self.lost.contains(&side)
     }
 
     pub(crate) fn is_isolated(&self) -> bool {
@@ -516,6 +529,7 @@ impl Classifier {
             affected: BTreeSet::new(),
             side: None,
             announced: false,
+            is_profile_ahead: false,
             back: BTreeSet::new(),
             returned: None,
             sides: BTreeSet::new(),

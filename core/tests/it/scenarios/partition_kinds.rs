@@ -564,3 +564,39 @@ fn a_small_side_of_twelve_lists_only_itself_within_ten_seconds() {
         );
     }
 }
+
+/// A side's id changes until the last member of the other sides has been declared failed. The node whose
+/// profile still names itself from the previous partition announces the first of these ids.
+#[test]
+fn repeated_partitions_into_thirds_are_counted_as_three_sides() {
+    let thirds = [group(0, 4), group(4, 8), group(8, 12)];
+    let is_miscounted = |seed: &u64| {
+        let mut world = settled(*seed, 12, Config::lan());
+        let since = world.now;
+        for _ in 0..3 {
+            world.network.cut_into(&thirds);
+            world.run_for(s(40));
+            world.network.mend();
+            world.run_for(s(30));
+        }
+        (0..12).any(|number| healed_sides(&world, number, since) != [3; 3])
+    };
+    assert_eq!(Vec::from_iter((0..60).filter(is_miscounted)), [0; 0]);
+}
+
+#[test]
+fn a_side_that_changes_its_tags_and_then_splits_is_counted_twice() {
+    let mut world = settled(1, 12, Config::lan());
+    let since = world.now;
+    world.network.cut_into(&[group(0, 4), group(4, 12)]);
+    world.run_for(s(20));
+    (4..12).for_each(|number| super::tags::set_tags(&mut world, number));
+    let thirds = [group(0, 4), group(4, 8), group(8, 12)];
+    world.network.cut_into(&thirds);
+    world.run_for(s(30));
+    world.network.mend();
+    world.run_for(s(30));
+    for number in 0..12 {
+        assert_eq!(healed_sides(&world, number, since), [3], "n{number}");
+    }
+}

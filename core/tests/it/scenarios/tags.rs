@@ -7,7 +7,7 @@ use convoke_core::{Config, Departure, Event};
 
 use super::{World, ms, s, settled};
 
-fn set_tags(world: &mut World, node: usize) {
+pub(super) fn set_tags(world: &mut World, node: usize) {
     let tags = BTreeMap::from([("role".to_owned(), "cache".to_owned())]);
     assert_eq!(
         world.tell(node, |engine, now| engine.set_tags(now, tags)),
