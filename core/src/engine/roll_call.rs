@@ -20,6 +20,13 @@ impl Engine {
         }
     }
 
+    /// Must precede the count that includes the returned member.
+    pub(super) fn call_roll_on_return(&mut self, now: Instant, id: NodeId) {
+        if is_hurried(&self.shared.at(now)) && !self.has_quorum() {
+            self.roll_call_input(now, |it, cx, voting, _| it.on_returned(cx, voting, id));
+        }
+    }
+
     pub(super) fn on_roll_call_timer(&mut self, now: Instant) {
         match self.quorum.voting() {
             Some(_) => self.roll_call_input(now, RollCall::on_timer),

@@ -64,8 +64,19 @@ impl Guard {
         // In a small cluster the node probes every member itself, and needs no declarations.
         let is_large = members > SMALL_CLUSTER_MAX;
         let was_saturated = cx.overload.was_saturated(cx.config.suspicion_max, cx.now);
+        let may_miss_bound = is_large && (has_signs || cannot_await_signs(cx, evidence));
         self.withholds = cx.config.quorum != QuorumRule::None
             && present > 1
-            && (was_saturated || evidence.slowed_and_unanswered || (is_large && has_signs));
+            && (was_saturated || evidence.slowed_and_unanswered || may_miss_bound);
     }
+}
+
+/// Whether the usual signs could come after a short bound. A slowed node in a large cluster calls no roll,
+/// and a very slow one may wait for declarations from peers that are saturated.
+fn cannot_await_signs(cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
+    let config = cx.config;
+    cx.overload.is_slowed()
+        && config.has_short_quorum_bound()
+        && (evidence.suspects > 1
+            || cx.overload.stretch(config.probe_timeout_min) > config.suspicion_max / 2)
 }

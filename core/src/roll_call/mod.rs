@@ -19,6 +19,7 @@ mod list_check;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::config::Config;
 use crate::context::{Context, Purpose, Timer};
 use crate::members::SMALL_CLUSTER_MAX;
 use crate::message::{Message, PingRequest};
@@ -35,6 +36,8 @@ const UNCALLED_MAX: usize = 64;
 const UNSAMPLED_MAX: usize = 32;
 /// The number of voters that a round asks through relays. More would crowd out the detector's indirect probes.
 const RELAYED: usize = 8;
+/// The shortest `suspicion_max` of any profile.
+const PROFILE_SUSPICION_MAX: Duration = Config::local().suspicion_max;
 
 #[derive(Debug, Default)]
 pub(crate) struct RollCall {
@@ -81,6 +84,22 @@ impl RollCall {
         if is_due && (cx.roster.present() > UNCALLED_MAX || is_hurried(cx)) && may_ask(cx, voting) {
             self.call = Some(Call::start(cx, voting, false));
             self.is_in_large_cluster = !is_hurried(cx);
+        }
+    }
+
+    /// A failed member is listed as alive again, while the node has no quorum. The source may be the stale
+    /// list of a peer that is cut off itself. A short bound leaves no time to find that out afterwards, so
+    /// the node is outnumbered until the voters answer.
+    pub(crate) fn on_returned(&mut self, cx: &mut Context<'_>, voting: &VotingState, id: NodeId) {
+        if !may_ask(cx, voting) {
+            return;
+        }
+        if self.outnumbered().is_none() {
+            let mut call = Call::new(cx, voting, true);
+            call.enter(cx, voting, Stage::Voters(0));
+            (self.call, self.is_in_large_cluster) = (Some(call), false);
+        } else if voting.voter_ids().any(|voter| voter == id) {
+            cx.ping(id, Purpose::Contact, None);
         }
     }
 
@@ -135,7 +154,11 @@ impl RollCall {
 
 /// Whether a small cluster needs roll calls, because its detector is too slow for its quorum bound.
 pub(crate) fn is_hurried(cx: &Context<'_>) -> bool {
-    cx.config.has_short_quorum_bound() && cx.roster.present() <= UNCALLED_MAX
+    // Fast probes do not help a throttled node. Its stalls extend suspicions, and displace the late acks
+    // that would slow it. The profiles' bounds leave time for that.
+    let is_throttled =
+        cx.config.suspicion_max < PROFILE_SUSPICION_MAX && cx.overload.had_busy_host();
+    (cx.config.has_short_quorum_bound() || is_throttled) && cx.roster.present() <= UNCALLED_MAX
 }
 
 /// The length of each of the four rounds, which together tolerate the same pause as a suspicion. A slowed
@@ -167,8 +190,8 @@ fn neighbors(cx: &mut Context<'_>) -> Vec<NodeId> {
 }
 
 impl Call {
-    fn start(cx: &mut Context<'_>, voting: &VotingState, is_outnumbered: bool) -> Box<Self> {
-        let mut call = Box::new(Self {
+    fn new(cx: &mut Context<'_>, voting: &VotingState, is_outnumbered: bool) -> Box<Self> {
+        Box::new(Self {
             began: cx.now,
             stage: Stage::Neighbors,
             is_outnumbered,
@@ -176,7 +199,11 @@ impl Call {
             asked: neighbors(cx),
             answered: BTreeSet::from([cx.me]),
             list: ListCheck::new(cx),
-        });
+        })
+    }
+
+    fn start(cx: &mut Context<'_>, voting: &VotingState, is_outnumbered: bool) -> Box<Self> {
+        let mut call = Self::new(cx, voting, is_outnumbered);
         call.ask(cx);
         call
     }

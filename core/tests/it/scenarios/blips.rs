@@ -122,7 +122,7 @@ fn a_minority_that_is_cut_off_just_after_a_sudden_delay_loses_quorum_in_time() {
 }
 
 /// Delays all packets, cuts off just under half of the nodes, and waits for the bound. Returns those nodes.
-fn split_after_delay(world: &mut World, millis: u64, seed: u64) -> Vec<usize> {
+pub(super) fn split_after_delay(world: &mut World, millis: u64, seed: u64) -> Vec<usize> {
     delay(world, millis);
     world.run_for(ms(2500));
     let mut minority = group(0, world.nodes.len());
@@ -133,7 +133,7 @@ fn split_after_delay(world: &mut World, millis: u64, seed: u64) -> Vec<usize> {
     minority
 }
 
-fn has_quorum_within(world: &mut World, side: &[usize], seconds: u64) -> bool {
+pub(super) fn has_quorum_within(world: &mut World, side: &[usize], seconds: u64) -> bool {
     let has_quorum = |it: &World| side.iter().any(|&n| it.nodes[n].engine().has_quorum());
     world.run_until(s(seconds), has_quorum).is_some()
 }

@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use convoke_core::config::{QuorumRule, Tuning};
+use convoke_core::sim::Burden;
 use convoke_core::sim::chaos::quorum::{Rule, partitions};
 use convoke_core::{Config, Departure};
 
+use super::blips::{has_quorum_within, split_after_delay};
 use super::limits::{With, Without, assert_means, limit};
 use super::overload::delay;
+use super::tags::set_tags;
 use super::voting::{discover, ever_lost_quorum, with_quorum};
 use super::{World, group, ms, partitions_detected, s, settled};
 
@@ -102,6 +105,47 @@ fn a_slowed_minority_keeps_a_short_bound() {
                 let is_late = with_quorum(&world).iter().any(|&node| node < side);
                 assert!(!is_late, "{side} of {size}, seed {seed}");
             }
+        }
+    }
+}
+
+/// The delay saturates only some nodes. The others would wait for their declarations.
+#[test]
+fn a_minority_on_slow_links_keeps_a_short_bound() {
+    let [config, _] = configs();
+    for seed in 0..4 {
+        let mut world = settled(seed, 33, config.clone());
+        let minority = split_after_delay(&mut world, 750, seed);
+        assert!(!has_quorum_within(&mut world, &minority, 40), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_throttled_minority_with_fast_probes_keeps_a_short_bound() {
+    for seed in 0..3 {
+        let mut world = settled(seed, 33, detecting_within(ms(2500)));
+        world.burdens = vec![Burden::quota(3, 100)];
+        world.network.cuts_pass_tcp = true;
+        world.run_for(s(5));
+        let minority = split_after_delay(&mut world, 750, seed);
+        assert!(!has_quorum_within(&mut world, &minority, 5), "seed {seed}");
+    }
+}
+
+/// Node 1 still lists everybody, in newer versions than those that node 0 has declared failed.
+#[test]
+fn an_isolated_node_takes_no_quorum_from_a_member_that_was_just_cut_off() {
+    for config in configs() {
+        for seed in 0..3 {
+            let mut world = settled(seed, 15, config.clone());
+            world.network.cut_into(&[group(0, 1), group(1, 15)]);
+            world.run_for(s(200));
+            (1..15).for_each(|node| set_tags(&mut world, node));
+            world.run_for(s(8));
+            world.network.cut_into(&[group(0, 2), group(2, 15)]);
+            assert!(!has_quorum_within(&mut world, &[0], 15), "seed {seed}");
+            world.network.mend();
+            assert!(has_quorum_within(&mut world, &[0], 10), "seed {seed}");
         }
     }
 }
