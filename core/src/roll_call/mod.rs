@@ -95,9 +95,7 @@ impl RollCall {
             return;
         }
         if self.outnumbered().is_none() {
-            let mut call = Call::new(cx, voting, true);
-            call.enter(cx, voting, Stage::Voters(0));
-            (self.call, self.is_in_large_cluster) = (Some(call), false);
+            (self.call, self.is_in_large_cluster) = (Some(Call::recount(cx, voting)), false);
         } else if voting.voter_ids().any(|voter| voter == id) {
             cx.ping(id, Purpose::Contact, None);
         }
@@ -119,7 +117,10 @@ impl RollCall {
         } else if call.answered.insert(id)
             && decide(&call.facts(cx, voting, is_isolated)) == Step::End
         {
-            self.end(cx);
+            match call.has_stale_answers(cx) {
+                true => *call = Call::recount(cx, voting),
+                false => self.end(cx),
+            }
         }
     }
 
@@ -206,6 +207,19 @@ impl Call {
         let mut call = Self::new(cx, voting, is_outnumbered);
         call.ask(cx);
         call
+    }
+
+    /// Asks all voters anew. The node is outnumbered until a quorum of them has answered.
+    fn recount(cx: &mut Context<'_>, voting: &VotingState) -> Box<Self> {
+        let mut call = Self::new(cx, voting, true);
+        call.enter(cx, voting, Stage::Voters(0));
+        call
+    }
+
+    /// Whether the first answers are so old that a cut after them would leave no time for the next call.
+    fn has_stale_answers(&self, cx: &Context<'_>) -> bool {
+        let is_old = cx.now.since(self.began) > cx.config.suspicion_max / 4 * 3;
+        is_old && self.is_outnumbered && is_hurried(cx)
     }
 
     fn facts(&self, cx: &Context<'_>, voting: &VotingState, is_isolated: bool) -> Facts {

@@ -227,6 +227,13 @@ fn a_small_side_takes_no_quorum_from_a_stale_witness() {
     assert_eq!(report.violation, None, "{}", report.log);
 }
 
+/// A call begins just before a cut, and the answer that completes its quorum arrives four seconds after it.
+#[test]
+fn answers_from_before_a_cut_do_not_restore_quorum() {
+    let report = partitions(4957, Rule::Voting);
+    assert_eq!(report.violation, None, "{}", report.log);
+}
+
 fn detecting_within(time: Duration) -> Config {
     let tuned = Config::lan().tuned(Tuning {
         detect_within: Some(time),
