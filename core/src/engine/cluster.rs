@@ -201,6 +201,7 @@ impl Engine {
     // ---- other nodes ----
 
     pub(super) fn on_join_request(&mut self, now: Instant, from: &Contact, request: JoinRequest) {
+        (self.meetings.first_keys).on_request(&self.shared.at(now), &request);
         let closed = self.quorum.is_closed_to(from.id());
         if let Some(applicant) = self.lifecycle.on_join_request(
             &mut self.shared.at(now),

@@ -79,6 +79,16 @@ impl Engine {
         self.update_formation(now);
     }
 
+    /// Reports `two_histories` if a new member has brought keys at the same time as another.
+    pub(super) fn report_mixed_keys(&mut self, now: Instant, joiner: NodeId) {
+        let cx = &self.shared.at(now);
+        if self.meetings.first_keys.are_mixed_by(cx, joiner)
+            && let Some(Contact { name, .. }) = cx.roster.contact(joiner)
+        {
+            self.vote(now, |voting, fleet| voting.on_keys_mixed(fleet, &name));
+        }
+    }
+
     /// Handles the voting packets that concern a meeting. Returns whether voting is to see the packet.
     pub(super) fn screen_vote(
         &mut self,

@@ -15,6 +15,7 @@
 
 mod decision;
 mod facts;
+mod first_keys;
 mod grant;
 pub(crate) mod lone;
 mod moves;
@@ -37,6 +38,7 @@ pub(crate) use decision::Terms;
 use decision::{Decision, decide};
 use facts::{Link, Local, Seed, is_known};
 pub(crate) use facts::{Reply, Situation};
+use first_keys::FirstKeys;
 pub(crate) use grant::Grant;
 pub(crate) use moves::{FormerCluster, Moves};
 use request::{Answer, Request};
@@ -50,6 +52,7 @@ pub(crate) struct Meetings {
     invited: BTreeMap<NodeId, Instant>,
     /// See [`Engine::has_merged_keys`](crate::Engine::has_merged_keys).
     pub(crate) has_merged_keys: bool,
+    pub(crate) first_keys: FirstKeys,
 }
 
 /// What is left for the engine to do about a grant.
@@ -173,6 +176,7 @@ impl Meetings {
         cx: &mut Context<'_>,
         awaited: Option<SeqNo>,
     ) -> (Vec<Question>, Option<Grant>) {
+        self.first_keys.sweep(cx);
         self.invited.retain(|_, until| cx.now < *until);
         let mut questions = Vec::new();
         for (since, grant) in std::mem::take(&mut self.held).into_values() {

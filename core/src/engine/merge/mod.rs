@@ -326,6 +326,7 @@ impl Engine {
         if roster.present() == 2 && (roster.failed() > 0 || roster.tombstones().next().is_some()) {
             self.sync_with(now, id);
         }
+        self.report_mixed_keys(now, id);
         self.dissemination.on_member_added(now);
         self.lifecycle.on_member_added(&mut self.shared.at(now), id);
         self.update_formation(now);

@@ -47,6 +47,22 @@ async fn a_cluster_that_draws_a_host_in_and_moves_on_leaves_it_ready() {
     check(4, sides).await;
 }
 
+/// Both hosts are admitted before either has arrived, so neither grant shows any keys.
+#[tokio::test(start_paused = true)]
+async fn two_hosts_that_bring_keys_to_an_empty_cluster_at_once_report_it() {
+    // The first has the cluster's ID, and the second has to move.
+    for past in [Past::Solo, Past::Keyed] {
+        let sides = |_: &mut Rng| {
+            [
+                side(past, 0, Vec::new(), false),
+                side(past, 1, Vec::new(), false),
+                side(Past::Couple, 2, vec![0, HOSTS], false),
+            ]
+        };
+        check(2, sides).await;
+    }
+}
+
 async fn check(meetings: u64, sides: impl Fn(&mut Rng) -> [Side; 3]) {
     let mut wrong = Vec::new();
     for seed in history_seeds(meetings) {
