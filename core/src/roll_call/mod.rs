@@ -117,9 +117,10 @@ impl RollCall {
         } else if call.answered.insert(id)
             && decide(&call.facts(cx, voting, is_isolated)) == Step::End
         {
-            match call.has_stale_answers(cx) {
-                true => *call = Call::recount(cx, voting),
-                false => self.end(cx),
+            if call.has_stale_answers(cx) {
+                *call = Call::recount(cx, voting);
+            } else {
+                self.end(cx);
             }
         }
     }
@@ -209,7 +210,7 @@ impl Call {
         call
     }
 
-    /// Asks all voters anew. The node is outnumbered until a quorum of them has answered.
+    /// Asks all voters again. The node is outnumbered until a quorum of them has answered.
     fn recount(cx: &mut Context<'_>, voting: &VotingState) -> Box<Self> {
         let mut call = Self::new(cx, voting, true);
         call.enter(cx, voting, Stage::Voters(0));
