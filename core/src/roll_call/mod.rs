@@ -219,7 +219,9 @@ impl Call {
 
     /// Whether the first answers are so old that a cut after them would leave no time for the next call.
     fn has_stale_answers(&self, cx: &Context<'_>) -> bool {
-        let is_old = cx.now.since(self.began) > cx.config.suspicion_max / 4 * 3;
+        // A round trip that a probe tolerates must fit, or every new call would be stale too.
+        let fresh_for = (cx.config.suspicion_max / 4 * 3).max(cx.config.probe_timeout_max * 2);
+        let is_old = cx.now.since(self.began) > fresh_for;
         is_old && self.is_outnumbered && is_hurried(cx)
     }
 

@@ -234,6 +234,24 @@ fn answers_from_before_a_cut_do_not_restore_quorum() {
     assert_eq!(report.violation, None, "{}", report.log);
 }
 
+#[test]
+fn a_roll_call_ends_although_a_round_trip_takes_most_of_a_suspicion() {
+    let config = Config {
+        suspicion_min: ms(500),
+        suspicion_max: ms(500),
+        ..Config::lan()
+    };
+    for seed in 0..4 {
+        let mut world = settled(seed, 3, config.clone());
+        delay(&mut world, 200);
+        world.run_for(s(30));
+        (1..3).for_each(|node| world.crash(node));
+        world.run_for(s(10));
+        (1..3).for_each(|node| world.start(node));
+        assert!(has_quorum_within(&mut world, &[0], 30), "seed {seed}");
+    }
+}
+
 fn detecting_within(time: Duration) -> Config {
     let tuned = Config::lan().tuned(Tuning {
         detect_within: Some(time),
