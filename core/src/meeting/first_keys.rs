@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use crate::context::Context;
 use crate::formation::PROPOSALS_MAX;
 use crate::member::Profile;
-use crate::message::{Intent, JoinRequest};
+use crate::message::{ClusterId, Intent, JoinRequest};
 use crate::name::NodeId;
 use crate::time::Instant;
 
@@ -21,10 +21,9 @@ pub(crate) struct FirstKeys {
 
 impl FirstKeys {
     pub(crate) fn on_request(&mut self, cx: &Context<'_>, request: &JoinRequest) {
-        let has_run_alone = request.size == 1 && !request.admitted;
         // An explicit join states itself what becomes of the keys.
         if request.intent == Intent::Discovered
-            && has_run_alone
+            && has_run_alone(request)
             && holds_keys(&request.profile)
             && self.asked.len() < PROPOSALS_MAX
             && !cx.roster.present_ids().any(|id| is_holder(cx, id))
@@ -44,6 +43,13 @@ impl FirstKeys {
         self.asked
             .retain(|_, at| cx.now.since(*at) < cx.config.join_timeout);
     }
+}
+
+/// A lone node that restarts with seeds states the size 0, as a new node does. Its random cluster ID tells it
+/// from a new node that has merely accepted a write while it waited.
+fn has_run_alone(request: &JoinRequest) -> bool {
+    let has_own_id = request.cluster != ClusterId::from_name(&request.cluster_name);
+    !request.admitted && (request.size == 1 || (request.size == 0 && has_own_id))
 }
 
 fn holds_keys(profile: &Profile) -> bool {

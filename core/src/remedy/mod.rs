@@ -153,7 +153,7 @@ pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
 pub fn of_hazard(hazard: &Hazard, known: &Circumstances<'_>) -> String {
     match hazard {
         Hazard::TwoHistories(_) => format!(
-            "Check {} and the work of your leaders, make each leader step down, and {} to prevent a repeat",
+            "Check {} on every node, check the work of your leaders, make each leader step down, and {} to prevent a repeat",
             either("`convoke kv conflicts`", "Kv::conflicts"),
             either(
                 "set cluster.founder",

@@ -1,10 +1,11 @@
 //! Random meetings of three sides, with delay and loss.
 
 use fastrand::Rng;
+use tokio::time::sleep;
 
-use super::pasts::HOSTS;
+use super::pasts::{HOSTS, start_seeded};
 use super::promises::{Party, broken_across, broken_for};
-use super::{Past, Side, Testbed, prepare, watch};
+use super::{Past, STABLE, Side, Testbed, prepare, watch};
 use crate::common::{history_seeds, ms};
 
 const MEETINGS: u64 = 16;
@@ -60,6 +61,33 @@ async fn two_hosts_that_bring_keys_to_an_empty_cluster_at_once_report_it() {
             ]
         };
         check(2, sides).await;
+    }
+}
+
+/// Both hosts ask as new nodes. Those that never ran alone have no history of their own.
+#[tokio::test(start_paused = true)]
+async fn two_hosts_that_start_with_seeds_and_keys_are_reported_only_if_they_ran_alone() {
+    for (past, has_run_alone) in [(Past::Keyed, true), (Past::New, false)] {
+        let sides = [(past, 0), (past, 1), (Past::Couple, 2)]
+            .map(|(past, place)| side(past, place, Vec::new(), false));
+        let (hosts, member) = ([0, HOSTS], 2 * HOSTS);
+        let testbed = Testbed::new(3 * HOSTS, |_| ());
+        prepare(&testbed, &sides).await;
+        for (host, side) in hosts.into_iter().zip(&sides) {
+            testbed.node(host).kv().put(side.key, "v").await.unwrap();
+            sleep(ms(2000)).await;
+            testbed[host].power_off().await;
+        }
+        testbed.heal();
+        testbed.faults().set_delay(ms(100));
+        start_seeded(&testbed, &hosts, &[member]).await;
+        sleep(STABLE).await;
+
+        let node = testbed.node(member);
+        assert_eq!(node.stats().services.kv_keys, 2, "{past:?}");
+        let view = node.view();
+        let is_reported = view.hazards().iter().any(|it| it.kind() == "two_histories");
+        assert_eq!(is_reported, has_run_alone, "{past:?}");
     }
 }
 
