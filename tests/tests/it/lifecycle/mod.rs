@@ -112,7 +112,7 @@ fn send(api: &Api, request: &str, body: &str) -> String {
 }
 
 /// Writes a key, and repeats that while the disk is too slow to confirm it.
-fn store(api: &Api, key: &str, value: &str) {
+pub(crate) fn store(api: &Api, key: &str, value: &str) {
     let reply = eventually(&format!("{key} is stored"), || {
         let reply = api
             .send(&format!("PUT /v1/kv/{key}"), value)

@@ -2,6 +2,8 @@
 
 use convoke_tests::{Fleet, Node, eventually};
 
+use crate::lifecycle::store;
+
 const VALUE_BYTES: usize = 60_000;
 /// They fill 99% of the default 16 MiB.
 const KEYS: usize = 276;
@@ -21,8 +23,7 @@ fn a_full_state_is_held_once_while_it_is_rewritten_restored_and_fetched() {
     // Rewriting makes the node compact its log.
     for round in ["a", "b", "c"] {
         for key in 0..KEYS {
-            let put = (node.api()).send(&format!("PUT /v1/kv/{key}"), &round.repeat(VALUE_BYTES));
-            assert_eq!(put.unwrap().status, 200);
+            store(&node.api(), &key.to_string(), &round.repeat(VALUE_BYTES));
             expect_one_copy(&node, "writing");
         }
     }
