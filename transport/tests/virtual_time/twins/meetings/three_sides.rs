@@ -70,7 +70,8 @@ async fn two_hosts_that_start_with_seeds_and_keys_are_reported_only_if_they_ran_
     for (past, has_run_alone) in [(Past::Keyed, true), (Past::New, false)] {
         let sides = [(past, 0), (past, 1), (Past::Couple, 2)]
             .map(|(past, place)| side(past, place, Vec::new(), false));
-        let (hosts, member) = ([0, HOSTS], 2 * HOSTS);
+        let hosts = [0, HOSTS];
+        let member = 2 * HOSTS;
         let testbed = Testbed::new(3 * HOSTS, |_| ());
         prepare(&testbed, &sides).await;
         for (host, side) in hosts.into_iter().zip(&sides) {
