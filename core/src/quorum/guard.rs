@@ -16,6 +16,9 @@ const UNRESPONSIVE_MIN: usize = 3;
 /// A node hears of every failure in the cluster, so failures suggest a partition only if at least `1 /
 /// FAILED_ONE_IN` of the members are unresponsive.
 const FAILED_ONE_IN: usize = 50;
+/// In a cluster of up to this size, most members are neighbors, so a partition's third suspect comes in
+/// time even for a short bound.
+const MOSTLY_NEIGHBORS_MAX: usize = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Guard {
@@ -75,8 +78,9 @@ impl Guard {
 /// and a very slow one may wait for declarations from peers that are saturated.
 fn cannot_await_signs(cx: &Context<'_>, evidence: Evidence<'_>) -> bool {
     let config = cx.config;
+    let members = cx.roster.present() + cx.roster.failed();
     cx.overload.is_slowed()
         && config.has_short_quorum_bound()
-        && (evidence.suspects > 1
+        && ((evidence.suspects > 1 && members > MOSTLY_NEIGHBORS_MAX)
             || cx.overload.stretch(config.probe_timeout_min) > config.suspicion_max / 2)
 }

@@ -120,6 +120,22 @@ fn a_minority_on_slow_links_keeps_a_short_bound() {
     }
 }
 
+/// With short timers, two suspects cost a slowed node its quorum above 16 members. The manual advises the
+/// `wan` profile there.
+#[test]
+fn two_crashes_at_a_round_trip_of_300_ms_cost_no_quorum() {
+    let [short_max, short_pause] = configs();
+    for (size, config) in [(13, short_max), (16, short_pause), (21, Config::wan())] {
+        let mut world = settled(0, size, config);
+        delay(&mut world, 150);
+        world.run_for(s(6));
+        (0..2).for_each(|node| world.crash(node));
+        world.run_for(s(40));
+        let has_lapsed = (2..size).any(|node| ever_lost_quorum(&world, node));
+        assert!(!has_lapsed, "{size} members");
+    }
+}
+
 #[test]
 fn a_throttled_minority_with_fast_probes_keeps_a_short_bound() {
     for seed in 0..3 {
