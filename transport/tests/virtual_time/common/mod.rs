@@ -59,10 +59,10 @@ pub(crate) async fn apart(size: usize, change: impl Fn(&mut Options)) -> (Cluste
 
 /// Joins the nodes to the first, and waits for convergence.
 pub(crate) async fn join_to_first(nodes: &[Node]) {
-    for node in &nodes[1..] {
-        within(ms(100), node.join(&address(&nodes[0])))
-            .await
-            .unwrap();
+    for (members, node) in nodes.iter().enumerate().skip(1) {
+        // A longer list is read from other members than the seed, which can take several tries.
+        let limit = ms(if members < 64 { 100 } else { 400 });
+        within(limit, node.join(&address(&nodes[0]))).await.unwrap();
     }
     converged(ms(500), nodes).await;
 }
