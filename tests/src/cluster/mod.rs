@@ -93,24 +93,9 @@ impl Testbed {
     /// [`Testbed::excusing_overload`] applies.
     #[track_caller]
     pub fn wait_until_not_overloaded(&self) {
-        let window = Config::lan().quorum_overlap_max();
-        let episodes = |node: &Node| node.log().matches("overload detected").count();
-        let (mut counted, mut since) = (0, None);
-        let end = Instant::now() + window * 2;
-        eventually("no node was overloaded recently", || {
-            let began: usize = self.nodes.iter().map(episodes).sum();
-            let slowdown = |node: &Node| node.metric("convoke_overload_slowdown");
-            if began > counted || self.nodes.iter().any(|node| slowdown(node) != Ok(1)) {
-                (counted, since) = (began, Some(Instant::now()));
-            }
-            match since.map(|since| since.elapsed()) {
-                Some(calm) if calm < window && Instant::now() < end => {
-                    Err(format!("a node was overloaded {calm:?} ago"))
-                }
-                _ => Ok(()),
-            }
-        });
-        self.lateness.forget_older_than(window);
+        wait_until_not_overloaded(&self.nodes);
+        self.lateness
+            .forget_older_than(Config::lan().quorum_overlap_max());
     }
 
     /// The status of a node of the majority, with quorum if the node has cause to withhold it: it
@@ -359,4 +344,26 @@ fn take_nobody_of(side: &Hosts, events: &[Event]) -> bool {
 fn moment(at: Option<&str>) -> i64 {
     let at: jiff::Timestamp = at.expect("a time").parse().expect("RFC 3339");
     at.as_millisecond()
+}
+
+/// [`Testbed::wait_until_not_overloaded`] for any nodes.
+#[track_caller]
+pub fn wait_until_not_overloaded(nodes: &[Node]) {
+    let window = Config::lan().quorum_overlap_max();
+    let episodes = |node: &Node| node.log().matches("overload detected").count();
+    let (mut counted, mut since) = (0, None);
+    let end = Instant::now() + window * 2;
+    eventually("no node was overloaded recently", || {
+        let began: usize = nodes.iter().map(episodes).sum();
+        let slowdown = |node: &Node| node.metric("convoke_overload_slowdown");
+        if began > counted || nodes.iter().any(|node| slowdown(node) != Ok(1)) {
+            (counted, since) = (began, Some(Instant::now()));
+        }
+        match since.map(|since| since.elapsed()) {
+            Some(calm) if calm < window && Instant::now() < end => {
+                Err(format!("a node was overloaded {calm:?} ago"))
+            }
+            _ => Ok(()),
+        }
+    });
 }

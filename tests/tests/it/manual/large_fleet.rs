@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::TcpStream;
 
+use convoke_tests::cluster::wait_until_not_overloaded;
 use convoke_tests::discovering::{LOOKOUTS, wait_until_resting};
 use convoke_tests::server::{Etcd, Haproxy};
 use convoke_tests::{Fleet, Node, curl, eventually, run};
@@ -101,6 +102,7 @@ fn five_voters_stay_ready_without_etcd_and_without_any_worker() {
     let lookout = nodes.iter().find(|node| !resting.contains(&node.name));
     (lookout.expect("a lookout")).wait_for_status_line(&["discovery_failing"]);
 
+    wait_until_not_overloaded(&nodes[..5]);
     Node::kill_together(&mut nodes.split_off(5));
     eventually("the workers are reaped", || {
         assert_eq!(nodes.iter().try_for_each(Node::ready), Ok(()));
