@@ -16,8 +16,8 @@ const UNRESPONSIVE_MIN: usize = 3;
 /// A node hears of every failure in the cluster, so failures suggest a partition only if at least `1 /
 /// FAILED_ONE_IN` of the members are unresponsive.
 const FAILED_ONE_IN: usize = 50;
-/// In a cluster of up to this size, most members are neighbors, so a partition's third suspect comes in
-/// time even for a short bound.
+/// In a cluster of up to this size, most members are neighbors, so a partition's third suspect soon
+/// follows its second. Withholding quorum at the second would keep a short bound no more often.
 const MOSTLY_NEIGHBORS_MAX: usize = 16;
 
 #[derive(Debug, Default)]

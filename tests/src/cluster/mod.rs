@@ -351,7 +351,8 @@ fn moment(at: Option<&str>) -> i64 {
 pub fn wait_until_not_overloaded(nodes: &[Node]) {
     let window = Config::lan().quorum_overlap_max();
     let episodes = |node: &Node| node.log().matches("overload detected").count();
-    let (mut counted, mut since) = (0, None);
+    let mut counted = 0;
+    let mut since = None;
     let end = Instant::now() + window * 2;
     eventually("no node was overloaded recently", || {
         let began: usize = nodes.iter().map(episodes).sum();
