@@ -288,8 +288,47 @@ pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error
     }
 }
 
+/// A cause of a failed write that no repair of the disk ends. It travels inside an [`io::Error`].
+#[derive(Clone, Copy, Debug, Error)]
+pub(crate) enum WriteFault {
+    #[error("it was deleted or moved, or its volume was unmounted")]
+    Deleted,
+    #[error("its writer panicked")]
+    Panicked,
+}
+
+impl WriteFault {
+    pub(crate) fn of(cause: &io::Error) -> Option<Self> {
+        cause.get_ref()?.downcast_ref().copied()
+    }
+
+    pub(crate) fn at(self, path: &Path) -> StoreError {
+        let kind = match self {
+            Self::Deleted => io::ErrorKind::NotFound,
+            Self::Panicked => io::ErrorKind::Other,
+        };
+        failed("write", path)(io::Error::new(kind, self))
+    }
+
+    pub(crate) fn remedy(self) -> &'static str {
+        match self {
+            Self::Deleted => either(
+                "mount the volume or move the files back. If they are lost, save the keys with \
+                 `convoke kv list --json > keys.json`, restart the node, and run \
+                 `convoke kv import keys.json` unless other members have the keys",
+                "mount the volume or move the files back. If they are lost, save the keys from \
+                 Kv::list, restart the node, and write them again unless other members have them",
+            ),
+            Self::Panicked => "restart the node, and report the panic message in its log",
+        }
+    }
+}
+
 /// What an operator can do about a failing file.
 fn remedy(cause: &io::Error) -> &'static str {
+    if let Some(fault) = WriteFault::of(cause) {
+        return fault.remedy();
+    }
     match cause.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
             "the disk is full; free some space or change node.data_dir"

@@ -53,6 +53,12 @@ impl Node {
         self.0.started.shared.disk.problem().as_ref().map(renamed)
     }
 
+    /// The fix for [`Self::storage_problem`], if the disk is not at fault.
+    #[doc(hidden)]
+    pub fn storage_remedy(&self) -> Option<&'static str> {
+        Some(self.0.started.shared.disk.fault()?.remedy())
+    }
+
     /// Asks every running member, including this node, for its [membership
     /// fingerprint](crate::View::fingerprint). If all are equal, the views have converged.
     ///

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use super::{Node, answer_or_end};
 use crate::health::Health;
 use crate::services::{ServiceError, lock};
+use crate::storage::data_dir;
 use crate::storage::maintenance::{self as file, Maintenance};
 
 /// How long a change waits for the disk.
@@ -153,7 +154,10 @@ impl Node {
         };
         let _order = started.maintenance.writing.lock().await;
         let state = self.maintenance();
-        let write = move || file::write(&dir, state.as_ref());
+        let write = move || {
+            data_dir::require_claimed(&dir)?;
+            file::write(&dir, state.as_ref())
+        };
         let written = started.shared.tasks.spawn_blocking(write).await;
         let written = written.or(Err(ServiceError::Stopped))?;
         written.map_err(|error| ServiceError::NotDurable(error.to_string()))

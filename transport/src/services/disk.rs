@@ -9,10 +9,10 @@ use std::time::Duration;
 use convoke_core::services::Services;
 use convoke_core::{ClusterId, Instant};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 
 use super::error::ServiceError;
-use crate::error::StoreError;
+use crate::error::{StoreError, WriteFault};
 use crate::setting_names::Setting;
 use crate::shared::Shared;
 use crate::storage::health::DataFile;
@@ -114,6 +114,8 @@ impl Disk {
         self.not_before = now + BATCH_INTERVAL;
         let backups = std::mem::take(&mut self.backups);
         let write = shared.disk.begin(&shared.tasks, DataFile::Keys);
+        // Tokio panics here if it has no thread and can start none, and keeps `write` in its queue.
+        let _guard = shared.disk.guard(DataFile::Keys);
         self.state = State::Writing(shared.tasks.spawn_blocking(move || {
             let result = log.write(cluster, backups, &record);
             write.end(&result);
@@ -126,8 +128,17 @@ impl Disk {
         let State::Writing(writing) = &mut self.state else {
             return pending().await;
         };
-        let Ok((log, result)) = writing.await else {
-            // The runtime is shutting down. Every later flush times out.
+        let ended = writing.await;
+        if ended.as_ref().is_err_and(JoinError::is_panic) {
+            let error = WriteFault::Panicked.at(DataFile::Keys.name().as_ref());
+            // The log is lost with the write, so every later round has failed too.
+            self.outcome.send_replace(Outcome {
+                round: u64::MAX,
+                failure: Some(error.to_string()),
+            });
+        }
+        let Ok((log, result)) = ended else {
+            // No round follows a panic, or the shutdown of the runtime.
             self.state = State::Writing(tokio::spawn(pending()));
             return false;
         };

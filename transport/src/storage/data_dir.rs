@@ -5,8 +5,9 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use super::health::DataFile;
 use super::maintenance;
-use crate::error::{StoreError, failed};
+use crate::error::{StoreError, WriteFault, failed};
 use crate::filesystem;
 
 const LOCK: &str = "lock";
@@ -106,6 +107,20 @@ fn is_pid_file(path: &Path) -> bool {
 /// Whether the directory has a lock file. A node creates it before any other file of its own.
 pub(crate) fn has_lock(dir: &Path) -> bool {
     dir.join(LOCK).is_file()
+}
+
+/// Fails if the directory of a running node has neither its lock file nor its state file. It may then be
+/// the empty mount point of a volume, and new files would hide that.
+pub(crate) fn require_claimed(dir: &Path) -> Result<(), StoreError> {
+    require(&dir.join(LOCK)).or_else(|_| require(&dir.join(DataFile::State.name())))
+}
+
+/// Fails if a file that the node has written is gone. Any other error is left to the write.
+pub(super) fn require(file: &Path) -> Result<(), StoreError> {
+    if matches!(file.try_exists(), Ok(false)) {
+        return Err(WriteFault::Deleted.at(file));
+    }
+    Ok(())
 }
 
 /// Locks the directory. The lock lasts as long as the returned file is open, so even a crash

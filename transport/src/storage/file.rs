@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
-use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode};
+use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode, require_claimed};
 use crate::storage::health::DataFile;
 use crate::storage::{damaged, renaming, whole_file};
 use crate::warning::Warning;
@@ -167,6 +167,7 @@ impl Store {
 
     /// Replaces the stored state. Blocks until it is on disk.
     pub(crate) fn write(&self, remembered: &StoredState) -> Result<(), StoreError> {
+        require_claimed(&self.dir)?;
         let text = to_text(remembered);
         if text.len() as u64 > FILE_BYTES_MAX {
             return Err(failed("write", &self.file())(

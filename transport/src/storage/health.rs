@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::error::StoreError;
+use crate::error::{StoreError, WriteFault};
 use crate::runtime::tasks::Tasks;
 use crate::setting_names::Setting;
 
@@ -44,19 +44,26 @@ struct Writes {
     began: Option<Instant>,
     /// Why the last write failed.
     failure: Option<String>,
+    /// The cause of that failure, if it is not the disk.
+    fault: Option<WriteFault>,
 }
 
-/// A write in progress. One that never ends, as after a panic, stays in progress and becomes overdue.
+/// A write in progress.
 pub(crate) struct Write {
+    guard: PanicGuard,
+    _timer: DropGuard,
+}
+
+/// Fails the write to a file if its holder panics. That write would otherwise look like a hung disk.
+pub(crate) struct PanicGuard {
     health: DiskHealth,
     file: DataFile,
-    _timer: DropGuard,
 }
 
 impl DataFile {
     const ALL: [Self; 4] = [Self::State, Self::Keys, Self::Tags, Self::Absent];
 
-    pub(super) const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::State => "state.json",
             Self::Keys => "kv.log",
@@ -80,10 +87,23 @@ impl DiskHealth {
             }
         });
         Write {
-            health: self.clone(),
-            file,
+            guard: self.guard(file),
             _timer: timer,
         }
+    }
+
+    pub(crate) fn guard(&self, file: DataFile) -> PanicGuard {
+        PanicGuard {
+            health: self.clone(),
+            file,
+        }
+    }
+
+    /// The cause of a problem that is not the disk's.
+    pub(crate) fn fault(&self) -> Option<WriteFault> {
+        DataFile::ALL
+            .into_iter()
+            .find_map(|file| self.writes(file).fault)
     }
 
     /// What is wrong with the first file that has a problem, and the fix. Other such files are named.
@@ -123,6 +143,18 @@ impl DiskHealth {
 }
 
 impl Writes {
+    fn ended(error: Option<&StoreError>) -> Self {
+        let fault = match error {
+            Some(StoreError::Io { cause, .. }) => WriteFault::of(cause),
+            _ => None,
+        };
+        Self {
+            began: None,
+            failure: error.map(ToString::to_string),
+            fault,
+        }
+    }
+
     fn problem(&self, file: DataFile) -> Option<String> {
         match self.began.map(|began| began.elapsed()) {
             Some(waited) if waited >= OVERDUE_AFTER => Some(format!(
@@ -138,12 +170,19 @@ impl Writes {
 
 impl Write {
     pub(crate) fn end(self, result: &Result<(), StoreError>) {
-        let failure = result.as_ref().err().map(ToString::to_string);
-        *self.health.writes(self.file) = Writes {
-            began: None,
-            failure,
-        };
-        self.health.log_change(self.file);
+        let PanicGuard { health, file } = &self.guard;
+        *health.writes(*file) = Writes::ended(result.as_ref().err());
+        health.log_change(*file);
+    }
+}
+
+impl Drop for PanicGuard {
+    /// Logs nothing: the subscriber may be what panicked, and a second panic would abort the process.
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let error = WriteFault::Panicked.at(self.file.name().as_ref());
+            *self.health.writes(self.file) = Writes::ended(Some(&error));
+        }
     }
 }
 
@@ -186,6 +225,25 @@ mod tests {
         sleep(OVERDUE_AFTER * 2).await;
         write.end(&Ok(()));
         assert_eq!(were_free.try_iter().collect::<Vec<_>>(), [true, true]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_writer_that_panics_is_not_blamed_on_the_disk() {
+        let health = DiskHealth::default();
+        let write = health.begin(&Tasks::new(true), DataFile::State);
+        let writer = tokio::spawn(async move {
+            let _write = write;
+            tokio::task::yield_now().await;
+            panic!("in a writer");
+        });
+        assert!(writer.await.is_err());
+        advance(OVERDUE_AFTER).await;
+        let problem = health.problem().unwrap();
+        assert!(
+            problem.contains("restart") && !problem.contains("disk"),
+            "{problem}"
+        );
+        assert!(matches!(health.fault(), Some(WriteFault::Panicked)));
     }
 
     #[tokio::test]

@@ -7,7 +7,7 @@
 pub(crate) mod cadence;
 pub(crate) mod checkpoint;
 mod damaged;
-mod data_dir;
+pub(crate) mod data_dir;
 pub(crate) mod file;
 pub(crate) mod health;
 pub(crate) mod kv_backup;

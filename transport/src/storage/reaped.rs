@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::health::{DataFile, DiskHealth};
 use super::writer::{RETRY_INTERVAL, attempt};
-use super::{damaged, whole_file};
+use super::{damaged, data_dir, whole_file};
 use crate::error::StoreError;
 use crate::reaped::Absentees;
 use crate::runtime::tasks::Tasks;
@@ -104,6 +104,7 @@ async fn run(
         let ((number, record), target) = (records.borrow_and_update().clone(), dir.clone());
         let write = health.begin(&tasks, DataFile::Absent);
         let replace = move || {
+            data_dir::require_claimed(&target)?;
             let text = serde_json::to_vec(&*record).expect("a record is plain data");
             whole_file::replace(&target, FILE, [&text[..], b"\n"]).map(drop)
         };

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use convoke_core::member::{TAGS_BYTES_MAX, tags_fit};
 
 use super::health::DataFile;
-use super::{damaged, whole_file};
+use super::{damaged, data_dir, whole_file};
 use crate::error::StoreError;
 use crate::excerpt;
 use crate::warning::Warning;
@@ -147,6 +147,7 @@ impl StoredTags {
         let Some(dir) = &self.dir else {
             return Ok(());
         };
+        data_dir::require_claimed(dir)?;
         whole_file::replace(dir, FILE, [&self.to_bytes()[..], b"\n"]).map(drop)
     }
 

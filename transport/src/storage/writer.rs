@@ -12,7 +12,7 @@ use arc_swap::ArcSwapOption;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
-use crate::error::{StoreError, failed};
+use crate::error::{StoreError, WriteFault, failed};
 use crate::runtime::tasks::Tasks;
 use crate::storage::file::{Store, StoredState};
 use crate::storage::health::{DataFile, DiskHealth};
@@ -170,13 +170,19 @@ impl<T> WriteTask<T> {
 }
 
 /// Runs a blocking write. One that panics or is cancelled has failed.
-pub(super) async fn attempt(
+pub(crate) async fn attempt(
     tasks: &Tasks,
     file: PathBuf,
     write: impl FnOnce() -> Result<(), StoreError> + Send + 'static,
 ) -> Result<(), StoreError> {
     let ended = tasks.spawn_blocking(write).await;
-    ended.map_err(|error| failed("write", &file)(io::Error::other(error.to_string())))?
+    ended.map_err(|error| {
+        if error.is_panic() {
+            WriteFault::Panicked.at(&file)
+        } else {
+            failed("write", &file)(io::Error::other(error.to_string()))
+        }
+    })?
 }
 
 /// Copies a write error for one of its waiters; `io::Error` is not `Clone`.
@@ -189,6 +195,9 @@ fn duplicate(error: &StoreError) -> StoreError {
     else {
         unreachable!("a write fails only with an I/O error")
     };
+    if let Some(fault) = WriteFault::of(cause) {
+        return fault.at(path);
+    }
     failed(action, path)(io::Error::new(cause.kind(), cause.to_string()))
 }
 

@@ -22,7 +22,7 @@ use crate::services::{ServiceError, lock};
 use crate::shared::command::Command;
 use crate::storage::health::DataFile;
 use crate::storage::tags::{Changes, StoredTags};
-use crate::storage::writer::RETRY_INTERVAL;
+use crate::storage::writer::{RETRY_INTERVAL, attempt};
 
 /// The state behind a node's tags.
 pub(crate) struct LocalTags {
@@ -236,8 +236,8 @@ impl Node {
     async fn write_tags(&self, tags: StoredTags) -> Result<(), ServiceError> {
         let shared = &self.0.started.shared;
         let write = shared.disk.begin(&shared.tasks, DataFile::Tags);
-        let written = shared.tasks.spawn_blocking(move || tags.write()).await;
-        let written = written.or(Err(ServiceError::Stopped))?;
+        let file = DataFile::Tags.name().into();
+        let written = attempt(&shared.tasks, file, move || tags.write()).await;
         write.end(&written);
         written.map_err(|error| ServiceError::Storage(error.to_string()))
     }

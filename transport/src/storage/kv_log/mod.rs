@@ -8,12 +8,15 @@
 //! Changes are appended and fsynced. A snapshot replaces the file atomically, on the first write of a
 //! process and whenever the changes have outgrown the last snapshot. The file does not exist until
 //! the first key is written.
+//!
+//! An open file accepts writes after it was deleted, so each write also looks at the file's path.
 
 mod frame;
 
 use std::fs::File;
-use std::io::{BufReader, ErrorKind, Read};
+use std::io::{self, BufReader, ErrorKind, Read};
 use std::iter::once;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use convoke_core::ClusterId;
@@ -22,7 +25,7 @@ use convoke_core::services::Record;
 use self::frame::Frame;
 use super::health::DataFile;
 use super::kv_backup::{self, Backup};
-use super::{damaged, whole_file};
+use super::{damaged, data_dir, whole_file};
 use crate::error::{StoreError, failed};
 use crate::warning::Warning;
 
@@ -41,6 +44,8 @@ pub(crate) struct KvLog {
     cluster: Option<ClusterId>,
     /// Open after this process has written a snapshot, until a write fails.
     file: Option<File>,
+    /// The [`identity`] of the last snapshot.
+    identity: Option<(u64, u64)>,
     has_failed: bool,
     /// Bytes that may be appended before the next snapshot.
     room: usize,
@@ -71,6 +76,7 @@ impl KvLog {
             dir: dir.to_owned(),
             cluster,
             file: None,
+            identity: None,
             has_failed: false,
             room: usize::MAX,
             unwritten_backups: Vec::new(),
@@ -108,27 +114,57 @@ impl KvLog {
         self.has_failed = true;
         self.unwritten_backups.extend(backups);
         self.unwritten_backups.truncate(kv_backup::BACKUPS_MAX);
+        let mut file = self.file.take();
+        self.require_files()?;
         while let Some(backup) = self.unwritten_backups.first() {
             kv_backup::write(&self.dir, backup)?;
             self.unwritten_backups.remove(0);
         }
         let (bytes, frame) = frame::encode(|| record.encode_chunks());
-        let mut file = self.file.take();
         if record.is_complete() {
             let parts = once(header(cluster)).chain(frame);
             file = Some(whole_file::replace(&self.dir, FILE, parts)?);
             (self.cluster, self.room) = (Some(cluster), bytes + SLACK_BYTES);
+            self.identity = identity(&self.dir.join(FILE));
         } else {
             let file = file
                 .as_mut()
                 .expect("a snapshot follows a start or a failure");
             let appended = whole_file::write_parts(file, frame).and_then(|()| file.sync_data());
             appended.map_err(failed("write", &self.dir.join(FILE)))?;
+            self.require_files()?;
+            self.require_same_file()?;
             self.room = self.room.saturating_sub(bytes);
         }
         (self.file, self.has_failed) = (file, false);
         Ok(())
     }
+
+    /// Fails if a restart would not find the keys. Without the state file, it may clear them.
+    fn require_files(&self) -> Result<(), StoreError> {
+        if self.cluster.is_some() {
+            data_dir::require(&self.dir.join(FILE))?;
+        }
+        data_dir::require(&self.dir.join(DataFile::State.name()))
+    }
+
+    /// Fails if another file has taken the place of the open one. The retry writes a snapshot.
+    fn require_same_file(&self) -> Result<(), StoreError> {
+        let path = self.dir.join(FILE);
+        if let (Some(written), Some(found)) = (self.identity, identity(&path))
+            && written != found
+        {
+            let cause = io::Error::other("another program has replaced it");
+            return Err(failed("write", &path)(cause));
+        }
+        Ok(())
+    }
+}
+
+/// The device and the inode of a file. Its link count is of no use: some file systems always report 0.
+fn identity(path: &Path) -> Option<(u64, u64)> {
+    let file = path.metadata().ok()?;
+    Some((file.dev(), file.ino()))
 }
 
 /// What a file holds up to its first damaged record.
@@ -257,6 +293,7 @@ mod tests {
         let (instant, wall_ms, cluster) = (Instant::ORIGIN, 1, ClusterId(7));
         let (now, name) = (Now { instant, wall_ms }, "a@10.0.0.1".parse().unwrap());
         let mut machine = Services::new(ServicesConfig::default(), name, [], 1, now);
+        std::fs::write(dir.join(DataFile::State.name()), "").unwrap();
         let mut log = KvLog::open(dir).unwrap().log;
         let write = |value: Vec<u8>| {
             machine

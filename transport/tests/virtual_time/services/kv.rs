@@ -97,3 +97,50 @@ async fn a_failing_disk_is_reported_and_the_write_is_stored_later() {
 
     assert_eq!(keys(&restart(&cluster[0]).await).await, ["key"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn no_write_is_acknowledged_while_the_files_are_gone() {
+    for gone in [
+        &["kv.log"][..],
+        &["state.json", "lock"],
+        &["kv.log", "state.json", "lock"],
+    ] {
+        let cluster = hosts(1);
+        let node = cluster[0].start().await.unwrap();
+        let dir = data_dir(&cluster[0]);
+        node.kv().put("before", "1").await.unwrap();
+        for file in gone {
+            std::fs::rename(dir.join(file), dir.with_file_name(file)).unwrap();
+        }
+        let error = node.kv().put("during", "1").await.unwrap_err();
+        assert!(matches!(error, ServiceError::NotDurable(_)), "{error}");
+        assert_eq!(node.flush().await.is_err(), gone.contains(&"lock"));
+        tokio::time::sleep(secs(20)).await;
+        assert!(node.storage_problem().unwrap().contains("save the keys"));
+        for file in gone {
+            assert!(!dir.join(file).exists(), "{file} was recreated");
+            std::fs::rename(dir.with_file_name(file), dir.join(file)).unwrap();
+        }
+        until(secs(6), "the retry succeeds", || node.storage_problem()).await;
+        assert_eq!(
+            keys(&restart(&cluster[0]).await).await,
+            ["before", "during"]
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_log_that_a_copy_has_replaced_is_written_anew() {
+    let cluster = hosts(1);
+    let node = cluster[0].start().await.unwrap();
+    let dir = data_dir(&cluster[0]);
+    node.kv().put("before", "1").await.unwrap();
+    std::fs::copy(dir.join("kv.log"), dir.join("copy")).unwrap();
+    std::fs::rename(dir.join("copy"), dir.join("kv.log")).unwrap();
+    node.kv().put("during", "1").await.unwrap_err();
+    until(secs(2), "the retry succeeds", || node.storage_problem()).await;
+    assert_eq!(
+        keys(&restart(&cluster[0]).await).await,
+        ["before", "during"]
+    );
+}
