@@ -1,4 +1,4 @@
-//! Faults of the driver, which no input can cause. Each test runs itself again as an agent whose
+//! Faults of the driver and of other tasks, which no input can cause. Each test runs itself again as an agent whose
 //! node thread panics or blocks inside a log call.
 
 use std::io::{Read, Write};
@@ -47,6 +47,27 @@ fn a_stalled_driver_fails_both_probes_and_two_signals_end_the_process() {
     agent.wait(|agent| agent.log().find("send a second signal"));
     kill_process(Pid::from_child(&agent.child), Signal::INT).unwrap();
     assert_eq!(agent.exit_code(), Some(130));
+}
+
+#[test]
+fn the_panic_of_another_task_is_a_condition_and_fails_no_probe() {
+    let mut agent = Faulty::start(|| drop(tokio::spawn(async { panic!("injected fault") })));
+    let status = agent.wait(|agent| {
+        agent
+            .get("/v1/status")
+            .filter(|text| text.contains("task_panicked"))
+    });
+    assert!(
+        status.contains(file!()) && status.contains("Restart the node"),
+        "{status}"
+    );
+    for path in ["/readyz", "/livez"] {
+        agent.wait(|agent| {
+            agent
+                .get(path)
+                .filter(|text| text.starts_with("HTTP/1.0 200"))
+        });
+    }
 }
 
 struct Faulty {

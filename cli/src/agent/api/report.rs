@@ -129,6 +129,8 @@ fn facts(service: &Service, view: &View, census: &Census<'_>) -> Facts {
         is_overloaded: node.stats().slowdown > 1,
         engine: Fault::of_engine(node.health()),
         keys: node.lifecycle().out_of_sync.map(Fault::of_keys),
+        storage_remedy: node.storage_remedy(),
+        panics: logging::panics(),
         concerns: concerns.map(concern).collect(),
         credentials_error: node.credentials().reload_error,
         https_warning: tls.and_then(|tls| tls.fault()),

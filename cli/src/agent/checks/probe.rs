@@ -1,8 +1,10 @@
 //! One round of a check: an HTTP request, a TCP connection or a command.
 
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
+use futures_util::FutureExt as _;
 use hyper::Uri;
 use tokio::net::TcpStream;
 use tokio::time::error::Elapsed;
@@ -55,8 +57,16 @@ impl Prober {
         }
     }
 
-    /// Returns the output of a success or of a failure. Cancel safe.
+    /// Returns the output of a success or of a failure. A probe that panics has failed. Cancel safe.
     pub(super) async fn probe(&mut self, check: &Check) -> Result<String, String> {
+        let outcome = AssertUnwindSafe(self.attempt(check)).catch_unwind().await;
+        outcome.unwrap_or_else(|_| {
+            *self = Self::new(self.node.take());
+            Err("the probe panicked: report the panic message in the log".into())
+        })
+    }
+
+    async fn attempt(&mut self, check: &Check) -> Result<String, String> {
         let limit = check.timing.timeout;
         let result = match &check.probe {
             Probe::Http(url) => self.get(url, check).await,
@@ -129,4 +139,29 @@ impl Prober {
 fn tls_name(url: &Uri, check: &Check) -> String {
     let name = check.request.server_name.as_deref().or(url.host());
     name.unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_probe_that_panics_has_failed() {
+        let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let check = Check {
+            name: "web".into(),
+            probe: Probe::tcp(&server.local_addr().unwrap().to_string()).unwrap(),
+            request: Default::default(),
+            timing: Default::default(),
+            tags: Default::default(),
+        };
+        let mut prober = Prober::new(None);
+        let mut builder = tokio::runtime::Builder::new_current_thread();
+        // A socket panics on a runtime without I/O.
+        let broken = builder.enable_time().build().unwrap();
+        let failure = broken.block_on(prober.probe(&check)).unwrap_err();
+        assert!(failure.contains("panicked"), "{failure}");
+        let working = builder.enable_io().build().unwrap();
+        working.block_on(prober.probe(&check)).unwrap();
+    }
 }

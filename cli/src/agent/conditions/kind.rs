@@ -25,6 +25,7 @@ pub(crate) enum Kind {
     CertificateInvalid,
     CertificateExpiring,
     CrlIneffective,
+    TaskPanicked,
     AddressUnreachable,
     NotReached,
     Withdrawn,
@@ -77,6 +78,7 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::CertificateInvalid, "certificate_invalid", Severity::Critical, "Peers refuse this node's certificate"),
     (Kind::CertificateExpiring, "certificate_expiring", Severity::Critical, "This node's certificate expires soon"),
     (Kind::CrlIneffective, "crl_ineffective", Severity::Critical, "A revocation list has no effect"),
+    (Kind::TaskPanicked, "task_panicked", Severity::Warning, "A part of this node may have stopped"),
     (Kind::AddressUnreachable, "address_unreachable", Severity::Warning, "Other hosts may not reach this node's address"),
     (Kind::NotReached, "not_reached", Severity::Warning, "This node has not reached its cluster"),
     (Kind::Withdrawn, "withdrawn", Severity::Warning, "This node is out of its cluster"),
@@ -199,6 +201,7 @@ impl Kind {
             Self::CrlIneffective => {
                 "Correct the file: the node reloads it. Until then, it may accept revoked peers"
             }
+            Self::TaskPanicked => "Restart the node, and report the panic message in its log",
             Self::AddressUnreachable => {
                 "Repair the host's network: the node recovers by itself. If you change a setting \
                  or the host name's address instead, restart the node"

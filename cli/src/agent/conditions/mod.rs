@@ -69,6 +69,10 @@ pub(crate) struct Facts {
     pub(crate) hazards: Vec<Hazard>,
     pub(crate) engine: Option<Fault>,
     pub(crate) keys: Option<Fault>,
+    /// The fix for the storage problem, if the disk is not at fault.
+    pub(crate) storage_remedy: Option<&'static str>,
+    /// The places in the source code at which the agent has panicked.
+    pub(crate) panics: Vec<String>,
     /// The other members that say that they have long lacked the keys.
     pub(crate) unready: Vec<NodeName>,
     /// The number of running members with `cluster.voter = false`.

@@ -23,6 +23,7 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     all.extend(facts.start_failure.iter().map(|it| start_failure(it)));
     all.extend(facts.next_name.iter().map(|it| renamed(status, it)));
     all.extend(pending_keys(facts));
+    all.extend(panics(&facts.panics));
     all.extend(facts.discovery.iter().flat_map(discovery));
     all.extend(facts.epmd.iter().map(|it| Kind::EpmdUnregistered.of(it)));
     all.extend((facts.unused_directories.iter()).map(UnusedDirectory::condition));
@@ -38,7 +39,7 @@ fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
     let all = [
         (health.reason.as_ref())
             .map(|it| condition(Kind::EngineStalled, it, facts.engine.as_ref())),
-        (health.storage.as_ref()).map(|it| Kind::StorageFailing.with(it)),
+        (health.storage.as_ref()).map(|it| storage(it, facts.storage_remedy)),
         (health.keys.as_ref()).map(|it| condition(Kind::KeysOutOfSync, it, facts.keys.as_ref())),
         facts.is_overloaded.then(|| {
             Kind::Overloaded.with(
@@ -58,6 +59,18 @@ fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
         }),
     ];
     all.into_iter().flatten().collect()
+}
+
+fn storage(problem: &str, remedy: Option<&str>) -> Condition {
+    let Some(remedy) = remedy else {
+        return Kind::StorageFailing.with(problem);
+    };
+    Kind::StorageFailing.advising(problem.replace(&format!(": {remedy}"), ""), remedy)
+}
+
+fn panics(places: &[String]) -> Option<Condition> {
+    let message = format!("a task panicked at {}", places.join(", and at "));
+    (!places.is_empty()).then(|| Kind::TaskPanicked.with(message))
 }
 
 /// The wait of a starting node is [`Kind::NoQuorum`] or [`Kind::NotReached`].

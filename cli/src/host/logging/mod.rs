@@ -17,7 +17,8 @@ use tracing_subscriber::{Layer, Registry, fmt, reload};
 use self::journal::Prioritized;
 pub(crate) use self::journal::is_journal;
 pub(crate) use self::output::{
-    FlushOnExit, dropped_lines, is_blocked, print, print_error, print_failure, print_warning,
+    FlushOnExit, dropped_lines, is_blocked, panics, print, print_error, print_failure,
+    print_warning,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

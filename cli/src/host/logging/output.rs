@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 use std::panic::{self, PanicHookInfo};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tracing::Level;
@@ -20,8 +20,11 @@ use crate::text::escape;
 const EXIT_WAIT: Duration = Duration::from_secs(2);
 /// How long a thread waits for the banner or a panic message to be written before it continues.
 const MESSAGE_WAIT: Duration = Duration::from_millis(200);
+/// How many places of panics are remembered. Further ones are only logged.
+const PANICS_MAX: usize = 8;
 
 static STDERR: OnceLock<Queue> = OnceLock::new();
+static PANICS: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 /// Waits for the queued log lines when dropped, up to a deadline.
 pub(crate) struct FlushOnExit;
@@ -42,6 +45,7 @@ pub(super) fn queue_stderr(format: LogFormat) -> io::Result<&'static Queue> {
     })?;
     let queue = STDERR.get_or_init(|| queue);
     panic::set_hook(Box::new(move |panic| {
+        remember(panic);
         queue.push(log_line(format, Level::ERROR, &describe(panic)).as_bytes());
         // Wait for the write here, because a panic that aborts never reaches `FlushOnExit`.
         queue.drain(MESSAGE_WAIT);
@@ -91,6 +95,25 @@ pub(crate) fn dropped_lines() -> u64 {
 /// Whether lines were lost since the log last caught up.
 pub(crate) fn is_blocked() -> bool {
     STDERR.get().is_some_and(Queue::is_blocked)
+}
+
+/// The places in the source code at which this process has panicked, the earliest first.
+pub(crate) fn panics() -> Vec<String> {
+    PANICS
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
+        .clone()
+}
+
+/// Leaves out the message, which may quote data that a reader of the status must not see.
+fn remember(panic: &PanicHookInfo<'_>) {
+    let place = panic
+        .location()
+        .map_or_else(|| "an unknown place".into(), ToString::to_string);
+    let mut places = PANICS.lock().unwrap_or_else(PoisonError::into_inner);
+    if places.len() < PANICS_MAX && !places.contains(&place) {
+        places.push(place);
+    }
 }
 
 /// A second handle to the stream. It bypasses the standard library's lock, which a blocked write
