@@ -99,7 +99,7 @@ pub enum What {
     Returned,
     /// A new process runs under the member's name.
     Restarted,
-    /// The member left gracefully.
+    /// The member announced its leave or stop, or was found in another cluster.
     Left,
     /// An operator removed the member.
     Removed {

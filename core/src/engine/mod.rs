@@ -52,7 +52,7 @@ use crate::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
 };
 pub use crate::members::Acquaintance;
-use crate::message::Rumor;
+use crate::message::{Contact, Rumor};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Downed, Membership, Output, Partition, Signal, TagsError};
 use crate::partition::Partitions;
@@ -122,6 +122,8 @@ pub struct Engine {
     /// [`Stats::declared_failed`]. Declarations below it are repeats, or concern an earlier process.
     uncounted: Incarnation,
     declared: declared::Declared,
+    moved_members: Vec<Contact>,
+    unconfirmed_leaves: u32,
 }
 
 impl Engine {
@@ -168,6 +170,8 @@ impl Engine {
             swept_status: QuorumStatus::default(),
             uncounted: membership.incarnation,
             declared: declared::Declared::default(),
+            moved_members: Vec::new(),
+            unconfirmed_leaves: 0,
             shared,
         };
         engine.restore(now, start.tombstones, start.contacts);

@@ -59,6 +59,10 @@ impl Leaving {
         is_first
     }
 
+    pub(super) fn is_acked(&self) -> bool {
+        !self.acked.is_empty()
+    }
+
     /// Sends the leave message to one random member per missing ack.
     pub(super) fn retry(&self, cx: &mut Context<'_>) {
         let others = cx

@@ -1,6 +1,6 @@
 use super::*;
 use crate::context::Timer;
-use crate::context::fixture::{CLUSTER, Fixture, contact, id, profile};
+use crate::context::fixture::{CLUSTER, Fixture, at, contact, id, profile};
 use crate::formation::Formation;
 use crate::meeting::Meetings;
 use crate::member::{Admission, Fingerprint, Incarnation, Instance};
@@ -21,8 +21,9 @@ fn formation() -> Formation {
 /// A lone node that has asked node 1 to admit it, and the request's sequence number.
 fn joining() -> (Fixture, Lifecycle, SeqNo) {
     let (mut node, mut lifecycle) = (Fixture::new(1), idle());
+    let deadline = node.cx().now + node.cx().config.join_timeout;
     lifecycle
-        .join(&mut node.cx(), Target::Node(contact(1)), false)
+        .join(&mut node.cx(), Target::Node(contact(1)), false, deadline)
         .unwrap();
     let [(_, Message::JoinRequest(request))] = &node.take().sent[..] else {
         panic!("a join sends one request");
@@ -131,7 +132,7 @@ fn only_an_accepted_command_ends_an_automatic_catch_up() {
         (1, Err(JoinError::AlreadyInCluster)),
         (5, Ok(())),
     ] {
-        let result = lifecycle.join(&mut node.cx(), Target::Node(contact(n)), false);
+        let result = lifecycle.join(&mut node.cx(), Target::Node(contact(n)), false, at(10_000));
         assert_eq!(result, expected);
         assert_eq!(lifecycle.is_catching_up(), expected.is_err());
     }

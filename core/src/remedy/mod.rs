@@ -241,7 +241,7 @@ pub fn rejoin(known: &Circumstances<'_>) -> String {
 
 /// The test of the path to a node, or to all of them.
 pub fn diagnose(node: Option<impl Display>) -> String {
-    let target = node.map_or("--all".into(), |it| it.to_string());
+    let target = node.map_or("--all".into(), |it| step::operands(&[&it.to_string()]));
     let command = format!("`convoke diagnose {target}`");
     either(command, "Node::diagnose".into())
 }

@@ -165,7 +165,10 @@ impl Step<'_> {
             ),
             Self::Remove {
                 has_quorum: false, ..
-            } => ". Do that on one side only",
+            } => {
+                ". Do that on one side only: removed nodes that still run leave when the network \
+                 returns, even if they are the majority"
+            }
             Self::Import { .. } => {
                 ". The copy may be outdated: an import overwrites newer values, and restores deleted keys"
             }
@@ -206,7 +209,7 @@ pub fn quoted(word: &str) -> String {
 }
 
 /// A node's name may begin with a hyphen.
-fn operands(words: &[&str]) -> String {
+pub(super) fn operands(words: &[&str]) -> String {
     let end_of_options = words
         .iter()
         .any(|word| word.starts_with('-'))

@@ -17,6 +17,7 @@ impl Lifecycle {
         cx: &mut Context<'_>,
         target: Target,
         has_only_owned_keys: bool,
+        deadline: Instant,
     ) -> Result<(), JoinError> {
         if self.is_busy() {
             return Err(JoinError::Busy);
@@ -28,7 +29,7 @@ impl Lifecycle {
             return Err(JoinError::AlreadyInCluster);
         }
         self.end_catch_up(cx, true);
-        self.phase = Phase::Joining(Joining::begin(cx, target, cx.now + cx.config.join_timeout));
+        self.phase = Phase::Joining(Joining::begin(cx, target, deadline));
         self.has_only_owned_keys = has_only_owned_keys;
         Ok(())
     }

@@ -52,6 +52,11 @@ impl Lifecycle {
         }
     }
 
+    /// Whether any member has acknowledged the leave in progress.
+    pub(crate) fn is_leave_acked(&self) -> bool {
+        matches!(&self.phase, Phase::Leaving(leaving) if leaving.is_acked())
+    }
+
     pub(crate) fn retry_leave(&self, cx: &mut Context<'_>) {
         if let Phase::Leaving(leaving) = &self.phase {
             leaving.retry(cx);
