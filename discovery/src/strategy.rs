@@ -33,7 +33,7 @@ pub trait Strategy: Send + Sync + 'static {
     }
 
     /// An optional one-line note for status output, about a condition that is not an error.
-    /// Default: none.
+    /// It is also logged with an empty answer. Default: none.
     fn remark(&self) -> Option<String> {
         None
     }

@@ -24,7 +24,7 @@ use tokio::time::Instant;
 
 use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
-use answer::Cache;
+use answer::{Answer, Cache};
 pub use error::DnsError;
 pub use options::{DnsOptions, DnsOptionsError, DnsRecord};
 use question::Question;
@@ -42,6 +42,8 @@ pub struct Dns {
     options: DnsOptions,
     cache: Cache,
     local: ArcSwapOption<IpAddr>,
+    /// Why the last answer had no seeds.
+    remark: ArcSwapOption<String>,
 }
 
 impl Dns {
@@ -52,6 +54,7 @@ impl Dns {
             options,
             cache: Cache::default(),
             local: ArcSwapOption::empty(),
+            remark: ArcSwapOption::empty(),
         }
     }
 
@@ -62,12 +65,31 @@ impl Dns {
         self.cache.on_query();
         let local = self.local.load().as_deref().copied();
         let question = Question::new(&self.options, local)?;
-        let Some(answer) = question.ask().await? else {
+        let outcome = question.ask().await;
+        let remark = match &outcome {
+            Ok(answer) => self.explain_empty(answer.as_ref()),
+            Err(_) => None,
+        };
+        self.remark.store(remark.map(Into::into));
+        let Some(answer) = outcome? else {
             return Ok(Vec::new());
         };
         let seeds = answer.seeds.clone();
         self.cache.store(answer, Instant::now());
         Ok(seeds)
+    }
+
+    fn explain_empty(&self, answer: Option<&Answer>) -> Option<String> {
+        let DnsOptions { name, record, .. } = &self.options;
+        match answer {
+            Some(answer) if !answer.seeds.is_empty() => None,
+            Some(_) if *record == DnsRecord::Srv => Some(format!(
+                "no SRV record of {name} has a port and a target that resolves"
+            )),
+            _ => Some(format!(
+                "{name} has no {record} records: check the name and the record type"
+            )),
+        }
     }
 }
 
@@ -85,6 +107,10 @@ impl Strategy for Dns {
         } = &self.options;
         let at = server.map_or_else(|| "the system resolver".to_owned(), |at| at.to_string());
         format!("{record} records of {name} at {at}")
+    }
+
+    fn remark(&self) -> Option<String> {
+        self.remark.load().as_deref().cloned()
     }
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {

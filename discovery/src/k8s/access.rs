@@ -26,9 +26,12 @@ pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config,
         ),
         (None, Ok(config)) => (config, direct),
         (None, Err(in_pod)) => {
-            let kubeconfig = Kubeconfig::read().map_err(|outside| K8sError::Nowhere {
-                in_pod,
-                outside: outside.to_string(),
+            let kubeconfig = Kubeconfig::read().map_err(|outside| {
+                let outside = outside.to_string();
+                match options.apiserver {
+                    Some(_) => K8sError::NoCredentials { in_pod, outside },
+                    None => K8sError::Nowhere { in_pod, outside },
+                }
             })?;
             (load(kubeconfig).await?, false)
         }

@@ -25,6 +25,11 @@ pub(super) enum K8sError {
         /// Why the kubeconfig is unusable.
         outside: String,
     },
+    /// The same, but the server is configured.
+    #[error(
+        "no credentials for the server in {API_SERVER}: no service account ({in_pod}) and no kubeconfig ({outside}): run in a pod with a service account, or set KUBECONFIG"
+    )]
+    NoCredentials { in_pod: String, outside: String },
     /// The credentials cannot be read or used.
     #[error("cannot load the API server credentials: {0}")]
     Credentials(String),

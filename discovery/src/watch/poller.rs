@@ -48,6 +48,14 @@ pub(super) struct Poller {
     last_pass: Instant,
     /// When the next is due. `None` if only a change or a request triggers it.
     next: Option<Instant>,
+    logged: Logged,
+}
+
+/// The kinds of answer that have been logged since the last failure.
+#[derive(Default)]
+struct Logged {
+    empty: bool,
+    seeds: bool,
 }
 
 impl Poller {
@@ -74,6 +82,7 @@ impl Poller {
             rest,
             last_pass: Instant::now(),
             next: None,
+            logged: Logged::default(),
         }
     }
 
@@ -216,6 +225,10 @@ impl Poller {
             self.record_registration(registered);
         }
         let outcome = answer.map(|seeds| self.limit(seeds));
+        match &outcome {
+            Ok(found) => self.log_answer(found),
+            Err(_) => self.logged = Logged::default(),
+        }
         self.record(&outcome);
         if let Ok(found) = &outcome
             && (requested || *self.enabled.borrow())
@@ -371,17 +384,30 @@ impl Poller {
         }
     }
 
-    /// Records the outcome of a pass in the status. Logs the first outcome, and each change between
-    /// success and failure.
+    /// Logs each kind of answer once, because a source such as multicast may alternate between them.
+    fn log_answer(&mut self, found: &Found) {
+        let strategy = self.strategy.name();
+        let seeds = found.seeds.len();
+        if seeds == 0 && !self.logged.empty {
+            self.logged.empty = true;
+            let source = self.strategy.source();
+            let remark = self.strategy.remark();
+            info!(strategy, source, remark, "discovery found no seeds");
+        } else if seeds > 0 && !self.logged.seeds {
+            self.logged.seeds = true;
+            let source = self.strategy.source();
+            info!(strategy, seeds, source, "discovery succeeded");
+        }
+    }
+
+    /// Records the outcome of a pass in the status. Logs when failures begin.
     fn record(&self, outcome: &Result<Found, DiscoverError>) {
         let (at, strategy) = (self.clock.now(), self.strategy.name());
         self.status.send_modify(|status| {
             let before = status.last.take();
             let same = before.as_ref().is_some_and(|last| last.outcome.is_ok() == outcome.is_ok());
             match outcome {
-                Ok(found) if before.is_none() || !same => {
-                    info!(strategy, seeds = found.seeds.len(), "discovery succeeded");
-                }
+                Err(DiscoverError::Ended) => debug!(strategy, "a stop has cancelled the lookup"),
                 Err(error) if !same => {
                     warn!(strategy, %error, "discovery failed; retrying (repeats of this error are not logged)");
                 }

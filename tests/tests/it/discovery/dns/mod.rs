@@ -373,3 +373,33 @@ mod answers {
         }
     }
 }
+
+#[test]
+fn a_name_without_records_is_named_once_and_counts_as_an_answer() {
+    let fleet = Fleet::new();
+    let mut dns = server(&fleet, &[format!("srv-host={NAME},gone.fleet.test,4370")]);
+    let node = launch(&fleet, 1, dns.address()).start();
+    let by_srv = launch(&fleet, 2, dns.address()).env("CONVOKE_CLUSTER_DNS_RECORD_TYPE", "srv");
+    by_srv
+        .start()
+        .wait_for_log(&["found no seeds", "a target that resolves"]);
+    let remark = format!("{NAME} has no A records");
+    node.wait_for_log(&[
+        "INFO",
+        "found no seeds",
+        &remark,
+        &dns.address().to_string(),
+    ]);
+    node.wait_for_status_line(&[&remark]);
+    let run = node.convoke(&["cluster", "discovery", "run"]);
+    assert!(run.expect_code(0).stdout.contains(&remark), "{run:?}");
+    eventually("the node is ready", || node.ready());
+    assert!(!node.log().contains("succeeded"), "{}", node.log());
+
+    dns.restart(&addresses(&fleet, 1..=1));
+    node.convoke(&["cluster", "discovery", "run"]);
+    let log = node.wait_for_log(&["discovery succeeded"]);
+    assert_eq!(node.log().matches("found no seeds").count(), 1, "{log}");
+    let status = node.convoke(&["cluster", "status"]).stdout;
+    assert!(!status.contains(&remark), "{status}");
+}

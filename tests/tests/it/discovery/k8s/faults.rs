@@ -95,4 +95,12 @@ fn a_node_without_credentials_keeps_running_and_says_what_is_missing() {
         .env("CONVOKE_CLUSTER_DISCOVERY", "k8s")
         .start();
     expect_status(&node, &["no in-cluster configuration", "set KUBECONFIG"]);
+
+    let with_server = Fleet::new()
+        .launch(1)
+        .env("CONVOKE_CLUSTER_DISCOVERY", "k8s")
+        .env("CONVOKE_CLUSTER_K8S_APISERVER", "https://127.0.0.1:1")
+        .start();
+    let log = with_server.wait_for_log(&["no credentials", "set KUBECONFIG"]);
+    assert!(!log.contains("cannot locate"), "{log}");
 }

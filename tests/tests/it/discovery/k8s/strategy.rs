@@ -184,7 +184,9 @@ fn proxy_settings_apply(api: &Kubernetes, fleet: &Fleet) {
         .env("HTTPS_PROXY", proxy.url())
         .env("NO_PROXY", "localhost,127.0.0.1")
         .start();
-    expect_text(&["discovery succeeded"], || node.log());
+    expect_text(&["discovery found no seeds", "the Service convoke"], || {
+        node.log()
+    });
 }
 
 fn an_outage_and_an_expired_version_cause_a_new_list(api: &mut Kubernetes) {
