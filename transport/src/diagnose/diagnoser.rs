@@ -287,7 +287,7 @@ impl Diagnoser<'_> {
             Some(meant) if *meant != name => findings.bad(
                 Check::Identity,
                 format!("the node at {to} is {name}, not {meant}"),
-                format!("use the address of {meant} (see `convoke cluster status` on its host), or run each node on the conventional port for its name"),
+                fix_for_other_name(meant, &name),
             ),
             _ => {
                 findings.good(Check::Identity, format!("the peer is {name}"));
@@ -295,5 +295,16 @@ impl Diagnoser<'_> {
             }
         }
         false
+    }
+}
+
+/// If only the hosts differ, the operator has probably written the same host in another form.
+fn fix_for_other_name(meant: &NodeName, found: &NodeName) -> String {
+    let other_node =
+        format!("use the address of {meant} (see `convoke cluster status` on its host)");
+    if meant.local_part() == found.local_part() {
+        format!("if you meant that node, use its name {found}; otherwise {other_node}")
+    } else {
+        format!("{other_node}, or run each node on the conventional port for its name")
     }
 }

@@ -77,7 +77,10 @@ impl Target {
             fallback = match (wanted, &found.answered, found.failure()) {
                 (Some(wanted), Some(name), _) if name == wanted => return Ok(address.into()),
                 (Some(wanted), Some(name), _) => {
-                    Err(format!("the node at {address} is {name}, not {wanted}"))
+                    let target = Self::NameAt(name.clone(), address.port());
+                    Err(format!(
+                        "the node at {address} is {name}, not {wanted}: if you meant that node, use {target}"
+                    ))
                 }
                 (Some(_), None, Some((_, reason))) => Err(format!("cannot reach {self}: {reason}")),
                 (None, Some(_), None) if !found.is_myself => return Ok(address.into()),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ pub(crate) struct SeedTable {
     pub(crate) listed: Notify,
     /// The longest interval of the node's strategies, in seconds.
     interval_secs: AtomicU64,
+    is_stopping: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -58,7 +59,7 @@ impl SeedTable {
             }),
         };
         match (was_lost, failure) {
-            (false, Some(error)) => {
+            (false, Some(error)) if !self.is_stopping.load(Relaxed) => {
                 tracing::warn!(%seed, %error, "skipping seed until it resolves");
             }
             (true, None) => tracing::info!(%seed, "seed resolves again"),
@@ -117,13 +118,13 @@ impl SeedTable {
     }
 
     /// Records which node answered a dial, if any. Returns whether this is a seed that has become
-    /// unreachable, or reachable again.
+    /// unreachable, or reachable again, before the node began to stop.
     pub(crate) fn dialed(&self, address: SocketAddr, answered: Option<NodeId>) -> bool {
         self.lock().get_mut(&key(address)).is_some_and(|status| {
             let was_lost = std::mem::replace(&mut status.is_lost, answered.is_none());
             status.node = answered.or(status.node);
             status.failure.take_if(|_| was_lost && answered.is_some());
-            was_lost != status.is_lost
+            was_lost != status.is_lost && !self.is_stopping.load(Relaxed)
         })
     }
 
@@ -167,6 +168,11 @@ impl SeedTable {
     /// The node that a seed names at this address, or that answered there.
     pub(crate) fn node_at(&self, address: SocketAddr) -> Option<NodeId> {
         self.lock().get(&key(address))?.node
+    }
+
+    /// Ends the reports of lost seeds. The node needs none any more, and will abort its own dials.
+    pub(crate) fn on_stopping(&self) {
+        self.is_stopping.store(true, Relaxed);
     }
 
     pub(crate) fn on_strategy(&self, interval: Duration) {

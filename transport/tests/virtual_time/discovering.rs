@@ -152,3 +152,16 @@ async fn pods_that_have_formed_two_clusters_merge_even_after_a_rollout() {
     cluster.heal();
     cluster.converged(secs(120)).await.unwrap();
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_node_that_keeps_running_warns_of_silent_seeds() {
+    for (lifetime, warns) in [(ms(100), false), (secs(10), true)] {
+        let cluster = hosts(3);
+        let log = Log::capture();
+        let node = start(&cluster, 0).await;
+        sleep(lifetime).await;
+        node.shutdown().await;
+        let text = log.text();
+        assert_eq!(text.contains("cannot reach seed"), warns, "{text}");
+    }
+}
