@@ -42,6 +42,9 @@ pub(super) struct Figures {
     pub(super) refutations: u64,
     pub(super) running_failed_events: u64,
     pub(super) running_failed_members: u64,
+    /// The most in one run. The sums count a member again in each run.
+    pub(super) false_failed_members_max: u64,
+    pub(super) running_failed_members_max: u64,
     pub(super) rows: Vec<Row>,
     /// Total simulated time.
     pub(super) simulated: Duration,
@@ -150,6 +153,10 @@ impl Figures {
         self.refutations += run.refutations;
         self.running_failed_events += outcome.running_failed_events;
         self.running_failed_members += outcome.running_failed_members;
+        self.false_failed_members_max = self.false_failed_members_max.max(run.false_failed_members);
+        self.running_failed_members_max = self
+            .running_failed_members_max
+            .max(outcome.running_failed_members);
         self.gave_up_after = self
             .gave_up_after
             .into_iter()

@@ -9,7 +9,9 @@ use super::figures::{FalseFailures, Fault, Figures, Never};
 use super::plan::{Plan, VERSION};
 use super::report::Report;
 use super::row::{Row, has_sides};
-use super::table::{LEAVE_TRAFFIC, LOWER_BOUNDS, lower_first, name, percent};
+use super::table::{
+    LEAVE_TRAFFIC, LOWER_BOUNDS, SILENT_CRASH, is_crash_silent, lower_first, name, percent,
+};
 use super::words::{bytes, count, counted, human_duration};
 
 /// The runs of one plan. Unlike [`Figures`], it has no histograms, which take megabytes each.
@@ -371,6 +373,9 @@ fn notes(points: &[Point]) -> Vec<String> {
     }
     if plan.setup.scenario == Scenario::Leave {
         notes.push(LEAVE_TRAFFIC.to_owned());
+    }
+    if is_crash_silent(plan) {
+        notes.push(SILENT_CRASH.to_owned());
     }
     if points[0].is_partition() {
         notes.push(

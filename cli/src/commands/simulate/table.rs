@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use convoke_core::sim::report::{Contender, Scenario};
+use convoke_core::sim::report::{Contender, Scenario, Script};
 
 use super::figures::{Fault, Figures, Time};
 use super::plan::{Plan, VERSION};
@@ -15,6 +15,8 @@ pub(super) const LOWER_BOUNDS: &str =
     "Simulated milliseconds are lower bounds: they leave out most of the processing.";
 /// A note for the reports of a leave, whose traffic counts for far longer than its time.
 pub(super) const LEAVE_TRAFFIC: &str = "Traffic includes idle traffic, and counts for 10 s or, if that is later, until all nodes know.";
+/// A note for the reports of a crash, whose times would otherwise be taken for those of `kill -9`.
+pub(super) const SILENT_CRASH: &str = "The crash is silent, as when a host loses power. To simulate a killed process, add --set refused=on";
 
 const BOLD: &str = "\x1b[1m";
 const DIM: &str = "\x1b[2m";
@@ -90,6 +92,9 @@ impl Page {
         let network = format!("{} network: {}", plan.net, lower_first(&plan.travel));
         self.line(&network);
         self.line(&timers(&[plan]));
+        if is_crash_silent(plan) {
+            self.line(SILENT_CRASH);
+        }
         self.line("");
     }
 
@@ -180,6 +185,11 @@ impl Page {
             Scenario::Partition => "healthy members declared failed by nodes that could reach them",
             _ => "healthy members declared failed, summed over the healthy nodes",
         };
+        let scope = if plan.setup.scenario == Scenario::Anomalies {
+            ", summed over the worst run's grid"
+        } else {
+            ", in the worst run"
+        };
         let mut row = |label: &str, number: u64, meaning: &str| {
             let meaning = self.paint(DIM, meaning);
             self.line(&format!("{label:<18} {:>9}  {meaning}", count(number)));
@@ -195,8 +205,8 @@ impl Page {
         }
         row(
             "members affected",
-            figures.false_failed_members,
-            "distinct healthy members declared failed, at any node",
+            figures.false_failed_members_max,
+            &format!("distinct healthy members declared failed{scope}"),
         );
         row(
             "wrong verdicts",
@@ -205,8 +215,8 @@ impl Page {
         );
         row(
             "members concerned",
-            figures.running_failed_members,
-            "distinct running members declared failed",
+            figures.running_failed_members_max,
+            &format!("distinct running members declared failed{scope}"),
         );
         row(
             "suspicions",
@@ -256,6 +266,13 @@ impl Page {
             plan.command()
         ));
     }
+}
+
+/// Whether the plan has crashes that are silent by default.
+pub(super) fn is_crash_silent(plan: &Plan) -> bool {
+    matches!(plan.setup.scenario, Scenario::Crash | Scenario::MassCrash)
+        && plan.script != Script::PauseTolerance
+        && !plan.set.contains_key("refused")
 }
 
 /// What a row of the times measures.

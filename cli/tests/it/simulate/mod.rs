@@ -167,3 +167,29 @@ fn invalid_arguments_are_refused_with_the_valid_form() {
         assert!(!err.contains("panicked"), "{line}: {err}");
     }
 }
+
+#[test]
+fn a_silent_crash_names_the_option_for_a_killed_process() {
+    for command in ["crash --nodes 8", "crash --nodes 8,9"] {
+        let (silent, _) = expect(0, command);
+        let advice = silent
+            .lines()
+            .find_map(|line| line.split_once("a killed process, add "));
+        let (_, option) = advice.expect(&silent);
+        let (killed, _) = expect(0, &format!("{command} {option}"));
+        assert!(!killed.contains("silent"), "{killed}");
+    }
+}
+
+#[test]
+fn several_runs_have_no_more_distinct_members_than_the_cluster() {
+    let (out, _) = expect(0, "partition --nodes 8 --seeds 3");
+    let row = out
+        .lines()
+        .find_map(|line| line.strip_prefix("members concerned"));
+    assert_eq!(
+        row.expect(&out).split_whitespace().next(),
+        Some("8"),
+        "{out}"
+    );
+}

@@ -82,17 +82,17 @@ pub(super) fn draw(area: &Area<'_>, plan: &Plan, figures: &Figures) -> anyhow::R
         )
     } else {
         format!(
-            "{at_healthy} affecting {}",
-            counted(figures.false_failed_members, "member")
+            "{at_healthy}, {} in the worst run",
+            counted(figures.false_failed_members_max, "member")
         )
     };
     line(area, y, &alarms, &[])?;
     y += LINE_PIXELS;
-    let running = counted(figures.running_failed_members, "running member");
+    let running = counted(figures.running_failed_members_max, "running member");
     line(
         area,
         y,
-        &format!("{running} declared failed, healthy or not"),
+        &format!("{running} declared failed in the worst run"),
         &[],
     )?;
     let suspicions = format!(
