@@ -397,6 +397,10 @@ fn the_container_runs_as_an_unprivileged_user() {
     assert_eq!(all("FROM").len(), 2, "a build stage and a runtime stage");
     for image in all("FROM") {
         assert!(
+            image.starts_with("docker.io/"),
+            "Podman needs the registry of {image}"
+        );
+        assert!(
             image.contains(':') && !image.contains("latest"),
             "{image} has no version"
         );
