@@ -1,6 +1,7 @@
 //! Converts the node and cluster settings of an EMQX 4 or 5 file to a Convoke configuration.
 //! The module `serf` does the same for a Serf configuration.
 
+mod erlang;
 mod serf;
 mod source;
 mod yaml;
@@ -49,7 +50,9 @@ pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
     }
     match Document::open(file)? {
         document if serf::is_serf(&document) => serf::convert(&[document]),
-        document => convert(&document, open).map_err(|error| yaml::explain(error, &document)),
+        document => convert(&document, open)
+            .map_err(|error| yaml::explain(error, &document))
+            .map_err(|error| erlang::explain(error, &document)),
     }
 }
 

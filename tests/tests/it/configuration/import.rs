@@ -219,3 +219,18 @@ fn yaml_is_refused_by_name() {
     let broken = import("cluster:\n{\n  name: shop\n");
     assert!(!broken.expect_code(78).stderr.contains("YAML"));
 }
+
+#[test]
+fn erlang_terms_are_refused_by_name() {
+    for text in [
+        "[{ekka, [{cluster_name, shop}]}].\n",
+        "\u{feff}%% -*- mode: erlang -*-\r\n\r\n[\r\n % Cluster\r\n {'ekka',\r\n []}\r\n].\r\n",
+        "{cluster_name, shop}.\n",
+    ] {
+        import(text)
+            .expect_code(78)
+            .expect_complaint(&["c.conf", "Erlang terms", "emqx.conf"]);
+    }
+    let broken = import("{cluster.name = shop, node {\n");
+    assert!(!broken.expect_code(78).stderr.contains("Erlang"));
+}
