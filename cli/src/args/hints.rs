@@ -14,7 +14,7 @@ use crate::text::{escape, shell};
 const EQUIVALENTS: &[(&str, &[&str])] = &[
     ("agent", &["start"]),
     ("catalog", &["members"]),
-    ("cluster members", &["members"]),
+    ("events", &["monitor"]),
     ("exec", &["query"]),
     ("info", &["cluster status"]),
     ("keygen", &["secret generate"]),
@@ -74,6 +74,13 @@ pub(crate) fn suggest_command(
         .iter()
         .take_while(|argument| *argument != typed.as_str());
     let group = before.find_map(|argument| cli.find_subcommand(argument));
+    // Clap's tip would seem to offer the very word that it has rejected.
+    if group.is_some_and(|group| group.get_name() == "cluster")
+        && cli.find_subcommand(typed).is_some()
+    {
+        let tip = format!("use 'convoke {typed}'");
+        return with_only_tip(error, tip);
+    }
     let line = group.map_or(typed.clone(), |group| in_group(group, typed));
     let typed = if DELETIONS.contains(&line.as_str()) {
         "delete"
@@ -234,6 +241,9 @@ mod tests {
     #[test]
     fn a_slip_gets_one_tip_for_what_was_meant() {
         for (line, meant) in [
+            ("cluster members", "'convoke members'"),
+            ("--node a cluster health", "'convoke health'"),
+            ("events", "'monitor'"),
             ("delete db", "'kv delete'"),
             ("--node a@h rm db", "'kv delete'"),
             ("members --format json", "'--json'"),

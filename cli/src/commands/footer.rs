@@ -8,6 +8,7 @@ use std::io::{self, Write};
 
 use crate::args::{Cli, ClusterCommand, Command};
 use crate::client::Channel;
+use crate::config;
 use crate::exit::{self, Code, Exit};
 use crate::text::escape;
 
@@ -21,15 +22,14 @@ pub(super) fn write(out: &mut dyn Write, channel: &Channel, name: impl Display) 
 
 /// Ends an error that may have advice. With `CONVOKE_URL`, the next command reaches the same node.
 pub(super) fn append(error: anyhow::Error, cli: &Cli) -> anyhow::Error {
-    let Some(url) = cli
-        .remote
-        .url
-        .as_ref()
-        .filter(|_| may_advise(&error, &cli.command))
-    else {
+    let Some(url) = &cli.remote.url else {
         return error;
     };
-    let message = format!("{}\n{}", exit::describe(&error), text(escape::line(url)));
+    let description = exit::describe(&error);
+    if !may_advise(&error, &cli.command) || !has_remedy(&description) {
+        return error;
+    }
+    let message = format!("{description}\n{}", text(escape::line(url)));
     Exit::error(exit::code(&error), message)
 }
 
@@ -45,6 +45,16 @@ fn may_advise(error: &anyhow::Error, command: &Command) -> bool {
         }
         _ => false,
     }
+}
+
+/// Whether a message has a step that acts on one host: a command, a setting, a restart, or the fix of a
+/// diagnosis. Agents of all releases send their remedies as text.
+fn has_remedy(message: &str) -> bool {
+    let message = message.to_lowercase();
+    ["`", "restart ", "check failed:"]
+        .iter()
+        .any(|sign| message.contains(sign))
+        || config::paths().any(|key| message.contains(&format!("set {key}")))
 }
 
 fn text(node: impl Display) -> String {

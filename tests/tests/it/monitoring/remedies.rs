@@ -143,13 +143,19 @@ fn a_command_for_a_remote_node_says_where_to_run_its_remedies() {
     let node = fleet
         .launch(1)
         .env("CONVOKE_CLUSTER_FOUNDER", "none")
+        .args(&["--seed", &fleet.name(9)])
         .start();
+    node.convoke(&["cluster", "discovery", "disable"])
+        .expect_code(0);
     let stranger = fleet.start(2);
     let url = node.http_address().to_string();
     for (command, subject) in [
-        (&["cluster", "status"][..], &node.name),
-        (&["diagnose", &stranger.name], &node.name),
-        (&["health"], &url),
+        (&["cluster", "status"][..], Some(&node.name)),
+        (&["diagnose", &stranger.name], Some(&node.name)),
+        (&["cluster", "discovery", "run"], Some(&url)),
+        (&["health"], None),
+        (&["cluster", "leave"], None),
+        (&["cluster", "force-leave", &stranger.name], None),
     ] {
         let local = node.convoke(command);
         assert!(!format!("{local:?}").contains("--url"), "{local:?}");
@@ -158,9 +164,8 @@ fn a_command_for_a_remote_node_says_where_to_run_its_remedies() {
         let remote = run(remote.arg(node.data_dir().join("http.token")));
         assert_eq!(remote.code, local.code);
         let printed = remote.stdout + &remote.stderr;
-        assert!(
-            printed.contains(&format!("\nThe remedies are for {subject}")),
-            "{printed}"
-        );
+        let footer = printed.split_once("\nThe remedies are for ");
+        let named = footer.and_then(|(_, rest)| rest.split(": ").next());
+        assert_eq!(named, subject.map(String::as_str), "{printed}");
     }
 }
