@@ -56,7 +56,7 @@ pub(super) async fn run(
             );
             Ok(())
         }
-        ClusterCommand::Status(args) => status::run(args, &wanted.channel().await?, out).await,
+        ClusterCommand::Status(args) => status::run(args, wanted, out).await,
         ClusterCommand::Discovery { action } => {
             discovery(*action, &wanted.client().await?, out).await
         }

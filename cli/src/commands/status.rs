@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::listing::join;
-use super::{footer, print_json};
+use super::{Wanted, footer, print_json};
 use crate::agent::conditions;
 use crate::args::StatusArgs;
 use crate::client::{Channel, NoResponse};
-use crate::exit::{Code, Exit};
+use crate::exit::{self, Code, Exit};
 use crate::model::conditions::Condition;
 use crate::model::elections::Leader;
 use crate::model::health::Health;
@@ -29,12 +29,17 @@ const NAMED_MAX: usize = 8;
 
 pub(super) async fn run(
     args: &StatusArgs,
-    node: &Channel,
+    wanted: &Wanted,
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
-    if args.wait_size.is_some() || args.wait_converged {
-        wait(args, node).await?;
-    }
+    let node = if args.wait_size.is_some() || args.wait_converged {
+        let deadline = Instant::now() + args.timeout;
+        let node = wait_for_agent(wanted, deadline).await?;
+        wait(args, &node, deadline).await?;
+        node
+    } else {
+        wanted.channel().await?
+    };
     let status: Status = node.get("/v1/status").await?;
     if args.json {
         return print_json(out, &status);
@@ -42,7 +47,7 @@ pub(super) async fn run(
     let details: Details = node.get("/v1/node").await?;
     print(out, &status, &details)?;
     if !conditions::reported(&status, Some(&details)).is_empty() {
-        footer::write(out, node, &status.local)?;
+        footer::write(out, &node, &status.local)?;
     }
     Ok(())
 }
@@ -204,9 +209,34 @@ struct Seen {
     differing: Option<Fingerprints>,
 }
 
+/// If no agent appears, the error is the same as without a wait.
+async fn wait_for_agent(wanted: &Wanted, deadline: Instant) -> anyhow::Result<Channel> {
+    loop {
+        let absence = match wanted.channel().await {
+            Ok(node @ Channel::Local { .. }) => return Ok(node),
+            Ok(node) => match timeout_at(deadline, node.text("/livez")).await {
+                Ok(Err(error)) if may_be_starting(&error) => error,
+                // The wait for the cluster reports any other failure.
+                _ => return Ok(node),
+            },
+            Err(error) if may_be_starting(&error) => error,
+            Err(error) => return Err(error),
+        };
+        sleep(LOOK_INTERVAL).await;
+        if Instant::now() + LOOK_INTERVAL >= deadline {
+            return Err(absence);
+        }
+    }
+}
+
+fn may_be_starting(error: &anyhow::Error) -> bool {
+    let cause = error.root_cause().downcast_ref::<io::Error>();
+    cause.is_some_and(|cause| cause.kind() == io::ErrorKind::ConnectionRefused)
+        || (exit::code(error) == Code::NoNode && exit::problem(error) != Some("permission-denied"))
+}
+
 /// Polls until the requested conditions hold, or the timeout passes.
-async fn wait(args: &StatusArgs, node: &Channel) -> anyhow::Result<()> {
-    let deadline = Instant::now() + args.timeout;
+async fn wait(args: &StatusArgs, node: &Channel, deadline: Instant) -> anyhow::Result<()> {
     let mut seen = Seen::default();
     loop {
         let began = Instant::now();

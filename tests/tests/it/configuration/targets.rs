@@ -97,3 +97,55 @@ fn join_tries_several_targets_and_stops_at_a_member() {
     Node::wait_until_one(&[&node, &peer]);
     outsider.expect_alone();
 }
+
+#[test]
+fn a_join_by_address_advises_the_name_that_it_finds_there() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let named = fleet.launch_named("web707@localhost").start();
+    for (target, advice) in [
+        ("web707@127.0.0.1", "use its name web707@localhost;"),
+        ("web707@127.0.0.1:5077", "use web707@localhost:5077"),
+    ] {
+        node.convoke(&["cluster", "join", target])
+            .expect_code(1)
+            .expect_complaint(&[advice]);
+    }
+    node.join("web707@localhost");
+    Node::wait_until_one(&[&node, &named]);
+}
+
+#[test]
+fn a_wait_for_the_cluster_also_waits_for_the_agent() {
+    let fleet = Fleet::new();
+    let mut node = fleet.start(1);
+    let url = node.http_address().to_string();
+    node.terminate();
+    let start = |options: &str| {
+        let mut command = fleet.command(&["cluster", "status"]);
+        command
+            .args(options.split(' '))
+            .stdout(std::process::Stdio::null());
+        command.spawn().unwrap()
+    };
+    let waits = [
+        "--wait-size 1",
+        "--wait-converged",
+        &format!("--wait-size 1 --url {url}"),
+    ]
+    .map(|options| start(&format!("{options} --timeout 3m")));
+    node.convoke(&[
+        "cluster",
+        "status",
+        "--wait-size",
+        "1",
+        "--timeout",
+        "500ms",
+    ])
+    .expect_code(3)
+    .expect_complaint(&["running on this host"]);
+    node.restart_as(|launch| launch.env("CONVOKE_HTTP_LISTEN", url));
+    for mut wait in waits {
+        assert!(wait.wait().unwrap().success());
+    }
+}
