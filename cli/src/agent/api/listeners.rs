@@ -11,7 +11,7 @@ use super::connections::Server;
 use super::control::ControlSocket;
 use super::service::Service;
 use super::tcp::Endpoint;
-use super::{peer_reports, report};
+use super::{key_age, peer_reports, report};
 use crate::agent::conditions::Warnings;
 use crate::config::http::Http;
 use crate::host::paths::Places;
@@ -56,6 +56,7 @@ impl Api {
         let mut servers = Vec::from_iter(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
         servers.push(control.serve(service.clone()));
         peer_reports::serve(&service);
+        tokio::spawn(key_age::serve(service.node.clone()));
         Ok(Self {
             service,
             socket,

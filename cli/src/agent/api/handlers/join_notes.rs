@@ -6,7 +6,9 @@ use std::sync::Arc;
 use convoke::{MemberView, Node, NodeName, View};
 use convoke_core::remedy::{Source, Step, THIS_NODE};
 use convoke_core::services::Phase;
+use tokio::time::Instant;
 
+use crate::agent::api::key_age;
 use crate::agent::api::service::Service;
 use crate::agent::conditions::name_some;
 use crate::model::KEYS_REPLACED;
@@ -20,6 +22,7 @@ const MERGED: &str = "Both sides had the same cluster ID, so the join has merged
 
 /// The node at the start of a join or leave.
 pub(super) struct Before {
+    time: Instant,
     view: Arc<View>,
     moves: u32,
     merges: u32,
@@ -30,6 +33,7 @@ pub(super) struct Before {
 impl Before {
     pub(super) fn of(node: &Node) -> Self {
         Self {
+            time: Instant::now(),
             view: node.view(),
             moves: node.moves(),
             merges: node.merges(),
@@ -51,7 +55,7 @@ impl Before {
         notes.extend(self.members_note(node));
         match self.replacement_note(node).await {
             Some(replaced) => notes.push(replaced),
-            None if self.had_keys && node.merges() != self.merges => notes.push(MERGED.to_owned()),
+            None if self.may_have_merged(node).await => notes.push(MERGED.to_owned()),
             None => {}
         }
         notes
@@ -61,6 +65,26 @@ impl Before {
     pub(super) async fn replacement_note(&self, node: &Node) -> Option<String> {
         let (count, backup) = node.keys_replaced_since(&self.view).await?;
         Some(keys_note(count, backup))
+    }
+
+    async fn may_have_merged(&self, node: &Node) -> bool {
+        if !self.had_keys || node.merges() == self.merges {
+            return false;
+        }
+        let after = node.view();
+        let was_running = |name| {
+            self.view
+                .member(name)
+                .is_some_and(|it| it.state.is_running())
+        };
+        let added: Vec<_> = after
+            .members()
+            .filter(|member| member.state.is_running() && !was_running(&member.name))
+            .collect();
+        match added.as_slice() {
+            [host] => !key_age::was_empty(node, &host.name, self.time).await,
+            _ => true,
+        }
     }
 
     fn members_note(&self, node: &Node) -> Option<String> {
