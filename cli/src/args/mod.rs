@@ -20,7 +20,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 
 use crate::config::{Flag, Parse as _, Tag, cli_duration};
 use crate::member_filter::NamePattern;
-use crate::text::target::Target;
+use crate::text::target::{Target, seed_lines};
 pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use groups::with_grouped_help;
@@ -201,6 +201,9 @@ pub(crate) enum ClusterCommand {
     /// Remove NODE from the cluster, whether or not it is running
     ///
     /// Several nodes are removed together. The command fails if any of them could not be removed.
+    ///
+    /// Without quorum, no vote checks the removal. Nodes that are only cut off then leave the cluster when
+    /// the network returns, even if they are the majority.
     ForceLeave {
         /// Node name, such as convoke2@10.0.0.7
         #[arg(value_name = "NODE", required = true)]
@@ -237,7 +240,7 @@ pub(crate) struct StatusArgs {
     /// Wait until all running members report the same membership fingerprint
     #[arg(long, group = "wait")]
     pub(crate) wait_converged: bool,
-    /// Timeout for --wait-size and --wait-converged
+    /// Timeout for --wait-size and --wait-converged, which also wait for a starting node
     #[arg(long, value_name = "T", default_value = "30s", value_parser = cli_duration, requires = "wait")]
     pub(crate) timeout: Duration,
 }
@@ -353,7 +356,7 @@ pub(crate) struct StartArgs {
     /// Discovery strategy: manual, static, mcast, dns, etcd, k8s or exec
     #[arg(long, value_name = "S")]
     pub(crate) discovery: Option<String>,
-    /// Name, host or address of a seed node (repeatable; implies --discovery static)
+    /// Name, host or address of a seed node (repeatable, or one on each line; implies --discovery static)
     #[arg(long = "seed", value_name = "NODE")]
     pub(crate) seeds: Vec<String>,
     /// Configuration file [default: $CONVOKE_CONFIG, ./convoke.toml, /etc/convoke/convoke.toml]
@@ -423,6 +426,8 @@ impl StartArgs {
     /// The keys that the flags set, `--set` last.
     pub(crate) fn flags(&self) -> Vec<Flag> {
         let list = |items: &[String]| (!items.is_empty()).then(|| items.join(","));
+        let one_line = |text: &String| seed_lines(text).collect::<Vec<_>>().join(",");
+        let seeds: Vec<_> = self.seeds.iter().map(one_line).collect();
         let implied =
             (self.discovery.is_none() && !self.seeds.is_empty()).then(|| "static".to_owned());
         let handlers = (!self.handlers.is_empty()).then(|| self.handlers.print());
@@ -430,7 +435,7 @@ impl StartArgs {
             ("node.name", &self.node_name, "--node-name"),
             ("cluster.discovery", &self.discovery, "--discovery"),
             ("cluster.discovery", &implied, "--seed"),
-            ("cluster.static.seeds", &list(&self.seeds), "--seed"),
+            ("cluster.static.seeds", &list(&seeds), "--seed"),
             ("node.data_dir", &self.data_dir, "--data-dir"),
             ("node.listen", &self.listen, "--listen"),
             ("node.interface", &self.interface, "--interface"),

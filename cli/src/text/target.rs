@@ -22,6 +22,14 @@ pub(crate) fn local_name(text: &str) -> Result<NodeName, convoke_core::name::Nam
     }
 }
 
+/// The lines of a list of seeds, without blank ones, `#` comments and byte order marks.
+pub(crate) fn seed_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.split(['\n', '\r'])
+        .map(|line| line.split_once('#').map_or(line, |(seeds, _)| seeds))
+        .map(|line| line.trim_start_matches('\u{feff}').trim())
+        .filter(|line| !line.is_empty())
+}
+
 /// Tests whether `word` is the host of a name, or its part before the `@`.
 pub(crate) fn has_short_name(word: &str) -> impl Fn(&&NodeName) -> bool {
     let at_host = format!("node@{word}").parse::<NodeName>().ok();

@@ -7,6 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::config::settings;
 use crate::host::supervision::{Input, Program};
+use crate::text::target::{Target, seed_lines};
 
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 
@@ -38,11 +39,7 @@ impl Exec {
             timeout: self.settings.timeout,
             is_detached: false,
         };
-        let run = self.program.run(input, || ());
-        match self.stopping.run_until_cancelled(run).await {
-            Some(output) => seeds(&output?, self.settings.port),
-            None => Ok(Vec::new()),
-        }
+        seeds(&self.program.run(input, || ()).await?, self.settings.port)
     }
 }
 
@@ -58,7 +55,10 @@ impl Strategy for Exec {
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
         let failure = |reason| DiscoverError::source(format!("{}: {reason}", self.program.name()));
-        Box::pin(async move { self.run().await.map_err(failure) })
+        Box::pin(async move {
+            let outcome = self.stopping.run_until_cancelled(self.run()).await;
+            outcome.ok_or(DiscoverError::Ended)?.map_err(failure)
+        })
     }
 
     fn may_rest(&self) -> bool {
@@ -76,18 +76,32 @@ fn seeds(output: &[u8], port: u16) -> Result<Vec<Seed>, String> {
         let unquoted = word.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
         let word = unquoted.unwrap_or(word);
         let address = |ip: IpAddr| Seed::Address(SocketAddr::new(ip, port));
-        word.parse().map(address).or_else(|_| word.parse()).map_err(|_| {
-            format!(
-                "printed {}: expected IP addresses with optional ports, or node names, separated by white space",
-                convoke::excerpt::quoted(word)
-            )
-        })
+        word.parse()
+            .map(address)
+            .or_else(|_| word.parse())
+            .map_err(|_| not_a_seed(word))
     };
-    String::from_utf8_lossy(output)
-        .trim_start_matches('\u{feff}')
-        .split_whitespace()
-        .map(seed)
-        .collect()
+    let text = String::from_utf8_lossy(output);
+    let words = seed_lines(&text).flat_map(str::split_whitespace);
+    let seeds = words.map(seed).collect::<Result<Vec<_>, _>>()?;
+    // An empty answer lets a new node form a cluster, which a template that is yet to be filled must not.
+    if seeds.is_empty() && text.contains('#') {
+        return Err(
+            "printed only comments: print an address, or nothing if there are no seeds".into(),
+        );
+    }
+    Ok(seeds)
+}
+
+fn not_a_seed(word: &str) -> String {
+    let mut message = format!(
+        "printed {}: expected IP addresses with optional ports, or node names, separated by white space",
+        convoke::excerpt::quoted(word)
+    );
+    if word.parse::<Target>().is_ok() {
+        message += ". For host names, use static seeds: --seed or cluster.static.seeds";
+    }
+    message
 }
 
 #[cfg(test)]
@@ -107,8 +121,19 @@ mod tests {
             seeds(&[b"\xef\xbb\xbf", &output[1..]].concat(), 9),
             Ok(found)
         );
+        assert_eq!(
+            seeds(
+                b"\xef\xbb\xbf# Z\xfcrich\r\n10.0.0.1 # web\r\n\r\n#10.0.0.2\ra@h#db",
+                9
+            )
+            .unwrap(),
+            seeds(b"10.0.0.1 a@h", 9).unwrap()
+        );
         for (output, reason) in [
             (&b"10.0.0.1 None"[..], "\"None\""),
+            (b"# 10.0.0.1\n\n", "only comments"),
+            (b"one.example.org", "cluster.static.seeds"),
+            (b"web01:4999", "cluster.static.seeds"),
             (b"10.0.0.1,10.0.0.2", "white space"),
             (b"\xff\x1b[2J", "\\u{1b}"),
             (&vec![b' '; OUTPUT_BYTES_MAX + 1], "more than"),

@@ -1,6 +1,8 @@
 //! Runs the configured discovery strategy, and lets an operator enable, disable or trigger it.
 
 mod exec;
+mod name_check;
+pub(super) mod other_hosts;
 mod seed_states;
 mod strategy;
 
@@ -18,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use crate::config::{self, Settings};
 use crate::model::voting::SeedFailure;
 use crate::model::{DiscoveryState, SeedState, Trouble};
+use name_check::NameCheck;
 pub(crate) use strategy::etcd_tls;
 
 const RESTING: &str = "resting, while 32 other members look for new nodes";
@@ -35,6 +38,7 @@ pub(crate) struct Discovery {
     /// Whether `cluster.founder` lets every node form a cluster.
     may_any_found: AtomicBool,
     attached: convoke::discovery::Discovery,
+    name_check: Arc<NameCheck>,
     stopping: CancellationToken,
 }
 
@@ -56,6 +60,13 @@ impl Discovery {
             options.timeout += settings.cluster.exec.timeout;
         }
         let attached = node.discover_with(implementation.clone(), options);
+        let name_check = Arc::new(NameCheck::new(node, implementation.clone(), settings));
+        if enabled {
+            let name_check = name_check.clone();
+            let attached = attached.clone();
+            let checking = async move { name_check.follow(attached.watch()).await };
+            tokio::spawn(stopping.clone().run_until_cancelled_owned(checking));
+        }
         Self {
             node: node.clone(),
             strategy: settings.cluster.discovery,
@@ -63,6 +74,7 @@ impl Discovery {
             list,
             may_any_found: settings.may_any_found().into(),
             attached,
+            name_check,
             stopping,
         }
     }
@@ -87,7 +99,8 @@ impl Discovery {
             .is_resting()
             .then(|| RESTING.to_owned());
         let remark = (self.implementation.remark()).or_else(|| self.founder_advice());
-        let remarks = Vec::from_iter(resting.into_iter().chain(remark));
+        let remarks = [resting, remark, self.name_check.warning()];
+        let remarks: Vec<_> = remarks.into_iter().flatten().collect();
         DiscoveryState {
             strategy: self.strategy.to_string(),
             source: self.is_configured().then(|| self.implementation.source()),
@@ -107,7 +120,7 @@ impl Discovery {
         let failed = self.node.seed_failures().into_iter();
         let unresolved = self.attached.unresolved().into_iter();
         failed
-            .map(|(address, reason)| (address.to_string(), reason))
+            .map(|(address, reason)| (address.to_string(), self.name_check.explain(reason)))
             .chain(unresolved.map(|(seed, reason)| (seed.to_string(), reason)))
             .chain(self.list.iter().flat_map(|list| list.unresolved()))
             .map(|(seed, reason)| SeedFailure { seed, reason })
@@ -201,10 +214,14 @@ impl Discovery {
             .map_err(|error| format!("discovery failed: {error}"))?;
         let seeds: Vec<String> = found.seeds.iter().map(Seed::to_string).collect();
         let seeds = seeds.join(", ");
-        let notes = vec![
+        let mut notes = vec![
             DiscoveryState::lookup_note(self.strategy, &seeds),
             format!("Source: {}", self.implementation.source()),
         ];
+        if found.seeds.is_empty() {
+            notes.extend(self.implementation.remark());
+        }
+        notes.extend(self.name_check.warning());
         Ok((
             notes,
             seed_states::of(&self.node, &self.attached, &found.seeds).await,

@@ -1,13 +1,12 @@
 //! Refuses a new node that has the default name, and so listens on loopback, if all of its seeds
 //! are on other hosts. It could never join them.
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
+use std::net::IpAddr;
 use std::path::Path;
 
 use convoke::{Bootstrap, BootstrapSeed, Host};
-use convoke_core::name::GOSSIP_PORT_BASE;
-use nix::ifaddrs::getifaddrs;
 
+use crate::agent::discovery::other_hosts::{are_remote, name_flag};
 use crate::agent::stored_state;
 use crate::config::{Discovery, Effective, Origin};
 use crate::exit::{Code, Exit};
@@ -31,11 +30,8 @@ pub(crate) fn refuse_remote_seeds(effective: &Effective, data_dir: &Path) -> Res
     if seeds.is_empty() || !are_remote(&seeds) || !stored_state::is_new_or_blank(data_dir) {
         return Ok(());
     }
-    let (name, local_part) = (&node.name, node.name.local_part());
-    let flag = match seeds.iter().copied().find_map(source_towards) {
-        Some(own) => format!("`--node-name {local_part}@{own}`"),
-        None => format!("`--node-name {local_part}@ADDRESS` with this host's address"),
-    };
+    let name = &node.name;
+    let flag = name_flag(name, &seeds);
     let message = format!(
         "this node could never join {}: with the default name {name}, it listens only on \
          loopback. Add {flag}, or set node.name",
@@ -54,31 +50,4 @@ fn ip_of(seed: &Target) -> Option<IpAddr> {
         Host::Ip(ip) => Some(ip.to_canonical()),
         Host::Domain(_) => None,
     }
-}
-
-/// False if this host's addresses are unknown.
-fn are_remote(seeds: &[IpAddr]) -> bool {
-    let Ok(interfaces) = getifaddrs() else {
-        return false;
-    };
-    let mut own = interfaces.filter_map(|interface| {
-        let address = interface.address?;
-        let four = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));
-        four.or_else(|| address.as_sockaddr_in6().map(|it| it.ip().into()))
-    });
-    !own.any(|ip| seeds.contains(&ip))
-        && !seeds
-            .iter()
-            .any(|ip| ip.is_loopback() || ip.is_unspecified())
-}
-
-/// This host's address on the route to a seed. Connecting a UDP socket sends nothing.
-fn source_towards(seed: IpAddr) -> Option<IpAddr> {
-    let any: IpAddr = match seed {
-        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
-        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
-    };
-    let socket = UdpSocket::bind((any, 0)).ok()?;
-    socket.connect((seed, GOSSIP_PORT_BASE)).ok()?;
-    Some(socket.local_addr().ok()?.ip())
 }

@@ -53,7 +53,8 @@ fn failures_show_in_the_status_until_the_program_works() {
         node
     });
     let nodes: Vec<_> = nodes.collect();
-    fs::write(fleet.folder().join("seeds"), fleet.name(1)).unwrap();
+    let list = format!("# Seeds\r\n{} # the first\r\n", fleet.name(1));
+    fs::write(fleet.folder().join("seeds"), list).unwrap();
     Node::wait_until_one(&[&nodes[0], &nodes[4]]);
     nodes[4].wait_for_metric("convoke_discovery_failing", 0..=0);
 
@@ -118,7 +119,12 @@ fn a_hanging_program_ends_at_its_time_limit_or_with_the_agent() {
             2 => assert_eq!(node.terminate().0, Some(0)),
             _ => node.kill(),
         }
-        assert!(!node.log().contains("timed out"), "{}", node.log());
+        let log = node.log();
+        assert!(
+            !log.contains("timed out") && !log.contains("no seeds"),
+            "{log}"
+        );
+        assert!(n == 1 || !log.contains("discovery failed"), "{log}");
         eventually("its child has ended", || {
             let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
             (stat.is_empty() || stat.contains(") Z "))
@@ -157,4 +163,13 @@ fn a_long_list_is_shortened_only_on_a_terminal() {
     let shown = convoke_tests::run(&mut script).stdout;
     assert_eq!(shown.matches("and 100 more").count(), 2, "{shown}");
     assert!(shown.lines().count() < 30, "{shown}");
+}
+
+#[test]
+fn empty_output_names_the_program_without_its_arguments() {
+    let node = launch(&Fleet::new(), 1, "true hunter2").start();
+    node.wait_for_log(&["INFO", "found no seeds", "the output of true"]);
+    let run = node.convoke(&["cluster", "discovery", "run"]).stdout;
+    assert!(run.contains("Source: the output of true"), "{run}");
+    assert!(!(run + &node.log()).contains("hunter2"));
 }

@@ -4,7 +4,7 @@ use convoke_tests::discovering::{
     die_and_find_each_other_again, leave_and_stay_left, never_meet, start_and_tell, start_another,
     start_at_once, start_in_rounds,
 };
-use convoke_tests::{Fleet, Launch, lasting, rounds};
+use convoke_tests::{Fleet, Launch, Node, lasting, rounds};
 
 /// Node `n`, with the names of nodes `1..=seeds` as its seeds.
 fn launch(fleet: &Fleet, n: u8, seeds: u8) -> Launch {
@@ -92,5 +92,46 @@ fn no_strategy_exits_because_its_source_is_unavailable_at_start() {
         let mut node = launch.start();
         convoke_tests::discovering::wait_for_trouble(&node);
         assert!(!node.has_ended(), "{strategy}");
+    }
+}
+
+#[test]
+fn the_seed_flag_takes_the_lines_of_a_file() {
+    let fleet = Fleet::new();
+    let list = format!(
+        "\u{feff}{}\r\n\r\n# Rack 2, row 1\n {} # new\r",
+        fleet.name(1),
+        fleet.name(2)
+    );
+    let nodes = start_at_once(
+        [1, 2]
+            .map(|n| fleet.launch(n).args(&["--seed", &list]))
+            .into(),
+    );
+    nodes[0].wait_for_status_line(&["static, 2 seeds found"]);
+    let only_comments = fleet.launch(3).args(&["--seed", "# none\n"]).run_to_end();
+    only_comments.expect_code(78).expect_complaint(&["seed"]);
+}
+
+#[test]
+fn adding_a_waiting_host_warns_of_merged_keys_only_if_it_had_any() {
+    let fleet = Fleet::new();
+    let members = start_at_once((1..=2).map(|n| launch(&fleet, n, 2)).collect());
+    Node::wait_until_voters(&members);
+    members[0]
+        .convoke(&["kv", "put", "db", "production"])
+        .expect_code(0);
+    for (n, has_key, restarts) in [(3, false, false), (4, true, false), (5, true, true)] {
+        let mut host = listed(fleet.launch(n), &[fleet.name(8), fleet.name(9)]).start();
+        if has_key {
+            host.convoke(&["kv", "put", "db", "trial"]).expect_code(0);
+        }
+        if restarts {
+            host.kill();
+            host.restart();
+        }
+        let said = members[0].join(&host.name).stdout;
+        assert_eq!(said.contains("has merged"), has_key, "{said}");
+        host.terminate();
     }
 }

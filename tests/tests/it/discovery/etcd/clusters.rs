@@ -7,7 +7,7 @@ use convoke_tests::discovering::{
     start_at_once, start_in_rounds, stay_whole,
 };
 use convoke_tests::server::Etcd;
-use convoke_tests::{Fleet, Launch, Node, eventually, lasting, rounds};
+use convoke_tests::{Fleet, Launch, Network, Node, eventually, lasting, rounds};
 
 /// A renewal may be late by two thirds of this.
 const TTL: Duration = Duration::from_secs(8);
@@ -262,5 +262,30 @@ fn a_node_joins_among_five_thousand_registrations() {
     start_another(&mut nodes, by(&etcd, fleet.launch(3)));
     for node in &nodes {
         node.wait_for_status_line(&["etcd, 43 seeds found"]);
+    }
+}
+
+#[test]
+fn a_loopback_node_warns_only_with_a_remote_server_and_its_advice_works() {
+    let network = Network::new(4);
+    let etcd = Etcd::start_three_tls(&network);
+    let launch = |host, name: &str| over_tls(&etcd, network.launch_named(host, name));
+    let local = launch(1, "local1@127.0.0.1")
+        .env("CONVOKE_CLUSTER_ETCD_SERVER", etcd.urls()[0].clone())
+        .env("CONVOKE_CLUSTER_NAME", "local")
+        .start();
+    local.wait_for_log(&["discovery succeeded"]);
+
+    let mut unnamed = launch(4, "convoke@127.0.0.1").start();
+    let name = format!("convoke@{}", Network::address(4));
+    let flag = format!("`--node-name {name}`");
+    unnamed.wait_for_log(&["WARN", "loopback", &flag]);
+    unnamed.wait_for_status_line(&[&flag]);
+    eventually("the node is ready", || unnamed.ready());
+    unnamed.terminate();
+
+    let named = start_at_once(vec![launch(4, &name), launch(2, &Network::name(2))]);
+    for log in named.iter().chain([&local]).map(Node::log) {
+        assert!(!log.contains("--node-name"), "{log}");
     }
 }

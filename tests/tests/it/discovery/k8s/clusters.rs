@@ -81,6 +81,30 @@ fn expect_held(pod: &Node, network: &Network) {
         .expect_complaint(&["nothing has changed"]);
 }
 
+/// Pods on hosts 1 and 2 whose names do not begin with `app_name` say how to set it.
+fn expect_advice_on_app_name(api: &Kubernetes, network: &Network) {
+    let pod = |host| Pod {
+        address: Network::address(host).into(),
+        hostname: None,
+        ready: false,
+    };
+    api.set_slices("shop", &[vec![pod(1), pod(2)]]);
+    let mut nodes = Node::start_all((1..=2).map(|host| {
+        api.in_pod(network.launch_named(host, &format!("shop@{}", Network::address(host))))
+            .env("CONVOKE_CLUSTER_DISCOVERY", "k8s")
+            .env("CONVOKE_CLUSTER_NAME", "shop")
+            .env("CONVOKE_CLUSTER_EXPECT", "2")
+            .env("CONVOKE_CLUSTER_K8S_SERVICE_NAME", "shop")
+    }));
+    nodes[0].wait_for_log(&["WARN", r#"set cluster.k8s.app_name = "shop""#]);
+    nodes[0].wait_for_status_line(&["is another node", "cluster.k8s.app_name"]);
+    Node::kill_together(&mut nodes);
+    for node in &mut nodes {
+        node.restart_as(|launch| launch.env("CONVOKE_CLUSTER_K8S_APP_NAME", "shop"));
+    }
+    wait_until_one(&nodes);
+}
+
 #[test]
 fn pods_form_a_cluster_and_move_while_dns_is_stale() {
     let network = Network::new(7);
@@ -114,6 +138,7 @@ fn pods_form_a_cluster_and_move_while_dns_is_stale() {
     }
     wait_until_one(&nodes);
     leave_and_stay_left(&nodes, "k8s", lasting(2, 60));
+    expect_advice_on_app_name(&api, &network);
 
     api.kill();
     nodes[1]
