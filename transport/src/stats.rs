@@ -19,8 +19,8 @@ pub struct NodeStats {
     /// The current factor by which overload control stretches timeouts and intervals, from 1 (no
     /// overload) to 32.
     pub slowdown: u32,
-    /// How late the engine's timers currently are, on average: see
-    /// [`Engine::timer_lateness`](convoke_core::Engine::timer_lateness).
+    /// How late the engine's timers currently are, on average. It is like
+    /// [`Engine::timer_lateness`](convoke_core::Engine::timer_lateness), but a single pause does not count.
     pub timer_lateness: Duration,
     /// Gossip connections that are currently open.
     pub connections: u64,

@@ -18,10 +18,7 @@ impl Driver {
                 target,
                 has_only_owned_keys,
                 reply,
-            } => match self.engine.join_with(now, target, has_only_owned_keys) {
-                Ok(()) => self.replies.await_join(reply),
-                Err(error) => answer(reply, Err(error)),
-            },
+            } => self.join(now, target, has_only_owned_keys, reply),
             Command::MemberListed => self.engine.handle_member_listed(),
             Command::Leave(departure, reply) => match self.engine.leave(now, departure) {
                 Ok(()) => self.replies.await_leave(departure, reply),

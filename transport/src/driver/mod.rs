@@ -12,6 +12,8 @@
 
 mod callbacks;
 mod commands;
+mod joining;
+mod lateness;
 mod outputs;
 mod pauses;
 pub(crate) mod reaped;
@@ -30,6 +32,8 @@ use tokio::sync::mpsc;
 
 use crate::crash_hints::Observer;
 use crate::driver::callbacks::CallbackRunner;
+use crate::driver::joining::JoinRetry;
+use crate::driver::lateness::Lateness;
 use crate::driver::pauses::PauseLog;
 use crate::driver::reaped::ReapedRecord;
 use crate::driver::replies::Replies;
@@ -84,7 +88,10 @@ pub(crate) struct Driver {
     deadline: Option<Instant>,
     swept: Instant,
     replies: Replies,
+    /// Present during the first attempt of the application's join.
+    join_retry: Option<JoinRetry>,
     beat: Beat,
+    lateness: Lateness,
     pauses: PauseLog,
     queried: removals::RecentQueries,
     /// [`Membership::admitted`](convoke_core::Membership::admitted), as last signalled.
@@ -127,7 +134,9 @@ impl Driver {
             checkpointer,
             absent,
             deadline: None,
+            join_retry: None,
             beat,
+            lateness: Lateness::default(),
             queried: removals::RecentQueries::default(),
             local_state: LocalState::default(),
         }
@@ -210,11 +219,15 @@ impl Driver {
             } else {
                 self.handle_queued(inputs, BEFORE_TIMERS_MAX);
             }
-            self.engine.handle_timeout(self.shared.now());
+            let ran = self.shared.now();
+            self.lateness.on_timer(self.engine.config(), deadline, ran);
+            self.engine.handle_timeout(ran);
         }
         self.checkpointer.on_time(&self.engine, now);
         if now - self.swept >= SWEEP_INTERVAL {
             self.swept = now;
+            self.publisher
+                .set_timer_lateness(self.lateness.average(self.shared.now()));
             self.shared.pool.sweep(now);
             self.protect_neighbors(now);
             self.follow_credentials();

@@ -9,6 +9,7 @@ use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transm
 use super::Driver;
 use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
+use crate::driver::joining::JoinRetry;
 use crate::quic::link::Close;
 use crate::seeds::dials::is_request_of_discovery;
 use crate::shared::input::Input;
@@ -19,6 +20,7 @@ const LINGER_MIN: Duration = Duration::from_millis(500);
 /// The result of a join or leave that the application may be waiting for.
 enum Outcome {
     Join(Result<(), JoinError>),
+    InterruptedJoin(JoinRetry),
     Leave,
 }
 
@@ -56,6 +58,9 @@ impl Driver {
                 }
             }
         }
+        while let Some(member) = self.engine.poll_moved_member() {
+            tracing::info!(node = %self.shared.name(), member = %member.name, address = %member.address, "a member has answered from another cluster, so it counts as left: it has left or moved unheard, or has lost its data directory");
+        }
         while let Some(suspect) = self.engine.poll_host_check() {
             check_host(&self.shared, suspect);
         }
@@ -89,7 +94,11 @@ impl Driver {
                     self.publisher.on_join_ended(&self.engine);
                     self.replies.end_join(result);
                 }
-                Outcome::Leave => self.replies.end_leave(self.engine.membership().withdrawn),
+                Outcome::InterruptedJoin(retry) => self.retry_join(now, retry),
+                Outcome::Leave => {
+                    self.publisher.on_leave_ended(&self.engine);
+                    self.replies.end_leave(self.engine.membership().withdrawn);
+                }
             }
         }
         self.end_removals();
@@ -163,6 +172,10 @@ impl Driver {
             Signal::Resume(change, done) => self.caller.call(Call::Resume(change, done)),
             Signal::Down(down) => self.caller.call(Call::Down(down)),
             Signal::JoinEnded(result) => {
+                if let Some(retry) = self.take_join_retry() {
+                    return ended.push(Outcome::InterruptedJoin(retry));
+                }
+                let node = self.shared.name();
                 match &result {
                     Ok(()) => tracing::info!(%node, "joined the cluster"),
                     Err(error) => tracing::warn!(%node, "join failed: {error}"),
@@ -191,6 +204,9 @@ impl Driver {
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
+                if let Some(retry) = &mut self.join_retry {
+                    retry.is_removed = true;
+                }
                 tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {}", remedy::rejoin(&Circumstances::default()));
             }
             Signal::NameConflict { winner } => {

@@ -1,5 +1,6 @@
 //! A node's phases, and the ways in which it stops.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use convoke_core::Departure;
@@ -68,6 +69,9 @@ impl Node {
     /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), which is also logged.
     /// Later calls return the same result. Dropping the future does not undo the drain.
     pub async fn drain(&self) -> Abandoned {
+        self.0.started.seeds.on_stopping();
+        let shared = &self.0.started.shared;
+        shared.is_draining.store(true, Ordering::Relaxed);
         let campaigns = self.0.started.campaigns.clone();
         let handover = async move { campaigns.recall(Loss::Draining).await }.shared();
         let services = self.0.started.services.drain(handover.clone());

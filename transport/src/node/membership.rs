@@ -43,8 +43,8 @@ impl Node {
     /// [`Node::leave`]. That adds to the time of the join. Its waiting campaigns continue in the
     /// new cluster.
     ///
-    /// This makes one attempt. To join at every start and keep retrying, prefer
-    /// [`Node::start_discovering`].
+    /// This makes one attempt, and a second if the news of this node's removal interrupts the first.
+    /// To join at every start and keep retrying, prefer [`Node::start_discovering`].
     ///
     /// Dropping the future does not stop a join that has begun.
     ///
@@ -81,6 +81,13 @@ impl Node {
         self.0.started.published.merges.load(Ordering::Relaxed)
     }
 
+    /// How many [leaves](Node::leave) no member has confirmed since the node started.
+    #[doc(hidden)]
+    pub fn unconfirmed_leaves(&self) -> u32 {
+        let published = &self.0.started.published;
+        published.unconfirmed_leaves.load(Ordering::Relaxed)
+    }
+
     /// How many cluster-wide keys a [join](Node::join) has replaced since the node had this view, and
     /// their backup if that is on the disk.
     #[doc(hidden)]
@@ -111,6 +118,9 @@ impl Node {
     ///
     /// The node first ends its campaigns, as [`Node::drain`] does. It then waits up to 3 s for another
     /// member to receive its latest writes. It keeps its own copy of the cluster-wide keys.
+    ///
+    /// The leave also succeeds if no member confirms it. The log then says so, because the others may
+    /// have to [remove](Node::remove_member) this node to regain quorum.
     ///
     /// Dropping the future does not stop the leave.
     ///

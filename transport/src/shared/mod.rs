@@ -71,6 +71,8 @@ pub(crate) struct Shared {
     endpoints: ArcSwapOption<Endpoints>,
     bound: ArcSwap<Bound>,
     ended: AtomicBool,
+    /// Whether a graceful stop has begun.
+    pub(crate) is_draining: AtomicBool,
     /// The overload factor for timeouts: a copy of the engine's `dial_slowdown`.
     slowdown: AtomicU32,
     /// Whether the latest connection for crash hints went through a proxy or source NAT.
@@ -122,6 +124,7 @@ impl Shared {
             bound: ArcSwap::from_pointee(bound),
             ended: AtomicBool::new(false),
             slowdown: AtomicU32::new(1),
+            is_draining: AtomicBool::new(false),
             is_tcp_proxied: AtomicBool::new(false),
         }
     }

@@ -90,7 +90,7 @@ pub enum MemberState {
     /// and becomes alive again if it returns.
     #[doc(alias = "dead")]
     Failed,
-    /// The member left the cluster or shut down gracefully.
+    /// The member announced its leave or stop, or was found in another cluster.
     #[doc(alias = "graceful leave")]
     Left,
 }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
@@ -24,7 +25,7 @@ use crate::view::members::Members;
 use crate::view::{Down, MemberView, Partition, View};
 
 /// How often the counters are published and the system clock is checked for a step.
-const STATS_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+const STATS_INTERVAL: Duration = Duration::from_secs(1);
 /// The capacity that the event buffer keeps between publications. Any extra capacity from a burst
 /// is freed.
 const EVENTS_ROOM: usize = 16;
@@ -45,6 +46,8 @@ pub(crate) struct Published {
     pub(crate) moves: AtomicU32,
     /// How many joins [have merged keys](Engine::has_merged_keys).
     pub(crate) merges: AtomicU32,
+    /// See [`Engine::unconfirmed_leaves`].
+    pub(crate) unconfirmed_leaves: AtomicU32,
     /// Addresses by service name. Unlike the rest, the application writes these.
     pub(crate) services: DashMap<String, SocketAddr>,
 }
@@ -91,6 +94,7 @@ pub(crate) struct Publisher {
     voter_joins: u64,
     seq: u64,
     stats_at: Instant,
+    timer_lateness: Duration,
     /// The engine's total number of findings when they were last published.
     found: u64,
 }
@@ -131,6 +135,7 @@ impl Publisher {
             discovery: AtomicBool::new(engine.membership().discovery),
             moves: AtomicU32::new(0),
             merges: AtomicU32::new(0),
+            unconfirmed_leaves: AtomicU32::new(0),
             services: DashMap::with_shard_amount(2),
         });
         let mut publisher = Self {
@@ -155,6 +160,7 @@ impl Publisher {
             voter_joins: 0,
             seq: 0,
             stats_at: Instant::ORIGIN,
+            timer_lateness: Duration::ZERO,
             found: 0,
         };
         publisher.refresh_members(engine);
@@ -252,6 +258,18 @@ impl Publisher {
         self.published.merges.fetch_add(merges, Ordering::Relaxed);
     }
 
+    pub(crate) fn on_leave_ended(&self, engine: &Engine) {
+        let count = engine.unconfirmed_leaves();
+        let published = &self.published.unconfirmed_leaves;
+        if published.swap(count, Ordering::Relaxed) != count {
+            tracing::warn!(node = %self.local, "no member confirmed the leave, so the others may count this node as a voter until they remove it with force-leave");
+        }
+    }
+
+    pub(crate) fn set_timer_lateness(&mut self, lateness: Duration) {
+        self.timer_lateness = lateness;
+    }
+
     /// Queues an event, which is delivered after the view that reflects it.
     pub(crate) fn on_event(&mut self, event: Event) {
         self.changed = true;
@@ -273,11 +291,15 @@ impl Publisher {
         if is_due {
             self.refresh_blocked_peers(engine);
         }
+        let mut has_left_members = false;
         if std::mem::take(&mut self.changed) {
             let is_certain = engine.uncertainty().is_none();
             let was_certain = std::mem::replace(&mut self.is_certain, is_certain);
             self.changes.upsets += u64::from(was_certain != is_certain);
             let before = self.published.view.swap(Arc::new(self.view(engine)));
+            // Failed and left members also drop out of the view without an event.
+            has_left_members = before.cluster_id != engine.membership().cluster
+                && before.members().nth(1).is_some();
             log_hazards(&before, engine);
             self.published
                 .discovery
@@ -289,7 +311,7 @@ impl Publisher {
             let findings = engine.findings().cloned().collect();
             self.published.findings.store(Arc::new(findings));
         }
-        let is_reset = !self.events_explain_view();
+        let is_reset = !self.events_explain_view() || has_left_members;
         for event in self.events.drain(..) {
             self.seq += 1;
             let notice = Notice {
@@ -315,7 +337,7 @@ impl Publisher {
                 engine: engine.stats().clone(),
                 awareness: engine.awareness(),
                 slowdown: engine.slowdown(),
-                timer_lateness: engine.timer_lateness(),
+                timer_lateness: self.timer_lateness,
                 events: self.counts.clone(),
                 voter_joins: self.voter_joins,
                 rumors_queued: engine.load().0 as u64,

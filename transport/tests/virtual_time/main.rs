@@ -14,6 +14,7 @@ mod limits;
 mod maintenance;
 mod membership;
 mod metrics;
+mod outcomes;
 mod port_check;
 mod port_map;
 mod refusal;

@@ -105,3 +105,22 @@ async fn pauses_are_logged_at_a_limited_rate_and_blame_no_port() {
     log.says(&[name, "pauses=2"]).await;
     assert!(!log.text().contains("RPC port"), "{}", log.text());
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_repeated_pauses_are_reported_as_late_timers() {
+    let (_cluster, nodes) = fleet(5, |_| ()).await;
+    sleep(secs(5)).await;
+    let is_late = |node: &Node| node.stats().timer_lateness >= ms(10);
+    advance(secs(35)).await;
+    for _ in 0..20 {
+        sleep(ms(500)).await;
+        assert!(!nodes.iter().any(is_late));
+    }
+    for _ in 0..10 {
+        advance(secs(4)).await;
+        sleep(ms(100)).await;
+    }
+    assert!(nodes.iter().all(is_late));
+    sleep(secs(65)).await;
+    assert!(!nodes.iter().any(is_late));
+}
