@@ -35,7 +35,12 @@ const KINDS = {
   restored: () => ["alive", "No longer downed"],
   leader_elected: ({ name }) => ["alive", `leads ${name}`],
   leader_ended: ({ name }) => ["left", `no longer leads ${name}`],
-  missed: (event) => ["left", `${count(event.count ?? 0)} events are no longer available`],
+  missed: (event) => [
+    "left",
+    event.count === 0
+      ? "This node changed cluster"
+      : `${count(event.count ?? 0)} events are no longer available`,
+  ],
 };
 
 /** @param {ClusterEvent[]} events Oldest first. */

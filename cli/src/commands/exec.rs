@@ -43,6 +43,9 @@ impl Exec {
     }
 
     pub(super) fn handle(&self, event: EventObject) {
+        if event.is_reset() {
+            return;
+        }
         if event.event.ends_with("missed") {
             let line = super::monitor::human(&event);
             return logging::print_warning(&format!("convoke: {line}\n"));

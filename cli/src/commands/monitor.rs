@@ -223,6 +223,7 @@ pub(super) fn human(event: &EventObject) -> String {
         } if event.event == USER_EVENTS_MISSED => {
             line += &format!("  {count} from number {first}: past the repair window");
         }
+        _ if event.is_reset() => line += "  this node has changed cluster: list the members again",
         detail => line += &of_partition(detail),
     }
     line.trim_end().to_owned()

@@ -52,6 +52,9 @@ impl EventFilter {
 
     /// A report of missed events matches if the missed events themselves could have matched.
     pub(crate) fn matches(&self, event: &EventObject) -> bool {
+        if event.is_reset() {
+            return self.has_member_events();
+        }
         let name = event.detail.name.as_deref().unwrap_or_default();
         self.selects(&event.event, name)
     }
@@ -98,6 +101,14 @@ impl EventFilter {
                 term,
                 Term::Leader(_) | Term::Kind(LEADER_ELECTED | LEADER_ENDED)
             )
+        })
+    }
+
+    fn has_member_events(&self) -> bool {
+        self.0.iter().any(|term| match term {
+            Term::All | Term::Membership => true,
+            Term::Kind(kind) => kind.starts_with("member_") || *kind == "tags_changed",
+            Term::Leader(_) | Term::User(_) | Term::Query(_) | Term::Call(_) => false,
         })
     }
 

@@ -111,6 +111,11 @@ impl EventObject {
         }
     }
 
+    /// Whether this `missed` has lost no event, and only says that the member list must be read again.
+    pub(crate) fn is_reset(&self) -> bool {
+        self.event == "missed" && self.detail.count == Some(0)
+    }
+
     /// Reports that the reader missed `count` events, the last of which was `seq`.
     pub(crate) fn missed(seq: u64, count: u64) -> Self {
         let detail = Detail {

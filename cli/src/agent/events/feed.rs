@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use convoke::services::{IncomingQuery, Missed, ObservedQuery};
 use convoke::{Call, Node, UserEvent};
+use convoke_core::services::Phase;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -55,6 +56,9 @@ pub(crate) fn merged(
         let event = journal.next().await?;
         Some((Item { event, query: None }, journal))
     });
+    let local = node.clone();
+    let membership = membership
+        .filter(move |item| ready(!item.event.is_reset() || wants_reset(&local, queries)));
     let mut streams = vec![membership.boxed()];
     if filter.leaders() != Interest::None {
         let interest = match queries {
@@ -87,6 +91,12 @@ pub(crate) fn merged(
         ready(filter.matches(&item.event).then_some(item))
     });
     matching.boxed()
+}
+
+/// Handlers keep no member list. A node that stops alone also resets its list, but changes no cluster.
+fn wants_reset(node: &Node, queries: Queries) -> bool {
+    let is_stopping = matches!(node.lifecycle().phase, Phase::Draining | Phase::Stopped);
+    !matches!(queries, Queries::Answer) && !is_stopping
 }
 
 fn observed(received: Result<ObservedQuery, Missed>) -> Item {

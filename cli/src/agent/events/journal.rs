@@ -6,8 +6,11 @@
 //!
 //! A process counts on from its start time in microseconds. The numbers of two processes therefore
 //! do not overlap, and a number from another process is reported as a gap.
+//!
+//! A change of cluster resets the member list, which readers see as `missed` with a count of 0. A reset
+//! has no number of its own, so a reader that resumes at the event before it always gets it.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::SystemTime;
 
@@ -15,7 +18,7 @@ use convoke::{NodeName, Notice, Received, Subscription};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::model::{Detail, EventObject};
+use crate::model::{Detail, EventObject, rfc3339};
 
 /// Events kept for readers that reconnect.
 const EVENTS_MAX: usize = 4096;
@@ -34,6 +37,16 @@ pub struct Journal {
 struct Log {
     /// Each event's number and JSON. An [`EventObject`] takes six times the memory.
     events: VecDeque<(u64, Arc<str>)>,
+    /// The latest reset after each event, by that event's number.
+    resets: BTreeMap<u64, Reset>,
+    /// The number of resets so far.
+    reset_count: u64,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Reset {
+    ordinal: u64,
+    at: SystemTime,
 }
 
 /// A reader's position in the log.
@@ -41,6 +54,8 @@ struct Log {
 pub(crate) struct Reader {
     journal: Journal,
     last: u64,
+    /// The ordinal of the last reset that the reader need not be told of.
+    last_reset: u64,
     /// Whether the reader has yet to be told that its position was not from this process.
     is_foreign: bool,
 }
@@ -53,11 +68,13 @@ impl Journal {
         let writer = journal.clone();
         let task = tokio::spawn(async move {
             while let Some(received) = subscription.next().await {
-                // Notices that this task misses leave a gap in the numbers, which readers then
-                // report.
-                if let Received::Notice(notice) = received {
-                    latest.send_replace(writer.write(&notice));
-                }
+                let seq = match received {
+                    Received::Notice(notice) => writer.write(&notice),
+                    // Notices that this task misses also leave a gap in the numbers, which readers report. A
+                    // missed reset would leave none.
+                    Received::Missed(_) => writer.write_reset(),
+                };
+                latest.send_replace(seq);
             }
         });
         (journal, task)
@@ -79,11 +96,17 @@ impl Journal {
     /// every event. With a number from another process, it gets `missed` and then every event.
     pub(crate) fn read_after(&self, last: Option<u64>) -> Reader {
         let latest = *self.latest.borrow();
+        let last_reset = if last.is_some() {
+            0
+        } else {
+            self.lock().reset_count
+        };
         let last = last.unwrap_or(latest);
         let is_own = (self.origin..=latest).contains(&last);
         Reader {
             journal: self.clone(),
             last: if is_own { last } else { self.origin },
+            last_reset,
             is_foreign: !is_own && last != 0,
         }
     }
@@ -104,11 +127,26 @@ impl Journal {
         };
         let json = serde_json::to_string(&event).expect("an event is plain data");
         let mut log = self.lock();
-        if log.events.len() == EVENTS_MAX {
-            log.events.pop_front();
+        if log.events.len() == EVENTS_MAX
+            && let Some((dropped, _)) = log.events.pop_front()
+        {
+            log.resets.retain(|after, _| *after >= dropped);
         }
         log.events.push_back((seq, json.into()));
         seq
+    }
+
+    /// Returns the number of the latest event.
+    fn write_reset(&self) -> u64 {
+        let mut log = self.lock();
+        let after = log.events.back().map_or(self.origin, |(seq, _)| *seq);
+        log.reset_count += 1;
+        let reset = Reset {
+            ordinal: log.reset_count,
+            at: SystemTime::now(),
+        };
+        log.resets.insert(after, reset);
+        after
     }
 
     fn lock(&self) -> MutexGuard<'_, Log> {
@@ -131,12 +169,7 @@ impl Reader {
             if let Some(event) = self.try_next() {
                 return Some(event);
             }
-            let last = self.last;
-            self.journal
-                .latest
-                .wait_for(|latest| *latest > last)
-                .await
-                .ok()?;
+            self.journal.latest.changed().await.ok()?;
         }
     }
 
@@ -149,6 +182,15 @@ impl Reader {
         }
         let (seq, json) = {
             let log = self.journal.lock();
+            if let Some(reset) = log.resets.get(&self.last)
+                && reset.ordinal > self.last_reset
+            {
+                self.last_reset = reset.ordinal;
+                return Some(EventObject {
+                    at: rfc3339(reset.at),
+                    ..EventObject::missed(self.last, 0)
+                });
+            }
             let next = log.events.partition_point(|(seq, _)| *seq <= self.last);
             log.events.get(next)?.clone()
         };
@@ -223,6 +265,36 @@ mod tests {
         assert_eq!(seen(&mut reader, 1).await, [(10, "missed".into(), Some(6))]);
         assert_eq!(seen(&mut reader, 1).await[0].0, 11);
         assert_eq!(journal.lock().events.len(), EVENTS_MAX);
+    }
+
+    #[test]
+    fn a_reset_is_read_once_and_takes_no_number() {
+        let (journal, latest) = journal(1..=2);
+        let read = |reader: &mut Reader| -> Vec<_> {
+            std::iter::from_fn(|| reader.try_next())
+                .map(|event| (event.seq - ORIGIN, event.is_reset()))
+                .collect()
+        };
+        let mut live = journal.read_after(None);
+        for _ in 0..2 {
+            journal.write_reset();
+            assert_eq!(read(&mut live), [(2, true)]);
+        }
+        assert_eq!(read(&mut journal.read_after(None)), []);
+        latest.send_replace(journal.write(&notice(3)));
+        let resume = |seq| read(&mut journal.read_after(Some(ORIGIN + seq)));
+        assert_eq!(resume(1), [(2, false), (2, true), (3, false)]);
+        assert_eq!(resume(2), [(2, true), (3, false)]);
+        assert_eq!(resume(3), []);
+
+        // The reset stays for as long as a reader can resume before it without a gap.
+        let last = EVENTS_MAX as u64 + 2;
+        for seq in 4..=last {
+            journal.write(&notice(seq));
+        }
+        assert_eq!(resume(2)[..2], [(2, true), (3, false)]);
+        journal.write(&notice(last + 1));
+        assert!(journal.lock().resets.is_empty());
     }
 
     #[tokio::test]

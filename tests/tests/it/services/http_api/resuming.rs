@@ -3,8 +3,10 @@
 use std::io::BufRead as _;
 
 use convoke_tests::http::Request;
-use convoke_tests::{Fleet, Node};
+use convoke_tests::{Fleet, Node, eventually};
 use serde_json::Value;
+
+use crate::services::output;
 
 /// The events of a stream that resumes at `id`.
 fn resume(node: &Node, id: &str) -> impl Iterator<Item = Value> + use<> {
@@ -34,4 +36,51 @@ fn an_id_from_another_process_gets_missed_and_then_the_replay() {
         let after = resume(&nodes[0], &missed["seq"].to_string()).next();
         assert_eq!(after.as_ref(), Some(&start));
     }
+}
+
+#[test]
+fn a_change_of_cluster_is_missed_only_for_readers_of_the_members() {
+    let fleet = Fleet::new();
+    let handled = fleet.folder().join("handled");
+    let handler = format!("*=tee -a {}", handled.display());
+    let launch = fleet.launch(1).env("CONVOKE_HANDLERS_RUN", handler);
+    let node = launch.start();
+    let [former, target] = [2, 3].map(|n| fleet.start(n));
+    former.join(&node.name);
+    let all = node.api().follow("/v1/events?filter=*");
+    let of_users = node.api().follow("/v1/events?filter=user");
+    node.join(&target.name);
+    output(&node, &["event", "last"]);
+    eventually("every reader has the last event", || {
+        let read = [
+            std::fs::read_to_string(&handled).unwrap_or_default(),
+            Value::from(of_users.events()).to_string(),
+        ];
+        assert!(!read.concat().contains("missed"), "{read:?}");
+        let is_complete = read[0].contains(&target.name) && read[1].contains("last");
+        is_complete.then_some(()).ok_or(read.concat())
+    });
+    let missed = eventually("the stream reports the change", || {
+        let found = all
+            .events()
+            .into_iter()
+            .find(|event| event["event"] == "missed");
+        found.ok_or_else(|| node.log())
+    });
+    assert_eq!(missed["count"], 0);
+
+    output(&target, &["tags", "set", "later=yes"]);
+    let seq = missed["seq"].as_u64().expect("a number");
+    let resumed: Vec<_> = resume(&node, &seq.to_string()).take(2).collect();
+    assert_eq!(resumed[0], missed);
+    assert_eq!(resumed[1]["seq"], seq + 1);
+    assert!(!node.log().contains("missed events"), "{}", node.log());
+}
+
+#[test]
+fn the_stop_of_a_single_node_is_no_change_of_cluster() {
+    let mut node = Fleet::new().start(1);
+    let mut events = resume(&node, "0");
+    node.terminate();
+    assert_eq!(events.find(|event| event["event"] == "missed"), None);
 }

@@ -80,13 +80,24 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     api.expect(200, &post("/v1/cluster/force-leave", &target));
     let names = json!({"nodes": [node.name, "nobody@h"]});
     api.expect(200, &post("/v1/cluster/removals", &names));
-    for event in node.events() {
+    // The `missed` of the leave has no number of its own.
+    let (missed, numbered): (Vec<_>, Vec<_>) = node
+        .events()
+        .into_iter()
+        .partition(|event| event.event == "missed");
+    assert_eq!(missed.len(), 1);
+    for event in &numbered {
+        let expected = if missed[0].seq == event.seq - 1 {
+            &missed[0]
+        } else {
+            event
+        };
         let last = (event.seq - 1).to_string();
         let next = api.expect(
             200,
             &Request::get("/v1/events").header("Last-Event-ID", &last),
         );
-        assert_eq!(next.json()["event"], event.event);
+        assert_eq!(next.json()["event"], expected.event);
     }
     api.expect(202, &post("/v1/stop", &Value::Null));
     assert_eq!(node.wait_until_ended(), Some(0));
