@@ -45,7 +45,8 @@ export const COMMANDS = {
         "Remove a member that cannot be reached only if it is permanently gone."
       : "This node has no quorum, so no vote confirms the removal. Remove the member only if it is " +
         "permanently gone and the cluster runs nowhere else. If it is only cut off, both sides may " +
-        "elect leaders, also after the network is repaired.",
+        "elect leaders. When the network returns, the removed nodes leave the cluster, even if " +
+        "they are the majority.",
     verb: "Remove",
     done: `Removed ${name}.`,
     destructive: true,

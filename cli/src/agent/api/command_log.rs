@@ -1,6 +1,6 @@
 //! Logs each command of an operator in one line: its action, targets, result and caller.
 //!
-//! The line has only names that have been parsed, and the types of problems. Headers, query strings and
+//! The line has only names and numbers that have been parsed, and the types of problems. Headers, query strings and
 //! free text stay out, because they can hold a token.
 
 use std::collections::BTreeMap;
@@ -116,6 +116,10 @@ fn command(service: &Service, uri: &Uri, body: &[u8]) -> Option<(&'static str, S
                 "secret rotate"
             };
             Some((action, "all members".to_owned()))
+        }
+        "elections-floor" => {
+            let floor = elections::requested_floor(uri).ok()?;
+            Some(("raise-floor", floor.to_string()))
         }
         "stop" => on_this_node("stop"),
         path => {

@@ -8,6 +8,7 @@ use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_core::remedy::{
     Circumstances, Discovery, Step, THIS_NODE, diagnose, first, last_resort, of_mismatched_seed,
+    quoted,
 };
 
 use super::size::SIZE_WITH_MARGIN_MIN;
@@ -135,8 +136,9 @@ pub(super) fn of_missing_seeds(facts: &Facts) -> String {
         _ => ("all are", "them"),
     };
     format!(
-        "Start {seed}, or test the path with `convoke diagnose {seed}`{}. If {subject} permanently \
+        "Start {seed}, or test the path with `convoke diagnose {}`{}. If {subject} permanently \
          gone, delete {object} from cluster.static.seeds on every node, and reload{then}",
+        quoted(&seed.to_string()),
         likewise(&facts.missing_seeds)
     )
 }

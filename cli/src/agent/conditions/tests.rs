@@ -246,6 +246,25 @@ fn the_last_member_of_a_cut_is_a_failure_at_a_node_that_serves() {
 }
 
 #[test]
+fn an_ipv6_target_is_quoted_for_the_shell() {
+    convoke::setting_names::use_agent_keys();
+    let seed = "[fd00::1]:4370".parse().unwrap();
+    let facts = Facts {
+        missing_seeds: vec![BootstrapSeed::Address(seed)],
+        ..Facts::default()
+    };
+    for text in [
+        remedy::of_missing_seeds(&facts),
+        convoke_core::remedy::of_mismatched_seed(seed),
+    ] {
+        assert!(
+            text.contains("`convoke diagnose '[fd00::1]:4370'`"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn lost_voters_are_named_before_other_members() {
     convoke::setting_names::use_agent_keys();
     let (mut status, facts) = cut_off(20, &["c@h", "d@h"]);

@@ -64,7 +64,7 @@ pub(crate) fn describe(found: &Found) -> String {
         ),
         "returned" => format!("saw it rejoin (incarnation {})", found.incarnation),
         "restarted" => format!("saw it restart (incarnation {})", found.incarnation),
-        "left" => "saw it leave gracefully".to_owned(),
+        "left" => "learned that it left".to_owned(),
         "removed" if found.via.is_none() => "removed it by force-leave".to_owned(),
         "removed" => format!("learned of its removal{}", via(" via ")),
         "forgotten" => "reaped it from the member list".to_owned(),

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, eventually, throughout};
 
+use crate::monitoring::advice::operator::run_printed;
+
 /// A gossip address on the fleet's `n`-th host, with a port that no node name implies.
 fn elsewhere(fleet: &Fleet, n: u8) -> String {
     format!("{}:4999", fleet.address(n))
@@ -179,7 +181,7 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
 #[test]
 fn a_paused_node_gets_its_name_back_after_a_takeover() {
     let fleet = Fleet::new();
-    let members = fleet.start_cluster(4);
+    let mut members = fleet.start_cluster(4);
     let (name, cluster) = (members[3].name.clone(), members[0].view().cluster.id);
     members[3].freeze();
     for other in &members[..3] {
@@ -197,4 +199,40 @@ fn a_paused_node_gets_its_name_back_after_a_takeover() {
     Node::wait_until_one(&all);
     wait_until_found_at(&all, &name, &format!("{}:4374", fleet.address(4)));
     assert_eq!(members[3].view().cluster.id, cluster);
+
+    // The manual's way back.
+    members[3].kill();
+    let manual = replacement_manual(&name, &members[0].name);
+    run_printed(&members[0], &manual, "convoke cluster force-leave");
+    run_printed(&newcomer, &manual, "convoke cluster join");
+    Node::wait_until_one(&[&members[0], &members[1], &members[2], &newcomer]);
+}
+
+fn replacement_manual(name: &str, member: &str) -> String {
+    let page = include_str!("../../../../cli/docs/lifecycle.md");
+    let (_, section) = page
+        .split_once("## Replacing an unreachable host")
+        .expect("the section exists");
+    section.replace("NAME", name).replace("MEMBER", member)
+}
+
+#[test]
+fn a_successor_keeps_the_name_of_a_host_that_was_removed_first() {
+    let fleet = Fleet::new();
+    let seed = fleet.name(1);
+    let launch = |n| fleet.launch(n).args(&["--seed", &seed]);
+    let members: Vec<_> = (1..=3).map(|n| launch(n).start()).collect();
+    Node::wait_until_voters(&members);
+    let old = &members[2];
+    old.freeze();
+    let manual = replacement_manual(&old.name, &seed);
+    run_printed(&members[0], &manual, "convoke cluster force-leave");
+    let successor = moved(launch(3).at_home_with_secret("pod"), &fleet, 30).start();
+    run_printed(&successor, &manual, "convoke health");
+
+    old.thaw();
+    old.wait_for_status_line(&["withdrawn:"]);
+    let all = [&members[0], &members[1], &successor];
+    wait_until_found_at(&all, &old.name, &elsewhere(&fleet, 30));
+    Node::wait_until_one(&all);
 }

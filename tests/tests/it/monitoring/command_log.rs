@@ -46,6 +46,7 @@ fn each_command_has_one_line_and_other_requests_have_none() {
     run("leader job --step-down", "step-down", "job", "accepted");
     job.signal(Signal::TERM);
     job.exit_code();
+    run("leader --raise-floor 7", "raise-floor", "7", "ok");
     run("maintenance enable", "maintenance enable", own, "ok");
     run("maintenance disable", "maintenance disable", own, "ok");
     run(

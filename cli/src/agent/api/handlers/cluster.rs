@@ -120,15 +120,21 @@ pub(in crate::agent::api) async fn join(
 pub(in crate::agent::api) async fn leave(State(service): State<Service>) -> Answer<Done> {
     let _changing = service.begin_change();
     let before = Before::of(&service.node);
+    let unconfirmed_before = service.node.unconfirmed_leaves();
     service
         .node
         .leave()
         .await
         .map_err(|error| leave_problem(&error))?;
-    let mut notes: Vec<_> = service.discovery.stopped_by_leave().into_iter().collect();
+    let unconfirmed = (service.node.unconfirmed_leaves() != unconfirmed_before)
+        .then(|| unconfirmed_note(&service.node));
+    persist(&service.node, "leave")
+        .await
+        .map_err(|problem| with_notes(problem, unconfirmed.as_slice()))?;
+    let mut notes: Vec<_> = unconfirmed.into_iter().collect();
+    notes.extend(service.discovery.stopped_by_leave());
     notes.push(STAYS_OUT.to_owned());
     notes.extend(before.way_back(&service.node));
-    persist(&service.node, "leave").await?;
     Ok(done(true, notes))
 }
 
@@ -189,7 +195,7 @@ pub(super) fn done(changed: bool, notes: Vec<String>) -> Json<Done> {
     })
 }
 
-/// Adds what a join has changed despite its problem.
+/// Adds what a join or leave has changed despite its problem.
 fn with_notes(mut problem: Problem, notes: &[String]) -> Problem {
     if !notes.is_empty() {
         problem.detail = format!("{}. {}", problem.detail, escape::line(&notes.join(" ")));
@@ -220,6 +226,14 @@ fn join_problem(node: &Node, error: &JoinError) -> Problem {
         },
     };
     Problem::new(status, slug, error.to_string())
+}
+
+fn unconfirmed_note(node: &Node) -> String {
+    format!(
+        "No member confirmed the leave, so the others may still count this node as a voter. If they \
+         lack quorum and wait only for this node, run `convoke cluster force-leave {}` on one of them.",
+        node.name()
+    )
 }
 
 fn leave_problem(error: &LeaveError) -> Problem {

@@ -237,11 +237,16 @@ pub(in crate::agent::api) async fn raise_floor(
     State(service): State<Service>,
     uri: Uri,
 ) -> Answer<TokenFloor> {
-    let token = Parameters::only(&uri, &["token"])?.one("token", str::parse)?;
-    let missing = "the parameter token is missing: pass the highest that a store has seen";
-    let token = token.ok_or_else(|| Problem::malformed(missing))?;
+    let token = requested_floor(&uri)?;
     let floor = service.node.raise_token_floor(token).await?;
     Ok(Json(TokenFloor { floor }))
+}
+
+/// The token in a request to [`raise_floor`].
+pub(in crate::agent::api) fn requested_floor(uri: &Uri) -> Result<u64, Problem> {
+    let token = Parameters::only(uri, &["token"])?.one("token", str::parse)?;
+    let missing = "the parameter token is missing: pass the highest that a store has seen";
+    token.ok_or_else(|| Problem::malformed(missing))
 }
 
 /// Forwards a step-down request to the member that holds the grant.

@@ -37,7 +37,7 @@ pub(super) fn two_removed_hosts() -> Incident {
 
 /// Two members without discovery, which a join would move, and a new host 3.
 fn pair_and_new_host() -> Incident {
-    let mut incident = Incident::new(3, "majority");
+    let mut incident = Incident::new(4, "majority");
     let first = incident.start(1).name.clone();
     incident.start(2).join(&first);
     incident.wait_for_voters(1, 2);
@@ -63,6 +63,42 @@ pub(super) fn diagnosis_of_a_member_that_left() -> Incident {
     let advice = output(&incident[1], &["diagnose", &incident[3].name]);
     incident.follow(1, &advice, &[SAME_ID]);
     incident
+}
+
+/// Host 3 is all that remains of another pair.
+pub(super) fn diagnosis_on_a_stale_host() -> Incident {
+    let mut incident = pair_and_new_host();
+    incident.start(4);
+    incident[4].join(&incident[3].name);
+    incident.wait_for_voters(3, 2);
+    incident.kill(&[4]);
+    let advice = diagnose_without_quorum(&incident, 3, 1);
+    incident.follow(3, &advice, &[SAME_ID, "only lacks quorum for now"]);
+    incident
+}
+
+pub(super) fn diagnosis_on_a_member_without_quorum() -> Incident {
+    let mut incident = pair_and_new_host();
+    incident.kill(&[2]);
+    let advice = diagnose_without_quorum(&incident, 1, 3);
+    incident.follow(1, &advice, &[SAME_ID, "its cluster is gone"]);
+    incident[2].restart();
+    incident
+}
+
+fn diagnose_without_quorum(incident: &Incident, on: u8, target: u8) -> String {
+    incident.remedies(on, &["no_quorum"]);
+    let target = &incident[target].name;
+    let advice = output(&incident[on], &["diagnose", target]);
+    let first = advice
+        .split("`convoke cluster join ")
+        .nth(1)
+        .expect(&advice);
+    assert!(
+        first.starts_with(&format!("{target}` on this node")),
+        "{advice}"
+    );
+    advice
 }
 
 fn diagnose(on: u8, target: u8) -> Incident {
@@ -117,6 +153,7 @@ pub(super) fn member_with_discovery_off() -> Incident {
 pub(super) fn writes_after_a_leave() -> Incident {
     let mut incident = Incident::seeded(&[1, 2], "majority");
     let notes = output(&incident[2], &["cluster", "leave"]);
+    assert!(!notes.contains("force-leave"), "{notes}");
     incident.write_new_keys(1);
     output(&incident[2], &["kv", "put", "db", "foreign"]);
     follow_refused_lookup(&mut incident, &[JOINED]);

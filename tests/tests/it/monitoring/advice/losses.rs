@@ -4,7 +4,8 @@ use convoke_tests::Cut;
 
 use super::Incident;
 use super::incident::with_seeds;
-use super::operator::{GONE, NOWHERE_ELSE, move_aside};
+use super::operator::{GONE, NOWHERE_ELSE, move_aside, run_printed};
+use crate::services::{output, wait_for_output};
 
 pub(super) fn one_dead_member() -> Incident {
     let mut incident = Incident::seeded(&[1, 2, 3], "majority");
@@ -68,6 +69,67 @@ pub(super) fn successors_elsewhere(rule: &'static str) -> Incident {
     incident.kill(&[1]);
     move_aside(&incident[1].data_dir());
     incident[1].restart_as(|launch| with_seeds(launch, &[1, 4, 5]));
+    incident
+}
+
+/// It has no job, because the node that leaves is a cluster of its own.
+pub(super) fn unheard_leave() -> Incident {
+    let mut incident = Incident::new(2, "majority");
+    incident.form(&[1, 2], |launch| with_seeds(launch, &[1, 2]));
+    incident.write_new_keys(1);
+    incident.network.cut(&Cut::sides(&[1..=1, 2..=2]));
+    let notes = output(&incident[2], &["cluster", "leave"]);
+    assert!(notes.contains("No member confirmed the leave"), "{notes}");
+    incident.network.mend();
+    let leaver = &incident[2].name;
+    incident[1].wait_for_state(leaver, "left");
+    let why = output(&incident[1], &["why", leaver]);
+    assert!(
+        why.contains("it left") && !why.contains("graceful"),
+        "{why}"
+    );
+    incident.remedies(1, &["no_quorum"]);
+    run_printed(&incident[1], &notes, "convoke cluster force-leave");
+    incident.kill(&[2]);
+    incident
+}
+
+/// Host 1 is cut off, and removes the majority against the caution. Returns what that prints. There is no
+/// job, because the slip itself makes two leaders.
+fn removal_of_the_majority() -> (Incident, String) {
+    let mut incident = Incident::new(3, "majority");
+    incident.form(&[1, 2, 3], |launch| with_seeds(launch, &[1, 2, 3]));
+    output(&incident[1], &["kv", "put", "db", "old"]);
+    wait_for_output(&incident[2], &["kv", "get", "db"], "old");
+    incident.network.cut(&Cut::sides(&[1..=1, 2..=3]));
+    incident.write_new_keys(2);
+    wait_for_output(&incident[3], &["kv", "get", "db"], "new");
+    for n in [2, 3] {
+        incident[1].wait_for_state(&incident[n].name, "failed");
+    }
+    let remedies = incident.remedies(1, &["no_quorum"]);
+    let notes = run_printed(&incident[1], &remedies, "convoke cluster force-leave");
+    for text in [&remedies, &notes] {
+        assert!(text.contains("even if they are the majority"), "{text}");
+    }
+    (incident, notes)
+}
+
+pub(super) fn removal_undone_before_the_repair() -> Incident {
+    let (mut incident, notes) = removal_of_the_majority();
+    incident.follow(1, &notes, &[]);
+    incident.network.mend();
+    incident[1].restart();
+    incident
+}
+
+pub(super) fn removal_undone_after_the_repair() -> Incident {
+    let (mut incident, _) = removal_of_the_majority();
+    incident.network.mend();
+    for (n, remedies) in [2, 3].map(|n| (n, incident.remedies(n, &["withdrawn"]))) {
+        let notes = incident.follow(n, &remedies, &[]);
+        run_printed(&incident[n], &notes, "convoke kv import");
+    }
     incident
 }
 

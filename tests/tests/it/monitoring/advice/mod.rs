@@ -37,8 +37,13 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
                 joins::diagnosis_on_the_new_host,
                 joins::diagnosis_of_a_member_that_left,
                 joins::join_on_the_wrong_host,
+                joins::diagnosis_on_a_stale_host,
             ],
-            &[joins::diagnosis_on_a_member, joins::leave_through_a_url],
+            &[
+                joins::diagnosis_on_a_member,
+                joins::diagnosis_on_a_member_without_quorum,
+                joins::leave_through_a_url,
+            ],
         ),
         Step::Reunite { .. } => (
             &[joins::sides_without_autoheal],
@@ -54,10 +59,12 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
         Step::Remove {
             has_quorum: false, ..
         } => (
-            &[|| losses::dead_majority("majority")],
+            &[|| losses::dead_majority("majority"), losses::unheard_leave],
             &[
                 || losses::cut_pair("majority"),
                 || losses::successors_elsewhere("majority"),
+                losses::removal_undone_before_the_repair,
+                losses::removal_undone_after_the_repair,
             ],
         ),
         Step::LowerQuorum(_) => (

@@ -67,6 +67,9 @@ impl Incident {
         if let Some(rule) = between("set cluster.quorum to \"", "\"") {
             self[n].terminate();
             self[n].restart_as(|launch| launch.env(RULE, rule));
+        } else if sentence.contains("move aside everything in the data directory") {
+            self[n].terminate();
+            move_aside(&self[n].data_dir());
         } else if let Some(dir) = between("move aside everything in ", " on ") {
             move_aside(Path::new(dir));
         } else if sentence.contains("`convoke start ") {

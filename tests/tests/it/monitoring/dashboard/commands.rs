@@ -83,6 +83,7 @@ fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal()
         "#dialog-text",
         "permanently gone and the cluster runs nowhere else",
     );
+    page.sees("#dialog-text", "even if they are the majority");
 }
 
 fn submit(page: &mut Browser, field: &str, text: &str) {
@@ -109,4 +110,6 @@ fn the_page_works_behind_nginx_under_a_sub_path_and_over_tls() {
     page.lacks("#dialog");
     page.sees("#counts", "alive 2");
     page.sees("#events", "joined");
+    node.convoke(&["cluster", "leave"]).expect_code(0);
+    page.sees("#events", "This node changed cluster");
 }
