@@ -22,7 +22,7 @@ pub(crate) enum Code {
     Timeout = 4,
     /// Ctrl-C stopped the command before it finished.
     Interrupted = 130,
-    /// The node has no address yet: starting again may help.
+    /// The node has no address yet, or the host is short of a resource: starting again may help.
     Temporary = 75,
     /// The configuration or the environment is invalid: starting again will not help.
     Configuration = 78,

@@ -30,6 +30,7 @@ mod monitor;
 mod payload;
 mod rotate;
 mod run;
+mod runtimes;
 mod secret;
 mod short_names;
 mod simulate;
@@ -43,18 +44,14 @@ mod top;
 mod why;
 
 use std::io::{self, Write};
-use std::time::Duration;
 
 use anyhow::Context as _;
-use tokio::runtime::{self, Runtime};
 
+use self::runtimes::{many_threads, one_thread};
 use crate::args::{Cli, Command, RemoteArgs};
 use crate::client::{self, Channel, Client};
 use crate::exit::{Code, Exit, problem};
 use crate::text::escape;
-
-/// How long the exit of a node waits for the threads of each runtime.
-const THREADS_WAIT: Duration = Duration::from_secs(1);
 
 /// Runs a parsed command line.
 ///
@@ -75,12 +72,7 @@ fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {
     match command {
         Command::Start(args) => {
             wanted.refuse("start", "use --node-name to name the new node")?;
-            let (node, main) = (thread_of_node()?, one_thread()?);
-            let ended = main.block_on(start::run(&args, node.handle()));
-            // Dropping a runtime would wait forever for a thread that is stuck.
-            main.shutdown_timeout(THREADS_WAIT);
-            node.shutdown_timeout(THREADS_WAIT);
-            ended
+            start::run(&args)
         }
         Command::Demo(args) => {
             wanted.refuse("demo", "it starts its own nodes")?;
@@ -157,25 +149,6 @@ impl Wanted {
     }
 }
 
-/// A dedicated thread for the node, so that a slow API response cannot delay its probes. One thread
-/// handles even 1,000 simultaneous joins (`convoke simulate join-storm`); a second would only add
-/// wake-ups.
-fn thread_of_node() -> anyhow::Result<Runtime> {
-    runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .thread_name("node")
-        .enable_all()
-        .build()
-        .context("cannot start the node thread")
-}
-
-fn many_threads() -> anyhow::Result<Runtime> {
-    runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start worker threads")
-}
-
 /// Prints a line on standard error.
 fn report(message: &str) {
     crate::host::logging::print_error(&format!("convoke: {}\n", escape::line(message)));
@@ -197,13 +170,6 @@ fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result
     let result = runtime.block_on(command);
     runtime.shutdown_background();
     result
-}
-
-fn one_thread() -> anyhow::Result<Runtime> {
-    runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the async runtime")
 }
 
 /// Prints a value as indented JSON, with a final line feed.

@@ -10,11 +10,13 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use rustix::process::Signal;
+use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use super::hold::Hold;
 use super::job::{Job, Order, Outcome, Received, Signals, Stage, status_after};
+use super::runtimes::reserve_thread;
 use super::{Wanted, is_refusal, report, report_problem};
 use crate::agent::checks::{Group, verify_ca_files};
 use crate::args::RunArgs;
@@ -39,6 +41,7 @@ const STOPPING: [Signal; 3] = [Signal::TERM, Signal::QUIT, Signal::INT];
 pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let ignored = Signals::catch_ignored().context("cannot catch the ignored signals")?;
     logging::queue_errors()?;
+    reserve_thread(&Handle::current())?;
     let mut tags = BTreeMap::new();
     add_tags(&mut tags, args.tags.clone()).map_err(|it| Exit::new(Code::Usage, it))?;
     let program = Path::new(&args.command[0]).file_name().unwrap_or_default();

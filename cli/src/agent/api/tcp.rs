@@ -22,6 +22,7 @@ use super::{http_addresses, routes};
 use crate::agent::borrowed_port;
 use crate::config::http::{Http, Listen};
 use crate::exit::{Code, Exit};
+use crate::host::shortage::quotes_shortage;
 
 const BACKLOG: u32 = 1024;
 
@@ -38,8 +39,8 @@ impl Endpoint {
     /// Binds the listener and loads or generates the tokens. Returns `None` if HTTP is off.
     ///
     /// # Errors
-    /// If a configured address or file is unusable. With the defaults, a failure only adds to
-    /// `warnings`: a listener that nobody asked for must not keep the node from starting.
+    /// If a configured address or file is unusable, or in a shortage. With the defaults, another failure only
+    /// adds to `warnings`: a listener that nobody asked for must not keep the node from starting.
     pub(crate) fn open(
         settings: &Http,
         name: &NodeName,
@@ -56,6 +57,8 @@ impl Endpoint {
         };
         match listener.and_then(|listener| Self::new(listener, settings, data_dir, warnings)) {
             Ok(endpoint) => Ok(Some(endpoint)),
+            // The next start may have HTTP, whereas this one would lack it for good.
+            Err(error) if quotes_shortage(&format!("{error:#}")) => Err(error),
             Err(error) if *settings == Http::default() => {
                 warnings.push(Warning::UntilRestart(format!("HTTP is off: {error:#}")));
                 Ok(None)

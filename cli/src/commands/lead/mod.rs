@@ -15,32 +15,37 @@ use std::time::Duration;
 use anyhow::Context as _;
 use futures_util::StreamExt as _;
 use rustix::process::Signal;
+use tokio::runtime::Handle;
+use tokio::time::sleep;
 
 use self::campaign::{Grant, Update};
 use self::candidate::Candidate;
 use super::job::{self, Job, Order, Outcome, Received, Signals, status_after};
+use super::runtimes::reserve_thread;
 use super::{Wanted, report, report_problem};
 use crate::agent::checks::Reports;
 use crate::args::LeadArgs;
 use crate::exit::{Code, Status};
 use crate::host::logging;
+use crate::host::shortage::{is_shortage, quotes_shortage};
 
 const NOT_RENEWED: &str = "the lease was not renewed in time";
+/// Time between two attempts to start a process during a shortage.
+const SHORTAGE_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let ignored = Signals::catch_ignored().context("cannot catch the ignored signals")?;
     logging::queue_errors()?;
+    reserve_thread(&Handle::current())?;
     let mut candidate = Candidate::new(args, wanted).await?;
     let mut signals = Signals::listen(ignored).context("cannot install signal handlers")?;
     let mut has_led = false;
     let code = loop {
         // Started in advance, so that a takeover does not wait for it.
-        let mut job = Job::prepare(
-            &args.command,
-            candidate.local_node(),
-            Some(args.name.as_str()),
-        )
-        .context("cannot start the supervisor process")?;
+        let mut job = tokio::select! {
+            job = prepare(args, candidate.local_node()) => job?,
+            signal = signals.ending() => break status_after(signal),
+        };
         let grant = tokio::select! {
             won = candidate.win() => match won? {
                 Ok(grant) => grant,
@@ -80,6 +85,24 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
         }
     };
     Status::result(code)
+}
+
+/// Starts the supervisor. A candidate without `--wait` waits for as long as a shortage prevents that.
+async fn prepare(args: &LeadArgs, node: Option<&str>) -> anyhow::Result<Job> {
+    const FAILED: &str = "cannot start the supervisor process";
+    let mut is_reported = false;
+    loop {
+        match Job::prepare(&args.command, node, Some(args.name.as_str())) {
+            Err(error) if is_shortage(&error) && args.wait.is_none() => {
+                if !is_reported {
+                    report_problem(&format!("waiting to lead {}: {FAILED}: {error}", args.name));
+                }
+                is_reported = true;
+                sleep(SHORTAGE_PAUSE).await;
+            }
+            prepared => return prepared.context(FAILED),
+        }
+    }
 }
 
 /// Returns the exit code. It is `--wait-exit-code` only if the command has never run.
@@ -152,6 +175,11 @@ async fn lead(
     }
     let (code, reason) = match outcome? {
         Outcome::Exited(code) => return Ok(AfterTerm::Exit(code)),
+        // The lease is released, so a candidate on another host can run the command meanwhile.
+        Outcome::NotRun { code, reason } if quotes_shortage(&reason) && args.wait.is_none() => {
+            sleep(SHORTAGE_PAUSE).await;
+            (code, reason)
+        }
         Outcome::NotRun { code, reason } => {
             report(&reason);
             return Ok(AfterTerm::Exit(code));

@@ -242,12 +242,14 @@ fn an_unwritable_data_directory_is_refused() {
 }
 
 #[test]
-fn a_full_disk_is_refused() {
+fn a_full_disk_is_a_temporary_failure() {
     let fleet = Fleet::new();
     // dd fails when the disk is full, which is the goal.
     let fill = "dd if=/dev/zero of=fill bs=4k 2>/dev/null || true";
     let full = fleet.launch(1).run_to_end_on_disk("size=64k", fill);
-    expect_refusal(&full, &["/disk/data", "space"]);
+    full.expect_code(75)
+        .expect_complaint(&["/disk/data", "space"]);
+    assert_eq!(full.stderr.lines().count(), 1, "{full:#?}");
 }
 
 #[test]

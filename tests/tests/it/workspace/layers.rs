@@ -79,6 +79,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
                 "host::logging",
                 "host::orphans",
                 "host::registry",
+                "host::shortage",
                 "host::signals",
                 "host::tls",
                 "host::token",
