@@ -11,10 +11,12 @@ use std::time::Duration;
 use convoke::file_watch::FileWatch;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
+use tokio::time::sleep;
 
 use crate::config::{self, Effective, Sources};
+use crate::host::shortage::quotes_shortage;
 
-/// Time between two looks at a file whose changes the kernel cannot report.
+/// Time between two looks at a file whose changes the kernel cannot report, or during a shortage.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Follows the file, if the node started with one and with `cluster.expect`.
@@ -29,30 +31,40 @@ pub(super) fn follow(sources: &Sources, running: &Effective, expected: watch::Se
         loop {
             let (file, sources) = (file.clone(), sources.clone());
             let look = spawn_blocking(move || {
-                let (watch, content) = (FileWatch::arm([&*file]), read(&file));
-                let is_changed = content.is_some() && content != seen;
-                // A file that is invalid or half written changes nothing. A reload reports its errors.
-                let loaded = is_changed.then(|| config::load(&sources).ok()).flatten();
-                (
-                    watch,
-                    content,
-                    loaded.and_then(|it| it.settings.cluster.expect),
-                )
+                let watch = FileWatch::arm([&*file]);
+                let stated = read(&file, &sources, &mut seen);
+                (watch, seen, stated)
             });
             // The look fails only if the runtime is shutting down.
             let Ok((mut watch, content, stated)) = look.await else {
                 return;
             };
-            if stated.is_some() {
-                expected.send_replace(stated);
-            }
             seen = content;
+            match stated {
+                Ok(Some(nodes)) => _ = expected.send_replace(Some(nodes)),
+                Err(error) if quotes_shortage(&error.to_string()) => {
+                    seen = None;
+                    sleep(INTERVAL).await;
+                    continue;
+                }
+                // A file that is invalid or half written changes nothing. A reload reports its errors.
+                Ok(None) | Err(_) => {}
+            }
             watch.changed(INTERVAL).await;
         }
     });
 }
 
-/// A pipe cannot be read again.
-fn read(file: &Path) -> Option<Vec<u8>> {
-    file.is_file().then(|| fs::read(file).ok()).flatten()
+/// The stated size, if the file's content is not the one that was `seen` last.
+fn read(file: &Path, sources: &Sources, seen: &mut Option<Vec<u8>>) -> anyhow::Result<Option<u32>> {
+    let before = seen.take();
+    // A pipe cannot be read again.
+    if !file.is_file() {
+        return Ok(None);
+    }
+    *seen = Some(fs::read(file)?);
+    if *seen == before {
+        return Ok(None);
+    }
+    Ok(config::load(sources)?.settings.cluster.expect)
 }

@@ -21,7 +21,7 @@ use crate::config::http::Http;
 use crate::model::health::Fault;
 use crate::model::rfc3339;
 
-/// Time between two checks of files that cannot be watched.
+/// Time between two checks of files that cannot be watched or read.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// Time for a renewal to write both files.
 const SETTLE_TIME: Duration = Duration::from_millis(200);
@@ -137,7 +137,11 @@ impl Tls {
                 watch
             };
             let mut watch = spawn_blocking(check).await?;
+            // No file event announces the end of a shortage.
+            let is_unreadable =
+                matches!(&self.state.borrow().failure, Some(failure) if failure.is_unreadable);
             tokio::select! {
+                () = sleep(INTERVAL), if is_unreadable => {}
                 () = watch.changed(INTERVAL) => sleep(SETTLE_TIME).await,
                 () = self.reload.notified() => {}
             }

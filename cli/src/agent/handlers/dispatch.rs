@@ -12,12 +12,13 @@ use convoke::services::{CALL_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use convoke_core::NodeName;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::{Semaphore, mpsc};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::ledger::{Ledger, Run, Ticket};
 use super::serf;
 use crate::config::handler::{Handler, Limits};
-use crate::host::supervision::Input;
+use crate::host::logging;
+use crate::host::supervision::{Failure, Input, Program};
 use crate::model::EventObject;
 use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 
@@ -25,6 +26,8 @@ use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 const BACKLOG_MAX: usize = 1024;
 /// Maximum number of queries and calls that are running or waiting. Further ones fail.
 const REQUESTS_MAX: usize = 256;
+/// Time between two attempts to start a handler during a shortage.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Receives the output of every run, or why it failed or was skipped.
 pub(crate) type Report = Box<dyn Fn(&Handler, &EventObject, Result<&[u8], &str>) + Send + Sync>;
@@ -266,7 +269,7 @@ impl Runner {
                 true => &serf::program(&handler.program, event),
                 false => &handler.program,
             };
-            let run = program.run(self.input(handler, event), || ticket.started());
+            let run = self.run_when_possible(program, &ticket, deadline);
             (before(deadline.filter(|_| !handler.is_detached), run).await)
                 .ok_or("killed at the sender's deadline")?
         };
@@ -275,6 +278,45 @@ impl Runner {
             .ok_or("abandoned, because the node is stopping")?;
         (self.report)(handler, event, result.as_deref().map_err(String::as_str));
         result
+    }
+
+    /// Retries a start that has failed for a shortage, within the time limit and the sender's deadline.
+    /// The run keeps its place in the queue, and has its whole time limit once it has started.
+    async fn run_when_possible(
+        &self,
+        program: &Program,
+        ticket: &Ticket,
+        deadline: Option<Instant>,
+    ) -> Reply {
+        let Run { handler, event, .. } = &ticket.run;
+        let limit = Instant::now() + lock(&self.limits).timeout;
+        let limit = deadline.map_or(limit, |deadline| deadline.min(limit));
+        let mut is_reported = false;
+        loop {
+            let input = self.input(handler, event);
+            match program.attempt(input, || ticket.started()).await {
+                Ok(output) => return Ok(output),
+                Err(Failure::Temporary(reason)) if Instant::now() + RETRY_INTERVAL < limit => {
+                    if !is_reported {
+                        self.report_delay(program, &reason);
+                    }
+                    is_reported = true;
+                    sleep(RETRY_INTERVAL).await;
+                }
+                Err(Failure::Temporary(reason) | Failure::Final(reason)) => return Err(reason),
+            }
+        }
+    }
+
+    fn report_delay(&self, program: &Program, reason: &str) {
+        let message = format!(
+            "the handler {} has not started, and is retried: {reason}",
+            program.name()
+        );
+        match self.local {
+            Local::Agent(_) => tracing::warn!("{message}"),
+            Local::Client(_) => logging::print_warning(&format!("convoke: {message}\n")),
+        }
     }
 
     fn input(&self, handler: &Handler, event: &EventObject) -> Input {

@@ -9,7 +9,7 @@ mod relay;
 pub(crate) mod supervisor;
 
 pub(crate) use descendants::Descendants;
-pub(crate) use program::{Input, Program, this_program};
+pub(crate) use program::{Failure, Input, Program, this_program};
 
 /// A supervisor inherits the signals that `lead` and `run` block, and must not pass that on.
 pub(crate) fn unblock_signals() -> std::io::Result<()> {

@@ -15,6 +15,7 @@ use tokio::net::UnixStream;
 use tokio::process::Command;
 
 use super::supervisor::{self, Job, Progress};
+use crate::host::shortage::is_shortage;
 
 /// A program and its arguments, split like a shell line but with no expansion.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +36,14 @@ pub(crate) struct Input {
     pub(crate) quotes_stdout: bool,
     pub(crate) timeout: Duration,
     pub(crate) is_detached: bool,
+}
+
+/// Why an [attempt](Program::attempt) has failed.
+pub(crate) enum Failure {
+    /// The program has not started, and another attempt may succeed.
+    Temporary(String),
+    /// It may have run, or can never run.
+    Final(String),
 }
 
 impl Program {
@@ -80,8 +89,24 @@ impl Program {
     /// descendants are killed at the time limit. Unless the run is detached, they are also killed
     /// when the future is dropped or this process ends.
     pub(crate) async fn run(&self, input: Input, started: impl Fn()) -> Result<Vec<u8>, String> {
-        let mut socket = start_supervisor(&input)
-            .map_err(|error| format!("cannot start its supervisor process: {error}"))?;
+        let outcome = self.attempt(input, started).await;
+        outcome.map_err(|(Failure::Temporary(reason) | Failure::Final(reason))| reason)
+    }
+
+    /// Like [`Self::run`], for a caller that tries again after a shortage.
+    pub(crate) async fn attempt(
+        &self,
+        input: Input,
+        started: impl Fn(),
+    ) -> Result<Vec<u8>, Failure> {
+        let mut socket = start_supervisor(&input).map_err(|error| {
+            let reason = format!("cannot start its supervisor process: {error}");
+            if is_shortage(&error) {
+                Failure::Temporary(reason)
+            } else {
+                Failure::Final(reason)
+            }
+        })?;
         let job = Job {
             words: self.words.clone(),
             stdin: input.stdin,
@@ -92,22 +117,42 @@ impl Program {
             timeout: input.timeout,
             is_detached: input.is_detached,
         };
-        // If the send fails, no outcome arrives, and that is reported below.
-        let _ = supervisor::send(&mut socket, &job).await;
+        // A supervisor starts nothing until it has the whole job.
+        supervisor::send(&mut socket, &job).await.map_err(|error| {
+            Failure::Temporary(format!("cannot reach its supervisor process: {error}"))
+        })?;
         drop(job);
-        let mut group = None;
-        while let Ok(progress) = supervisor::receive(&mut socket).await {
-            match progress {
-                Progress::Started(leader) => group = Pid::from_raw(leader),
-                Progress::Finished(outcome) => return outcome,
+        follow(socket, started).await
+    }
+}
+
+/// Reads a supervisor's reports up to the outcome.
+async fn follow(mut socket: UnixStream, started: impl Fn()) -> Result<Vec<u8>, Failure> {
+    let mut group = None;
+    let mut is_accepted = false;
+    let error = loop {
+        match supervisor::receive(&mut socket).await {
+            Ok(Progress::Accepted) => is_accepted = true,
+            Ok(Progress::Postponed(reason)) => return Err(Failure::Temporary(reason)),
+            Ok(Progress::Started(leader)) => {
+                group = Pid::from_raw(leader);
+                started();
             }
-            started();
+            Ok(Progress::Finished(outcome)) => return outcome.map_err(Failure::Final),
+            Err(error) => break error,
         }
-        if let Some(leader) = group {
-            // An error means that the group has ended.
-            let _ = kill_process_group(leader, Signal::KILL);
+    };
+    if let Some(leader) = group {
+        // An error means that the group has ended.
+        let _ = kill_process_group(leader, Signal::KILL);
+    }
+    let reason = "its supervisor process ended unexpectedly".into();
+    match error.kind() {
+        // After any other error, a report may be unread.
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset if !is_accepted => {
+            Err(Failure::Temporary(reason))
         }
-        Err("its supervisor process ended unexpectedly".into())
+        _ => Err(Failure::Final(reason)),
     }
 }
 

@@ -28,6 +28,7 @@ use tokio::time::timeout;
 use super::descendants::Descendants;
 use super::relay::Relay;
 use crate::host::logging;
+use crate::host::shortage::is_shortage;
 
 /// The only argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-handler";
@@ -60,6 +61,10 @@ pub(super) enum Progress {
     Started(i32),
     /// The standard output, or why the run failed.
     Finished(Result<Vec<u8>, String>),
+    /// Comes first. A supervisor that ends without it has not started the program.
+    Accepted,
+    /// A shortage has kept the program from starting.
+    Postponed(String),
 }
 
 /// Supervises one run, in a process that was started with [`ARGUMENT`].
@@ -94,6 +99,11 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
+    match send(&mut runner, &Progress::Accepted).await {
+        // A runner that is gone repeats nothing, and a detached run does not need it.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
+        sent => sent?,
+    }
     let (mut descendants, child) = match Descendants::spawn(&mut command) {
         Ok(spawned) => spawned,
         Err(error) => {
@@ -102,7 +112,12 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
             let cause = is_missing.then(|| missing_interpreter(program)).flatten();
             let cause = cause.unwrap_or_else(|| error.to_string());
             let reason = format!("cannot run {program}: {cause}");
-            return send(&mut runner, &Progress::Finished(Err(reason))).await;
+            let progress = if is_shortage(&error) {
+                Progress::Postponed(reason)
+            } else {
+                Progress::Finished(Err(reason))
+            };
+            return send(&mut runner, &progress).await;
         }
     };
     let mut output =
@@ -120,6 +135,8 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
     let is_reported = send(&mut runner, &Progress::Finished(outcome))
         .await
         .is_ok();
+    // After a failed send, the runner must not wait for the background jobs.
+    let _ = runner.shutdown().await;
     if let Some(reason) = failure.filter(|_| !is_reported) {
         let program = &job.words[0];
         logging::print_warning(&format!(
@@ -269,8 +286,9 @@ async fn discard(input: &mut (impl AsyncRead + Unpin)) {
 
 pub(super) async fn send(socket: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
     let bytes = postcard::to_stdvec(message).map_err(io::Error::other)?;
-    socket.write_u64(bytes.len() as u64).await?;
-    socket.write_all(&bytes).await
+    // One write, so that the failure of a short message leaves no length without a body.
+    let length = (bytes.len() as u64).to_be_bytes();
+    socket.write_all(&[&length, &bytes[..]].concat()).await
 }
 
 pub(super) async fn receive<T: DeserializeOwned>(socket: &mut UnixStream) -> io::Result<T> {
