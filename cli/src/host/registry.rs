@@ -95,7 +95,10 @@ impl Registry {
             .truncate(true)
             .mode(0o600)
             .open(&draft)?;
-        file.write_all(&serde_json::to_vec_pretty(entry).map_err(io::Error::other)?)?;
+        let text = serde_json::to_vec_pretty(entry).map_err(io::Error::other)?;
+        // Otherwise each start on a full disk would leave a draft.
+        file.write_all(&text)
+            .inspect_err(|_| drop(fs::remove_file(&draft)))?;
         // An error is ignored: on a file system without locks, the socket alone shows that the node
         // is running.
         let _ = file.try_lock();
@@ -140,6 +143,17 @@ impl Registration {
     /// The entry's file.
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Records that the control socket has another path.
+    pub(crate) fn move_socket(&mut self, socket: PathBuf) -> io::Result<()> {
+        let entry = Entry {
+            socket,
+            ..self.entry.clone()
+        };
+        self.file = self.registry.write(&self.path, &entry)?;
+        self.entry = entry;
+        Ok(())
     }
 
     /// Writes the entry again if it was deleted.

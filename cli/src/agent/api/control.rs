@@ -3,7 +3,7 @@
 //! Cleanup jobs and the end of a login session can delete either file, so both are recreated.
 
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, absolute};
+use std::path::{Path, PathBuf, absolute};
 use std::pin::pin;
 use std::time::Duration;
 use std::{fs, io};
@@ -29,6 +29,10 @@ const REPAIR_DELAY: Duration = Duration::from_secs(2);
 pub(super) struct ControlSocket {
     listener: UnixListener,
     registration: Registration,
+    /// Where the socket belongs.
+    home: PathBuf,
+    /// Where it is while its directory is gone, so that commands can still save the node's keys.
+    refuge: PathBuf,
 }
 
 impl ControlSocket {
@@ -58,13 +62,15 @@ impl ControlSocket {
         let entry = Entry {
             name: node.name.clone(),
             pid: node.pid,
-            socket,
+            socket: socket.clone(),
             data_dir: absolute(&node.data_dir)?,
             gossip: node.gossip,
         };
         let registry = Registry::new(run_dir.clone());
         Ok(Self {
             listener,
+            home: socket,
+            refuge: absolute(runtime_socket(&node.name, &run_dir))?,
             registration: registry
                 .register(entry)
                 .map_err(|error| failed("register this node in", &run_dir, error))?,
@@ -84,7 +90,7 @@ impl ControlSocket {
     async fn run(mut self, mut connections: Connections) {
         let mut reported = false;
         loop {
-            let mut watch = FileWatch::arm([self.path(), self.registration.path()]);
+            let mut watch = FileWatch::arm([&*self.home, self.registration.path()]);
             let repaired = self.repair();
             if let (Err(error), false) = (&repaired, reported) {
                 warn!("{error:#}; commands may not find this node");
@@ -109,14 +115,26 @@ impl ControlSocket {
     fn repair(&mut self) -> anyhow::Result<()> {
         // Restore the registry entry first, because the socket may be in the registry's directory.
         let registered = self.registration.restore();
-        let path = self.registration.socket();
-        if !path.exists() {
-            self.listener = bind(path).with_context(|| {
+        let has_home = self.home.parent().is_some_and(Path::exists);
+        let path = if has_home { &self.home } else { &self.refuge }.clone();
+        if path != self.path() || !path.exists() {
+            self.listen_at(&path).with_context(|| {
                 format!("cannot recreate the control socket {}", path.display())
             })?;
             warn!(path = %path.display(), "recreated the deleted control socket");
         }
         registered.context("cannot recreate this node's entry in the runtime directory")
+    }
+
+    fn listen_at(&mut self, path: &Path) -> io::Result<()> {
+        let listener = bind(path)?;
+        let former = self.path().to_owned();
+        if former != path {
+            self.registration.move_socket(path.to_owned())?;
+            let _ = fs::remove_file(former);
+        }
+        self.listener = listener;
+        Ok(())
     }
 }
 

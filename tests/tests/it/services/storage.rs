@@ -4,8 +4,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 
-use convoke_tests::{Disk, Fleet, Node, eventually};
+use convoke_tests::{Disk, Fleet, Node, eventually, run};
 
+use super::elections::wrapped;
 use super::{Background, cluster, json, output, wait_for_output};
 
 /// Waits until `health` and `cluster status` report a storage problem with `file`. With `None`,
@@ -142,6 +143,51 @@ fn keys_that_outlive_their_state_file_are_backed_up() {
     let backup = node.data_dir().join("kv-backup-1.json");
     output(&node, &["kv", "import", &backup.display().to_string()]);
     assert_eq!(json(&node, &["kv", "list", "--json"])[0]["value"], "value");
+}
+
+#[test]
+fn the_advice_for_deleted_files_saves_the_keys() {
+    for deleted in ["data/*", "data"] {
+        let fleet = Fleet::new();
+        let shell = |line: &str| {
+            let script = format!("convoke() {{ \"$0\" \"$@\"; }}; {line}");
+            let mut command = wrapped(&["sh", "-c", &script], &fleet.command(&[]));
+            run(command.current_dir(fleet.folder()))
+        };
+        let dir = fleet.folder().join("data");
+        let mut node = fleet
+            .launch(1)
+            .args(&["--data-dir", dir.to_str().unwrap()])
+            .start();
+        output(&node, &["kv", "put", "before", "1"]);
+        node.freeze();
+        shell(&format!("rm -r {deleted}")).expect_code(0);
+        node.thaw();
+        node.wait_for_log(&["recreated the deleted control socket"]);
+        for command in ["kv put after 2", "tags set a=1", "health"] {
+            shell(&format!("convoke {command}"))
+                .expect_code(1)
+                .expect_complaint(&["was deleted"]);
+        }
+        let status = json(&node, &["cluster", "status", "--json"]);
+        let mut conditions = status["conditions"].as_array().unwrap().iter();
+        let condition = conditions.find(|it| it["id"] == "storage_failing").unwrap();
+        let remedy = condition["remedy"].as_str().unwrap();
+        let advice: Vec<_> = remedy.split('`').skip(1).step_by(2).collect();
+        node.wait_for_log(&advice);
+        let manual = include_str!("../../../../cli/docs/troubleshooting.md");
+        assert!(advice.iter().all(|command| manual.contains(command)));
+
+        shell(advice[0]).expect_code(0);
+        node.terminate();
+        assert_eq!(fs::read_dir(&dir).into_iter().flatten().count(), 0);
+        node.restart();
+        shell(advice[1]).expect_code(0);
+        assert_eq!(
+            shell("convoke kv get before; convoke kv get after").stdout,
+            "12"
+        );
+    }
 }
 
 #[test]
