@@ -9,6 +9,7 @@ mod kv;
 mod memory;
 mod messaging;
 mod serf;
+mod shortages;
 mod storage;
 pub(crate) mod supervision;
 mod tags;
