@@ -359,6 +359,12 @@ impl Engine {
         self.shared.roster.tombstones().collect()
     }
 
+    /// Whether the node knows of more removals than the members share.
+    #[doc(hidden)]
+    pub fn exceeds_tombstones_max(&self) -> bool {
+        self.shared.roster.exceeds_tombstones_max()
+    }
+
     /// The engine's counters.
     pub fn stats(&self) -> &Stats {
         &self.shared.stats

@@ -108,12 +108,19 @@ impl Readiness {
             search.keys_expected = search.keys_expected.max(inventory.key_count);
             kv.pull(cx, from, false);
         }
-        // Keep the holder's first answer as the goal. Later answers would move the goal for as long
-        // as writes continue.
-        let is_waiting_for_more =
-            |awaited: &Inventory| awaited.is_synchronized == inventory.is_synchronized;
-        if !search.awaited.get(&from).is_some_and(is_waiting_for_more) {
-            search.awaited.insert(from, inventory.clone());
+        match search.awaited.get_mut(&from) {
+            // Keep the holder's first answer as the goal. Later answers would move the goal for as long
+            // as writes continue. A run that the holder has forgotten since can no longer be fetched.
+            Some(goal) if goal.is_synchronized == inventory.is_synchronized => {
+                if let Some(awaited) = &mut goal.writes
+                    && writes.len() >= cx.config.writers_max
+                {
+                    awaited.retain(|run, _| writes.contains_key(run));
+                }
+            }
+            _ => {
+                search.awaited.insert(from, inventory.clone());
+            }
         }
     }
 

@@ -1,10 +1,12 @@
 //! Random writes and events under loss, partitions, restarts and wrong clocks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use convoke_core::services::Key;
 
+use crate::aging::{crash_loop, overwrite};
 use crate::cluster::{Cluster, secs};
 
 const YEAR_MS: i64 = 365 * 24 * 3600 * 1000;
@@ -27,6 +29,11 @@ fn maps_converge_and_nothing_returns_or_repeats() {
     for_each_seed(run);
 }
 
+#[test]
+fn maps_converge_beyond_the_limit_of_writers() {
+    for_each_seed(run_aging);
+}
+
 pub(crate) fn for_each_seed(run: fn(u64)) {
     let seeds = std::env::var("SERVICES_SEEDS").map_or(150, |seeds| seeds.parse().unwrap());
     for seed in 0..seeds {
@@ -43,16 +50,51 @@ fn run(seed: u64) {
         config.orphan_grace = secs(5);
         config.event_window = secs(15);
     });
-    cluster.loss = cluster.rng.f64() * 0.3;
     let mut history = History::default();
-    for step in 0..400 {
+    disturb_and_heal(&mut cluster, &mut history, 0..400);
+    check_map(&cluster, &history);
+    check_events(&cluster, &history);
+    cluster.assert_idle();
+}
+
+/// The table of writers turns over several times. No node is away for more than one round.
+fn run_aging(seed: u64) {
+    let (size, writers_max) = [(3, 16), (5, 16), (7, 16), (12, 32)][seed as usize % 4];
+    let overflows_tombstones = seed.is_multiple_of(3);
+    let mut cluster = Cluster::new(size, seed, |config| {
+        config.writers_max = writers_max;
+        config.tombstones_max = if overflows_tombstones { 4 } else { 1000 };
+        config.orphan_grace = secs(5);
+        config.event_window = secs(15);
+    });
+    let mut history = History::default();
+    history.restarted.insert(0);
+    for round in 0..6 {
+        let restarts = cluster.rng.usize(writers_max / 4..writers_max);
+        crash_loop(&mut cluster, restarts, overwrite);
+        disturb_and_heal(&mut cluster, &mut history, round * 40..(round + 1) * 40);
+        if overflows_tombstones {
+            // Beyond both limits, a node that has missed a deletion may bring an old value back.
+            history.replaced.clear();
+            history.owned.retain(|_, value| value.is_some());
+        }
+        check_map(&cluster, &history);
+    }
+    check_events(&cluster, &history);
+    cluster.assert_idle();
+}
+
+fn disturb_and_heal(cluster: &mut Cluster, history: &mut History, steps: Range<usize>) {
+    let size = cluster.nodes.len();
+    cluster.loss = cluster.rng.f64() * 0.3;
+    for step in steps {
         let node = cluster.rng.usize(..size);
         if !cluster.is_running(node) {
             // Wait for longer than any message delay, because an event's age does not include that delay.
             cluster.run(secs(1));
             cluster.start(node);
         }
-        act(&mut cluster, &mut history, node, step);
+        act(cluster, history, node, step);
         let pause = Duration::from_millis(cluster.rng.u64(..20).pow(2));
         cluster.run(pause);
     }
@@ -66,8 +108,6 @@ fn run(seed: u64) {
     cluster.run(secs(20));
     cluster.loss = 0.0;
     cluster.run(secs(40));
-    check_map(&cluster, &history);
-    check_events(&cluster, &history);
 }
 
 fn act(cluster: &mut Cluster, history: &mut History, node: usize, step: usize) {

@@ -218,6 +218,21 @@ impl Cluster {
         expected
     }
 
+    /// Checks that no node sends more than one digest per sync interval.
+    #[track_caller]
+    pub(crate) fn assert_idle(&mut self) {
+        const INTERVALS: u32 = 20;
+        // With room for the jitter of the interval.
+        const DIGEST_BYTES_MAX: usize = 40;
+        let before = self.bytes_sent;
+        self.run(self.config.sync_interval * INTERVALS);
+        let bytes = (self.bytes_sent - before) / self.nodes.len() / INTERVALS as usize;
+        assert!(
+            bytes <= DIGEST_BYTES_MAX,
+            "an idle node sends {bytes} bytes"
+        );
+    }
+
     /// Gives a node an input, and executes its outputs.
     pub(crate) fn act<T>(&mut self, node: usize, input: impl FnOnce(&mut Services, Now) -> T) -> T {
         let now = self.now(node);

@@ -96,6 +96,7 @@ pub(crate) struct Driver {
     queried: removals::RecentQueries,
     /// [`Membership::admitted`](convoke_core::Membership::admitted), as last signalled.
     is_admitted: bool,
+    has_warned_of_tombstones: bool,
     /// What the version in the local profile says.
     pub(crate) local_state: LocalState,
 }
@@ -125,6 +126,7 @@ impl Driver {
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,
             is_admitted: engine.membership().admitted,
+            has_warned_of_tombstones: false,
             observer: Observer::new(shared.clone()),
             shared,
             engine,
@@ -231,6 +233,7 @@ impl Driver {
             self.shared.pool.sweep(now);
             self.protect_neighbors(now);
             self.follow_credentials();
+            self.warn_of_tombstones();
             let is_failing = self.shared.disk.problem().is_some();
             self.engine
                 .set_storage_failing(self.shared.now(), is_failing);
@@ -240,6 +243,18 @@ impl Driver {
             if self.engine.has_quorum() {
                 self.seeds.expire(now);
             }
+        }
+    }
+
+    fn warn_of_tombstones(&mut self) {
+        if self.engine.exceeds_tombstones_max() && !self.has_warned_of_tombstones {
+            self.has_warned_of_tombstones = true;
+            tracing::warn!(
+                node = %self.shared.name(),
+                limit = self.engine.config().tombstones_max,
+                "more members have been removed than detector.tombstones_max, so some removals will be \
+                 forgotten: erase the data directory of a removed host before you start it again"
+            );
         }
     }
 

@@ -20,6 +20,7 @@ mod replica;
 mod store;
 mod sync;
 mod transfer;
+mod writer;
 
 use std::sync::Arc;
 

@@ -48,6 +48,13 @@ impl Stream {
         }
     }
 
+    /// Continues a stream that was evicted after `delivered`, and was still active at `sent`.
+    pub(super) fn resume(&mut self, delivered: u64, sent: Instant) {
+        self.delivered = delivered;
+        self.expired_sent = sent;
+        self.last_sent = sent;
+    }
+
     pub(super) fn sender(&self) -> &NodeName {
         &self.sender
     }

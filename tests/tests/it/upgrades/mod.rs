@@ -3,5 +3,6 @@
 pub(crate) mod compatibility;
 mod generated;
 mod joins;
+mod old_cluster;
 pub(crate) mod rolling;
 mod serving;

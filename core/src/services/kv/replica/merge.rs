@@ -119,8 +119,8 @@ impl Replica {
 
     /// Whether `entry` is a write that this node made to its own key after `held`, and then lost.
     fn was_lost(&self, cx: &Context, entry: &Entry, held: Option<&Entry>) -> bool {
-        let run = self.last_write.map(|last| last.run);
-        let is_older = |held: &Entry| Some(held.dot.run) != run && !entry.is_unaware_of(held);
+        let is_older =
+            |held: &Entry| !self.writer.has_written(held.dot) && !entry.is_unaware_of(held);
         entry.writer == cx.me && self.recovers_owned && held.is_none_or(is_older)
     }
 

@@ -42,6 +42,7 @@ fn simulate_keeps_the_json_fields_of_lists_operations_and_sides() {
         include_str!("0.1.6/simulate.json"),
         include_str!("0.1.7/simulate.json"),
         include_str!("0.1.8/simulate.json"),
+        include_str!("0.1.9/simulate.json"),
     ];
     let parse = |text| serde_json::from_str::<Vec<(String, serde_json::Value)>>(text).unwrap();
     for (line, fields) in released.into_iter().flat_map(parse) {

@@ -4,7 +4,7 @@
 //! it, the tests use 0.1.9. The tests in this file work with any release.
 
 mod elections;
-mod services;
+pub(super) mod services;
 mod voting;
 mod without_services;
 
@@ -180,7 +180,7 @@ fn start_cluster(fleet: &Fleet, binaries: &[Option<&Path>]) -> Vec<Node> {
 }
 
 /// Each node joins through the previous one.
-fn start_joined(launches: impl Iterator<Item = Launch>) -> Vec<Node> {
+pub(super) fn start_joined(launches: impl Iterator<Item = Launch>) -> Vec<Node> {
     let nodes: Vec<Node> = launches.map(Launch::start).collect();
     for pair in nodes.windows(2) {
         pair[1].join(&pair[0].name);
@@ -197,14 +197,14 @@ fn ready(node: &Node) -> Result<(), String> {
     node.ready()
 }
 
-fn wait_until_healthy(nodes: &[Node]) {
+pub(super) fn wait_until_healthy(nodes: &[Node]) {
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
     eventually("every node has quorum and is ready", || {
         nodes.iter().try_for_each(ready)
     });
 }
 
-fn assert_no_failure(node: &Node) {
+pub(super) fn assert_no_failure(node: &Node) {
     let events = node.events();
     assert!(events.iter().any(|event| event.event == "member_joined"));
     let alarms = ["member_failed", "partition_detected", "downed", "missed"];

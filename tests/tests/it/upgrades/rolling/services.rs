@@ -7,7 +7,7 @@ use std::time::Duration;
 use convoke_tests::{Fleet, Node, eventually, throughout};
 use serde_json::Value;
 
-use super::{json, launch, released_binary, start_joined, wait_until_healthy};
+use super::{is_at_least, json, launch, released_binary, start_joined, wait_until_healthy};
 
 const HANDLER: &str = r#"user:log,query:log,call:log=sh -c 'echo "$CONVOKE_EVENT $(cat) on $CONVOKE_NODE_NAME" | tee -a runs'"#;
 
@@ -86,7 +86,7 @@ fn each_version_leads_a_secret_rotation_of_a_mixed_cluster() {
     for leader in &nodes {
         wait_until_healthy(&nodes);
         let rotated = json(&leader.convoke(&["secret", "rotate", "--json"]));
-        let is_old = nodes[1].convoke(&["--version"]).stdout.contains("0.1.1");
+        let is_old = !is_at_least(&released, [0, 1, 2]);
         if leader.name == nodes[0].name && is_old {
             assert!(rotated["warnings"][0].as_str().unwrap().contains("0.1.1"));
         }
@@ -138,12 +138,12 @@ fn calls_in_both_directions_survive_a_rotation_step_of_the_current_version() {
     }
 }
 
-fn put(node: &Node, keys: &mut BTreeMap<String, String>, key: &str) {
+pub(crate) fn put(node: &Node, keys: &mut BTreeMap<String, String>, key: &str) {
     node.convoke(&["kv", "put", key, &node.name]).expect_code(0);
     keys.insert(key.into(), node.name.clone());
 }
 
-fn wait_for_keys(node: &Node, expected: &BTreeMap<String, String>) {
+pub(crate) fn wait_for_keys(node: &Node, expected: &BTreeMap<String, String>) {
     eventually(&format!("{} has the keys", node.name), || {
         let run = node.convoke(&["kv", "list", "--json"]);
         let entries: Vec<Value> = serde_json::from_str(&run.stdout).map_err(|_| run.stderr)?;

@@ -1,0 +1,177 @@
+//! An upgrade and a rollback of a cluster whose tables of past writers and of removals are full.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::{Duration, SystemTime};
+
+use convoke_tests::{Fleet, Node, eventually, throughout};
+use ring::digest::{SHA256, digest};
+use serde_json::{Value, json};
+
+use super::rolling::services::{put, wait_for_keys};
+use super::rolling::{assert_no_failure, released_binary, start_joined, wait_until_healthy};
+
+/// A few more than the default `writers_max`.
+const PAST_WRITERS: u64 = 8300;
+const TOMBSTONES_MAX: usize = 65_536;
+const LIMIT_KEY: &str = "detector.tombstones_max";
+
+#[test]
+#[ignore = "long: the scenarios of many_removals and aging cover the limits"]
+fn an_upgrade_and_a_rollback_lose_no_key_and_no_member() {
+    let released = released_binary();
+    let fleet = Fleet::new();
+    let mut nodes = start_joined((1..=3).map(|n| fleet.launch(n).binary(Some(&released))));
+    for n in 0..3 {
+        restart_after(&mut nodes, n, add_removals);
+    }
+    remove_a_member(&fleet, 4, &nodes);
+    let mut keys = BTreeMap::new();
+    put(&nodes[1], &mut keys, "oldest");
+    disagree_on_a_key(&mut nodes, &keys);
+
+    for n in 0..3 {
+        assert_no_failure(&nodes[n]);
+        assert_eq!(nodes[n].terminate().0, Some(0));
+        nodes[n].restart_as(|launch| launch.binary(None));
+        wait_until_healthy(&nodes);
+        put(&nodes[n], &mut keys, &format!("upgraded/{n}"));
+    }
+    nodes.iter().for_each(|node| wait_for_keys(node, &keys));
+    remove_a_member(&fleet, 5, &nodes);
+    nodes.iter().for_each(wait_for_one_warning);
+
+    for n in 0..3 {
+        assert_no_failure(&nodes[n]);
+        assert_eq!(nodes[n].terminate().0, Some(0));
+        put(&nodes[(n + 1) % 3], &mut keys, &format!("missed/{n}"));
+        nodes[n].restart_as(|launch| launch.binary(Some(&released)));
+        wait_until_healthy(&nodes);
+        nodes.iter().for_each(|node| wait_for_keys(node, &keys));
+    }
+    nodes.iter().for_each(assert_no_failure);
+}
+
+#[test]
+fn a_node_that_passes_the_limit_of_removals_warns_once() {
+    let fleet = Fleet::new();
+    let limit = format!("{LIMIT_KEY}=1");
+    let nodes = [fleet.launch(1).args(&["--set", &limit]).start()];
+    remove_a_member(&fleet, 2, &nodes);
+    assert_warnings_stay(&nodes[0], 0);
+    remove_a_member(&fleet, 3, &nodes);
+    wait_for_one_warning(&nodes[0]);
+    remove_a_member(&fleet, 4, &nodes);
+    assert_warnings_stay(&nodes[0], 1);
+}
+
+/// The first node deletes a key in a run that the release has forgotten, so the others keep the key.
+fn disagree_on_a_key(nodes: &mut [Node], keys: &BTreeMap<String, String>) {
+    let mut with_lock = keys.clone();
+    put(&nodes[0], &mut with_lock, "lock");
+    wait_for_keys(&nodes[2], &with_lock);
+    restart_after(nodes, 2, add_past_writers);
+    put(&nodes[2], &mut with_lock, "lock");
+    nodes
+        .iter()
+        .for_each(|node| wait_for_keys(node, &with_lock));
+    eventually("every node has stored the past writers", || {
+        let size = |node: &Node| fs::metadata(node.data_dir().join("kv.log")).unwrap().len();
+        let smallest = nodes.iter().map(size).min().unwrap();
+        (smallest > PAST_WRITERS * 8)
+            .then_some(())
+            .ok_or(smallest.to_string())
+    });
+    nodes[0].convoke(&["kv", "delete", "lock"]).expect_code(0);
+    throughout("the nodes disagree", Duration::from_secs(3), || {
+        let has_lock = |n: usize| nodes[n].convoke(&["kv", "get", "lock"]).code == Some(0);
+        (has_lock(0) != has_lock(1))
+            .then_some(())
+            .ok_or("they agree".to_owned())
+    });
+}
+
+fn restart_after(nodes: &mut [Node], n: usize, edit: fn(&Node)) {
+    assert_eq!(nodes[n].terminate().0, Some(0));
+    edit(&nodes[n]);
+    nodes[n].restart_as(|launch| launch);
+    wait_until_healthy(nodes);
+}
+
+fn remove_a_member(fleet: &Fleet, n: u8, nodes: &[Node]) {
+    let mut member = fleet.start(n);
+    member.join(&nodes[0].name);
+    nodes[0].wait_for_state(&member.name, "alive");
+    member.terminate();
+    let removal = nodes[0].convoke(&["cluster", "force-leave", &member.name]);
+    removal.expect_code(0);
+    wait_until_healthy(nodes);
+}
+
+fn has_warned(node: &Node, times: usize) -> Result<(), String> {
+    let log = node.log();
+    let is_warning = |line: &&str| line.contains("WARN") && line.contains(LIMIT_KEY);
+    let count = log.lines().filter(is_warning).count();
+    (count == times).then_some(()).ok_or(log)
+}
+
+fn wait_for_one_warning(node: &Node) {
+    eventually("the node names the limit", || has_warned(node, 1));
+}
+
+fn assert_warnings_stay(node: &Node, times: usize) {
+    let sweep = Duration::from_secs(3);
+    throughout("no warning is added", sweep, || has_warned(node, times));
+}
+
+/// Fills the tombstones in `state.json`, equally on every node.
+fn add_removals(node: &Node) {
+    let path = node.data_dir().join("state.json");
+    let mut file: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let mut rng = fastrand::Rng::with_seed(0);
+    let tombstone = |_| json!([format!("{:016x}", rng.u64(..)), 1]);
+    file["state"]["tombstones"] = (0..TOMBSTONES_MAX).map(tombstone).collect();
+    let checksum = digest(&SHA256, file["state"].to_string().as_bytes());
+    let digits = checksum.as_ref().iter().map(|byte| format!("{byte:02x}"));
+    file["sha256"] = digits.collect::<String>().into();
+    fs::write(path, file.to_string()).unwrap();
+}
+
+/// Appends to `kv.log` what remains of processes whose only write was overwritten.
+fn add_past_writers(node: &Node) {
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    // An incremental record without entries or removed keys.
+    let mut record = vec![0, 0, 0];
+    record.extend(varint(PAST_WRITERS));
+    for run in 0..PAST_WRITERS {
+        record.extend(varint(now + 1));
+        record.extend(run.to_le_bytes());
+        // One write was seen, and no deletion collected.
+        record.extend([1, 0]);
+    }
+    // The floor of the timestamps.
+    record.push(0);
+
+    let path = node.data_dir().join("kv.log");
+    let mut log = fs::read(&path).unwrap();
+    let length = record.len() as u32;
+    log.extend(length.to_le_bytes());
+    log.extend((!length).to_le_bytes());
+    log.extend(&digest(&SHA256, &record).as_ref()[..8]);
+    log.extend(record);
+    fs::write(path, log).unwrap();
+    eventually("a new process is younger than those writers", || {
+        let later = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        (later > now + 1).then_some(()).ok_or(later.to_string())
+    });
+}
+
+fn varint(mut number: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while number >= 0x80 {
+        bytes.push(number as u8 | 0x80);
+        number >>= 7;
+    }
+    bytes.push(number as u8);
+    bytes
+}
