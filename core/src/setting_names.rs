@@ -30,6 +30,7 @@ const FIELDS: &[(&str, &str)] = &[
     ("detector.crash_hints", "EngineConfig::crash_hints"),
     ("detector.members_max", "EngineConfig::members_max"),
     ("detector.suspicion_max", "EngineConfig::suspicion_max"),
+    ("detector.tombstones_max", "EngineConfig::tombstones_max"),
     ("node.advertise", "Options::advertise"),
     ("node.data_dir", "Options::data_dir"),
     ("node.dist_listen_max", "Options::port_map"),

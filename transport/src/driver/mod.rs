@@ -26,6 +26,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::setting_names::Setting;
 use convoke_core::{Engine, Instant};
 use futures_util::FutureExt;
 use tokio::sync::mpsc;
@@ -252,8 +253,9 @@ impl Driver {
             tracing::warn!(
                 node = %self.shared.name(),
                 limit = self.engine.config().tombstones_max,
-                "more members have been removed than detector.tombstones_max, so some removals will be \
-                 forgotten: erase the data directory of a removed host before you start it again"
+                "more members have been removed than {}, so some removals will be forgotten: \
+                 erase the data directory of a removed host before you start it again",
+                Setting("detector.tombstones_max")
             );
         }
     }
