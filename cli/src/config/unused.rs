@@ -39,7 +39,7 @@ fn lone_seed_without_autoheal(effective: &Effective) -> Option<Problem> {
 }
 
 /// A cut-off node needs several probe intervals to notice the silence, and then tolerates a pause. A lower
-/// bound does not make it give up quorum sooner.
+/// bound holds only in a cluster that is small enough for the quorum check.
 fn unreachable_quorum_bound(effective: &Effective) -> Option<Problem> {
     const PATH: &str = "detector.suspicion_max";
     const NOTICING_INTERVALS: u32 = 5;
@@ -48,8 +48,8 @@ fn unreachable_quorum_bound(effective: &Effective) -> Option<Problem> {
     let needed = engine.probe_interval * NOTICING_INTERVALS + engine.suspicion_min;
     (bound < needed && engine.quorum != QuorumRule::None).then(|| {
         let message = format!(
-            "gives a quorum bound of {bound:?}, but a cut-off node can keep quorum for about {needed:?}: \
-             raise it to {}ms, or probe more often with detector.detect_within",
+            "gives a quorum bound of {bound:?}, but among more than 64 members a cut-off node can keep \
+             quorum for about {needed:?}: raise it to {}ms, or probe more often with detector.detect_within",
             needed.as_millis().div_ceil(2)
         );
         Problem::of_key(effective.origin(PATH), PATH, message)

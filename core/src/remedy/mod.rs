@@ -128,6 +128,12 @@ pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
         NoQuorum::Unconfirmed(names) | NoQuorum::VotersUnreachable(names) => {
             unless_mismatched(of_missing("voters", names))
         }
+        // These voters are listed as running, so a removal is no remedy.
+        NoQuorum::Unanswered(names) => format!(
+            "Quorum returns when they answer. If this lasts, test the paths with {}. On slow links, raise {}",
+            diagnose(names.first()),
+            Setting("detector.suspicion_max")
+        ),
         NoQuorum::NoVoterSet => unless_mismatched(of_missing("members", known.failed)),
         NoQuorum::TooFewMembers => unless_mismatched(match known.rule {
             Some(QuorumRule::Majority) => of_missing("members", known.failed),

@@ -76,6 +76,9 @@ pub enum NoQuorum {
     /// The node was removed from its cluster or lost a name conflict, and its configuration names a
     /// cluster. It waits for an operator.
     Removed,
+    /// The member list shows a quorum, but too few voters have answered a ping within the quorum bound.
+    /// The listed voters are silent. Only a node with short timers checks that.
+    Unanswered(Vec<NodeName>),
 }
 
 impl QuorumStatus {
@@ -201,6 +204,8 @@ impl NoQuorum {
             Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}", list(names)),
             Self::Unconfirmed(names) if names.is_empty() => f.write_str("waiting for the voters to confirm quorum"),
             Self::Unconfirmed(names) => write!(f, "waiting for the voters to confirm quorum; unreachable: {}", list(names)),
+            Self::Unanswered(names) if names.is_empty() => f.write_str("too few voters have answered the quorum check in time"),
+            Self::Unanswered(names) => write!(f, "too few voters have answered the quorum check in time; silent: {}", list(names)),
             Self::Overloaded => f.write_str("this node or its peers are overloaded, so a partition might go unnoticed"),
             Self::TooFewMembers => write!(f, "too few members are reachable for {}", Setting("cluster.quorum")),
         }
@@ -213,6 +218,7 @@ impl NoQuorum {
             Self::NoVoterSet
             | Self::VotersUnreachable(_)
             | Self::Unconfirmed(_)
+            | Self::Unanswered(_)
             | Self::TooFewMembers
             | Self::Overloaded
             | Self::Removed => false,

@@ -207,6 +207,7 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
         NoQuorum::VotersUnreachable(names.clone()),
         NoQuorum::Unconfirmed(Vec::new()),
         NoQuorum::Unconfirmed(names.clone()),
+        NoQuorum::Unanswered(names.clone()),
         NoQuorum::TooFewMembers,
         NoQuorum::Overloaded,
         NoQuorum::OnlySeed,

@@ -57,6 +57,35 @@ fn a_rolling_upgrade_and_rollback_cause_no_false_failure() {
 }
 
 #[test]
+fn with_short_timers_an_upgrade_and_a_rollback_cost_no_quorum() {
+    let released = released_binary();
+    let fleet = Fleet::new();
+    let timers = ["--set", "detector.suspicion_max=4s"];
+    let start = |n| launch(&fleet, n, Some(&released)).unhurried().args(&timers);
+    let mut nodes = start_joined((1..=3).map(start));
+    for binary in [None, Some(&*released)] {
+        for n in 0..nodes.len() {
+            let losses = |node: &Node| {
+                let events = node.events().into_iter();
+                events.filter(|it| it.event == "quorum_lost").count()
+            };
+            let others = [(n + 1) % 3, (n + 2) % 3];
+            let before = others.map(|other| losses(&nodes[other]));
+            assert_eq!(nodes[n].terminate().0, Some(0));
+            nodes[n].restart_as(|launch| launch.binary(binary));
+            wait_until_healthy(&nodes);
+            if n == 0 && binary.is_none() {
+                // For longer than the bound, only released nodes answer the quorum check.
+                throughout("the mixed cluster is ready", Duration::from_secs(9), || {
+                    nodes.iter().try_for_each(ready)
+                });
+            }
+            assert_eq!(others.map(|other| losses(&nodes[other])), before);
+        }
+    }
+}
+
+#[test]
 fn measure_times_the_members_that_support_markers_and_names_the_others() {
     let released = released_binary();
     let (old, new) = (Some(&*released), None);
