@@ -154,6 +154,7 @@ pub mod services;
 pub mod setting_names;
 #[cfg(feature = "sim")]
 pub mod sim;
+mod sizes;
 pub mod stats;
 pub mod time;
 mod uncertainty;

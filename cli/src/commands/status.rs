@@ -21,9 +21,9 @@ use crate::text::escape;
 
 /// The polling interval while waiting.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
-/// The same above [`SMALL_CLUSTER_MAX`] members, because each look lists or asks them all.
+/// The same above [`QUICK_POLLING_MAX`] members, because each look lists or asks them all.
 const LARGE_LOOK_INTERVAL: Duration = Duration::from_secs(1);
-const SMALL_CLUSTER_MAX: usize = 32;
+const QUICK_POLLING_MAX: usize = 32;
 /// The maximum number of nodes named in an error message.
 const NAMED_MAX: usize = 8;
 
@@ -255,7 +255,7 @@ async fn wait(args: &StatusArgs, node: &Channel, deadline: Instant) -> anyhow::R
         if left <= LOOK_INTERVAL {
             return Err(too_late(args, &seen));
         }
-        sleep(match seen.size > Some(SMALL_CLUSTER_MAX) {
+        sleep(match seen.size > Some(QUICK_POLLING_MAX) {
             // The last look comes shortly before the deadline.
             true => LARGE_LOOK_INTERVAL
                 .max(took * 4)

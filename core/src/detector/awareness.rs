@@ -7,10 +7,8 @@
 use std::time::Duration;
 
 use crate::config::Config;
+use crate::sizes::GATE_PRESENT_MIN;
 use crate::time::Instant;
-
-/// Minimum number of live members for the gate to apply. With fewer, all others may really be dead.
-const GATE_PRESENT_MIN: usize = 5;
 
 /// Age, in multiples of `silence_min`, at which a reply no longer proves connectivity.
 const REPLY_AGE_SILENCES: u32 = 3;

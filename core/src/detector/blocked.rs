@@ -9,8 +9,8 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::context::Context;
 use crate::member::{Instance, Life};
-use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
+use crate::sizes::OBSERVERS_MAX;
 use crate::time::Instant;
 
 /// Maximum number of members with a count. Further ones are not counted.

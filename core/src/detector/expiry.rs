@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use super::observations::unconfirmed_wait;
 use crate::config::Config;
-use crate::members::OBSERVERS_MAX;
-use crate::retraction::REFUTING_MAX;
+use crate::sizes::{ALL_TO_ALL_MAX, FEW_REPORTERS_MAX};
 
 /// Maximum age of the failed probe behind a well-confirmed declaration, in multiples of
 /// `suspicion_min`. A poorly confirmed declaration needs a failed probe within one `suspicion_min`.
@@ -103,7 +102,7 @@ impl Facts {
     /// After a retraction, no wave of refutations ends the suspicions that are left from the partition.
     fn lingers(&self, config: &Config) -> bool {
         let is_old = self.since_failed_probe > Some(config.suspicion_max);
-        is_old && !self.may_be_cut_off && self.members > REFUTING_MAX
+        is_old && !self.may_be_cut_off && self.members > ALL_TO_ALL_MAX
     }
 
     fn was_refuted_within(&self, window: Duration) -> bool {
@@ -122,7 +121,7 @@ impl Facts {
         };
         self.is_unconfirmed()
             && self.since_failed_probe.is_some()
-            && self.members > OBSERVERS_MAX * 2
+            && self.members > FEW_REPORTERS_MAX
             && (self.age < wait || self.was_refuted_within(doubt))
     }
 

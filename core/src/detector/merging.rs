@@ -5,10 +5,9 @@
 //! so fail running members. With a few at a time, most members have refuted before their turn comes.
 
 use crate::context::Context;
+use crate::sizes::ALL_TO_ALL_MAX;
 use crate::time::Instant;
 
-/// A cluster of up to this size has too few members to cause such a burst.
-const UNPACED_MAX: usize = 64;
 const AT_ONCE_MIN: usize = 8;
 /// Each true declaration makes room for this many more verifications, so that a mass failure needs few rounds.
 const GROWTH: usize = 7;
@@ -23,7 +22,7 @@ pub(super) struct MergePace {
 impl MergePace {
     /// A failed member has returned without a restart.
     pub(super) fn on_returned(&mut self, cx: &Context<'_>) {
-        if cx.roster.len() > UNPACED_MAX {
+        if cx.roster.len() > ALL_TO_ALL_MAX {
             (self.until, self.confirmed) = (cx.now + cx.config.suspicion_max, 0);
         }
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::observations::Observations;
 use super::suspects::Suspects;
 use crate::context::Context;
-use crate::members::SMALL_CLUSTER_MAX;
+use crate::sizes::FIRST_HAND_MAX;
 
 /// Number of long-silent suspects that suggests a partition.
 const SEVERAL: usize = 3;
@@ -42,7 +42,7 @@ pub(super) fn with_suspects(
 /// How long a starved member may be silent. It is zero in a small cluster, where no member has
 /// enough work to fall far behind. A joiner's short list does not show that the cluster is small.
 pub(super) fn length(cx: &Context<'_>, seen: &Observations) -> Duration {
-    match seen.is_starting || (seen.has_ample_quorum && cx.roster.present() > SMALL_CLUSTER_MAX) {
+    match seen.is_starting || (seen.has_ample_quorum && cx.roster.present() > FIRST_HAND_MAX) {
         true => cx.overload.patience(cx.config),
         false => Duration::ZERO,
     }

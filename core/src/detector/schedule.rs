@@ -14,8 +14,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
+use crate::sizes::OBSERVERS_MAX;
 use crate::time::Instant;
 
 /// The unit of [`Ack::turn`](crate::message::Ack::turn).

@@ -12,8 +12,8 @@ use crate::config::Config;
 use crate::limit::Limit;
 use crate::member::Life;
 #[cfg(feature = "sim")]
-use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
+use crate::sizes::OBSERVERS_MAX;
 use crate::time::Instant;
 
 /// Maximum number of reporters recorded. More would change nothing.

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::schedule::{Schedule, SlotMask};
 use crate::config::ProbeTargets;
 use crate::context::{Context, Timer};
-use crate::members::OBSERVERS_MAX;
 use crate::name::NodeId;
+use crate::sizes::OBSERVERS_MAX;
 use crate::time::Instant;
 
 /// The silence after which a node pings random members, in multiples of the longer of `silence_min`

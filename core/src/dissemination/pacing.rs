@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::config::Config;
 use crate::message::Rumor;
+use crate::sizes::UNPACED_FAILURES_MAX;
 use crate::time::Instant;
 
 /// Growth of the delay per flush under load.
@@ -15,8 +16,6 @@ const GROWTH: f64 = 1.5;
 const HALF_LIFE: Duration = Duration::from_millis(100);
 /// A flush counts as load if it follows the previous one within this many times the current delay.
 const BUSY_DELAYS: u32 = 2;
-/// Clusters up to this size have too few declarations for a mass failure.
-const SMALL_CLUSTER_MAX: usize = 256;
 /// Number of declarations in a row that make a mass failure.
 const MASS_FAILURE: usize = 45;
 /// Time without a declaration that ends a run of declarations. Longer than the maximum delay.
@@ -73,7 +72,7 @@ impl Pacing {
         if now.since(self.failures_flushed) > ROW_GAP {
             self.failures_in_row = 0;
         }
-        if members > SMALL_CLUSTER_MAX {
+        if members > UNPACED_FAILURES_MAX {
             self.failures_in_row += count;
         }
         self.failures_flushed = now;

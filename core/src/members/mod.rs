@@ -22,5 +22,5 @@ mod tombstones;
 
 pub use address_book::Acquaintance;
 pub use rings::observers;
-pub(crate) use rings::{OBSERVERS_MAX, PRIMARY_OBSERVERS, Rings, SMALL_CLUSTER_MAX, distinct};
+pub(crate) use rings::{PRIMARY_OBSERVERS, Rings, distinct};
 pub(crate) use roster::{Change, Roster, Transition};

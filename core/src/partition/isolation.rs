@@ -6,10 +6,9 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::name::NodeId;
 use crate::output::PartitionKind;
+use crate::sizes::ISOLATING_PEERS_MIN;
 use crate::time::Instant;
 
-/// Minimum number of other members for isolation. With fewer, their silence counts as their failure.
-pub(super) const OTHERS_MIN: usize = 2;
 /// Time without any packet after which a node is isolated, in multiples of the longer of
 /// `silence_min` and `probe_interval`.
 const ISOLATED_SILENCES: u32 = 3;
@@ -85,7 +84,7 @@ pub(super) fn isolation(
 ) -> Option<PartitionKind> {
     let deaf = is_deaf(config, connectivity.silence);
     let unheard = was == Some(PartitionKind::OneWay) || is_suspected(connectivity);
-    if others < OTHERS_MIN {
+    if others < ISOLATING_PEERS_MIN {
         None
     } else if deaf && !unheard {
         Some(PartitionKind::Isolated)

@@ -7,13 +7,11 @@ use crate::member::State;
 use crate::members::Acquaintance;
 use crate::message::{Contact, Intent};
 use crate::output::Target;
+use crate::sizes::REJOIN_CONTACTS_MAX;
 use crate::time::Instant;
 
 /// Number of stored members asked per attempt.
 const CONTACTS: usize = 3;
-/// If the first members are silent, one attempt asks up to this many. A larger cluster gets no such
-/// attempt, because after a power cut all of its nodes would make it.
-const CONTACTS_MAX: usize = 32;
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
@@ -21,7 +19,7 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 pub(super) struct Rejoin {
     /// Zero before the first attempt.
     backoff: Duration,
-    /// When the attempt with [`CONTACTS_MAX`] members is due, until it has been made.
+    /// When the attempt with [`REJOIN_CONTACTS_MAX`] members is due, until it has been made.
     widen_at: Option<Instant>,
 }
 
@@ -37,7 +35,7 @@ impl Rejoin {
             return;
         }
         let running = cx.roster.unseen().filter(|&id| cx.roster.is_awaited(id));
-        if self.backoff.is_zero() && running.count() <= CONTACTS_MAX {
+        if self.backoff.is_zero() && running.count() <= REJOIN_CONTACTS_MAX {
             self.widen_at = Some(cx.now + cx.overload.stretch(cx.config.cold_patience()));
         }
         let is_wide = self.widen_at.take_if(|at| *at <= cx.now).is_some() && !has_peers;
@@ -80,7 +78,7 @@ fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool, is_first: bool) ->
     let was_running = |entry: &&Acquaintance| roster.is_awaited(entry.name.id());
     // Most are members that were running. One may be any node, because those may all be gone.
     let (count, running) = match is_wide {
-        true => (CONTACTS_MAX, CONTACTS_MAX),
+        true => (REJOIN_CONTACTS_MAX, REJOIN_CONTACTS_MAX),
         false => (CONTACTS, CONTACTS - 1),
     };
     let running: Vec<_> = stored

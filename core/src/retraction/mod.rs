@@ -33,12 +33,10 @@ use crate::member::{Fingerprint, Member, Profile};
 use crate::message::{Contact, Failed, Message, Messages, Rumor};
 use crate::name::NodeId;
 use crate::output::Class;
+use crate::sizes::ALL_TO_ALL_MAX;
 use crate::time::Instant;
 use canvass::{Canvass, Reached};
 use fetch::Fetch;
-
-/// In a cluster of up to this size, refutations are cheap.
-pub(crate) const REFUTING_MAX: usize = 64;
 
 /// A stale witness passes its quorum on, for up to `suspicion_min` plus about 5 s even with fast probes.
 /// The quorum bound must have room for that. It has with every profile.
@@ -88,7 +86,7 @@ pub(crate) struct Thresholds {
 impl Default for Thresholds {
     fn default() -> Self {
         Self {
-            refuting_max: REFUTING_MAX,
+            refuting_max: ALL_TO_ALL_MAX,
             side_percent_max: 20,
             witnesses_min: 3,
         }

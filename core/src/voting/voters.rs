@@ -9,11 +9,8 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::config::{Config, QuorumRule, QuorumTie, SplitBrain};
 use crate::member::{Instance, Life, Profile};
 use crate::name::{NodeId, NodeName};
+pub use crate::sizes::VOTERS_MAX;
 use crate::time::Instant;
-
-/// The largest voter set. In a cluster of up to this size every member votes; a larger one votes
-/// through a sample, so that the cost of a vote does not grow with the cluster.
-pub const VOTERS_MAX: usize = 127;
 
 /// The number of fencing tokens that one voter set can give for a name.
 pub(super) const TOKENS_PER_SET: u64 = 1_000_000;

@@ -11,7 +11,7 @@ use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED, Leader};
 use crate::model::{Detail, EventObject};
 
 /// Up to this size, every member that is not a worker has a vote, and so knows the leaders.
-const SMALL_MAX: usize = 127;
+const ALL_VOTING_MAX: usize = convoke_core::voting::VOTERS_MAX;
 
 /// Keeps the node informed of the leaders as far as `interest` asks, until the node stops.
 pub(crate) async fn observe(node: Node, interest: Interest) {
@@ -19,7 +19,7 @@ pub(crate) async fn observe(node: Node, interest: Interest) {
         Interest::None => false,
         // The list of a node that is joining or cut off can be short in a large cluster too.
         Interest::Implied => {
-            view.size() <= SMALL_MAX && view.quorum() && view.uncertainty().is_none()
+            view.size() <= ALL_VOTING_MAX && view.quorum() && view.uncertainty().is_none()
         }
         Interest::Named => true,
     };

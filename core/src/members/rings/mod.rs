@@ -21,16 +21,13 @@ use self::order::Order;
 use super::Roster;
 use crate::member::Member;
 use crate::name::NodeId;
+use crate::sizes::OBSERVERS_MAX;
 
 mod order;
 
 const RINGS: usize = 3;
 /// Number of neighbors in each direction on each ring.
 const REACH: [usize; RINGS] = [1, 1, 3];
-/// Maximum number of observers of a member.
-pub(crate) const OBSERVERS_MAX: usize = 10;
-/// Up to this many members, one member can observe all others, and so know their states first-hand.
-pub(crate) const SMALL_CLUSTER_MAX: usize = OBSERVERS_MAX + 1;
 /// Number of primary observers, which are the first entries that [`observers`] returns. Nearly all
 /// of a member's primary observers are neighbors of each other.
 pub(crate) const PRIMARY_OBSERVERS: usize = 4;

@@ -15,10 +15,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::isolation::{Connectivity, OTHERS_MIN, ReachCheck, isolation};
+use super::isolation::{Connectivity, ReachCheck, isolation};
 use crate::config::Config;
 use crate::name::NodeId;
 use crate::output::PartitionKind;
+use crate::sizes::ISOLATING_PEERS_MIN;
 use crate::time::Instant;
 
 /// A failed member that has not refuted this long after a packet from it is assumed to receive nothing.
@@ -437,7 +438,7 @@ impl Classifier {
         let named = was.or_else(|| self.open.as_ref().map(|open| open.kind));
         self.alone = isolation(config, connectivity, others, named);
         match (was, self.alone) {
-            (Some(kind), None) if others >= OTHERS_MIN => {
+            (Some(kind), None) if others >= ISOLATING_PEERS_MIN => {
                 let recovering = self.recovering.get_or_insert_with(|| ReachCheck::new(now));
                 if recovering.is_over(config, awaited, others, now) {
                     self.recovering = None;

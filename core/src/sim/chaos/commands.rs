@@ -7,13 +7,11 @@ use super::schedule::may_move;
 use crate::engine::Departure;
 use crate::member::Admission;
 use crate::output::Target;
+use crate::sizes::ISOLATING_PEERS_MIN;
 use crate::voting::Removal;
 
 /// The pause after a removal, so that the rumor spreads before a fault can stop its only holder.
 const REMOVER_HEARD: Duration = Duration::from_millis(500);
-/// To act as a seed, a node must list at least this many other healthy members with fixed addresses. A
-/// joiner that knew only its seed could not find the cluster after losing that seed.
-const OTHERS_MIN: usize = 2;
 
 impl Runner {
     // ---- joining ----
@@ -32,7 +30,7 @@ impl Runner {
             let member = engine.member(self.world.nodes[other].id());
             other != by && !may_move(other) && member.is_some_and(|member| member.is_healthy())
         };
-        self.inside.iter().filter(held).count() >= OTHERS_MIN
+        self.inside.iter().filter(held).count() >= ISOLATING_PEERS_MIN
     }
 
     /// Whether `by` knows of the latest removal of `node`, if there was one. Otherwise it would

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::record::Ballot;
 use super::round::Round;
 use crate::name::NodeId;
+use crate::sizes::GROWTH_VOTERS_MIN;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::message::Body;
@@ -30,8 +31,6 @@ const GROWTH_BUSY_FACTOR: u32 = 4;
 const STAGGER_STEPS_MAX: u32 = 512;
 /// The allowance for a busy host grows with the rank, up to this rank.
 const BUSY_RANK_MAX: usize = 4;
-/// Sets with fewer voters than this admit new voters without waiting for further joins.
-const GROWTH_VOTERS_MIN: usize = 12;
 
 #[derive(Debug, Default)]
 pub(in crate::voting) struct Proposer {

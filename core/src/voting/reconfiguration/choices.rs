@@ -1,10 +1,7 @@
 //! The two choices behind the [next voters](super::selection): whether workers get seats, and whether
 //! voters that have left keep theirs.
 
-/// A set with fewer voters than this votes a leaver out instead of keeping its seat. A voter that lost
-/// its data directory counts only if all voters answer, which is impossible while a leaver keeps its
-/// seat. A set of this size still has a quorum if four voters have lost their data directories.
-const KEEPING_VOTERS_MIN: usize = 12;
+use crate::sizes::KEEPING_VOTERS_MIN;
 
 /// What is known when the next set would have workers, which have asked not to vote.
 #[derive(Clone, Copy, Debug)]

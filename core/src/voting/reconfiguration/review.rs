@@ -4,11 +4,10 @@
 //! answer. Every voter usually sees the same need, so they take turns by rank. A node takes an
 //! earlier turn if those before it may not see the need.
 
+use crate::sizes::FOUNDERS_AT_ONCE_MAX;
+
 /// Caps the rank of a node that has met a rival, so that it proposes early.
 const RIVAL_RANK_MAX: usize = 4;
-/// Among up to this many new nodes, all but the first take the second turn, because any of them may
-/// be the only founder. Among more, they would disturb each other's ballots.
-const FOUNDERS_AT_ONCE_MAX: usize = 16;
 
 /// What a node knows when it compares its voter set with the member list.
 #[derive(Clone, Copy, Debug, Default)]

@@ -19,12 +19,10 @@ use super::change::Change;
 use crate::config::{QuorumRule, SplitBrain};
 use crate::member::Member;
 use crate::name::NodeId;
+use crate::sizes::SEATS_MIN;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
-
-/// A smaller set survives no failure, so nobody gains if a failed voter leaves a set of this size.
-const SEATS_MIN: usize = 3;
 
 /// Whether failed voters can lose their seats before they are reaped.
 pub(in crate::voting) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {

@@ -47,7 +47,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "core",
         &[
-            &["release", "setting_names"],
+            &["release", "setting_names", "sizes"],
             &["config", "dial_policy", "limit", "name", "stats", "time"],
             &["hazard", "id_map", "member", "overload", "uncertainty"],
             &["case", "message"],

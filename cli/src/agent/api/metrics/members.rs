@@ -11,7 +11,7 @@ use crate::model::role::{Role, Seats};
 
 const NAMED_MEMBERS_MAX: i64 = 32;
 /// Up to this size, every node names the members that are not serving.
-const SMALL_CLUSTER_MAX: usize = 127;
+const ALL_REPORTING_MAX: usize = convoke_core::voting::VOTERS_MAX;
 /// Number of voters that name them in a larger cluster.
 const REPORTERS: usize = 3;
 
@@ -75,7 +75,7 @@ fn names_members<'a>(
     let mut ids: Vec<_> = voters.map(NodeName::id).collect();
     ids.sort_unstable();
     ids.truncate(REPORTERS);
-    size <= SMALL_CLUSTER_MAX || ids.contains(&local.id())
+    size <= ALL_REPORTING_MAX || ids.contains(&local.id())
 }
 
 #[cfg(test)]

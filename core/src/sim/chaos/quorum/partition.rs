@@ -9,10 +9,10 @@ use super::overlap::Overlap;
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
 use crate::config::{QuorumRule, QuorumTie, SplitBrain, Tuning};
 use crate::engine::{Departure, Engine};
-use crate::members::OBSERVERS_MAX;
 use crate::message::ClusterId;
 use crate::name::{NodeId, NodeName};
 use crate::sim::{Delay, Node};
+use crate::sizes::OBSERVERS_MAX;
 use crate::time::Instant;
 
 const SIDES: usize = 3;
