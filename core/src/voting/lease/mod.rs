@@ -25,6 +25,7 @@
 //! The failure detector only decides whom to ask. Sources: Gray and Cheriton, "Leases"; Burrows,
 //! "The Chubby lock service", §2.4.
 
+mod audience;
 mod campaign;
 pub(super) mod clocks;
 mod consents;
@@ -41,7 +42,8 @@ mod watch;
 
 use std::time::Duration;
 
-pub(super) use campaign::{Campaign, Circumstances, recipients};
+pub(super) use audience::recipients;
+pub(super) use campaign::{Campaign, Circumstances};
 pub(super) use consents::{Consent, Consents};
 pub use floor::TOKEN_FLOOR_MAX;
 pub(super) use floor::{

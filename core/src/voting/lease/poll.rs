@@ -95,9 +95,6 @@ mod tests {
             peer_clock: None,
             consented: 0,
             released: 0,
-            rng: &mut fastrand::Rng::with_seed(0),
-            sent: &mut Vec::new(),
-            floor: &mut 0,
         };
         let kinds = ["consent", "refusal", "demand", "silence"];
         for answers in (0..64).map(|n| [n % 4, n / 4 % 4, n / 16].map(|kind| kinds[kind])) {

@@ -239,7 +239,7 @@ impl VotingState {
             .flatten();
         campaigns.retain(|name, campaign| {
             let mut rng = self.rng.fork();
-            campaign.advance(&mut Circumstances {
+            let circumstances = Circumstances {
                 fleet,
                 set: self.record.set().map(Arc::as_ref),
                 successors: &self.leases.succession.successors,
@@ -248,10 +248,10 @@ impl VotingState {
                 peer_clock,
                 consented: self.record.ledger().last_token(name).max(used),
                 released: self.leases.grantor.released(name),
-                rng: &mut rng,
-                sent: &mut sent,
-                floor: &mut floor,
-            });
+            };
+            let effects = campaign.advance(&circumstances, &mut rng);
+            sent.extend(effects.messages);
+            floor = effects.floor.max(floor);
             campaign.state().is_some()
         });
         self.leases.campaigns = campaigns;

@@ -1,9 +1,15 @@
 //! One candidate in one election: when it claims the lease, and how it renews it.
 
+mod transition;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use fastrand::Rng;
+
+use self::transition::Transition;
+use super::audience::{future_voters, recipients};
 use super::detour::Detour;
 use super::message::to_millis;
 use super::poll::Poll;
@@ -13,16 +19,22 @@ use super::{
     Request, WaitReason,
 };
 use crate::name::NodeId;
-use crate::release::Capability;
 use crate::time::Instant;
 use crate::voting::fleet::Fleet;
-use crate::voting::reconfiguration::seats;
-use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
+use crate::voting::voters::VoterSet;
 
 /// The part of a term that the holder relies on, in tenths. This is safe even if the holder's clock
 /// is 5% slow and a voter's is 5% fast.
 const TRUSTED_TENTHS: u32 = 9;
 const RENEWALS_PER_TERM: u32 = 3;
+/// A claim is given up in time for this many to fit into a term.
+const CLAIMS_PER_TERM: u32 = 2;
+/// This many of the longest pauses between two claims fit into a term.
+const BACKOFFS_PER_TERM: u32 = 5;
+/// This many of the longest pauses between two copies of a request fit into a term.
+const RETRANSMISSIONS_PER_TERM: u32 = 10;
+/// Limits the rate of claims per `turn::step`, even if each fails at once.
+const CLAIMS_PER_STEP_MAX: u32 = 10;
 /// The minimum wait before a retransmission, as a multiple of `turn::step`. A claim also waits at
 /// least this long for more consents after its first refusal.
 const ANSWER_STEPS: u32 = 5;
@@ -42,13 +54,20 @@ pub(in crate::voting) struct Campaign {
     refusal: Option<Refusal>,
     /// When a claim first failed because its token was too low.
     too_low_since: Option<Instant>,
-    /// The last claim that failed, and the time until which a voter may still back it.
-    withdrawn: Option<(Lease, Instant)>,
+    withdrawn: Option<Withdrawn>,
     /// The voter set has changed, so the release of `withdrawn` must be sent again: the new voters
     /// may have inherited that claim.
     repeats_release: bool,
     detour: Detour,
     phase: Phase,
+}
+
+/// The last claim that failed.
+#[derive(Debug)]
+struct Withdrawn {
+    claim: Lease,
+    /// Until then, a voter may still back it.
+    backed_until: Instant,
 }
 
 #[derive(Debug)]
@@ -86,11 +105,15 @@ pub(in crate::voting) struct Circumstances<'a> {
     /// The highest token that this node would refuse as a voter, and the highest that it has seen released.
     pub(in crate::voting) consented: u64,
     pub(in crate::voting) released: u64,
-    pub(in crate::voting) rng: &'a mut fastrand::Rng,
-    /// Receives the messages to send, each with its recipients.
-    pub(in crate::voting) sent: &'a mut Vec<(Vec<NodeId>, LeaseMessage)>,
-    /// Receives the token floor to ask for, if a claim failed because its token was too low.
-    pub(in crate::voting) floor: &'a mut u64,
+}
+
+/// What a campaign asks its node to do.
+#[derive(Debug, Default)]
+pub(in crate::voting) struct Effects {
+    /// The messages to send, each with its recipients.
+    pub(in crate::voting) messages: Vec<(Vec<NodeId>, LeaseMessage)>,
+    /// The token floor to ask for, if a claim failed because its token was too low. Otherwise 0.
+    pub(in crate::voting) floor: u64,
 }
 
 impl Campaign {
@@ -254,134 +277,163 @@ impl Campaign {
     }
 
     /// Acts on the answers and on the time.
-    pub(in crate::voting) fn advance(&mut self, cx: &mut Circumstances<'_>) {
-        while let Some(next) = self.next_phase(cx) {
-            self.phase = next;
-        }
-        let (fleet, grace) = (cx.fleet, self.grace(cx.fleet));
-        if std::mem::take(&mut self.repeats_release)
-            && let Some((claim, _)) = self.withdrawn.as_ref().filter(|it| fleet.now < it.1)
-        {
-            let release = LeaseMessage::Release(claim.clone());
-            cx.sent.push((recipients(fleet, cx.set), release));
-        }
-        match &mut self.phase {
-            // Wait a little longer for the other voters, which may have slower disks and lower floors.
-            Phase::Claiming { poll, give_up_at } if poll.floor(cx).is_some() => {
-                *give_up_at = (fleet.now + grace + fleet.now.since(poll.began)).min(*give_up_at);
+    pub(in crate::voting) fn advance(&mut self, cx: &Circumstances<'_>, rng: &mut Rng) -> Effects {
+        let mut effects = Effects::default();
+        loop {
+            if matches!(self.phase, Phase::Blocked(_) | Phase::Due(_)) {
+                self.observe_rivals(cx);
             }
-            Phase::Leading { .. }
-                if (self.detour.deadline(&self.lease)).is_some_and(|at| at <= fleet.now) =>
-            {
-                let voters = recipients(fleet, cx.set);
-                cx.sent
-                    .extend(self.detour.check(fleet, &self.lease, voters, cx.rng));
-            }
-            _ => {}
-        }
-        if let Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. } = &mut self.phase
-            && poll.send_at <= cx.fleet.now
-        {
-            let pause = step(cx.fleet) * ANSWER_STEPS + cx.fleet.now.since(poll.began);
-            poll.send_at = cx.fleet.now + pause.min(self.lease.term() / 10);
-            let mut silent = recipients(cx.fleet, cx.set);
-            if self.lease.granted {
-                silent.extend(future_voters(cx.fleet, cx.set, cx.successors));
-            }
-            silent.retain(|&id| !poll.consents.is_final(id));
-            let request = Request {
-                lease: self.lease.clone(),
-                serial: self.serial,
-                released: cx.released,
+            let Some(transition) = self.next_transition(cx) else {
+                break;
             };
-            cx.sent.push((silent, LeaseMessage::Request(request)));
+            if matches!(transition, Transition::Withdraw) {
+                effects.floor = effects.floor.max(self.floor_to_demand(cx));
+                effects.messages.extend(self.releases(cx.fleet, cx.set));
+            }
+            self.apply(transition, cx.fleet, rng);
         }
+        self.limit_wait_for_floors(cx);
+        effects.messages.extend(self.take_repeated_release(cx));
+        if self.is_detour_due(cx.fleet.now) {
+            let voters = recipients(cx.fleet, cx.set);
+            let relayed = self.detour.check(cx.fleet, &self.lease, voters, rng);
+            effects.messages.extend(relayed);
+        }
+        effects.messages.extend(self.take_request(cx));
+        effects
     }
 
-    fn next_phase(&mut self, cx: &mut Circumstances<'_>) -> Option<Phase> {
-        let (now, term) = (cx.fleet.now, self.lease.term());
-        let leading = |poll: &Poll, renew_at| Phase::Leading {
-            until: poll.began + term * TRUSTED_TENTHS / 10,
-            renew_at,
-        };
-        match &self.phase {
-            Phase::Ended => None,
-            Phase::Leading { until, .. } | Phase::Renewing { until, .. } if *until <= now => {
-                // Send no release: a user on another host, whose clock is slower, may still rely on
-                // the lease.
-                Some(Phase::Ended)
+    /// Learns the highest token and the holder, for the next claim.
+    fn observe_rivals(&mut self, cx: &Circumstances<'_>) {
+        self.seen = self.seen.max(cx.consented).max(cx.released);
+        if let Some(rival) = self.rival(cx) {
+            self.seen = self.seen.max(rival.token);
+            if rival.granted {
+                self.predecessor = Some(rival.holder.id());
+                self.failures = 0;
+                self.refusal = None;
             }
-            // The host was paused together with its clock, and the lease has expired elsewhere.
-            Phase::Leading { .. } | Phase::Renewing { .. }
-                if cx.leases.iter().any(|it| it.succeeds(&self.lease)) =>
-            {
-                Some(Phase::Ended)
-            }
-            &Phase::Leading { until, renew_at } => (renew_at <= now).then(|| {
-                self.detour.on_renewal(now);
-                Phase::Renewing {
-                    until,
-                    poll: self.poll(now),
-                }
-            }),
-            Phase::Renewing { poll, .. } => {
-                (poll.is_won(cx)).then(|| leading(poll, poll.began + term / RENEWALS_PER_TERM))
-            }
-            Phase::Claiming { poll, give_up_at } if *give_up_at <= now || poll.is_lost(cx) => {
-                if poll.floor(cx).is_some() {
-                    let since = *self.too_low_since.get_or_insert(now);
-                    *cx.floor = poll.floor_to_demand(cx, since).max(*cx.floor);
-                }
-                cx.sent.extend(self.releases(cx.fleet, cx.set));
-                self.withdrawn = Some((self.lease.clone(), now + term));
-                let pause = self.backoff(cx.fleet).mul_f64(cx.rng.f64());
-                self.failures = self.failures.saturating_add(1);
-                Some(Phase::Due(now + step(cx.fleet) / 10 + pause))
-            }
-            // The first renewal tells the voters of the grant.
-            Phase::Claiming { poll, .. } => poll.is_won(cx).then(|| {
-                self.lease.granted = true;
-                leading(poll, now)
-            }),
-            Phase::Blocked(_) | Phase::Due(_) => self.next_while_waiting(cx),
-        }
-    }
-
-    fn next_while_waiting(&mut self, cx: &mut Circumstances<'_>) -> Option<Phase> {
-        let now = cx.fleet.now;
-        let rivals = cx.leases.iter().filter(|it| it.name == self.lease.name);
-        let rivals = rivals.filter(|it| it.campaign != self.lease.campaign);
-        let rival = rivals.max_by_key(|it| (it.granted, it.token));
-        let tokens = [cx.consented, cx.released, rival.map_or(0, |it| it.token)];
-        self.seen = tokens.into_iter().fold(self.seen, u64::max);
-        let held = rival.map(|rival| match rival.granted {
-            true => WaitReason::HeldBy(rival.holder.clone()),
-            false => WaitReason::Claiming,
-        });
-        if let Some(rival) = rival.filter(|rival| rival.granted) {
-            (self.predecessor, self.failures, self.refusal) = (Some(rival.holder.id()), 0, None);
         }
         if self.failures == 0 || cx.obstacle.is_some() {
             self.too_low_since = None;
         }
-        match (&self.phase, cx.obstacle.cloned().or(held)) {
-            (Phase::Blocked(before), Some(reason)) if *before == reason => None,
-            (_, Some(reason)) => Some(Phase::Blocked(reason)),
-            (Phase::Due(at), None) if now < *at => None,
-            (Phase::Due(_), None) => {
-                cx.set?;
+    }
+
+    fn apply(&mut self, transition: Transition, fleet: Fleet<'_>, rng: &mut Rng) {
+        let now = fleet.now;
+        let term = self.lease.term();
+        let trusted = term * TRUSTED_TENTHS / 10;
+        self.phase = match transition {
+            Transition::Block(reason) => Phase::Blocked(reason),
+            Transition::AwaitTurn => {
+                let contention = self.backoff(fleet) - step(fleet).min(term / BACKOFFS_PER_TERM);
+                let turn = turn::delay(fleet, &self.lease.name, self.predecessor, rng);
+                Phase::Due(now + turn + contention.mul_f64(rng.f64()))
+            }
+            Transition::Claim => {
                 self.lease.token = self.seen.max(self.lease.token).saturating_add(1);
-                Some(Phase::Claiming {
+                Phase::Claiming {
                     poll: self.poll(now),
-                    give_up_at: now + self.lease.term() / 2,
-                })
+                    give_up_at: now + term / CLAIMS_PER_TERM,
+                }
             }
-            (_, None) => {
-                let contention = self.backoff(cx.fleet) - step(cx.fleet).min(self.lease.term() / 5);
-                let turn = turn::delay(cx.fleet, &self.lease.name, self.predecessor, cx.rng);
-                Some(Phase::Due(now + turn + contention.mul_f64(cx.rng.f64())))
+            Transition::Withdraw => {
+                self.withdrawn = Some(Withdrawn {
+                    claim: self.lease.clone(),
+                    backed_until: now + term,
+                });
+                let pause = self.backoff(fleet).mul_f64(rng.f64());
+                self.failures = self.failures.saturating_add(1);
+                Phase::Due(now + step(fleet) / CLAIMS_PER_STEP_MAX + pause)
             }
+            Transition::Lead { asked } => {
+                self.lease.granted = true;
+                // The first renewal tells the voters of the grant.
+                Phase::Leading {
+                    until: asked + trusted,
+                    renew_at: now,
+                }
+            }
+            Transition::Renew { until } => {
+                self.detour.on_renewal(now);
+                let poll = self.poll(now);
+                Phase::Renewing { until, poll }
+            }
+            Transition::Extend { asked } => Phase::Leading {
+                until: asked + trusted,
+                renew_at: asked + term / RENEWALS_PER_TERM,
+            },
+            // No release is sent: a user on another host, whose clock is slower, may still rely on the lease.
+            Transition::End => Phase::Ended,
+        };
+    }
+
+    /// See [`Effects::floor`].
+    fn floor_to_demand(&mut self, cx: &Circumstances<'_>) -> u64 {
+        if let Phase::Claiming { poll, .. } = &self.phase
+            && poll.floor(cx).is_some()
+        {
+            let since = *self.too_low_since.get_or_insert(cx.fleet.now);
+            return poll.floor_to_demand(cx, since);
         }
+        0
+    }
+
+    /// A claim whose token is too low waits only a little longer for the other voters, which may have
+    /// slower disks and lower floors.
+    fn limit_wait_for_floors(&mut self, cx: &Circumstances<'_>) {
+        let now = cx.fleet.now;
+        let grace = self.grace(cx.fleet);
+        if let Phase::Claiming { poll, give_up_at } = &mut self.phase
+            && poll.floor(cx).is_some()
+        {
+            *give_up_at = (now + grace + now.since(poll.began)).min(*give_up_at);
+        }
+    }
+
+    fn take_repeated_release(
+        &mut self,
+        cx: &Circumstances<'_>,
+    ) -> Option<(Vec<NodeId>, LeaseMessage)> {
+        let is_due = std::mem::take(&mut self.repeats_release);
+        let withdrawn = self.withdrawn.as_ref()?;
+        if !is_due || withdrawn.backed_until <= cx.fleet.now {
+            return None;
+        }
+        let release = LeaseMessage::Release(withdrawn.claim.clone());
+        Some((recipients(cx.fleet, cx.set), release))
+    }
+
+    fn is_detour_due(&self, now: Instant) -> bool {
+        matches!(self.phase, Phase::Leading { .. })
+            && self
+                .detour
+                .deadline(&self.lease)
+                .is_some_and(|at| at <= now)
+    }
+
+    /// The claim or renewal for the voters that have not consented yet, if it is due.
+    fn take_request(&mut self, cx: &Circumstances<'_>) -> Option<(Vec<NodeId>, LeaseMessage)> {
+        let now = cx.fleet.now;
+        let (Phase::Claiming { poll, .. } | Phase::Renewing { poll, .. }) = &mut self.phase else {
+            return None;
+        };
+        if now < poll.send_at {
+            return None;
+        }
+        let pause = step(cx.fleet) * ANSWER_STEPS + now.since(poll.began);
+        poll.send_at = now + pause.min(self.lease.term() / RETRANSMISSIONS_PER_TERM);
+        let mut silent = recipients(cx.fleet, cx.set);
+        if self.lease.granted {
+            silent.extend(future_voters(cx.fleet, cx.set, cx.successors));
+        }
+        silent.retain(|&id| !poll.consents.is_final(id));
+        let request = Request {
+            lease: self.lease.clone(),
+            serial: self.serial,
+            released: cx.released,
+        };
+        Some((silent, LeaseMessage::Request(request)))
     }
 
     fn poll(&mut self, now: Instant) -> Poll {
@@ -401,31 +453,6 @@ impl Campaign {
     }
 
     fn backoff(&self, fleet: Fleet<'_>) -> Duration {
-        (step(fleet) * (1 << self.failures.min(16))).min(self.lease.term() / 5)
+        (step(fleet) * (1 << self.failures.min(16))).min(self.lease.term() / BACKOFFS_PER_TERM)
     }
-}
-
-/// The members that are not voters yet, and may be in the next set. They get the renewals and the
-/// release too.
-fn future_voters(
-    fleet: Fleet<'_>,
-    set: Option<&VoterSet>,
-    successors: &[Arc<VoterSet>],
-) -> BTreeSet<NodeId> {
-    let may_sit = seats::may_sit(fleet.roster, set);
-    let members = (fleet.roster.by_id()).filter(|&(id, it)| it.is_healthy() && may_sit(id));
-    let proposed = successors.iter().flat_map(|set| &set.voters);
-    let is_new = |id| set.is_some_and(|set| set.seat(id).is_none());
-    (members.map(|(id, _)| id).take(VOTERS_MAX))
-        .chain(proposed.map(Voter::id))
-        .filter(|&id| is_new(id) && fleet.may_answer(id) && fleet.extends_leases(id))
-        .collect()
-}
-
-/// The voters that may answer a message about leases.
-pub(in crate::voting) fn recipients(fleet: Fleet<'_>, set: Option<&VoterSet>) -> Vec<NodeId> {
-    let voters = set.iter().flat_map(|set| &set.voters).map(Voter::id);
-    voters
-        .filter(|&id| fleet.may_answer(id) && fleet.has(id, Capability::Leases))
-        .collect()
 }
