@@ -121,6 +121,7 @@ mod compatibility;
 pub mod config;
 mod context;
 mod detector;
+mod dial_budget;
 #[doc(hidden)]
 pub mod dial_policy;
 mod dissemination;

@@ -26,7 +26,7 @@ use crate::stats::Stats;
 use crate::time::Instant;
 use outbox::Outbox;
 use requests::Requests;
-pub(crate) use requests::{Purpose, Request};
+pub(crate) use requests::{Purpose, REQUEST_AGE_MAX, Request};
 pub(crate) use timers::Timer;
 use timers::Timers;
 

@@ -16,7 +16,7 @@ const STREAK_GAP_MAX: Duration = Duration::from_secs(3);
 /// Maximum number of pending requests. The oldest is dropped, and its reply ignored.
 const REQUESTS_MAX: usize = 8192;
 /// Age at which a request is dropped.
-const REQUEST_AGE_MAX: Duration = Duration::from_secs(30);
+pub(crate) const REQUEST_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Why a request was sent. It decides which component handles the reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -40,6 +40,7 @@ use crate::case::Finding;
 use crate::config::Config;
 use crate::context::Shared;
 use crate::detector::Detector;
+use crate::dial_budget::DialBudget;
 use crate::dissemination::Dissemination;
 use crate::formation::Formation;
 pub use crate::formation::{DiscoveryStep, SeedFault};
@@ -124,6 +125,7 @@ pub struct Engine {
     declared: declared::Declared,
     moved_members: Vec<Contact>,
     unconfirmed_leaves: u32,
+    dial_budget: DialBudget,
 }
 
 impl Engine {
@@ -172,6 +174,7 @@ impl Engine {
             declared: declared::Declared::default(),
             moved_members: Vec::new(),
             unconfirmed_leaves: 0,
+            dial_budget: DialBudget::default(),
             shared,
         };
         engine.restore(now, start.tombstones, start.contacts);

@@ -50,7 +50,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["release", "setting_names", "sizes"],
             &["config", "dial_policy", "limit", "name", "stats", "time"],
             &["hazard", "id_map", "member", "overload", "uncertainty"],
-            &["case", "message"],
+            &["case", "dial_budget", "message"],
             &["marker", "output", "anti_entropy::reconcile"],
             &["local", "members"],
             &["context", "voting"],
