@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::Engine;
+use super::merge::{Coverage, Gossip};
 use crate::detector::Decision;
 use crate::member::{Life, Profile};
 use crate::message::{Contact, Message, Messages, Ping, Rumor, Suspect};
@@ -108,18 +109,18 @@ impl Engine {
                     self.detector.start_queued(&mut self.shared.at(now));
                 }
                 Decision::Fail(failed) => {
-                    self.merge(now, &Rumor::Failed(failed), None, true);
+                    self.merge(now, &Rumor::Failed(failed), None, Gossip::Spread);
                     self.detector.start_queued(&mut self.shared.at(now));
                 }
                 Decision::Accept { failed, from } => {
-                    self.merge(now, &Rumor::Failed(failed), Some(from), true);
+                    self.merge(now, &Rumor::Failed(failed), Some(from), Gossip::Spread);
                 }
                 Decision::Forward { failed, from } => {
-                    self.gossip(now, Rumor::Failed(failed), Some(from), false);
+                    self.gossip(now, Rumor::Failed(failed), Some(from), Coverage::Uncovered);
                 }
                 Decision::Commit { failed, from } => {
                     let rumor = Rumor::Failed(failed);
-                    if self.merge(now, &rumor, Some(from), false) {
+                    if self.merge(now, &rumor, Some(from), Gossip::Skip) {
                         self.dissemination.mark_covered(&rumor);
                     }
                 }

@@ -1,6 +1,7 @@
 //! Assesses partitions, and passes the result to quorum and the split-brain policy.
 
 use super::Engine;
+use super::merge::{Coverage, Gossip};
 use crate::context::Timer;
 use crate::dissemination::Cause;
 use crate::message::{Packet, Rumor};
@@ -49,7 +50,7 @@ impl Engine {
         let (quorum, mut cx, evidence) = self.quorum_at(now);
         quorum.apply_policy(&mut cx, evidence);
         for failed in self.partitions.isolation_failures(&self.shared.at(now)) {
-            self.merge(now, &Rumor::Failed(failed), None, false);
+            self.merge(now, &Rumor::Failed(failed), None, Gossip::Skip);
         }
         self.partitions.schedule(&mut self.shared.at(now));
     }
@@ -67,7 +68,7 @@ impl Engine {
             self.merge_failure_details(now, failed.by, &failed);
         }
         for failed in self.partitions.repeat_heard(&mut self.shared.at(now)) {
-            self.gossip(now, Rumor::Failed(failed), None, false);
+            self.gossip(now, Rumor::Failed(failed), None, Coverage::Uncovered);
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::merge::Gossip;
 use super::{Acquaintance, Engine};
 use crate::case::What;
 use crate::member::Member;
@@ -109,7 +110,7 @@ impl Engine {
             return;
         };
         cx.record(id, record.standing().life, What::Missed { refused });
-        self.merge(now, &record, None, false);
+        self.merge(now, &record, None, Gossip::Skip);
         if crashed {
             self.partitions.on_member_gone(id);
         }

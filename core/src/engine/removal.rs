@@ -1,6 +1,7 @@
 //! `force-leave`: removing another member.
 
 use super::Engine;
+use super::merge::Gossip;
 use crate::case::What;
 use crate::member::{Admission, Life};
 use crate::message::{Message, Rumor};
@@ -123,7 +124,7 @@ impl Engine {
             Class::Datagram
         };
         cx.send(id, class, [Message::Rumor(rumor.clone())]);
-        self.merge(now, &rumor, None, true);
+        self.merge(now, &rumor, None, Gossip::Spread);
         if self.shared.local.is_leaving() {
             self.flush(now);
         }

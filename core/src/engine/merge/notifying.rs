@@ -1,0 +1,156 @@
+//! Tells the components and the application of a change in the roster.
+
+use std::sync::Arc;
+
+use crate::context::Timer;
+use crate::dissemination::Cause;
+use crate::engine::Engine;
+use crate::member::{Instance, State};
+use crate::name::NodeId;
+use crate::output::{Event, MemberEvent};
+use crate::time::Instant;
+
+impl Engine {
+    pub(in crate::engine) fn on_joined(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        was: Option<State>,
+        instance: Option<Instance>,
+    ) {
+        // The event comes first, so that subscribers know the member before it changes their quorum.
+        self.welcome(now, id, was, instance);
+        if self.shared.local.mark_admitted() {
+            self.signal_membership();
+        }
+        self.on_view_changed(now, id);
+        // The rest sends packets or ends waits, and needs the rings and the quorum to include the member.
+        self.sync_with_first_peer(now, id);
+        self.report_mixed_keys(now, id);
+        self.dissemination.on_member_added(now);
+        self.lifecycle.on_member_added(&mut self.shared.at(now), id);
+        self.update_formation(now);
+    }
+
+    /// Ends what the components remember of a member's absence, and reports that it has joined.
+    fn welcome(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        was: Option<State>,
+        instance: Option<Instance>,
+    ) {
+        self.moves.on_followed(id);
+        let cx = &mut self.shared.at(now);
+        if self.formation.secret.is_in_doubt()
+            && (was.is_some() || cx.roster.former_address(id).is_some())
+        {
+            self.formation.secret.on_member_met();
+        }
+        let profile = &cx.roster.member(id).expect("it just joined").profile;
+        if was == Some(State::Failed) {
+            let restarted = self.partitions.on_member_returned(cx, profile, instance);
+            self.detector.on_member_returned(cx, id, restarted);
+            self.dissemination.add_temporary_peer(cx, id, Cause::Gossip);
+        }
+        self.partitions.on_member_joined(profile, now);
+        cx.emit(Event::MemberJoined(Arc::clone(profile)));
+    }
+
+    /// Failures and removals from the time when the node was alone were never gossiped.
+    fn sync_with_first_peer(&mut self, now: Instant, id: NodeId) {
+        let roster = &self.shared.roster;
+        if roster.present() == 2 && (roster.failed() > 0 || roster.tombstones().next().is_some()) {
+            self.sync_with(now, id);
+        }
+    }
+
+    pub(super) fn on_renewed(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        was_suspected: bool,
+        restarted: bool,
+        retagged: bool,
+    ) {
+        let cx = &mut self.shared.at(now);
+        let member = cx.roster.member(id).expect("it was just renewed");
+        let (profile, life) = (&member.profile, member.standing.life);
+        let still_suspected =
+            self.detector
+                .on_member_renewed(cx, id, life, was_suspected, restarted);
+        if restarted {
+            cx.emit(Event::MemberJoined(profile.clone()));
+        } else if was_suspected {
+            let name = profile.name.clone();
+            cx.emit(Event::MemberRefuted(MemberEvent { name, life }));
+        }
+        if retagged && !restarted {
+            cx.emit(Event::TagsChanged(profile.clone()));
+        }
+        if still_suspected {
+            self.shared.roster.set_suspected(now, id, true);
+        }
+        self.on_view_changed(now, id);
+    }
+
+    pub(super) fn on_departed(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        was_present: bool,
+        event: Option<Event>,
+    ) {
+        self.partitions.on_member_gone(id);
+        self.partitions.schedule(&mut self.shared.at(now));
+        self.on_gone(now, id, was_present, event);
+    }
+
+    pub(super) fn on_gone(
+        &mut self,
+        now: Instant,
+        id: NodeId,
+        was_present: bool,
+        event: Option<Event>,
+    ) {
+        let cx = &mut self.shared.at(now);
+        self.detector.on_member_gone(cx, id);
+        self.anti_entropy.on_member_gone(id);
+        if let Some(event) = event {
+            cx.emit(event);
+        }
+        match was_present {
+            true => self.on_view_changed(now, id),
+            false => self.on_absent_changed(now, id),
+        }
+        self.detector.start_queued(&mut self.shared.at(now));
+    }
+
+    /// Handles a change to a member that is not in the fingerprint.
+    pub(super) fn on_absent_changed(&mut self, now: Instant, id: NodeId) {
+        self.shared.outbox.mark_changed(id);
+        self.recount(now, id);
+        self.update_quorum(now);
+    }
+
+    /// Handles a change of the fingerprint.
+    pub(in crate::engine) fn on_view_changed(&mut self, now: Instant, id: NodeId) {
+        self.on_health_changed(now, id);
+        self.dissemination.on_view_changed();
+        let lag = self.dissemination.lag(now);
+        self.anti_entropy
+            .on_view_changed(&mut self.shared.at(now), lag);
+        self.update_quorum(now);
+    }
+
+    /// Handles a member that joined, stopped being live, or changed between healthy and suspected.
+    pub(in crate::engine) fn on_health_changed(&mut self, now: Instant, id: NodeId) {
+        self.shared.outbox.mark_changed(id);
+        self.recount(now, id);
+        self.shared.rings.touch(id);
+        if self.shared.rings.is_stale() {
+            let soon = now + self.shared.config.probe_interval;
+            self.shared.timers.set_by(Timer::RingsChanged, soon);
+        }
+    }
+}
