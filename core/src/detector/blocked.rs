@@ -112,7 +112,8 @@ impl Silence {
             self.first = now;
         }
         self.answers = self.answers.saturating_add(1);
-        (self.unanswered, self.last) = (None, now);
+        self.unanswered = None;
+        self.last = now;
     }
 }
 

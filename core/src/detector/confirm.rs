@@ -20,9 +20,16 @@ use crate::time::Instant;
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
     running: BTreeMap<NodeId, Confirmation>,
-    /// Declarations to verify: the version, and whether they say that the port is closed.
-    queued: BTreeMap<NodeId, (Life, bool)>,
+    queued: BTreeMap<NodeId, Queued>,
     pub(super) pace: MergePace,
+}
+
+/// A declaration to verify.
+#[derive(Clone, Copy, Debug)]
+struct Queued {
+    life: Life,
+    /// It says that the port is closed.
+    refused: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -90,14 +97,14 @@ impl Confirmations {
         let is_queued = self
             .queued
             .get(&id)
-            .is_some_and(|&(queued, _)| queued >= life);
+            .is_some_and(|queued| queued.life >= life);
         if is_queued || self.running.contains_key(&id) {
             return;
         }
         if self.queued.len() >= cx.config.members_max {
             cx.stats.over_limit += 1;
         } else {
-            self.queued.insert(id, (life, refused));
+            self.queued.insert(id, Queued { life, refused });
         }
     }
 
@@ -115,7 +122,7 @@ impl Confirmations {
             None => (cx.config.challenges_max, NodeId(0)),
         };
         while self.running.len() < limit
-            && let Some((id, (life, refused))) = self.pop_queued(first)
+            && let Some((id, Queued { life, refused })) = self.pop_queued(first)
         {
             if cx.roster.present_life(id).is_some_and(|held| held <= life) {
                 self.start(
@@ -129,7 +136,7 @@ impl Confirmations {
         }
     }
 
-    fn pop_queued(&mut self, first: NodeId) -> Option<(NodeId, (Life, bool))> {
+    fn pop_queued(&mut self, first: NodeId) -> Option<(NodeId, Queued)> {
         let (&id, _) = self.queued.range(first..).chain(&self.queued).next()?;
         self.queued.remove_entry(&id)
     }

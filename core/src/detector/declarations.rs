@@ -107,9 +107,10 @@ impl Declarations {
             return Some(Received::Report { suspect, by });
         }
         // A closed port means that no process is left to refute.
-        match refused {
-            true => Some(Received::Decided(Decision::Accept { failed, from })),
-            false => Some(self.hold(cx, seen, suspects, failed, from)),
+        if refused {
+            Some(Received::Decided(Decision::Accept { failed, from }))
+        } else {
+            Some(self.hold(cx, seen, suspects, failed, from))
         }
     }
 
@@ -123,7 +124,9 @@ impl Declarations {
         record: &Rumor,
         sender: &Contact,
     ) -> Option<Received> {
-        let (id, life, from) = (record.id(), record.standing().life, sender.id());
+        let id = record.id();
+        let life = record.standing().life;
+        let from = sender.id();
         let refused = record.is_refused_record();
         let mut failed = Failed {
             doubtful: seen.may_be_cut_off(cx),
@@ -182,12 +185,13 @@ impl Declarations {
         };
         let id = failed.id;
         self.pending.insert(id, pending);
-        let (wait, next) = match forwarded {
-            true => (
+        let (wait, next) = if forwarded {
+            (
                 grace_period(cx),
                 Received::Decided(Decision::Forward { failed, from }),
-            ),
-            false => (seen.paths.timeout(from, cx.config), Received::ProbeSender),
+            )
+        } else {
+            (seen.paths.timeout(from, cx.config), Received::ProbeSender)
         };
         cx.timers.end_slack(cx.now);
         cx.timers.set(Timer::Grace(id), cx.now + wait);
@@ -228,15 +232,17 @@ impl Declarations {
         }
         let contested = self.is_contested(cx.now);
         let remote = self.may_be_remote(cx, suspects, &[failed.by, from]);
-        Some(match contested || remote || !forwarded {
-            true => Released::Verify(failed),
-            false => Released::Apply { failed, from },
+        Some(if contested || remote || !forwarded {
+            Released::Verify(failed)
+        } else {
+            Released::Apply { failed, from }
         })
     }
 
     /// Whether the last sign of merging sides is later than `at - CONTESTED_FOR`.
     pub(super) fn is_contested(&self, at: Instant) -> bool {
-        (self.refuted).is_some_and(|refuted| at.since(refuted) < CONTESTED_FOR)
+        self.refuted
+            .is_some_and(|refuted| at.since(refuted) < CONTESTED_FOR)
     }
 
     /// Records that one of several suspects was reached again after a long silence.

@@ -115,9 +115,10 @@ impl Facts {
         let wait = unconfirmed_wait(config);
         // If others answer and none confirms, the local link is probably lossy, and then it also
         // loses most refutations.
-        let doubt = match self.reporters <= 1 && !self.may_be_cut_off {
-            true => wait * SOLE_REPORTER_WAITS,
-            false => wait,
+        let doubt = if self.reporters <= 1 && !self.may_be_cut_off {
+            wait * SOLE_REPORTER_WAITS
+        } else {
+            wait
         };
         self.is_unconfirmed()
             && self.since_failed_probe.is_some()
@@ -131,10 +132,12 @@ impl Facts {
         // Under overload, a probe takes so long that it may have begun before the last refutation.
         // A poorly confirmed suspicion then needs a probe that has only just failed.
         let may_predate = self.is_slowed && self.was_refuted_within(unconfirmed_wait(config));
-        let age_max = match self.is_unconfirmed() {
-            true if may_predate && !self.is_refused => Duration::ZERO,
-            true => config.suspicion_min,
-            false => recent,
+        let age_max = if !self.is_unconfirmed() {
+            recent
+        } else if may_predate && !self.is_refused {
+            Duration::ZERO
+        } else {
+            config.suspicion_min
         };
         let is_stale = |age| age > age_max || self.has_reconnected_since_probe(recent);
         self.since_failed_probe.is_none_or(is_stale)
@@ -142,8 +145,10 @@ impl Facts {
 
     /// Whether confirmers returned after the last failed probe, or at most `slack` before it.
     fn has_reconnected_since_probe(&self, slack: Duration) -> bool {
+        if self.is_refused || self.lacks_confirmers {
+            return false;
+        }
         let reconnected = self.since_regained_confirmers.zip(self.since_failed_probe);
-        let reconnected = reconnected.filter(|_| !self.is_refused && !self.lacks_confirmers);
         reconnected.is_some_and(|(ago, age)| ago <= age + slack)
     }
 }

@@ -57,9 +57,10 @@ impl Flaps {
             .occasions
             .iter()
             .filter(|&&(_, at)| now.since(at) < half_life);
-        match recent.count() >= WIDESPREAD_MEMBERS {
-            true => WIDESPREAD_COUNT,
-            false => 0,
+        if recent.count() >= WIDESPREAD_MEMBERS {
+            WIDESPREAD_COUNT
+        } else {
+            0
         }
     }
 

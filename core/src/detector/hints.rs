@@ -44,11 +44,14 @@ struct Hint {
 impl Hints {
     /// Probes a member by datagram and stream at once, and checks its port.
     pub(super) fn start(&mut self, cx: &mut Context<'_>, seen: &mut Observations, id: NodeId) {
-        let life = cx.roster.present_life(id);
-        let Some(life) = life.filter(|_| !self.open.contains_key(&id)) else {
+        if self.open.contains_key(&id) {
+            return;
+        }
+        let Some(life) = cx.roster.present_life(id) else {
             return;
         };
-        let (at, refused) = (cx.now, false);
+        let at = cx.now;
+        let refused = false;
         self.open.insert(id, Hint { life, at, refused });
         cx.stats.crash_hints += 1;
         cx.stats.probes += 1;
@@ -66,7 +69,9 @@ impl Hints {
 
     /// Shortens the wait for the ack, unless overload may be delaying the ack.
     pub(super) fn on_port_closed(&mut self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
-        if let Some(hint) = self.open.get_mut(&id).filter(|_| !cx.overload.is_slowed()) {
+        if let Some(hint) = self.open.get_mut(&id)
+            && !cx.overload.is_slowed()
+        {
             hint.refused = true;
             let end = hint.at + REFUSED_WAIT + seen.paths.round_trip(id) * 2;
             cx.timers.set_by(Timer::Hint(id), end.max(cx.now));
@@ -90,7 +95,8 @@ impl Hints {
         id: NodeId,
     ) -> Option<Report> {
         let &Hint { life, at, refused } = self.open.get(&id)?;
-        let (counts, age) = (seen.may_suspect(cx, at), cx.now.since(at));
+        let counts = seen.may_suspect(cx, at);
+        let age = cx.now.since(at);
         if !counts && age < cx.config.probe_timeout_max {
             // Wait longer, because nothing shows yet that the local node is connected.
             cx.timers.set(Timer::Hint(id), cx.now + age);

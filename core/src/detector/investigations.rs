@@ -235,7 +235,8 @@ impl Investigations {
         let failed = self
             .confirmations
             .on_timer(cx, seen, &mut self.suspects, id)?;
-        let (life, refused) = (failed.life, seen.ports.is_refused(id, failed.started));
+        let life = failed.life;
+        let refused = seen.ports.is_refused(id, failed.started);
         match failed.reason {
             Reason::Report => {
                 let source = Source::Local(Way::Trial);

@@ -23,7 +23,8 @@ impl MergePace {
     /// A failed member has returned without a restart.
     pub(super) fn on_returned(&mut self, cx: &Context<'_>) {
         if cx.roster.len() > ALL_TO_ALL_MAX {
-            (self.until, self.confirmed) = (cx.now + cx.config.suspicion_max, 0);
+            self.until = cx.now + cx.config.suspicion_max;
+            self.confirmed = 0;
         }
     }
 

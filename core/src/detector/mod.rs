@@ -106,7 +106,8 @@ impl Detector {
     pub(crate) fn reset(&mut self) {
         self.seen.reset();
         self.prober.reset();
-        (self.investigations, self.declarations) = Default::default();
+        self.investigations = Default::default();
+        self.declarations = Default::default();
         self.hints = Hints::default();
     }
 
@@ -252,7 +253,8 @@ impl Detector {
         timer: Timer,
         bootstrap_end: Option<Instant>,
     ) -> Option<Decision> {
-        let (seen, investigations) = (&mut self.seen, &mut self.investigations);
+        let seen = &mut self.seen;
+        let investigations = &mut self.investigations;
         let suspects = investigations.suspects();
         match timer {
             Timer::Probe | Timer::RingsChanged => {
@@ -543,8 +545,10 @@ impl Detector {
         self.hints.stop(cx, id);
         let still_suspected = self.suspects().life(id) >= Some(life);
         if !still_suspected {
-            let follows_another =
-                (self.seen.history).was_refuted_within(declarations::CONTESTED_FOR, cx.now);
+            let follows_another = self
+                .seen
+                .history
+                .was_refuted_within(declarations::CONTESTED_FOR, cx.now);
             let is_one_of_several = self.suspects().len() > 1 || follows_another;
             if !restarted && self.suspects().reported_by(id, cx.me).is_some() {
                 self.seen

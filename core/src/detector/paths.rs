@@ -40,7 +40,8 @@ struct RoundTrip {
 impl Paths {
     /// How long to wait for a direct ack.
     pub(super) fn timeout(&self, target: NodeId, config: &Config) -> Duration {
-        let (min, max) = (config.probe_timeout_min, config.probe_timeout_max);
+        let min = config.probe_timeout_min;
+        let max = config.probe_timeout_max;
         let known = self.round_trips.get(&target);
         known.map_or(max, |rt| (rt.smoothed + rt.variation * 4).max(min).min(max))
     }

@@ -29,21 +29,24 @@ pub(super) fn with_suspects(
     suspects: &Suspects,
 ) -> Duration {
     let silent = suspects.older_than(cx.config.suspicion_min / 2, cx.now);
-    let several = match seen.is_starting {
-        true => SEVERAL_AT_START,
-        false => SEVERAL,
+    let several = if seen.is_starting {
+        SEVERAL_AT_START
+    } else {
+        SEVERAL
     };
-    match seen.is_mass_failure(cx.now) || silent.count() >= several {
-        true => Duration::ZERO,
-        false => length(cx, seen),
+    if seen.is_mass_failure(cx.now) || silent.count() >= several {
+        Duration::ZERO
+    } else {
+        length(cx, seen)
     }
 }
 
 /// How long a starved member may be silent. It is zero in a small cluster, where no member has
 /// enough work to fall far behind. A joiner's short list does not show that the cluster is small.
 pub(super) fn length(cx: &Context<'_>, seen: &Observations) -> Duration {
-    match seen.is_starting || (seen.has_ample_quorum && cx.roster.present() > FIRST_HAND_MAX) {
-        true => cx.overload.patience(cx.config),
-        false => Duration::ZERO,
+    if seen.is_starting || (seen.has_ample_quorum && cx.roster.present() > FIRST_HAND_MAX) {
+        cx.overload.patience(cx.config)
+    } else {
+        Duration::ZERO
     }
 }

@@ -65,9 +65,10 @@ pub(super) fn relays(cx: &mut Context<'_>, seen: &Observations, target: NodeId) 
     put_first(&mut relays, last);
     let count = cx.config.indirect_probes;
     relays.truncate(count);
-    let count_min = match count < PRIMARY_OBSERVERS {
-        true => count.min(CONTACTED_FROM_OUTSIDE),
-        false => count,
+    let count_min = if count < PRIMARY_OBSERVERS {
+        count.min(CONTACTED_FROM_OUTSIDE)
+    } else {
+        count
     };
     top_up(cx, &mut relays, count_min, &[cx.me, target]);
     relays

@@ -77,7 +77,8 @@ impl PortChecks {
             return Permit::Recent;
         }
         if now.since(self.window) >= WINDOW {
-            (self.window, self.in_window) = (now, 0);
+            self.window = now;
+            self.in_window = 0;
         }
         if self.in_window >= CHECKS_PER_WINDOW_MAX {
             return Permit::OverLimit;

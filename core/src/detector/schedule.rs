@@ -124,7 +124,9 @@ impl Schedule {
     /// Schedules the next probe after the delay in a neighbor's ack. A delay of 0 changes nothing.
     pub(super) fn accept(&mut self, other: NodeId, units: u16, interval: Duration, now: Instant) {
         let agreed = now + DELAY_UNIT * u32::from(units);
-        if let Some(entry) = self.0.get_mut(&other).filter(|_| units > 0) {
+        if let Some(entry) = self.0.get_mut(&other)
+            && units > 0
+        {
             *entry = Appointment {
                 at: agreed.clamp(now + interval / 2, now + interval * DELAY_INTERVALS_MAX),
                 initiator: Initiator::Local,

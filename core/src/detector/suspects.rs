@@ -146,9 +146,10 @@ impl Suspects {
         let earliest = cx.now + interval * u32::from(lost >= interval);
         for (&id, suspicion) in &mut self.suspicions {
             // The usual wait for the CPU excuses only a suspect that may be waiting too.
-            let lost = match is_patient && suspicion.host_answered() {
-                true => lost,
-                false => cx.overload.beyond_usual(lost),
+            let lost = if is_patient && suspicion.host_answered() {
+                lost
+            } else {
+                cx.overload.beyond_usual(lost)
             };
             suspicion.extend(cx.now.since(suspicion.since()).min(lost));
             let deadline = deadline(cx, &self.flaps, id, suspicion);
@@ -164,7 +165,8 @@ impl Suspects {
         id: NodeId,
     ) -> Option<Expiry> {
         let suspicion = self.get(id)?;
-        let (facts, now) = (self.facts(cx, seen, id, suspicion), cx.now);
+        let facts = self.facts(cx, seen, id, suspicion);
+        let now = cx.now;
         let refused = facts.is_refused;
         match expiry::decide(&facts, cx.config) {
             Step::Wait(reason) => {
@@ -175,9 +177,10 @@ impl Suspects {
                 }
                 // Retry sooner after a conclusive hint, which can arrive before the reply that shows
                 // connectivity.
-                let retry = match refused && suspicion.conclusive {
-                    true => facts.age.clamp(REFUSED_WAIT, RETRY_INTERVAL),
-                    false => RETRY_INTERVAL,
+                let retry = if refused && suspicion.conclusive {
+                    facts.age.clamp(REFUSED_WAIT, RETRY_INTERVAL)
+                } else {
+                    RETRY_INTERVAL
                 };
                 cx.timers.set(Timer::Suspicion(id), now + retry);
                 None
@@ -206,9 +209,13 @@ impl Suspects {
         id: NodeId,
         suspicion: &Suspicion,
     ) -> Facts {
-        let (config, now, members) = (cx.config, cx.now, cx.roster.present());
-        let (began, is_refused) = (suspicion.since(), suspicion.is_refused(config));
-        let (age, is_slowed) = (now.since(began), cx.overload.is_slowed());
+        let config = cx.config;
+        let now = cx.now;
+        let members = cx.roster.present();
+        let began = suspicion.since();
+        let is_refused = suspicion.is_refused(config);
+        let age = now.since(began);
+        let is_slowed = cx.overload.is_slowed();
         let since = |at: Option<Instant>| at.map(|at| now.since(at));
         Facts {
             age,
@@ -256,8 +263,9 @@ fn deadline(cx: &Context<'_>, flaps: &Flaps, id: NodeId, suspicion: &Suspicion) 
     // A member that keeps refuting, or an overloaded fleet, would otherwise fail again and again.
     let doublings = flaps.max(cx.overload.factor().ilog2());
     let deadline = suspicion.deadline(cx.config, cx.roster.present(), doublings);
-    match suspicion.is_refused(cx.config) {
-        true => deadline + cx.overload.extra(cx.config.probe_timeout_min),
-        false => deadline,
+    if suspicion.is_refused(cx.config) {
+        deadline + cx.overload.extra(cx.config.probe_timeout_min)
+    } else {
+        deadline
     }
 }

@@ -111,6 +111,11 @@ impl Suspicion {
         new
     }
 
+    /// Whether this member got the local report, whatever that said of the port.
+    pub(super) fn was_asked(&self, member: NodeId) -> bool {
+        self.notified.iter().any(|&(to, _)| to == member)
+    }
+
     pub(super) fn was_notified(&self, to: NodeId, refused: bool) -> bool {
         self.notified.contains(&(to, refused))
     }
@@ -193,9 +198,10 @@ impl Suspicion {
     /// When the time to refute ends.
     pub(super) fn deadline(&self, config: &Config, present: usize, flaps: u32) -> Instant {
         if self.is_refused(config) {
-            return match self.conclusive {
-                true => self.started,
-                false => self.started + config.probe_timeout_min / REFUSED_TIMEOUT_DIVISOR,
+            return if self.conclusive {
+                self.started
+            } else {
+                self.started + config.probe_timeout_min / REFUSED_TIMEOUT_DIVISOR
             };
         }
         let observers = self.observers.len();

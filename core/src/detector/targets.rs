@@ -52,7 +52,8 @@ impl Targets {
             ProbeTargets::Observed => self.take_due_neighbors(cx),
             ProbeTargets::All => self.next_of_round(cx).into_iter().collect(),
         };
-        let (me, every) = (cx.me, cx.config.random_probe_every);
+        let me = cx.me;
+        let every = cx.config.random_probe_every;
         for target in &mut targets {
             self.count = self.count.wrapping_add(1);
             if every > 0 && self.count.is_multiple_of(every) && !cx.overload.is_slowed() {
@@ -64,7 +65,8 @@ impl Targets {
     }
 
     fn take_due_neighbors(&mut self, cx: &mut Context<'_>) -> Vec<NodeId> {
-        let (now, first) = (cx.now, cx.config.probe_interval);
+        let now = cx.now;
+        let first = cx.config.probe_interval;
         let (rings, rng) = cx.rings_and_rng();
         self.schedule
             .set_subjects(rings.subjects(), first, now, rng);
@@ -85,7 +87,8 @@ impl Targets {
     /// have just gone, or have longer timers, that slot can be so far off that the node would take
     /// the `silence` for isolation. The result is then the earlier time at which random pings start.
     pub(super) fn next(&self, cx: &Context<'_>, silence: Duration) -> Option<Instant> {
-        let (next, heard) = (self.schedule.next(interval(cx))?, cx.now.before(silence));
+        let next = self.schedule.next(interval(cx))?;
+        let heard = cx.now.before(silence);
         let ping_at = heard + random_ping_silence(cx);
         let is_too_late = next > ping_at + cx.config.silence_min.max(cx.config.probe_interval);
         Some(if !is_too_late {
@@ -141,9 +144,10 @@ pub(super) fn random_ping_silence(cx: &Context<'_>) -> Duration {
 /// How often each member is to be checked. Few neighbors leave longer gaps, so small clusters probe
 /// a little more often.
 fn interval(cx: &Context<'_>) -> Duration {
-    match cx.roster.present() > OBSERVERS_MAX {
-        true => cx.config.probe_interval,
-        false => cx.config.probe_interval * 4 / 5,
+    if cx.roster.present() > OBSERVERS_MAX {
+        cx.config.probe_interval
+    } else {
+        cx.config.probe_interval * 4 / 5
     }
 }
 

@@ -65,7 +65,8 @@ impl Engine {
     /// gives more time only to a suspect whose host answered.
     pub fn poll_host_check(&mut self) -> Option<Contact> {
         while self.config().crash_hints {
-            let (id, roster) = (self.detector.take_host_check()?, &self.shared.roster);
+            let id = self.detector.take_host_check()?;
+            let roster = &self.shared.roster;
             if roster.supports(id, Capability::CrashHints).is_yes() {
                 return roster.contact(id);
             }
@@ -171,7 +172,9 @@ impl Engine {
             .on_ping(&mut self.shared.at(now), from.id(), class, ping);
         let mut reply = Messages::from([Message::Ack(ack)]);
         // The refutation travels with the ack, because gossip may reach the prober too late.
-        if let Some(life) = ping.suspect.filter(|_| !self.shared.local.is_leaving()) {
+        if let Some(life) = ping.suspect
+            && !self.shared.local.is_leaving()
+        {
             if life >= self.shared.local.life() {
                 self.refute(now, life, Some(from.id()));
             }
@@ -201,9 +204,10 @@ impl Engine {
         let cx = &mut self.shared.at(now);
         if suspect.id == cx.me && !cx.local.is_leaving() && self.dissemination.is_batching(cx) {
             // Use a stream after a report of a closed port, which leaves no time for a second try.
-            let class = match suspect.refused {
-                true => Class::Reliable,
-                false => Class::Datagram,
+            let class = if suspect.refused {
+                Class::Reliable
+            } else {
+                Class::Datagram
             };
             cx.send(from, class, [Message::Rumor(cx.local.alive_rumor())]);
         }

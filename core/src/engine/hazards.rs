@@ -17,7 +17,8 @@ impl Engine {
         let hazards = self.find_hazards(now);
         let status = self.quorum_status();
         if hazards != self.hazards || status != self.swept_status {
-            (self.hazards, self.swept_status) = (hazards, status);
+            self.hazards = hazards;
+            self.swept_status = status;
             self.shared.outbox.mark_changed(self.shared.local.id());
         }
     }

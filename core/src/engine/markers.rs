@@ -15,7 +15,8 @@ impl Engine {
 
     /// Handles a marker packet. `from` is authenticated as for [`Engine::handle_packet`].
     pub fn handle_marker(&mut self, now: Instant, from: &Contact, packet: MarkerPacket) {
-        let (id, cx) = (from.id(), &mut self.shared.at(now));
+        let id = from.id();
+        let cx = &mut self.shared.at(now);
         if packet.cluster != cx.local.cluster().tag() {
             cx.stats.foreign_packets += 1;
         } else if id == cx.me || cx.roster.tombstone(id).is_some() {
@@ -43,10 +44,8 @@ impl Engine {
     }
 
     pub(super) fn on_markers_timer(&mut self, now: Instant) {
-        let (calm, lossy) = (
-            self.detector.is_calm(&self.shared.overload),
-            self.detector.is_lossy(),
-        );
+        let calm = self.detector.is_calm(&self.shared.overload);
+        let lossy = self.detector.is_lossy();
         self.dissemination
             .send_markers(&mut self.shared.at(now), calm, lossy);
     }

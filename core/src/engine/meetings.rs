@@ -50,7 +50,10 @@ impl Engine {
     fn meet(&mut self, now: Instant, grant: Grant, reply: Reply) {
         let situation = self.situation(grant.seed.id());
         let cx = &mut self.shared.at(now);
-        match (self.meetings).on_grant(cx, &mut self.formation, situation, grant, reply) {
+        match self
+            .meetings
+            .on_grant(cx, &mut self.formation, situation, grant, reply)
+        {
             Some(Step::Ask(question)) => self.ask_for_background(now, question),
             Some(Step::Join(grant)) => self.follow_grant(now, grant),
             Some(Step::Invite(target)) => self.lifecycle.invite(cx, &target),
@@ -65,7 +68,8 @@ impl Engine {
     }
 
     fn follow_grant(&mut self, now: Instant, grant: Grant) {
-        let (seed, mixes_keys) = (grant.seed.name.clone(), grant.terms.mixes_keys);
+        let seed = grant.seed.name.clone();
+        let mixes_keys = grant.terms.mixes_keys;
         let own = self.lifecycle.follow(&mut self.shared.at(now), grant);
         if mixes_keys && (own.is_some() || self.lifecycle.is_preparing_join()) {
             self.vote(now, |voting, fleet| voting.on_keys_mixed(fleet, &seed));

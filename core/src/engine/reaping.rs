@@ -41,7 +41,8 @@ impl Engine {
             };
             self.shared.roster.set_reaped(id, now, Duration::ZERO);
             self.partitions.on_member_gone(id);
-            let (name, life) = (member.profile.name.clone(), member.standing.life);
+            let name = member.profile.name.clone();
+            let life = member.standing.life;
             let cx = &mut self.shared.at(now);
             cx.mark_changed(id);
             cx.record(id, life, What::Forgotten);
@@ -102,10 +103,8 @@ impl Engine {
 
     fn fail_unseen(&mut self, now: Instant, id: NodeId, since: Instant, checked: Instant) {
         let cx = &mut self.shared.at(now);
-        let (crashed, refused) = (
-            reconnect::had_crashed(cx, id),
-            self.detector.is_port_closed(id, checked),
-        );
+        let crashed = reconnect::had_crashed(cx, id);
+        let refused = self.detector.is_port_closed(id, checked);
         let Some(record) = reconnect::failure_record(cx, id, since, refused) else {
             return;
         };
@@ -116,7 +115,7 @@ impl Engine {
         }
         let cx = &mut self.shared.at(now);
         let failed = cx.roster.member(id).is_some_and(Member::is_failed);
-        if let Some(member) = cx.member_event(id).filter(|_| failed) {
+        if failed && let Some(member) = cx.member_event(id) {
             cx.emit(Event::MemberFailed { member, refused });
         }
     }

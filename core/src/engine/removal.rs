@@ -46,7 +46,8 @@ impl Engine {
         name: &NodeName,
         reaped: Option<Admission>,
     ) -> Result<Removal, ForceLeaveError> {
-        let (id, roster) = (name.id(), &self.shared.roster);
+        let id = name.id();
+        let roster = &self.shared.roster;
         if id == self.shared.local.id() {
             return Err(ForceLeaveError::Myself);
         }
@@ -69,16 +70,18 @@ impl Engine {
         let asserts = voter.is_some() || !self.has_quorum();
         self.announce_removal(now, id, life);
         self.vote(now, |voting, fleet| voting.on_force_leave(fleet, id));
-        Ok(match asserts {
-            true => Removal::Asserted,
-            false => Removal::Done,
+        Ok(if asserts {
+            Removal::Asserted
+        } else {
+            Removal::Done
         })
     }
 
     /// What became of a removal that was [`Removal::Pending`]. Call it after every input until it
     /// returns something else.
     pub fn removal(&self, name: &NodeName) -> Removal {
-        let (id, voting) = (name.id(), self.quorum.voting());
+        let id = name.id();
+        let voting = self.quorum.voting();
         match self.shared.roster.tombstone(id) {
             _ if voting.is_some_and(|voting| voting.is_dismissing(id)) => Removal::Pending,
             Some(_) => Removal::Done,

@@ -30,9 +30,10 @@ impl Engine {
     /// Readies the roster to answer a sync message. Returns false if it is for another cluster.
     pub(super) fn prepare_sync(&mut self, now: Instant, cluster: ClusterId) -> bool {
         let is_ours = cluster == self.shared.local.cluster();
-        match is_ours {
-            true => self.shared.roster.age(now),
-            false => self.shared.stats.foreign_packets += 1,
+        if is_ours {
+            self.shared.roster.age(now);
+        } else {
+            self.shared.stats.foreign_packets += 1;
         }
         is_ours
     }

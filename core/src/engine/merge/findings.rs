@@ -51,7 +51,8 @@ pub(super) fn record(
     transition: &Transition,
     before: &Before,
 ) {
-    let (id, life) = (rumor.id(), rumor.standing().life);
+    let id = rumor.id();
+    let life = rumor.standing().life;
     let via = || cx.name_of(from?);
     let moved =
         || Some(cx.roster.member(id)?.profile.address).filter(|&at| before.address != Some(at));

@@ -75,7 +75,8 @@ impl Engine {
     ) {
         let cx = &mut self.shared.at(now);
         let member = cx.roster.member(id).expect("it was just renewed");
-        let (profile, life) = (&member.profile, member.standing.life);
+        let profile = &member.profile;
+        let life = member.standing.life;
         let still_suspected =
             self.detector
                 .on_member_renewed(cx, id, life, was_suspected, restarted);
@@ -119,9 +120,10 @@ impl Engine {
         if let Some(event) = event {
             cx.emit(event);
         }
-        match was_present {
-            true => self.on_view_changed(now, id),
-            false => self.on_absent_changed(now, id),
+        if was_present {
+            self.on_view_changed(now, id);
+        } else {
+            self.on_absent_changed(now, id);
         }
         self.detector.start_queued(&mut self.shared.at(now));
     }

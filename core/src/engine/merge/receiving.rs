@@ -103,9 +103,10 @@ impl Engine {
         exchange::send_missed_removals(&mut self.shared.at(now), from, records);
         let cluster = self.shared.local.cluster();
         for record in records {
-            match record.id() == self.shared.local.id() {
-                true => self.on_rumor_about_local(now, from, record),
-                false => self.on_record(now, from, record, gossip),
+            if record.id() == self.shared.local.id() {
+                self.on_rumor_about_local(now, from, record);
+            } else {
+                self.on_record(now, from, record, gossip);
             }
             if self.shared.local.cluster() != cluster {
                 return;

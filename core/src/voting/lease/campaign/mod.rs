@@ -152,7 +152,8 @@ impl Campaign {
 
     /// `None` once the lease has been lost.
     pub(in crate::voting) fn state(&self) -> Option<CandidacyState> {
-        let (token, key) = (self.lease.token, self.lease.campaign);
+        let token = self.lease.token;
+        let key = self.lease.campaign;
         Some(CandidacyState::Waiting(match &self.phase {
             Phase::Ended => return None,
             &Phase::Leading { until, .. } | &Phase::Renewing { until, .. } => {
@@ -168,9 +169,11 @@ impl Campaign {
         match &self.phase {
             Phase::Blocked(_) | Phase::Ended => None,
             Phase::Due(at) => Some(*at),
-            &Phase::Leading { renew_at, .. } => {
-                Some((self.detour.deadline(&self.lease)).map_or(renew_at, |at| at.min(renew_at)))
-            }
+            &Phase::Leading { renew_at, .. } => Some(
+                self.detour
+                    .deadline(&self.lease)
+                    .map_or(renew_at, |at| at.min(renew_at)),
+            ),
             Phase::Claiming {
                 poll,
                 give_up_at: end,
@@ -269,10 +272,13 @@ impl Campaign {
     /// The node moved to another cluster. A lease is left to expire, because its user may still
     /// rely on it.
     pub(in crate::voting) fn on_cluster_changed(&mut self) {
-        (self.seen, self.lease.token, self.withdrawn) = (0, 0, None);
-        self.phase = match self.lease.granted {
-            true => Phase::Ended,
-            false => Phase::Blocked(WaitReason::Claiming),
+        self.seen = 0;
+        self.lease.token = 0;
+        self.withdrawn = None;
+        self.phase = if self.lease.granted {
+            Phase::Ended
+        } else {
+            Phase::Blocked(WaitReason::Claiming)
         };
     }
 
