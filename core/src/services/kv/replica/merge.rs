@@ -44,6 +44,7 @@ impl Replica {
             return;
         };
         for entry in merging.unapplied.by_ref().take(STEP_ENTRIES) {
+            self.settle_returned(cx, &entry, &merging.summary);
             self.merge(cx, &entry);
         }
         if merging.unapplied.len() > 0 {
@@ -117,6 +118,23 @@ impl Replica {
         }
     }
 
+    /// Beyond both `writers_max` and `tombstones_max`, a deleted value can return to a peer that has collected
+    /// its tombstone. That peer has seen the deletion, and never fetches it again. The tombstone must give way
+    /// here too, or the two would disagree for good. Only an owner knows that it may repeat the deletion.
+    fn settle_returned(&mut self, cx: &mut Context, entry: &Entry, peer: &Summary) {
+        if !peer.lists_held || entry.is_deletion() || self.run_count() < cx.config.writers_max {
+            return;
+        }
+        let has_returned = self.store.get(&entry.key).is_some_and(|held| {
+            held.is_deletion() && held.rank() > entry.rank() && has_seen(peer, held.dot)
+        });
+        if has_returned && is_own(cx, &entry.key) {
+            self.commit(cx, entry.key.clone(), None);
+        } else if has_returned {
+            self.store.remove(&entry.key);
+        }
+    }
+
     /// Whether `entry` is a write that this node made to its own key after `held`, and then lost.
     fn was_lost(&self, cx: &Context, entry: &Entry, held: Option<&Entry>) -> bool {
         let is_older =
@@ -126,10 +144,7 @@ impl Replica {
 
     /// Drops the values that the peer has seen and no longer holds.
     fn drop_deleted(&mut self, cx: &mut Context, held: &BTreeSet<Dot>, summary: &Summary) {
-        let is_deleted = |dot: &Dot| {
-            let seen = summary.runs.get(&dot.run).map_or(0, |run| run.seen);
-            dot.sequence <= seen && !held.contains(dot)
-        };
+        let is_deleted = |dot: &Dot| has_seen(summary, *dot) && !held.contains(dot);
         let deleted = self.store.values("").filter(|entry| is_deleted(&entry.dot));
         for entry in deleted.cloned().collect::<Vec<_>>() {
             self.store.remove(&entry.key);
@@ -140,6 +155,10 @@ impl Replica {
             }
         }
     }
+}
+
+fn has_seen(peer: &Summary, dot: Dot) -> bool {
+    dot.sequence <= peer.runs.get(&dot.run).map_or(0, |run| run.seen)
 }
 
 fn report_conflict(cx: &mut Context, lost: &Arc<Entry>, kept: &Arc<Entry>) {
