@@ -81,6 +81,22 @@ fn a_node_that_receives_nothing_suspects_nobody() {
 }
 
 #[test]
+fn a_probe_that_is_answered_late_does_not_count_as_gated() {
+    let (mut node, mut detector) = detector(8);
+    let stall = node.shared.config.suspicion_min;
+    while !node.shared.overload.is_saturated(node.now) {
+        node.now += stall;
+        let shared = &mut node.shared;
+        shared.overload.on_stall(&shared.config, stall, node.now);
+    }
+    let seq = probe(&mut node, &mut detector);
+    assert!(fire(&mut node, &mut detector, Timer::ProbeStage(seq)).is_none());
+    ack(&mut node, &mut detector, seq);
+    assert_eq!(node.shared.stats.probe_rtt.count(), 1);
+    assert_eq!(node.shared.stats.probes_gated, 0);
+}
+
+#[test]
 fn a_local_pause_extends_a_suspicion_by_its_length() {
     let (mut node, mut detector) = detector(3);
     suspect(&mut node, &mut detector);
