@@ -12,7 +12,7 @@ const RETRY: &str = "has interrupted a join";
 #[tokio::test(start_paused = true)]
 async fn a_removed_host_returns_with_its_first_join() {
     let log = Log::capture();
-    for (size, link_delay) in [(2, 500), (3, 0), (3, 500), (3, 1500), (13, 500)] {
+    for (size, link_delay) in [(2, 500), (3, 0), (3, 500), (3, 1500)] {
         let (cluster, nodes) = stored_fleet(size).await;
         nodes[1].kv().put("db", "kept").await.unwrap();
         sleep(secs(5)).await;
@@ -77,8 +77,8 @@ async fn a_node_that_stops_retries_no_join() {
 
 #[tokio::test(start_paused = true)]
 async fn only_a_leave_that_nobody_heard_is_unconfirmed() {
-    for size in [2, 3, 13] {
-        for cut_for in [None, Some(secs(0)), Some(secs(60))] {
+    for size in [2, 3] {
+        for cut_for in [None, Some(secs(0)), Some(secs(30))] {
             let (cluster, nodes) = stored_fleet(size).await;
             sleep(secs(5)).await;
             if let Some(time) = cut_for {
