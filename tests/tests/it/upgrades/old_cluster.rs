@@ -76,8 +76,12 @@ fn disagree_on_a_key(nodes: &mut [Node], keys: &BTreeMap<String, String>) {
         .iter()
         .for_each(|node| wait_for_keys(node, &with_lock));
     eventually("every node has stored the past writers", || {
-        let size = |node: &Node| fs::metadata(node.data_dir().join("kv.log")).unwrap().len();
-        let smallest = nodes.iter().map(size).min().unwrap();
+        let size = |node: &Node| {
+            fs::metadata(node.data_dir().join("kv.log"))
+                .expect("the log exists")
+                .len()
+        };
+        let smallest = nodes.iter().map(size).min().expect("there are nodes");
         (smallest > PAST_WRITERS * 8)
             .then_some(())
             .ok_or(smallest.to_string())
@@ -127,19 +131,23 @@ fn assert_warnings_stay(node: &Node, times: usize) {
 /// Fills the tombstones in `state.json`, equally on every node.
 fn add_removals(node: &Node) {
     let path = node.data_dir().join("state.json");
-    let mut file: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    let mut file: Value =
+        serde_json::from_slice(&fs::read(&path).expect("the file exists")).expect("it is JSON");
     let mut rng = fastrand::Rng::with_seed(0);
     let tombstone = |_| json!([format!("{:016x}", rng.u64(..)), 1]);
     file["state"]["tombstones"] = (0..TOMBSTONES_MAX).map(tombstone).collect();
     let checksum = digest(&SHA256, file["state"].to_string().as_bytes());
     let digits = checksum.as_ref().iter().map(|byte| format!("{byte:02x}"));
     file["sha256"] = digits.collect::<String>().into();
-    fs::write(path, file.to_string()).unwrap();
+    fs::write(path, file.to_string()).expect("the file is writable");
 }
 
 /// Appends to `kv.log` what remains of processes whose only write was overwritten.
 fn add_past_writers(node: &Node) {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let now = SystemTime::UNIX_EPOCH
+        .elapsed()
+        .expect("it is after 1970")
+        .as_secs();
     // An incremental record without entries or removed keys.
     let mut record = vec![0, 0, 0];
     record.extend(varint(PAST_WRITERS));
@@ -153,15 +161,18 @@ fn add_past_writers(node: &Node) {
     record.push(0);
 
     let path = node.data_dir().join("kv.log");
-    let mut log = fs::read(&path).unwrap();
+    let mut log = fs::read(&path).expect("the file exists");
     let length = record.len() as u32;
     log.extend(length.to_le_bytes());
     log.extend((!length).to_le_bytes());
     log.extend(&digest(&SHA256, &record).as_ref()[..8]);
     log.extend(record);
-    fs::write(path, log).unwrap();
+    fs::write(path, log).expect("the file is writable");
     eventually("a new process is younger than those writers", || {
-        let later = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        let later = SystemTime::UNIX_EPOCH
+            .elapsed()
+            .expect("it is after 1970")
+            .as_secs();
         (later > now + 1).then_some(()).ok_or(later.to_string())
     });
 }
