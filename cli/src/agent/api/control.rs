@@ -10,7 +10,7 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use convoke::file_watch::FileWatch;
-use tokio::net::UnixListener;
+use tokio::net::{UnixListener, UnixStream};
 use tracing::warn;
 
 use super::access::Caller;
@@ -33,6 +33,7 @@ pub(super) struct ControlSocket {
     home: PathBuf,
     /// Where it is while its directory is gone, so that commands can still save the node's keys.
     refuge: PathBuf,
+    was_recreated: bool,
 }
 
 impl ControlSocket {
@@ -70,6 +71,7 @@ impl ControlSocket {
         Ok(Self {
             listener,
             home: socket,
+            was_recreated: false,
             refuge: absolute(runtime_socket(&node.name, &run_dir))?,
             registration: registry
                 .register(entry)
@@ -91,7 +93,7 @@ impl ControlSocket {
         let mut reported = false;
         loop {
             let mut watch = FileWatch::arm([&*self.home, self.registration.path()]);
-            let repaired = self.repair();
+            let repaired = self.repair().await;
             if let (Err(error), false) = (&repaired, reported) {
                 warn!("{error:#}; commands may not find this node");
             }
@@ -112,12 +114,14 @@ impl ControlSocket {
         }
     }
 
-    fn repair(&mut self) -> anyhow::Result<()> {
+    async fn repair(&mut self) -> anyhow::Result<()> {
         // Restore the registry entry first, because the socket may be in the registry's directory.
         let registered = self.registration.restore();
         let has_home = self.home.parent().is_some_and(Path::exists);
         let path = if has_home { &self.home } else { &self.refuge }.clone();
-        if path != self.path() || !path.exists() {
+        // A volume that is mounted again brings back the file of an earlier listener.
+        let is_stale = self.was_recreated && is_refused(&path).await;
+        if path != self.path() || !path.exists() || is_stale {
             self.listen_at(&path).with_context(|| {
                 format!("cannot recreate the control socket {}", path.display())
             })?;
@@ -134,6 +138,7 @@ impl ControlSocket {
             let _ = fs::remove_file(former);
         }
         self.listener = listener;
+        self.was_recreated = true;
         Ok(())
     }
 }
@@ -143,6 +148,11 @@ impl Drop for ControlSocket {
         // A leftover file is replaced at the next start.
         let _ = fs::remove_file(self.path());
     }
+}
+
+async fn is_refused(socket: &Path) -> bool {
+    let connected = UnixStream::connect(socket).await;
+    connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
 /// Replaces any existing socket file. It is stale, because this process has locked the data directory.

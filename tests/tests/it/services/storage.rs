@@ -191,6 +191,32 @@ fn the_advice_for_deleted_files_saves_the_keys() {
 }
 
 #[test]
+fn a_node_recovers_when_its_files_are_moved_back() {
+    let fleet = Fleet::new();
+    let [dir, away] = ["data", "away"].map(|name| fleet.folder().join(name));
+    let node = fleet
+        .launch(1)
+        .args(&["--data-dir", dir.to_str().unwrap()])
+        .start();
+    output(&node, &["kv", "put", "before", "1"]);
+    node.freeze();
+    fs::rename(&dir, &away).unwrap();
+    fs::create_dir(&dir).unwrap();
+    node.thaw();
+    node.wait_for_log(&["recreated the deleted control socket"]);
+    node.convoke(&["kv", "put", "meanwhile", "2"])
+        .expect_code(1);
+
+    for file in fs::read_dir(&away).unwrap().flatten() {
+        fs::rename(file.path(), dir.join(file.file_name())).unwrap();
+    }
+    eventually("commands reach the node, and it stores keys", || {
+        let put = node.convoke(&["kv", "put", "after", "3"]);
+        (put.code == Some(0)).then_some(()).ok_or(put.stderr)
+    });
+}
+
+#[test]
 fn the_parents_of_a_new_data_directory_are_synced_before_its_files() {
     let (fleet, disk) = (Fleet::new(), Disk::new());
     let root = fleet.folder().canonicalize().unwrap().join("volume");
