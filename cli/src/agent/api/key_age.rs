@@ -3,6 +3,7 @@
 //! A node that has never had quorum does not announce its keys, so a join cannot tell whether it has any.
 //! After the join, it gets those of the cluster. It was empty if it has had none for longer than that.
 
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,10 +14,11 @@ use tokio::time::Instant;
 const HANDLER: &str = "convoke:key-age";
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Answers until the node stops. A node that starts with keys does not know their age, and has no handler.
-pub(super) async fn serve(node: Node) {
+/// Answers until the node stops. A node that starts with keys or deletions does not know their age, and has
+/// no handler.
+pub(super) async fn serve(node: Node, data_dir: PathBuf) {
     let kv = node.kv().stale();
-    if !kv.list("").await.is_ok_and(|keys| keys.is_empty()) {
+    if data_dir.join("kv.log").exists() || !kv.list("").await.is_ok_and(|keys| keys.is_empty()) {
         return;
     }
     let Ok(mut changes) = kv.watch("").await else {

@@ -56,7 +56,10 @@ impl Api {
         let mut servers = Vec::from_iter(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
         servers.push(control.serve(service.clone()));
         peer_reports::serve(&service);
-        tokio::spawn(key_age::serve(service.node.clone()));
+        tokio::spawn(key_age::serve(
+            service.node.clone(),
+            service.details.data_dir.clone(),
+        ));
         Ok(Self {
             service,
             socket,

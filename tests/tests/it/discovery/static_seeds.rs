@@ -121,17 +121,26 @@ fn adding_a_waiting_host_warns_of_merged_keys_only_if_it_had_any() {
     members[0]
         .convoke(&["kv", "put", "db", "production"])
         .expect_code(0);
-    for (n, has_key, restarts) in [(3, false, false), (4, true, false), (5, true, true)] {
+    let histories: [&[&str]; 4] = [
+        &[],
+        &["put"],
+        &["put", "restart"],
+        &["put", "delete", "restart"],
+    ];
+    for (n, history) in (3..).zip(histories) {
         let mut host = listed(fleet.launch(n), &[fleet.name(8), fleet.name(9)]).start();
-        if has_key {
+        if history.contains(&"put") {
             host.convoke(&["kv", "put", "db", "trial"]).expect_code(0);
         }
-        if restarts {
+        if history.contains(&"delete") {
+            host.convoke(&["kv", "delete", "db"]).expect_code(0);
+        }
+        if history.contains(&"restart") {
             host.kill();
             host.restart();
         }
         let said = members[0].join(&host.name).stdout;
-        assert_eq!(said.contains("has merged"), has_key, "{said}");
+        assert_eq!(said.contains("has merged"), !history.is_empty(), "{said}");
         host.terminate();
     }
 }
