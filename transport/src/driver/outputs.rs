@@ -210,7 +210,7 @@ impl Driver {
                 tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {}", remedy::rejoin(&Circumstances::default()));
             }
             Signal::NameConflict { winner } => {
-                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node has left its cluster. Stop or rename it");
+                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node has left its cluster. Stop or rename it. If it replaces that host, switch the host off, remove the name from the cluster, and join again");
             }
             Signal::Refused {
                 peer,

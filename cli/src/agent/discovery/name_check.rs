@@ -147,7 +147,7 @@ impl NameCheck {
         let flag = name_flag(self.node.name(), &[other]);
         let mut warning = format!(
             "this node announces the loopback address {own} to {other}, so no other host can \
-             join it. Start it with {flag}, or set node.name"
+             join it. Unless all nodes run on this machine, start it with {flag}, or set node.name"
         );
         if !self.address_keys.is_empty() {
             warning += &format!(". Also unset {}", self.address_keys.join(" and "));

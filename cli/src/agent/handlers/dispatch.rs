@@ -303,7 +303,12 @@ impl Runner {
                     is_reported = true;
                     sleep(RETRY_INTERVAL).await;
                 }
-                Err(Failure::Temporary(reason) | Failure::Final(reason)) => return Err(reason),
+                Err(Failure::Temporary(reason)) => {
+                    return Err(format!(
+                        "{reason}. If this lasts, raise the limits of this process or restart it"
+                    ));
+                }
+                Err(Failure::Final(reason)) => return Err(reason),
             }
         }
     }
