@@ -201,6 +201,14 @@ impl VotingState {
         })
     }
 
+    /// Whether they are a majority, which differs from a quorum only under `keep-oldest`.
+    pub(crate) fn is_majority(&self, config: &Config, is_here: impl Fn(NodeId) -> bool) -> bool {
+        self.record.set().is_some_and(|set| {
+            let side = set.seats(|voter| is_here(voter.id()));
+            set.is_majority(side, self.tally.base(), config.quorum_tie)
+        })
+    }
+
     pub(crate) fn answered(&self) -> Option<&BTreeSet<NodeId>> {
         self.per_cluster.answered.as_ref()
     }

@@ -7,6 +7,7 @@ use convoke_core::voting::NoQuorum;
 use super::blips::{has_quorum_within, split_after_delay};
 use super::overload::delay;
 use super::short_timers::configs;
+use super::split_brain::oldest;
 use super::voting::{ever_lost_quorum, with_quorum};
 use super::{World, group, ms, s, seeded, settled};
 
@@ -171,5 +172,31 @@ fn an_even_split_leaves_quorum_only_to_the_side_that_wins_the_tie() {
                 assert_eq!(serving, [0; 0], "{size} members");
             }
         }
+    }
+}
+
+#[test]
+fn under_keep_oldest_a_winning_minority_loses_quorum_in_time_and_stays_up() {
+    // Probes are so rare that the check alone decides.
+    let config = Config {
+        split_brain: SplitBrain::KeepOldest,
+        probe_interval: s(30),
+        stable_after: s(4),
+        ..configs()[0].clone()
+    };
+    for seed in 0..4 {
+        let mut world = settled(seed, 5, config.clone());
+        let mut minority = group(0, 5);
+        minority.swap(0, oldest(&world));
+        let majority = minority.split_off(2);
+        world
+            .network
+            .cut_into(&[minority.clone(), majority.clone()]);
+        world.run_for(world.config.quorum_overlap_max());
+        assert_eq!(with_quorum(&world), [0; 0], "seed {seed}");
+        world.run_for(s(6));
+        let is_down = |&node: &usize| world.nodes[node].engine().downed().is_some();
+        assert!(!minority.iter().any(is_down), "seed {seed}");
+        assert!(majority.iter().all(is_down), "seed {seed}");
     }
 }
