@@ -11,8 +11,8 @@ use crate::config::Config;
 #[cfg(feature = "sim")]
 use crate::limit::Limit;
 use crate::member::Life;
-#[cfg(feature = "sim")]
 use crate::name::NodeId;
+#[cfg(feature = "sim")]
 use crate::sizes::OBSERVERS_MAX;
 use crate::time::Instant;
 
