@@ -11,7 +11,7 @@ use std::time::Duration;
 use convoke::{Host, Node, Warning};
 use convoke_discovery::etcd::Server;
 use convoke_discovery::{Seed, Strategy, Watch};
-use tokio::net::lookup_host;
+use tokio::net::{ToSocketAddrs, lookup_host};
 use tokio::time::{sleep, timeout};
 
 use super::other_hosts::{are_remote, name_flag};
@@ -19,7 +19,7 @@ use crate::config::{Discovery, Settings};
 
 /// Time for nodes that start together to meet, before one of them warns.
 const MEETING_WAIT: Duration = Duration::from_secs(2);
-/// An etcd server whose name takes longer to resolve is left out of the check.
+/// The limit for resolving one etcd server, or the seeds of one answer. Slower names are left out of the check.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(super) struct NameCheck {
@@ -76,7 +76,7 @@ impl NameCheck {
             let passes = watch.counters().proposed;
             let found = watch.status().last.and_then(|pass| pass.outcome.ok());
             let seeds = found.map(|found| found.seeds).unwrap_or_default();
-            let warning = self.of_loopback(&registries, &seeds);
+            let warning = self.of_loopback(&registries, &seeds).await;
             if let Some(warning) = warning.or_else(|| self.of_other_app(&seeds)) {
                 sleep(MEETING_WAIT).await;
                 if self.is_alone() {
@@ -129,21 +129,19 @@ impl NameCheck {
         remote
     }
 
-    fn of_loopback(&self, registries: &[IpAddr], seeds: &[Seed]) -> Option<String> {
+    async fn of_loopback(&self, registries: &[IpAddr], seeds: &[Seed]) -> Option<String> {
         let own = self.own_ip();
         let is_of_address = |warning: &Warning| matches!(warning, Warning::Address(_));
         // The node has its own warning for a host name that resolves to loopback.
         if !own.is_loopback() || self.node.current_warnings().iter().any(is_of_address) {
             return None;
         }
-        let is_remote = |ip: &IpAddr| !ip.is_loopback() && are_remote(&[*ip]);
-        let remote_seed = || {
-            seeds
-                .iter()
-                .flat_map(|seed| self.ips_of(seed))
-                .find(is_remote)
+        let other = match registries.first() {
+            Some(&registry) => registry,
+            None => timeout(LOOKUP_TIMEOUT, self.remote_seed(seeds))
+                .await
+                .ok()??,
         };
-        let other = registries.first().copied().or_else(remote_seed)?;
         let flag = name_flag(self.node.name(), &[other]);
         let mut warning = format!(
             "this node announces the loopback address {own} to {other}, so no other host can \
@@ -175,13 +173,27 @@ impl NameCheck {
         })
     }
 
-    fn ips_of(&self, seed: &Seed) -> Vec<IpAddr> {
-        match seed {
-            Seed::Address(address) => vec![address.ip().to_canonical()],
-            Seed::Name(name) => match name.host() {
-                Host::Ip(ip) => vec![ip.to_canonical()],
-                Host::Domain(_) => self.strategy.addresses_of(name),
-            },
+    /// The address of the first seed on another host.
+    async fn remote_seed(&self, seeds: &[Seed]) -> Option<IpAddr> {
+        let is_remote = |ip: &IpAddr| !ip.is_loopback() && are_remote(&[*ip]);
+        for seed in seeds {
+            if let Some(ip) = self.ips_of(seed).await.into_iter().find(is_remote) {
+                return Some(ip);
+            }
+        }
+        None
+    }
+
+    async fn ips_of(&self, seed: &Seed) -> Vec<IpAddr> {
+        let name = match seed {
+            Seed::Address(address) => return vec![address.ip().to_canonical()],
+            Seed::Name(name) => name,
+        };
+        let listed = self.strategy.addresses_of(name);
+        match name.host() {
+            Host::Ip(ip) => vec![ip.to_canonical()],
+            Host::Domain(domain) if listed.is_empty() => resolve((domain, 0)).await,
+            Host::Domain(_) => listed,
         }
     }
 }
@@ -189,9 +201,11 @@ impl NameCheck {
 async fn addresses_of(server: &Server) -> Option<Vec<IpAddr>> {
     let url = server.to_string();
     let (_, authority) = url.split_once("://")?;
-    let found = timeout(LOOKUP_TIMEOUT, lookup_host(authority))
-        .await
-        .ok()?
-        .ok()?;
-    Some(found.map(|address| address.ip().to_canonical()).collect())
+    timeout(LOOKUP_TIMEOUT, resolve(authority)).await.ok()
+}
+
+/// Empty if the lookup fails, which discovery reports itself.
+async fn resolve(host: impl ToSocketAddrs) -> Vec<IpAddr> {
+    let found = lookup_host(host).await.into_iter().flatten();
+    found.map(|address| address.ip().to_canonical()).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use convoke_tests::{Fleet, Launch, Node, eventually};
+use convoke_tests::{Fleet, Launch, Network, Node, eventually};
 
 /// Node `n` on port 4370. The host name `web0N` resolves first to an unused address, and then to
 /// the address of node `N`.
@@ -52,6 +52,19 @@ fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
         }
         Node::wait_until_voters(&[first, start(b)]);
     }
+}
+
+#[test]
+fn hosts_in_node_names_show_a_loopback_node_that_its_seed_is_remote() {
+    let network = Network::new(2);
+    let far = Network::address(2);
+    let node = network
+        .launch_named(1, "app@127.0.0.1")
+        .hosts(&format!("127.0.0.2 near.test\n{far} far.test\n"))
+        .args(&["--seed", "app@near.test,app@far.test"])
+        .start();
+    let flag = format!("`--node-name app@{}`", Network::address(1));
+    node.wait_for_log(&["WARN", &format!("127.0.0.1 to {far}"), &flag]);
 }
 
 #[test]
