@@ -13,6 +13,7 @@ mod security;
 mod services;
 mod simulate;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -358,7 +359,7 @@ pub(crate) struct StartArgs {
     pub(crate) discovery: Option<String>,
     /// Name, host or address of a seed node (repeatable, or one on each line; implies --discovery static)
     #[arg(long = "seed", value_name = "NODE")]
-    pub(crate) seeds: Vec<String>,
+    pub(crate) seeds: Vec<OsString>,
     /// Configuration file [default: $CONVOKE_CONFIG, ./convoke.toml, /etc/convoke/convoke.toml]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
@@ -426,7 +427,11 @@ impl StartArgs {
     /// The keys that the flags set, `--set` last.
     pub(crate) fn flags(&self) -> Vec<Flag> {
         let list = |items: &[String]| (!items.is_empty()).then(|| items.join(","));
-        let one_line = |text: &String| seed_lines(text).collect::<Vec<_>>().join(",");
+        // The comments of a seed file may be in any encoding.
+        let one_line = |text: &OsString| {
+            let text = text.to_string_lossy();
+            seed_lines(&text).collect::<Vec<_>>().join(",")
+        };
         let seeds: Vec<_> = self.seeds.iter().map(one_line).collect();
         let implied =
             (self.discovery.is_none() && !self.seeds.is_empty()).then(|| "static".to_owned());
@@ -468,6 +473,9 @@ fn flag(key: &str, value: &str, flag: &str) -> Flag {
 
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsStr;
+    use std::os::unix::ffi::OsStrExt as _;
+
     use super::*;
     use clap::CommandFactory;
     use clap::error::ErrorKind;
@@ -479,6 +487,17 @@ mod tests {
     #[test]
     fn the_description_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn a_comment_in_a_list_of_seeds_need_not_be_utf_8() {
+        let words: [&[u8]; 4] = [b"convoke", b"start", b"--seed", b"# Z\xfcrich\na@h\nb@h"];
+        let cli = Cli::try_parse_from(words.map(OsStr::from_bytes)).unwrap();
+        let Command::Start(args) = cli.command else {
+            panic!("not a start");
+        };
+        let seeds = flag("cluster.static.seeds", "a@h,b@h", "--seed");
+        assert!(args.flags().contains(&seeds));
     }
 
     #[test]
