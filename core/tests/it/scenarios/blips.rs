@@ -166,7 +166,7 @@ fn a_small_minority_stays_without_quorum_when_a_long_delay_ends() {
 /// a split of 20 against 21.
 #[test]
 fn a_slowed_minority_finds_the_last_unreachable_member() {
-    for seed in [3, 26, 39] {
+    for seed in [3, 9, 10, 26, 39] {
         let mut world = settled(seed, 41, Config::lan());
         let minority = split_after_delay(&mut world, 750, seed);
         assert!(!has_quorum_within(&mut world, &minority, 60), "seed {seed}");

@@ -98,15 +98,19 @@ fn a_pause_of_all_hosts_does_not_count_against_a_suspect() {
 
 #[test]
 fn a_suspect_that_missed_its_notification_refutes_in_time() {
-    let failed = limit("failure events", 0.1, With(0.0), Without(0.23));
-    assert_means(200, [failed], |seed| {
-        let mut world = cluster(seed, 3);
-        isolate(&mut world, 0..1);
-        await_suspicion(&mut world, 0);
-        world.run_for(s(2));
-        world.network.mend();
-        world.run_for(s(10));
-        [failures(&world, |_, _| true)]
+    // The rule matters only if the link returns shortly before the suspicion ends.
+    let early = limit("failure events after 2 s", 0.1, With(0.005), Without(0.005));
+    let late = limit("failure events after 2.8 s", 0.3, With(0.12), Without(0.54));
+    assert_means(200, [early, late], |seed| {
+        [s(2), ms(2800)].map(|outage| {
+            let mut world = cluster(seed, 3);
+            isolate(&mut world, 0..1);
+            await_suspicion(&mut world, 0);
+            world.run_for(outage);
+            world.network.mend();
+            world.run_for(s(10));
+            failures(&world, |_, _| true)
+        })
     });
 }
 
