@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use convoke_tests::{Fleet, Node, eventually, throughout};
@@ -22,9 +23,8 @@ fn an_upgrade_and_a_rollback_lose_no_key_and_no_member() {
     let released = released_binary();
     let fleet = Fleet::new();
     let mut nodes = start_joined((1..=3).map(|n| fleet.launch(n).binary(Some(&released))));
-    for n in 0..3 {
-        restart_after(&mut nodes, n, add_removals);
-    }
+    // All at once: fetching that many removals would stall an unoptimized release until it is declared failed.
+    restart_after(&mut nodes, 0..3, add_removals);
     remove_a_member(&fleet, 4, &nodes);
     let mut keys = BTreeMap::new();
     put(&nodes[1], &mut keys, "oldest");
@@ -70,7 +70,7 @@ fn disagree_on_a_key(nodes: &mut [Node], keys: &BTreeMap<String, String>) {
     let mut with_lock = keys.clone();
     put(&nodes[0], &mut with_lock, "lock");
     wait_for_keys(&nodes[2], &with_lock);
-    restart_after(nodes, 2, add_past_writers);
+    restart_after(nodes, 2..3, add_past_writers);
     put(&nodes[2], &mut with_lock, "lock");
     nodes
         .iter()
@@ -95,10 +95,14 @@ fn disagree_on_a_key(nodes: &mut [Node], keys: &BTreeMap<String, String>) {
     });
 }
 
-fn restart_after(nodes: &mut [Node], n: usize, edit: fn(&Node)) {
-    assert_eq!(nodes[n].terminate().0, Some(0));
-    edit(&nodes[n]);
-    nodes[n].restart_as(|launch| launch);
+fn restart_after(nodes: &mut [Node], stopped: Range<usize>, edit: fn(&Node)) {
+    for node in &mut nodes[stopped.clone()] {
+        assert_eq!(node.terminate().0, Some(0));
+        edit(node);
+    }
+    for node in &mut nodes[stopped] {
+        node.restart_as(|launch| launch);
+    }
     wait_until_healthy(nodes);
 }
 
