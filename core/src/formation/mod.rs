@@ -143,6 +143,8 @@ pub(crate) struct Formation {
     pub(crate) secret: SecretState,
     /// The member that admitted the node to its current cluster.
     sponsor: Option<Contact>,
+    /// Whether that cluster had further members at the time.
+    had_other_members: bool,
     requests: Requests,
     restarts: Restarts,
     certainty: Certainty,
@@ -166,6 +168,7 @@ impl Formation {
             has_run_alone: false,
             secret: SecretState::Settled,
             sponsor: None,
+            had_other_members: false,
             requests: Requests::default(),
             restarts: Restarts::default(),
             certainty: Certainty::default(),
@@ -197,7 +200,8 @@ impl Formation {
     /// Forgets the current cluster. `is_discovered` is true if discovery found the next one.
     pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
         (self.stage, self.may_start_alone) = (Stage::Asking, false);
-        (self.restarts, self.certainty, self.sponsor) = Default::default();
+        (self.restarts, self.certainty) = Default::default();
+        (self.sponsor, self.had_other_members) = (None, false);
         self.secret = SecretState::Settled;
         self.requests.reset(now, is_discovered);
     }
@@ -237,9 +241,10 @@ impl Formation {
         }
     }
 
-    /// The node has moved to the cluster of `sponsor`.
-    pub(crate) fn on_moved(&mut self, sponsor: Contact) {
+    /// The node has moved to the cluster of `sponsor`, which had `size` members.
+    pub(crate) fn on_moved(&mut self, sponsor: Contact, size: u32) {
         self.sponsor = Some(sponsor);
+        self.had_other_members = size > 1;
     }
 
     /// A member has admitted the node. One that has quorum has the full member list.

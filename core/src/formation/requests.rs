@@ -139,6 +139,13 @@ impl Formation {
         true
     }
 
+    /// Whether a stranded node stays, although its sponsor admits it to a cluster of `size`. A sponsor that
+    /// is alone has not moved, but lost its data. The members that were here first either have the voter
+    /// set, or follow the sponsor first.
+    pub(crate) fn outstays_sponsor(&self, cx: &Context<'_>, size: u32) -> bool {
+        size <= 1 && self.had_other_members && cx.roster.cluster_size() > 1
+    }
+
     pub(crate) fn on_refused(&mut self, cx: &Context<'_>, from: &Contact, refused: &JoinRefused) {
         let (requests, now) = (&mut self.requests, cx.now);
         let Some(asked) = requests.proposals.remove(&refused.seq) else {

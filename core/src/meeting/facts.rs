@@ -189,7 +189,10 @@ impl Link {
             None => Asker::Rejoin,
             Some(asked) => Asker::Discovery(Discovered {
                 cause: asked.cause,
-                may_move: asked.cause.may_move(cx),
+                may_move: match asked.cause {
+                    Cause::Stranded => !formation.outstays_sponsor(cx, grant.message.size),
+                    Cause::Listed | Cause::Yielded => asked.cause.may_move(cx),
+                },
                 invitation: if asked.is_invitation {
                     Invitation::Declined
                 } else if is_invited {

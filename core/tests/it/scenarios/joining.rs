@@ -4,6 +4,7 @@ use convoke_core::message::Refusal;
 use convoke_core::output::{Change, JoinError};
 use convoke_core::{ClusterId, Signal, Target};
 
+use super::voting::with_quorum;
 use super::{World, group, ms, partitions_detected, s, seeded};
 use convoke_core::sim::Health;
 use convoke_core::sim::report::Net;
@@ -402,4 +403,34 @@ fn a_join_response_stays_within_the_wire_limit() {
     world.settle_cluster(convoke_core::codec::GRANTED_MEMBERS_MAX + 10);
     let joiner = world.add();
     assert_eq!(world.join(joiner, 0), Ok(()));
+}
+
+/// The joiner reaches only its seed, which loses its data before it has sent the voter set.
+#[test]
+fn a_joiner_stays_in_the_cluster_if_its_seed_is_erased() {
+    for size in [2, 3, 13] {
+        for cut in [s(2), s(30)] {
+            let mut world = seeded::cluster(1, size);
+            world.run_for(s(10));
+            let joiner = world.add();
+            (1..size).for_each(|member| world.network.cut_pair(joiner, member));
+            world.send_join(joiner, 0);
+            let deadline = world.now + s(1);
+            while world.nodes[joiner].engine().size() <= size {
+                assert!(world.now < deadline, "it is not admitted");
+                world.run_for(ms(1) / 20);
+            }
+            world.kill(0);
+            world.forget(0, ClusterId(99));
+            world.start(0);
+            world.run_for(cut);
+            world.network.mend();
+            world.run_for(s(30));
+
+            let case = format!("{size} members, {cut:?}: {}", world.describe());
+            assert_eq!(world.nodes[0].engine().size(), 1, "{case}");
+            assert!(world.agree(&group(1, size + 1)), "{case}");
+            assert_eq!(with_quorum(&world).contains(&joiner), size > 2, "{case}");
+        }
+    }
 }
