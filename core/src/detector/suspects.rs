@@ -98,7 +98,9 @@ impl Suspects {
     }
 
     pub(super) fn close(&mut self, cx: &mut Context<'_>, id: NodeId) {
-        self.suspicions.remove(&id);
+        if self.suspicions.remove(&id).is_none() {
+            return;
+        }
         self.unchecked.remove(&id);
         cx.timers.stop(Timer::Suspicion(id));
         cx.timers.stop(Timer::Escalate(id));
