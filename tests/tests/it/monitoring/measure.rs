@@ -101,8 +101,13 @@ fn members_that_are_frozen_isolated_or_leaving_are_named_with_the_reason() {
         assert!(line.unwrap().contains("no response"), "{run:#?}");
     }
 
-    // The measurement waits for the frozen member, but not for the member that leaves.
+    // A long silence makes the peers replace their connections, which can lose a marker for good.
     network.mend();
+    nodes[2].thaw();
+    Node::wait_until_one(&Vec::from_iter(&nodes));
+
+    // The measurement waits for the frozen member, but not for the member that leaves.
+    nodes[2].freeze();
     let request = Request::post("/v1/cluster/measure?markers=25&timeout=1m", "");
     let (_, stream) = nodes[0].api().open(&request).unwrap();
     nodes[4].signal(rustix::process::Signal::TERM);
