@@ -104,7 +104,7 @@ fn members_that_are_frozen_isolated_or_leaving_are_named_with_the_reason() {
     // A long silence makes the peers replace their connections, which can lose a marker for good.
     network.mend();
     nodes[2].thaw();
-    Node::wait_until_one(&Vec::from_iter(&nodes));
+    Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 
     // The measurement waits for the frozen member, but not for the member that leaves.
     nodes[2].freeze();
