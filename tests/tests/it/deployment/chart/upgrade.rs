@@ -15,8 +15,8 @@ const RELEASES: [(&str, &str); 3] = [
     ("0.1.3", "801713c"),
     ("0.1.4", "9f0187f9"),
 ];
-/// The releases that have `configInPod`. The charts of 0.1.5 to 0.1.8 have the templates and values of 0.1.9.
-const RELEASES_WITH_CHOICE: [(&str, &str); 1] = [("0.1.9", "a8741701")];
+/// The releases that have `configInPod`. The charts of 0.1.5 to 0.1.9 have the templates and values of 0.1.10.
+const RELEASES_WITH_CHOICE: [(&str, &str); 1] = [("0.1.10", "3dce3d4a")];
 const MAPS: &str = "/api/v1/namespaces/fleet/configmaps";
 const SETS: &str = "/apis/apps/v1/namespaces/fleet/statefulsets";
 

@@ -1,7 +1,7 @@
 //! Rolling upgrades and rollbacks between a release and the current build.
 //!
 //! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints for a release. Without
-//! it, the tests use 0.1.9. The tests in this file work with any release.
+//! it, the tests use 0.1.10. The tests in this file work with any release.
 
 mod elections;
 pub(super) mod services;
