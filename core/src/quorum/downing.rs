@@ -15,6 +15,10 @@ impl Downing {
         self.down.as_ref()
     }
 
+    pub(super) fn is_winning(&self) -> bool {
+        self.losing_since.is_none() && self.down.is_none()
+    }
+
     /// Notes that the side is losing, and returns since when.
     pub(super) fn losing_since(&mut self, now: Instant) -> Instant {
         *self.losing_since.get_or_insert(now)

@@ -122,7 +122,7 @@ fn replay(seed: u64, out: &mut impl Write) -> std::io::Result<bool> {
     Ok(false)
 }
 
-fn quorum_trials(seed: u64) -> [(&'static str, Report); 5] {
+fn quorum_trials(seed: u64) -> [(&'static str, Report); 6] {
     let run = |trial: fn(u64, Rule) -> Report| {
         std::panic::catch_unwind(|| trial(seed, Rule::Voting)).unwrap_or_else(|_| {
             let mut report = Report::default();
@@ -132,6 +132,10 @@ fn quorum_trials(seed: u64) -> [(&'static str, Report); 5] {
     };
     [
         ("partitions", run(quorum::partitions)),
+        (
+            "a static quorum",
+            run(|seed, _| quorum::static_partitions(seed)),
+        ),
         ("replacements", run(quorum::replacements)),
         ("operations", run(quorum::operations)),
         ("formation", run(|seed, _| quorum::formation(seed, None))),

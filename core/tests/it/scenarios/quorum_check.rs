@@ -1,8 +1,8 @@
 //! The quorum check: each of its parts, its status, and its edges. See also `short_timers`.
 
-use convoke_core::Config;
 use convoke_core::config::{QuorumRule, QuorumTie, SplitBrain};
 use convoke_core::voting::NoQuorum;
+use convoke_core::{Config, Event};
 
 use super::blips::{has_quorum_within, split_after_delay};
 use super::overload::delay;
@@ -198,5 +198,118 @@ fn under_keep_oldest_a_winning_minority_loses_quorum_in_time_and_stays_up() {
         let is_down = |&node: &usize| world.nodes[node].engine().downed().is_some();
         assert!(!minority.iter().any(is_down), "seed {seed}");
         assert!(majority.iter().all(is_down), "seed {seed}");
+    }
+}
+
+/// The size of its side that each down node reports, by node.
+fn down_sides(world: &World) -> Vec<(usize, usize)> {
+    let side = |node: usize| Some((node, world.nodes[node].engine().downed()?.present));
+    world.running().into_iter().filter_map(side).collect()
+}
+
+/// Probes are so rare that the detector alone would miss the bound.
+fn with_rare_probes(quorum: QuorumRule, split_brain: SplitBrain) -> Config {
+    Config {
+        quorum,
+        split_brain,
+        probe_interval: s(5),
+        stable_after: s(4),
+        ..configs()[0].clone()
+    }
+}
+
+/// Cuts off the first `losers` nodes. Exactly those go down, in time, and each reports the size of its side.
+#[track_caller]
+fn assert_only_losers_go_down(world: &mut World, losers: usize, case: &str) {
+    let size = world.nodes.len();
+    let since = world.now;
+    world
+        .network
+        .cut_into(&[group(0, losers), group(losers, size)]);
+    world.run_for(world.config.quorum_overlap_max() + world.config.stable_after);
+    let expected: Vec<_> = (0..losers).map(|node| (node, losers)).collect();
+    assert_eq!(down_sides(world), expected, "{case}");
+    world.run_for(s(20));
+    assert_eq!(down_sides(world), expected, "{case}");
+    for node in losers..size {
+        let mut events = world.nodes[node].events.iter();
+        let went_down = events.any(|(at, event)| *at >= since && matches!(event, Event::Downed(_)));
+        assert!(!went_down, "{case}: n{node}");
+    }
+    world.network.mend();
+    let healed = world.run_until(s(60), |world| down_sides(world).is_empty());
+    assert!(healed.is_some(), "{case}");
+}
+
+#[test]
+fn keep_majority_keeps_the_majority_under_every_quorum_rule() {
+    for (size, losers) in [(3, 1), (5, 2), (13, 3), (13, 6)] {
+        let statics = [1, 2, size / 2 + 1, size - 1, size].map(|n| QuorumRule::Static(n as u32));
+        for quorum in statics
+            .into_iter()
+            .chain([QuorumRule::Majority, QuorumRule::None])
+        {
+            for seed in 0..3 {
+                let config = with_rare_probes(quorum, SplitBrain::KeepMajority);
+                let mut world = settled(seed, size, config);
+                world.run_for(s(9 + seed));
+                let case = format!("{losers} of {size}, {quorum:?}, seed {seed}");
+                assert_only_losers_go_down(&mut world, losers, &case);
+            }
+        }
+    }
+}
+
+#[test]
+fn the_static_policy_counts_its_own_number_of_members() {
+    for (quorum, least, losers) in [
+        (QuorumRule::Static(5), 3, 2),
+        (QuorumRule::Static(2), 3, 2),
+        (QuorumRule::Majority, 2, 1),
+    ] {
+        let config = with_rare_probes(quorum, SplitBrain::StaticQuorum(least));
+        let mut world = settled(0, 5, config);
+        world.run_for(s(9));
+        assert_only_losers_go_down(&mut world, losers, &format!("{quorum:?}, {least}"));
+    }
+}
+
+#[test]
+fn a_down_node_counts_the_workers_of_its_side() {
+    let config = with_rare_probes(QuorumRule::Majority, SplitBrain::KeepMajority);
+    let mut world = seeded::empty(0, config);
+    world.voters = |node| node % 4 == 0;
+    world.grow(12);
+    world.run_for(s(20));
+    assert_only_losers_go_down(&mut world, 4, "one voter and three workers");
+}
+
+#[test]
+fn a_policy_does_not_delay_the_quorum_of_a_restarted_node() {
+    for (size, quorum) in [
+        (3, QuorumRule::Static(3)),
+        (5, QuorumRule::Static(4)),
+        (5, QuorumRule::Majority),
+    ] {
+        for split_brain in [
+            SplitBrain::KeepMajority,
+            SplitBrain::KeepOldest,
+            SplitBrain::DownAll,
+        ] {
+            for seed in 0..4 {
+                let config = Config {
+                    suspicion_max: s(12),
+                    stable_after: s(12),
+                    ..with_rare_probes(quorum, split_brain)
+                };
+                let mut world = settled(seed, size, config);
+                world.kill(1);
+                world.run_for(s(2));
+                world.start(1);
+                // A round of the check takes 2.25 s.
+                let took = world.run_until(s(1), |world| world.nodes[1].engine().has_quorum());
+                assert!(took.is_some(), "{quorum:?}, {split_brain:?}, seed {seed}");
+            }
+        }
     }
 }

@@ -1,7 +1,9 @@
 //! Quorum by dynamic voting: at most one side has it, and a connected cluster keeps it.
 
 use convoke_core::config::{QuorumRule, SplitBrain};
-use convoke_core::sim::chaos::quorum::{Rule, operations, partitions, replacements};
+use convoke_core::sim::chaos::quorum::{
+    Rule, operations, partitions, replacements, static_partitions,
+};
 use convoke_core::voting::{Bootstrap, NoQuorum, Seed, VOTERS_MAX};
 use convoke_core::{ClusterId, Config, Departure, Event, Incarnation, Membership, Target};
 
@@ -64,6 +66,18 @@ fn the_quorum_campaign_passes() {
                 report.log
             );
         }
+    }
+}
+
+#[test]
+fn the_static_quorum_campaign_passes() {
+    for seed in seeded::first(super::chaos::seeds() / 2).map(super::chaos::vary) {
+        let report = static_partitions(seed);
+        assert_eq!(
+            report.violation, None,
+            "tests/chaos --replay {seed}\n{}",
+            report.log
+        );
     }
 }
 

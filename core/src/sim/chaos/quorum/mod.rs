@@ -1,10 +1,12 @@
 //! The quorum campaign: random partitions and replacements, under every split-brain policy.
 //!
-//! Each seed draws a configuration and runs five trials on it, one for each checker:
+//! Each seed draws a configuration and runs these trials on it:
 //!
 //! - Safety ([`partitions`]): disconnected nodes never both have quorum for longer than
 //!   [`Config::quorum_overlap_max`], and never both stay up for longer than that plus `stable_after`.
 //!   When the network heals, every node regains quorum.
+//! - Mixed rules ([`static_partitions`]): the same, with a static quorum beside each of the other
+//!   policies. Under `keep-majority`, a last cut also takes down exactly the minority.
 //! - Availability ([`replacements`]): a connected cluster that replaces a minority at a time keeps
 //!   quorum, and a restart of all nodes gives no worker a seat.
 //! - Liveness ([`operations`]): no routine operation takes quorum from a node that keeps running,
@@ -32,7 +34,7 @@ use crate::sim::{Burden, World};
 pub use elections::{Weakness, elections};
 pub use formation::{Haste, formation};
 pub use operations::operations;
-pub use partition::partitions;
+pub use partition::{partitions, static_partitions};
 pub use replacement::replacements;
 
 /// Interval at which the checkers sample the cluster.

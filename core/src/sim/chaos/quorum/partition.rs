@@ -33,28 +33,32 @@ pub fn partitions(seed: u64, rule: Rule) -> Report {
     if seed % 7 == 1 {
         shorten_timers(&mut trial);
     }
-    trial.world.grow(size);
-    trial.burden(seed);
-    let has_unsteady_links = (2..8).contains(&(seed % 13));
-    // Only a large cluster has patience, or needs declarations that a slowdown delays.
-    let prefers_large = !trial.world.burdens.is_empty() || has_unsteady_links;
-    let may_grow = !matches!(trial.world.config.quorum, QuorumRule::Static(_));
-    if prefers_large && may_grow && trial.rng.bool() {
-        trial.world.grow(OBSERVERS_MAX);
-    }
-    let mut run = Run {
-        cluster: trial.world.nodes[0].engine().membership().cluster,
-        sides: vec![0; trial.world.nodes.len()],
-        disturbed: trial.world.now,
-        has_unsteady_links,
-        delayed_until: Instant::ORIGIN,
-        erased: false,
-        decisive: BTreeSet::new(),
-        with_quorum: Overlap::default(),
-        scaled_down: BTreeMap::new(),
-        trial,
-    };
+    let mut run = Run::new(trial, size, seed);
     let result = run.play().and_then(|()| run.recover());
+    run.trial.finish(result)
+}
+
+/// Runs the safety trial with a static quorum, and a policy that asks another question.
+pub fn static_partitions(seed: u64) -> Report {
+    let policies = [
+        SplitBrain::KeepMajority,
+        SplitBrain::KeepOldest,
+        SplitBrain::KeepMajority,
+        SplitBrain::DownAll,
+    ];
+    let (mut trial, size) = Trial::empty(seed, Rule::Voting, 0);
+    // Only a static quorum that is a majority is safe.
+    let quorum = QuorumRule::Static(trial.rng.usize(size / 2 + 1..=size) as u32);
+    let split_brain = policies[(seed % 4) as usize];
+    trial.world.config.quorum = quorum;
+    trial.world.config.split_brain = split_brain;
+    trial.log(format_args!("instead: {split_brain:?}, quorum {quorum:?}"));
+    if !seed.is_multiple_of(3) {
+        shorten_timers(&mut trial);
+    }
+    let mut run = Run::new(trial, size, seed);
+    let result = run.play().and_then(|()| run.recover());
+    let result = result.and_then(|()| run.cut_off_a_minority());
     run.trial.finish(result)
 }
 
@@ -74,13 +78,17 @@ fn shorten_timers(trial: &mut Trial) {
         .expect("the targets can be met");
     config.suspicion_max = Duration::from_secs(4);
     config.stable_after = config.suspicion_max;
-    trial.log(format_args!("suspicion_max 4s, {tuning:?}"));
+    let shortest = config.suspicion_min;
+    let interval = config.probe_interval;
+    trial.log(format_args!(
+        "suspicion {shortest:?} to 4s, probes every {interval:?}"
+    ));
 }
 
 /// Whether the cluster shrank below its static quorum through graceful leaves. Such a cluster has no
 /// quorum, but stays up so that it can admit members.
 fn is_scaled_down(engine: &Engine) -> bool {
-    matches!(engine.config().quorum, QuorumRule::Static(least) if engine.size() < least as usize)
+    matches!(engine.config().split_brain, SplitBrain::StaticQuorum(least) if engine.size() < least as usize)
         && !engine.members().any(|(_, member)| member.is_failed())
 }
 
@@ -105,6 +113,30 @@ struct Run {
 }
 
 impl Run {
+    fn new(mut trial: Trial, size: usize, seed: u64) -> Self {
+        trial.world.grow(size);
+        trial.burden(seed);
+        let has_unsteady_links = (2..8).contains(&(seed % 13));
+        // Only a large cluster has patience, or needs declarations that a slowdown delays.
+        let prefers_large = !trial.world.burdens.is_empty() || has_unsteady_links;
+        let may_grow = !matches!(trial.world.config.quorum, QuorumRule::Static(_));
+        if prefers_large && may_grow && trial.rng.bool() {
+            trial.world.grow(OBSERVERS_MAX);
+        }
+        Self {
+            cluster: trial.world.nodes[0].engine().membership().cluster,
+            sides: vec![0; trial.world.nodes.len()],
+            disturbed: trial.world.now,
+            has_unsteady_links,
+            delayed_until: Instant::ORIGIN,
+            erased: false,
+            decisive: BTreeSet::new(),
+            with_quorum: Overlap::default(),
+            scaled_down: BTreeMap::new(),
+            trial,
+        }
+    }
+
     fn play(&mut self) -> Result<(), String> {
         for _ in 0..self.trial.rng.u32(6..24) {
             self.note_decisive();
@@ -402,6 +434,31 @@ impl Run {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Under `keep-majority`, cuts a minority off the healed cluster. The others must stay up throughout.
+    fn cut_off_a_minority(&mut self) -> Result<(), String> {
+        let config = self.trial.world.config.clone();
+        // A busy host may itself be cut off.
+        if config.split_brain != SplitBrain::KeepMajority || !self.trial.world.burdens.is_empty() {
+            return Ok(());
+        }
+        let bound = config.quorum_overlap_max() + config.stable_after;
+        // Every node gets its seat.
+        self.trial.world.run_for(bound * 2);
+        let size = self.sides.len();
+        let minority: Vec<_> = (0..self.trial.rng.usize(1..size.div_ceil(2))).collect();
+        self.cut_off(&minority);
+        while self.trial.world.now.since(self.disturbed) < bound * 2 {
+            self.pass(SAMPLE_INTERVAL)?;
+            let is_down = |&node: &usize| self.trial.world.nodes[node].engine().downed().is_some();
+            if let Some(node) = (minority.len()..size).find(is_down) {
+                return Err(format!(
+                    "n{node} is down, although its side is the majority"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Heals everything. Joins stand in for discovery, which reunites nodes that have no address
