@@ -451,7 +451,7 @@ fn log(node: &NodeName, event: &Event) {
             info!(%node, member = %member.name, incarnation = member.life.incarnation.0, "member left");
         }
         Event::MemberRemoved(member) => {
-            warn!(%node, member = %member.name, admission = member.life.admission.0, "member removed by force-leave");
+            warn!(%node, member = %member.name, admission = member.life.admission.0, "member removed by force-leave, or by its move to another cluster");
         }
         Event::MemberForgotten(member) => {
             info!(%node, member = %member.name, incarnation = member.life.incarnation.0, "member forgotten");
