@@ -64,7 +64,7 @@ pub struct Outstanding {
     /// Whether a member that keeps running has confirmed the current handoff.
     pub is_replicated: bool,
     /// Whether this node has keys, and no member, running or stopping, has confirmed the current
-    /// handoff.
+    /// handoff. False also if the cluster that the node has left confirmed them, and none was written since.
     pub is_only_copy: bool,
     /// Whether the current handoff still has members to ask.
     pub is_handing_off: bool,

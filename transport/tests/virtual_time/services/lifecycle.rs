@@ -132,3 +132,41 @@ async fn a_leave_hands_off_and_the_last_member_reports_that_it_has_the_only_copy
     let abandoned = nodes[0].drain().await;
     assert!(abandoned.is_copy_unconfirmed && abandoned.writes == 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_stop_after_a_leave_reports_an_only_copy_only_if_the_former_cluster_may_lack_a_key() {
+    for (can_hand_off, writes_later) in [(true, false), (true, true), (false, false)] {
+        let (_cluster, nodes) = fleet(2, |options| {
+            if !can_hand_off {
+                // Nothing listens there.
+                options.rpc_advertise_port = Some(9.try_into().unwrap());
+            }
+        })
+        .await;
+        nodes[1].kv().put("before", "").await.unwrap();
+        nodes[1].leave().await.unwrap();
+        if writes_later {
+            nodes[1].kv().put("after", "").await.unwrap();
+        }
+        tokio::time::sleep(secs(60)).await;
+        assert_eq!(
+            nodes[1].drain().await.is_copy_unconfirmed,
+            !can_hand_off || writes_later,
+            "{can_hand_off}, {writes_later}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_has_the_only_copy_again_once_its_former_cluster_has_come_and_gone() {
+    let (_cluster, nodes) = fleet(2, |_| ()).await;
+    nodes[1].kv().put("key", "").await.unwrap();
+    nodes[1].leave().await.unwrap();
+    nodes[0].join(&address(&nodes[1])).await.unwrap();
+    tokio::time::sleep(secs(5)).await;
+    nodes[0].abort();
+    tokio::time::sleep(secs(30)).await;
+    nodes[1].force_leave(nodes[0].name()).await.unwrap();
+    tokio::time::sleep(secs(30)).await;
+    assert!(nodes[1].drain().await.is_copy_unconfirmed);
+}
