@@ -13,8 +13,8 @@ use tempfile::TempDir;
 use crate::fleet::Launch;
 use crate::program::run;
 
-/// The file `CONDITION` holds the delay of a flush in milliseconds, -1 for an I/O error, or -2 for
-/// a share. The path of each flushed file is appended to `FLUSHED`.
+/// The file `CONDITION` holds the delay of a flush in milliseconds, -1 for an I/O error, -2 for
+/// a share, or -3 for unsteady metadata. The path of each flushed file is appended to `FLUSHED`.
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <errno.h>
@@ -48,7 +48,7 @@ static int flush(long call, int fd) {
     record(fd);
     for (long waited = 0; waited < (ms = delay_ms()); waited += 20) usleep(20000);
     struct stat file;
-    if (ms >= 0 || (ms == -2 && !fstat(fd, &file) && !S_ISDIR(file.st_mode))) return syscall(call, fd);
+    if (ms >= 0 || ms == -3 || (ms == -2 && !fstat(fd, &file) && !S_ISDIR(file.st_mode))) return syscall(call, fd);
     errno = ms == -2 ? EINVAL : EIO;
     return -1;
 }
@@ -57,6 +57,18 @@ int bind(int fd, const char *address, unsigned length) {
     if (!memmem(address, length, "/control.sock", 13) || delay_ms() != -2) return syscall(SYS_bind, fd, address, length);
     errno = EPERM;
     return -1;
+}
+
+int statx(int dir, const char *path, int flags, unsigned mask, struct statx *file) {
+    static __thread unsigned looks;
+    int is_unsteady = delay_ms() == -3;
+    if (is_unsteady && path && strstr(path, "/state.json") && looks++ % 2 == 0) {
+        errno = ENOENT;
+        return -1;
+    }
+    int result = syscall(SYS_statx, dir, path, flags, mask, file);
+    if (is_unsteady && result == 0) file->stx_ino++;
+    return result;
 }
 
 int fsync(int fd) { return flush(SYS_fsync, fd); }
@@ -108,6 +120,11 @@ impl Disk {
     /// Acts like a network share, which can neither flush a directory nor hold `control.sock`.
     pub fn share(&self) {
         self.set("-2");
+    }
+
+    /// Acts like a FUSE volume after a rename: inode numbers change, and every other look misses `state.json`.
+    pub fn unsettle(&self) {
+        self.set("-3");
     }
 
     /// Lets flushes complete normally, including those that are waiting.

@@ -117,10 +117,17 @@ pub(crate) fn require_claimed(dir: &Path) -> Result<(), StoreError> {
 
 /// Fails if a file that the node has written is gone. Any other error is left to the write.
 pub(super) fn require(file: &Path) -> Result<(), StoreError> {
-    if matches!(file.try_exists(), Ok(false)) {
+    if persists(|| matches!(file.try_exists(), Ok(false))) {
         return Err(WriteFault::Deleted.at(file));
     }
     Ok(())
+}
+
+/// Whether several looks at a file all find a fault. On some FUSE volumes, one look can miss a file
+/// while the node renames another over it. The next look waits for that rename.
+pub(super) fn persists(has_fault: impl Fn() -> bool) -> bool {
+    const LOOKS: usize = 3;
+    (0..LOOKS).all(|_| has_fault())
 }
 
 /// Locks the directory. The lock lasts as long as the returned file is open, so even a crash

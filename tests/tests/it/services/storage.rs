@@ -289,3 +289,21 @@ fn the_advice_for_tokens_that_stay_world_writable_restores_http() {
     assert!(node.api().json("/v1/node").unwrap()["http"].is_string());
     wait_for_output(&node, &["kv", "get", "k"], "v");
 }
+
+#[test]
+fn unsteady_metadata_is_no_failure_but_a_replaced_log_is() {
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let node = fleet.launch(1).on_disk(&disk).start();
+    output(&node, &["kv", "put", "key", "first"]);
+    disk.unsettle();
+    for value in ["second", "third"] {
+        output(&node, &["kv", "put", "key", value]);
+    }
+    assert!(!node.log().contains("ERROR"), "{}", node.log());
+
+    let [log, copy] = ["kv.log", "copy"].map(|name| node.data_dir().join(name));
+    fs::copy(&log, &copy).unwrap();
+    fs::rename(&copy, &log).unwrap();
+    node.convoke(&["kv", "put", "key", "fourth"]);
+    node.wait_for_log(&["another program has replaced it"]);
+}

@@ -13,7 +13,7 @@
 
 mod frame;
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::iter::once;
 use std::os::unix::fs::MetadataExt as _;
@@ -44,8 +44,6 @@ pub(crate) struct KvLog {
     cluster: Option<ClusterId>,
     /// Open after this process has written a snapshot, until a write fails.
     file: Option<File>,
-    /// The [`identity`] of the last snapshot.
-    identity: Option<(u64, u64)>,
     has_failed: bool,
     /// Bytes that may be appended before the next snapshot.
     room: usize,
@@ -76,7 +74,6 @@ impl KvLog {
             dir: dir.to_owned(),
             cluster,
             file: None,
-            identity: None,
             has_failed: false,
             room: usize::MAX,
             unwritten_backups: Vec::new(),
@@ -125,7 +122,6 @@ impl KvLog {
             let parts = once(header(cluster)).chain(frame);
             file = Some(whole_file::replace(&self.dir, FILE, parts)?);
             (self.cluster, self.room) = (Some(cluster), bytes + SLACK_BYTES);
-            self.identity = identity(&self.dir.join(FILE));
         } else {
             let file = file
                 .as_mut()
@@ -133,7 +129,7 @@ impl KvLog {
             let appended = whole_file::write_parts(file, frame).and_then(|()| file.sync_data());
             appended.map_err(failed("write", &self.dir.join(FILE)))?;
             self.require_files()?;
-            self.require_same_file()?;
+            self.require_same_file(file)?;
             self.room = self.room.saturating_sub(bytes);
         }
         (self.file, self.has_failed) = (file, false);
@@ -149,11 +145,17 @@ impl KvLog {
     }
 
     /// Fails if another file has taken the place of the open one. The retry writes a snapshot.
-    fn require_same_file(&self) -> Result<(), StoreError> {
+    fn require_same_file(&self, open: &File) -> Result<(), StoreError> {
         let path = self.dir.join(FILE);
-        if let (Some(written), Some(found)) = (self.identity, identity(&path))
-            && written != found
-        {
+        // Some volumes change a file's inode number after a rename, so both are read at the same time.
+        let differs = || {
+            let written = identity(open.metadata());
+            let found = identity(path.metadata());
+            written
+                .zip(found)
+                .is_some_and(|(written, found)| written != found)
+        };
+        if data_dir::persists(differs) {
             let cause = io::Error::other("another program has replaced it");
             return Err(failed("write", &path)(cause));
         }
@@ -162,8 +164,8 @@ impl KvLog {
 }
 
 /// The device and the inode of a file. Its link count is of no use: some file systems always report 0.
-fn identity(path: &Path) -> Option<(u64, u64)> {
-    let file = path.metadata().ok()?;
+fn identity(metadata: io::Result<Metadata>) -> Option<(u64, u64)> {
+    let file = metadata.ok()?;
     Some((file.dev(), file.ino()))
 }
 
