@@ -33,7 +33,6 @@ pub(super) struct ControlSocket {
     home: PathBuf,
     /// Where it is while its directory is gone, so that commands can still save the node's keys.
     refuge: PathBuf,
-    was_recreated: bool,
 }
 
 impl ControlSocket {
@@ -71,7 +70,6 @@ impl ControlSocket {
         Ok(Self {
             listener,
             home: socket,
-            was_recreated: false,
             refuge: absolute(runtime_socket(&node.name, &run_dir))?,
             registration: registry
                 .register(entry)
@@ -119,9 +117,8 @@ impl ControlSocket {
         let registered = self.registration.restore();
         let has_home = self.home.parent().is_some_and(Path::exists);
         let path = if has_home { &self.home } else { &self.refuge }.clone();
-        // A volume that is mounted again brings back the file of an earlier listener.
-        let is_stale = self.was_recreated && is_refused(&path).await;
-        if path != self.path() || !path.exists() || is_stale {
+        // A volume that is mounted again, or a copy of the directory, has the file but not its listener.
+        if path != self.path() || !path.exists() || is_refused(&path).await {
             self.listen_at(&path).with_context(|| {
                 format!("cannot recreate the control socket {}", path.display())
             })?;
@@ -138,7 +135,6 @@ impl ControlSocket {
             let _ = fs::remove_file(former);
         }
         self.listener = listener;
-        self.was_recreated = true;
         Ok(())
     }
 }

@@ -57,6 +57,15 @@ pub(crate) fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
     });
 }
 
+/// Waits until commands reach the node.
+#[track_caller]
+fn wait_for_answer(node: &Node) {
+    eventually("commands reach the node", || {
+        let run = node.convoke(&["members"]);
+        (run.code == Some(0)).then_some(()).ok_or(run.stderr)
+    });
+}
+
 /// Waits until a file contains a text, and returns the whole file.
 #[track_caller]
 fn wait_for_text(path: &Path, expected: &str) -> String {

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use convoke_tests::{Disk, Fleet, Node, eventually, run};
 
@@ -306,4 +306,18 @@ fn unsteady_metadata_is_no_failure_but_a_replaced_log_is() {
     fs::rename(&copy, &log).unwrap();
     node.convoke(&["kv", "put", "key", "fourth"]);
     node.wait_for_log(&["another program has replaced it"]);
+}
+
+#[test]
+fn commands_reach_a_node_whose_directory_was_swapped_for_a_copy() {
+    let fleet = Fleet::new();
+    let dir = fleet.folder().join("data");
+    let launch = fleet.launch(1).args(&["--data-dir", dir.to_str().unwrap()]);
+    let node = launch.start();
+    node.freeze();
+    let mut swap = Command::new("sh");
+    swap.args(["-ec", "cp -a data new; mv data old; mv new data"]);
+    run(swap.current_dir(fleet.folder())).expect_code(0);
+    node.thaw();
+    super::wait_for_answer(&node);
 }
