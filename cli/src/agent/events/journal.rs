@@ -41,6 +41,8 @@ struct Log {
     resets: BTreeMap<u64, Reset>,
     /// The number of resets so far.
     reset_count: u64,
+    /// The notices and resets that the subscription has dropped since the latest event.
+    dropped: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -68,13 +70,7 @@ impl Journal {
         let writer = journal.clone();
         let task = tokio::spawn(async move {
             while let Some(received) = subscription.next().await {
-                let seq = match received {
-                    Received::Notice(notice) => writer.write(&notice),
-                    // Notices that this task misses also leave a gap in the numbers, which readers report. A
-                    // missed reset would leave none.
-                    Received::Missed(_) => writer.write_reset(),
-                };
-                latest.send_replace(seq);
+                latest.send_replace(writer.record(received));
             }
         });
         (journal, task)
@@ -118,6 +114,32 @@ impl Journal {
         events.into_iter().filter_map(member).collect()
     }
 
+    /// Returns the number of the latest event.
+    fn record(&self, received: Received) -> u64 {
+        match received {
+            Received::Notice(notice) => {
+                // Dropped notices leave a gap in the numbers, which readers report. The other dropped
+                // items were resets.
+                let gap = self.origin + notice.seq - self.latest_in(&self.lock()) - 1;
+                let dropped = std::mem::take(&mut self.lock().dropped);
+                if dropped > gap {
+                    self.write_reset();
+                }
+                self.write(&notice)
+            }
+            Received::Missed(0) => self.write_reset(),
+            Received::Missed(count) => {
+                let mut log = self.lock();
+                log.dropped += count;
+                self.latest_in(&log)
+            }
+        }
+    }
+
+    fn latest_in(&self, log: &Log) -> u64 {
+        log.events.back().map_or(self.origin, |(seq, _)| *seq)
+    }
+
     /// Returns the event's number.
     fn write(&self, notice: &Notice) -> u64 {
         let seq = self.origin + notice.seq;
@@ -139,7 +161,7 @@ impl Journal {
     /// Returns the number of the latest event.
     fn write_reset(&self) -> u64 {
         let mut log = self.lock();
-        let after = log.events.back().map_or(self.origin, |(seq, _)| *seq);
+        let after = self.latest_in(&log);
         log.reset_count += 1;
         let reset = Reset {
             ordinal: log.reset_count,
@@ -295,6 +317,24 @@ mod tests {
         assert_eq!(resume(2)[..2], [(2, true), (3, false)]);
         journal.write(&notice(last + 1));
         assert!(journal.lock().resets.is_empty());
+    }
+
+    #[tokio::test]
+    async fn an_overflow_is_a_change_of_cluster_only_if_it_dropped_a_reset() {
+        for (dropped, resets) in [(3, 0), (4, 1)] {
+            let (journal, latest) = journal(1..=2);
+            let mut reader = journal.read_after(None);
+            for received in [
+                Received::Missed(dropped),
+                Received::Notice(notice(6).into()),
+            ] {
+                latest.send_replace(journal.record(received));
+            }
+            let mut expected = vec![(2, "missed".to_owned(), Some(0)); resets];
+            expected.push((5, "missed".into(), Some(3)));
+            expected.push((6, "quorum_lost".into(), None));
+            assert_eq!(seen(&mut reader, expected.len()).await, expected);
+        }
     }
 
     #[tokio::test]
