@@ -7,7 +7,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use futures_util::{Stream, StreamExt as _};
+use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -66,18 +66,17 @@ pub(in crate::agent::api) async fn events(
         true => Queries::Forward,
         false => Queries::Observe,
     };
-    let items = feed::merged(
-        &service.node,
-        service.journal.read_after(last),
-        filter,
-        queries,
-    );
+    let reader = service.journal.read_after(last);
+    // A browser can resume only once it has an ID. A frame without data sets one, and is no event.
+    let position = Event::default().id(reader.position().to_string());
+    let opening = last.is_none().then_some(position);
+    let items = feed::merged(&service.node, reader, filter, queries);
     let frames = items.map(move |Item { mut event, query }| {
         event.detail.id = query.and_then(|query| holder.as_ref()?.hold(query));
         let frame = Event::default().id(event.seq.to_string());
         (frame.event(&event.event), event)
     });
-    Ok(respond(frames, permit))
+    Ok(respond_after(opening, frames, permit))
 }
 
 /// Streams one JSON object in each frame, and holds the permit until the stream ends.
@@ -85,10 +84,19 @@ pub(super) fn respond<T: Serialize>(
     frames: impl Stream<Item = (Event, T)> + Send + 'static,
     permit: OwnedSemaphorePermit,
 ) -> Response {
+    respond_after(None, frames, permit)
+}
+
+fn respond_after<T: Serialize>(
+    opening: Option<Event>,
+    frames: impl Stream<Item = (Event, T)> + Send + 'static,
+    permit: OwnedSemaphorePermit,
+) -> Response {
     let frames = frames.map(move |(frame, data)| {
         let _permit = &permit;
         frame.json_data(data)
     });
+    let frames = stream::iter(opening.map(Ok)).chain(frames);
     let keep_alive = KeepAlive::new().interval(KEEP_ALIVE);
     // Otherwise nginx holds events back until its buffer is full.
     let unbuffered = [("x-accel-buffering", "no")];

@@ -84,3 +84,19 @@ fn the_stop_of_a_single_node_is_no_change_of_cluster() {
     node.terminate();
     assert_eq!(events.find(|event| event["event"] == "missed"), None);
 }
+
+#[test]
+fn a_quiet_stream_can_be_resumed_before_its_first_event() {
+    let fleet = Fleet::new();
+    let [node, joiner] = [1, 2].map(|n| fleet.start(n));
+    let (_, stream) = node.api().open(&Request::get("/v1/events")).unwrap();
+    let lines = stream.lines().map_while(Result::ok);
+    let opening: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+    let [id] = &opening[..] else {
+        panic!("{opening:?}");
+    };
+    joiner.join(&node.name);
+    let mut events = resume(&node, id.strip_prefix("id: ").expect("an ID"));
+    let found = events.find(|it| it["event"] == "member_joined" || it["event"] == "missed");
+    assert_eq!(found.expect("an event")["node"], *joiner.name);
+}
