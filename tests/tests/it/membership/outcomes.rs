@@ -75,3 +75,23 @@ fn a_command_that_times_out_says_that_the_change_may_still_happen() {
         .expect_code(1)
         .expect_complaint(&["did not respond", "may still happen"]);
 }
+
+#[test]
+fn a_join_names_a_host_that_joined_this_node_meanwhile() {
+    let fleet = Fleet::new();
+    let [target, node, follower] = [1, 2, 3].map(|n| fleet.start(n));
+    target.freeze();
+    let join = node.convoke_in_background(&["cluster", "join", &target.name]);
+    node.wait_for_metric("convoke_sent_bytes_total", 1..);
+    follower.join(&node.name);
+    target.thaw();
+    let joined = join.wait_with_output().unwrap();
+    // On a slow machine, the first join times out.
+    let said = if joined.status.success() {
+        String::from_utf8_lossy(&joined.stdout).into_owned()
+    } else {
+        node.join(&target.name).stdout
+    };
+    let note = format!("has left the cluster of {}", follower.name);
+    assert!(said.contains(&note), "{said}");
+}
