@@ -1,5 +1,5 @@
-//! The names, types and labels of the metrics of releases 0.1.1 to 0.1.7, and the conditions and
-//! alerts of 0.1.4 to 0.1.7. Release 0.1.6 added only conditions.
+//! The names, types and labels of the metrics of the releases since 0.1.1, and the conditions and alerts
+//! since 0.1.4. A release has a file only for what it added.
 //!
 //! Each line of `metrics.txt` has a metric's name, type and labels. A label with a fixed set of
 //! values also lists them. Each line of `conditions.txt` and `alerts.txt` has a name and a severity.
@@ -58,6 +58,7 @@ fn released_conditions_keep_their_identifiers_and_severities() {
         include_str!("0.1.5/conditions.txt"),
         include_str!("0.1.6/conditions.txt"),
         include_str!("0.1.7/conditions.txt"),
+        include_str!("0.1.10/conditions.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let (id, severity) = line.split_once(' ').unwrap();
