@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -158,7 +158,7 @@ impl Options {
             _ => &[],
         };
         let hosts = seeds.iter().filter_map(|seed| match seed {
-            Seed::Name(name) => Some(name.host()),
+            Seed::Name(name) => Some(self.host_of_seed(name)),
             Seed::Address(address) => Some(Host::Ip(address.ip())),
             _ => None,
         });
@@ -170,6 +170,17 @@ impl Options {
             peers: Vec::new(),
         };
         policy.with_peers(hosts)
+    }
+
+    /// A seed of one word appears as `word@127.0.0.1` until it is looked up. Loopback leads to no link,
+    /// but the host `word` may.
+    fn host_of_seed(&self, seed: &NodeName) -> Host {
+        let loopback = Host::Ip(Ipv4Addr::LOCALHOST.into());
+        if seed.host() != loopback || self.name.host() == loopback {
+            return seed.host();
+        }
+        let on_host = format!("node@{}", seed.local_part()).parse::<NodeName>();
+        on_host.map_or(loopback, |name| name.host())
     }
 }
 

@@ -97,7 +97,8 @@ until one succeeds.
 
 Seed hosts are resolved in every discovery pass, and all their addresses are tried. Each address of one
 family counts as a seed for the [first quorum](quorum.md), unless a member is named after the host. Set
-`cluster.expect` if a name has addresses where no node runs.
+`cluster.expect` if a name has addresses where no node runs. Until a seed of one word is found, a node on
+loopback waits for `web01@127.0.0.1`, and any other node for the host `web01`.
 
 ## Secret file
 

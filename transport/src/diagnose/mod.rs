@@ -11,6 +11,7 @@ mod diagnoser;
 mod findings;
 mod handshake;
 mod hints;
+pub(crate) mod occupant;
 mod path;
 mod rpc;
 

@@ -68,6 +68,15 @@ impl Target {
         }
     }
 
+    /// Like [`Target::bootstrap_seed`], but a single word counts as its host.
+    pub(crate) fn host_seed(&self) -> BootstrapSeed {
+        let host = match self {
+            Self::Word(name) => BootstrapSeed::unresolved(name.local_part(), GOSSIP_PORT_BASE),
+            Self::Peer(_) | Self::Domain(..) | Self::NameAt(..) => None,
+        };
+        host.unwrap_or_else(|| self.bootstrap_seed())
+    }
+
     fn read(text: &str) -> Result<Self, String> {
         if let Ok(peer) = text.parse() {
             return Ok(Self::Peer(peer));

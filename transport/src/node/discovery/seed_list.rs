@@ -1,17 +1,23 @@
 //! Static discovery over seeds that may be bare hosts.
+//!
+//! A seed of one word has two meanings: the node `word@127.0.0.1`, and the host `word`. A node on
+//! loopback proposes both, because its peers may start later. Any other node proposes the first only once
+//! it has found it running, because a proposed seed is awaited and reported.
 
 use std::collections::{BTreeSet, HashMap};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 
 use convoke_core::voting::{Bootstrap, Seed as BootstrapSeed};
-use convoke_core::{Contact, NodeName};
+use convoke_core::{Contact, Host, NodeName};
 use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 
+use crate::diagnose::occupant::{Occupant, occupant};
 use crate::node::{Node, WeakNode};
 use crate::peer::Peer;
+use crate::quic::address_of;
 use crate::seeds::Target;
 use crate::seeds::status::SeedTable;
 use crate::services::lock;
@@ -39,13 +45,20 @@ struct State {
     bootstraps: bool,
     /// Whether the targets have changed since the last pass.
     is_replaced: bool,
-    /// The `Target::Word`s that turned out to be a member's host name. They no longer stand for a
-    /// node on 127.0.0.1.
-    hosts: BTreeSet<NodeName>,
+    /// What each `Target::Word` has turned out to be.
+    words: HashMap<NodeName, Meaning>,
     /// The member for each target. `None` unless all were running when the last pass began.
     running: Option<Vec<Contact>>,
     /// What each host stood for at its last successful lookup, or else as it is written.
     resolved: HashMap<Target, Vec<BootstrapSeed>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Meaning {
+    /// The node `word@127.0.0.1` has run.
+    Local,
+    /// A member has run on the host `word`.
+    Host,
 }
 
 impl SeedList {
@@ -80,7 +93,7 @@ impl SeedList {
     /// `name@host` are instead in [`Discovery::unresolved`](crate::discovery::Discovery::unresolved).
     pub fn unresolved(&self) -> Vec<(String, String)> {
         let targets = lock(&self.state).targets.clone();
-        let is_listed = |seed: &Target| seed.literal().is_none() && targets.contains(seed);
+        let is_listed = |seed: &Target| seed.endpoint().is_some() && targets.contains(seed);
         let select = |seed: &Target, _| is_listed(seed).then(|| seed.to_string());
         self.seeds.failures(select)
     }
@@ -197,50 +210,129 @@ impl SeedList {
 
     /// The peers that a target stands for at present, and how it counts towards the first quorum.
     async fn resolve(&self, node: &Node, target: &Target) -> (Vec<Peer>, Vec<BootstrapSeed>) {
-        let is_host =
-            matches!(target, Target::Word(word) if lock(&self.state).hosts.contains(word));
-        let mut peers = Vec::from_iter(target.literal().filter(|_| !is_host));
-        let mut counts_as = vec![target.bootstrap_seed()];
-        propose(node, &peers).await;
-        let found = match (target, running_member(node, target)) {
-            (Target::Word(name), Some(_)) => {
-                self.remember(target, &counts_as, true);
-                return (vec![name.clone().into()], counts_as);
+        let Target::Word(word) = target else {
+            let literal = target.literal();
+            propose(node, literal.as_slice()).await;
+            let found = self.look_up(node, target).await;
+            // The watch loop reports the lookups of a node name.
+            if literal.is_none() {
+                node.record_lookup(target, found.as_ref().err());
             }
-            (Target::NameAt(..), Some(member)) => Ok(vec![member.address.into()]),
-            (Target::NameAt(..), None) => match node.locate(target).await {
-                Ok(peer) => Ok(vec![peer]),
-                Err(error) => Err(error.to_string()),
-            },
-            _ => target.addresses().await.map(|addresses| {
+            return self.conclude(target, literal, found.ok(), target.bootstrap_seed());
+        };
+        if running_member(node, target).is_some() {
+            self.learn(word, Meaning::Local);
+            node.record_lookup(target, None::<&str>);
+            let found = (vec![word.clone().into()], vec![target.bootstrap_seed()]);
+            propose(node, &found.0).await;
+            self.remember(target, &found.1, true);
+            return found;
+        }
+        self.resolve_word(node, target, word).await
+    }
+
+    /// Like [`Self::resolve`], for a word that is not the name of a running member.
+    async fn resolve_word(
+        &self,
+        node: &Node,
+        target: &Target,
+        word: &NodeName,
+    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
+        let meaning = lock(&self.state).words.get(word).copied();
+        let local = Peer::Name(word.clone());
+        if is_on_loopback(node) || target.endpoint().is_none() || meaning == Some(Meaning::Local) {
+            let literal = (meaning != Some(Meaning::Host)).then_some(local);
+            propose(node, literal.as_slice()).await;
+            let found = self.look_up(node, target).await;
+            // The word need not be a host name.
+            node.record_lookup(target, None::<&str>);
+            return self.conclude(target, literal, found.ok(), target.bootstrap_seed());
+        }
+        let ask_local = async {
+            if meaning == Some(Meaning::Host) {
+                return None;
+            }
+            let at = address_of(&node.resolve(&local).await.ok()?);
+            let found = occupant(&node.0.started.shared, at).await?;
+            if found == Occupant::Named(word.clone()) {
+                self.learn(word, Meaning::Local);
+                propose(node, std::slice::from_ref(&local)).await;
+            }
+            Some(found)
+        };
+        let (occupant, found) = tokio::join!(Box::pin(ask_local), self.look_up(node, target));
+        let is_local = match occupant {
+            Some(Occupant::Named(name)) => name == *word,
+            // If there is no such host, the credentials are the likely mistake, and a dial reports them.
+            Some(Occupant::Untrusted) => found.is_err(),
+            None => false,
+        };
+        node.record_lookup(target, found.as_ref().err().filter(|_| !is_local));
+        if is_local {
+            self.conclude(target, Some(local), found.ok(), target.bootstrap_seed())
+        } else {
+            self.conclude(target, None, found.ok(), target.host_seed())
+        }
+    }
+
+    fn learn(&self, word: &NodeName, meaning: Meaning) {
+        lock(&self.state).words.insert(word.clone(), meaning);
+    }
+
+    /// Looks up the host of a target, and proposes its addresses.
+    async fn look_up(&self, node: &Node, target: &Target) -> Result<Found, String> {
+        let mut counts_as = None;
+        let peers = match (target, running_member(node, target)) {
+            (Target::NameAt(..), Some(member)) => vec![member.address.into()],
+            (Target::NameAt(..), None) => {
+                vec![node.locate(target).await.map_err(|it| it.to_string())?]
+            }
+            _ => {
+                let addresses = target.addresses().await?;
                 if let Some((seeds, has_member)) = count(node, target, &addresses) {
                     if has_member && let Target::Word(word) = target {
-                        lock(&self.state).hosts.insert(word.clone());
+                        self.learn(word, Meaning::Host);
                     }
-                    counts_as = seeds;
+                    counts_as = Some(seeds);
                 }
                 addresses.into_iter().map(Peer::Address).collect()
-            }),
+            }
         };
-        self.remember(target, &counts_as, found.is_ok());
-        // Two kinds of target are not recorded here: a single word need not be a host name, and the
-        // watch loop reports the lookups of a node name.
-        if target.literal().is_none() {
-            node.record_lookup(target, found.as_ref().err());
-        }
-        let found = found.unwrap_or_default();
         if let Some((host, _)) = target.endpoint() {
             let address = |peer: &Peer| match peer {
                 Peer::Address(address) => Some(*address),
                 Peer::Name(_) => None,
             };
-            let addresses: Vec<_> = found.iter().filter_map(address).collect();
+            let addresses: Vec<_> = peers.iter().filter_map(address).collect();
             (self.seeds).set_host(&host, &addresses, node.0.started.shared.now());
         }
-        propose(node, &found).await;
-        peers.extend(found);
-        (peers, counts_as)
+        propose(node, &peers).await;
+        Ok(Found { peers, counts_as })
     }
+
+    /// Combines the peer that needs no lookup with those of the lookup. The target counts as `written`,
+    /// unless the lookup knows better.
+    fn conclude(
+        &self,
+        target: &Target,
+        literal: Option<Peer>,
+        found: Option<Found>,
+        written: BootstrapSeed,
+    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
+        let is_found = found.is_some();
+        let Found { peers, counts_as } = found.unwrap_or_default();
+        let counts_as = counts_as.unwrap_or_else(|| vec![written]);
+        self.remember(target, &counts_as, is_found);
+        (literal.into_iter().chain(peers).collect(), counts_as)
+    }
+}
+
+/// The result of a lookup.
+#[derive(Default)]
+struct Found {
+    peers: Vec<Peer>,
+    /// `None` if the target counts as it is written.
+    counts_as: Option<Vec<BootstrapSeed>>,
 }
 
 impl Strategy for SeedList {
@@ -272,16 +364,22 @@ impl Strategy for SeedList {
     }
 
     fn changed(&self) -> BoxFuture<'_, ()> {
-        let one_is_gone = |view: &View| {
+        let has_changed = |view: &View| {
             let state = lock(&self.state);
             let address = |seed: &Contact| Some(view.running_member(&seed.name)?.address);
             let is_gone = |seed: &Contact| address(seed) != Some(seed.address);
-            state.running.iter().flatten().any(is_gone).then_some(())
+            // Such a seed has counted as a host until now.
+            let is_new_local = |target: &Target| {
+                matches!(target, Target::Word(word)
+                    if !state.words.contains_key(word) && view.running_member(word).is_some())
+            };
+            (state.running.iter().flatten().any(is_gone) || state.targets.iter().any(is_new_local))
+                .then_some(())
         };
         Box::pin(async move {
             tokio::select! {
                 () = self.reloaded.notified() => {}
-                () = self.published.wait(one_is_gone) => {}
+                () = self.published.wait(has_changed) => {}
             }
         })
     }
@@ -323,6 +421,12 @@ async fn propose(node: &Node, peers: &[Peer]) {
         // The watch loop proposes the peer again, and reports a failure.
         let _ = node.propose(peer).await;
     }
+}
+
+/// Whether the node's name or address suggests a cluster on one machine.
+fn is_on_loopback(node: &Node) -> bool {
+    node.name().host() == Host::Ip(Ipv4Addr::LOCALHOST.into())
+        || node.discovery_identity().address.ip().is_loopback()
 }
 
 /// The running member that a target stands for without a lookup.

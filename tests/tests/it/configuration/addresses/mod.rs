@@ -72,6 +72,27 @@ fn a_name_on_loopback_is_replaced_or_warned_about() {
 }
 
 #[test]
+fn a_seed_of_one_word_helps_to_choose_the_address() {
+    let host = Host::new();
+    for (n, address) in ["10.8.0.3/32", "10.7.0.3/24"].iter().enumerate() {
+        host.ip(&format!(
+            "link add eth{n} up type veth peer name far{n}\nlink set far{n} up\naddr add {address} dev eth{n}\n"
+        ));
+    }
+    host.ip("route add 10.20.0.0/24 dev eth0\nroute add 10.9.0.0/24 dev eth1\n");
+    for (seed, chosen) in [("web1", "10.7.0.3"), ("unknown", "10.8.0.3")] {
+        let fleet = Fleet::new();
+        let launch = fleet.launch_named("convoke@box").on(&host);
+        let node = launch
+            .hosts("127.0.1.1 box\n10.9.0.1 web1\n")
+            .args(&["--interface", "10.0.0.0/8", "--seed", seed])
+            .start();
+        let address = node.view().members.remove(0).address;
+        assert_eq!(address, format!("{chosen}:4370"), "{seed}");
+    }
+}
+
+#[test]
 fn ipv6_pods_bind_the_advertised_family_or_refuse_to_start() {
     let network = Network::new(2);
     let pod =

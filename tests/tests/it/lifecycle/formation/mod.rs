@@ -5,6 +5,7 @@ mod answers;
 mod arrivals;
 mod founding;
 mod identity;
+mod seed_forms;
 
 use std::time::Duration;
 

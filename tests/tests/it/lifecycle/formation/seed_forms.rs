@@ -1,0 +1,99 @@
+//! Seeds that name hosts, as those of containers do.
+
+use convoke_tests::{Launch, Network, Node, eventually};
+
+/// A hosts file with the names `web1` to `webN`.
+fn hosts(last: u8) -> String {
+    let line = |n| format!("{} web{n}\n", Network::address(n));
+    (1..=last).map(line).collect()
+}
+
+/// A node that would wait for a silent seed for longer than a test may take.
+fn container(network: &Network, n: u8, hosts: &str) -> Launch {
+    let launch = network.launch_named(n, &format!("convoke@web{n}"));
+    let launch = launch.hosts(hosts).tolerating_silence();
+    launch.args(&["--seed", "web1,web2,web3"])
+}
+
+fn expect_no_loopback_seed(nodes: &[Node]) {
+    for node in nodes {
+        let status = node.convoke(&["cluster", "status"]).stdout;
+        let text = status + &node.log();
+        assert!(!text.contains("127.0.0.1:437"), "{text}");
+        assert!(!text.contains("@127.0.0.1"), "{text}");
+    }
+}
+
+#[test]
+fn words_that_are_hosts_are_not_awaited_on_loopback() {
+    let network = Network::new(3);
+    let nodes = Node::start_all((1..=3).map(|n| container(&network, n, &hosts(3))));
+    Node::wait_until_voters(&nodes);
+    expect_no_loopback_seed(&nodes);
+}
+
+#[test]
+fn a_word_is_reported_as_a_host_until_it_resolves() {
+    let network = Network::new(3);
+    let first = container(&network, 1, &hosts(1)).start();
+    first.wait_for_log(&["WARN", "cannot resolve web3"]);
+    first.wait_for_status_line(&["cannot join seed", "cannot resolve web2"]);
+    let launches = [1, 2, 3].map(|n| container(&network, n, &hosts(3)));
+    let mut nodes = Node::start_all(launches.into_iter().skip(1));
+    nodes.push(first);
+    Node::wait_until_voters(&nodes);
+    expect_no_loopback_seed(&nodes);
+}
+
+#[test]
+fn a_word_that_does_not_resolve_counts_as_its_host() {
+    let network = Network::new(1);
+    let launch = super::short_timers(network.launch_named(1, "convoke@web1"));
+    let launch = launch.hosts(&hosts(1)).args(&["--seed", "web1,web2,web3"]);
+    let node = launch.start();
+    node.wait_for_status_line(&["met 1, need 2", "web2:4370", "web3:4370"]);
+    expect_no_loopback_seed(&[node]);
+}
+
+#[test]
+fn a_word_means_the_running_node_on_loopback_first() {
+    let network = Network::new(1);
+    let address = Network::address(1).to_string();
+    let local = |name: &str| {
+        let launch = network.launch_named(1, &format!("{name}@127.0.0.1"));
+        launch.args(&["--listen", "0.0.0.0", "--advertise", &address])
+    };
+    let seeking = |n: u8, seed: &str| {
+        let launch = network.launch_named(1, &format!("app{n}@{address}"));
+        let launch = super::short_timers(launch).hosts("");
+        launch.args(&["--seed", seed]).start()
+    };
+    Node::wait_until_voters(&[local("early1").start(), seeking(2, "early1")]);
+
+    let waiting = seeking(4, "late3");
+    waiting.wait_for_log(&["cannot resolve late3"]);
+    let nodes = [local("late3").start(), waiting];
+    Node::wait_until_voters(&nodes);
+    eventually("the failed lookup is forgotten", || {
+        let status = nodes[1].convoke(&["cluster", "status"]).stdout;
+        let is_clear = !status.contains("cannot resolve") && !status.contains("members_missing");
+        is_clear.then_some(()).ok_or(status)
+    });
+
+    let _stranger = local("other5").at_home("stranger").start();
+    seeking(6, "other5").wait_for_status_line(&["cannot join seed", "127.0.0.1:4375", "secret"]);
+}
+
+#[test]
+fn nodes_on_loopback_wait_for_words_as_node_names() {
+    let network = Network::new(1);
+    let start = |n: u8| {
+        let launch = network.launch_named(1, &format!("web{n}@127.0.0.1"));
+        let launch = super::short_timers(launch).hosts("");
+        launch.args(&["--seed", "web1,web2,web3"]).start()
+    };
+    let first = start(1);
+    first.wait_for_status_line(&["met 1, need 2", "web2@127.0.0.1"]);
+    assert!(!first.log().contains("cannot resolve"), "{}", first.log());
+    Node::wait_until_voters(&[first, start(2)]);
+}
