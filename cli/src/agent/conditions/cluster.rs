@@ -1,7 +1,7 @@
 //! Conditions of the node's place in its cluster: quorum, partitions, other members and hazards.
 
 use convoke::NoQuorum;
-use convoke_core::remedy::{of_hazard, of_wait};
+use convoke_core::remedy::of_hazard;
 
 use super::losses::{self, voters_first};
 use super::{Facts, Kind, name_some, remedy};
@@ -86,9 +86,8 @@ fn waiting(status: &Status, facts: &Facts) -> Option<Condition> {
         true => (Kind::NotReached, reason?),
         false => (Kind::NoQuorum, reason.unwrap_or("this node has no quorum")),
     };
-    let known = remedy::circumstances(status, facts);
     let mut condition = match &facts.wait {
-        Some(wait) => kind.advising(format!("{wait:#}"), of_wait(wait, &known)),
+        Some(wait) => kind.advising(format!("{wait:#}"), remedy::of_wait(wait, status, facts)),
         None => kind.with(reason),
     };
     condition.details = voting.into_iter().flat_map(Voting::seed_lines).collect();

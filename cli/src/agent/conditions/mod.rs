@@ -63,6 +63,8 @@ pub(crate) struct Facts {
     pub(crate) unidentified_seeds: Vec<BootstrapSeed>,
     /// The seeds that run, but with other credentials or another name.
     pub(crate) mismatched_seeds: Vec<SocketAddr>,
+    /// The mistake in the settings that explains why the seeds fail, with its fix.
+    pub(crate) seed_mistake: Option<String>,
     /// What the status document's `voting.reason`, `hazards` and `health` were made from. An agent of
     /// an earlier release gives only the texts.
     pub(crate) wait: Option<NoQuorum>,

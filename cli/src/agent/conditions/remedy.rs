@@ -3,7 +3,7 @@
 //! Those for a lack of quorum and for hazards belong to [`convoke_core::remedy`], because embedded
 //! nodes give them too. This module supplies their [`circumstances`], and follows the same rules.
 
-use convoke::{BootstrapSeed, Hazard};
+use convoke::{BootstrapSeed, Hazard, NoQuorum};
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_core::remedy::{
@@ -31,6 +31,19 @@ pub(super) fn circumstances<'a>(status: &'a Status, facts: &'a Facts) -> Circums
         seeds: &[],
         mismatched_seed: facts.mismatched_seeds.first().copied(),
         hazards: &facts.hazards,
+    }
+}
+
+/// A new node gets no further by starting seeds or comparing secrets, if its settings cannot find them.
+pub(super) fn of_wait(wait: &NoQuorum, status: &Status, facts: &Facts) -> String {
+    let seeks_seeds = matches!(
+        wait,
+        NoQuorum::Bootstrap { .. } | NoQuorum::Seeds(_) | NoQuorum::JoinOnly
+    );
+    let mistake = facts.seed_mistake.as_deref().filter(|_| seeks_seeds);
+    match mistake.and_then(|it| it.split_at_checked(1)) {
+        Some((initial, rest)) => initial.to_uppercase() + rest,
+        None => convoke_core::remedy::of_wait(wait, &circumstances(status, facts)),
     }
 }
 

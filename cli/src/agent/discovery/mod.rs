@@ -160,6 +160,14 @@ impl Discovery {
         }
     }
 
+    /// The mistake in the settings that explains why the seeds fail, with its fix.
+    pub(crate) fn seed_mistake(&self) -> Option<String> {
+        if !self.mismatched_seeds().is_empty() {
+            return None;
+        }
+        self.followed_seeds()?.port_advice()
+    }
+
     /// Totals for monitoring.
     pub(crate) fn counters(&self) -> convoke_discovery::Counters {
         self.attached.watch().counters()

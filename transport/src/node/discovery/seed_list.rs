@@ -14,6 +14,7 @@ use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 
+use super::moved_port;
 use crate::diagnose::occupant::{Occupant, occupant};
 use crate::node::{Node, WeakNode};
 use crate::peer::Peer;
@@ -45,6 +46,8 @@ struct State {
     bootstraps: bool,
     /// Whether the targets have changed since the last pass.
     is_replaced: bool,
+    /// Whether [`SeedList::port_advice`] has been logged.
+    has_warned_of_port: bool,
     /// What each `Target::Word` has turned out to be.
     words: HashMap<NodeName, Meaning>,
     /// The member for each target. `None` unless all were running when the last pass began.
@@ -163,6 +166,20 @@ impl SeedList {
         missing.await.unwrap_or_default()
     }
 
+    /// The cause and the fix, if the node finds no cluster, and the number in its name seems to have
+    /// moved its port away from that of its own seed.
+    #[doc(hidden)]
+    pub fn port_advice(&self) -> Option<String> {
+        let node = self.node.upgrade()?;
+        let view = node.view();
+        if view.size() > 1 && view.quorum_status().epoch().is_some() {
+            return None;
+        }
+        let failed = node.seed_failures().into_iter().map(|(address, _)| address);
+        let silent: Vec<_> = failed.filter(|at| !self.seeds.is_mismatch(*at)).collect();
+        moved_port::advice(&node.discovery_identity(), &self.counted(), &silent)
+    }
+
     /// What the targets stand for. A host that no pass has looked up is left out.
     fn counted(&self) -> Vec<BootstrapSeed> {
         let state = lock(&self.state);
@@ -192,6 +209,11 @@ impl SeedList {
                 std::mem::take(&mut state.is_replaced),
             )
         };
+        if let Some(advice) = self.port_advice()
+            && !std::mem::replace(&mut lock(&self.state).has_warned_of_port, true)
+        {
+            tracing::warn!(node = %node.name(), "{advice}");
+        }
         if is_replaced {
             // The command fails only if the node has stopped, which is harmless here.
             let _ = node.command(Command::SeedsReplaced).await;

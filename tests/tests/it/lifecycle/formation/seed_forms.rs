@@ -97,3 +97,24 @@ fn nodes_on_loopback_wait_for_words_as_node_names() {
     assert!(!first.log().contains("cannot resolve"), "{}", first.log());
     Node::wait_until_voters(&[first, start(2)]);
 }
+
+#[test]
+fn a_numbered_name_that_misses_its_own_seed_says_so() {
+    let network = Network::new(2);
+    let launch = |n: u8, seeds: &str| {
+        let launch = network.launch_named(n, &format!("web{n}@web{n}"));
+        let launch = super::short_timers(launch).hosts(&hosts(2));
+        launch.args(&["--seed", seeds])
+    };
+    let mut nodes =
+        [(1, "web1,web2"), (2, "10.77.0.1,10.77.0.2")].map(|(n, seeds)| launch(n, seeds).start());
+    for (node, port) in nodes.iter_mut().zip(["port 4371", "port 4372"]) {
+        let words = [port, "the number in its name", "node names", &node.name];
+        node.wait_for_log(&words);
+        let status = node.wait_for_status_line(&words);
+        assert!(!status.contains("Start the missing"), "{status}");
+        node.terminate();
+    }
+    let advised = (1..=2).map(|n| launch(n, "web1@web1,web2@web2"));
+    Node::wait_until_voters(&Node::start_all(advised));
+}
