@@ -17,7 +17,7 @@ pub(super) fn founds_alone(settings: &Settings) -> Option<String> {
 }
 
 /// A remark on `node.name`, if DNS discovery would look for this node under another name. Nobody needs to
-/// find a worker.
+/// find a worker. A running node also gives it, in its log and as a remedy.
 pub(crate) fn unfindable_name(settings: &Settings) -> Option<String> {
     let name = &settings.node.name;
     let cluster = &settings.cluster;

@@ -17,7 +17,7 @@ use convoke_core::remedy::Step;
 use convoke_discovery::{Seed, Strategy, WatchOptions};
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{self, Settings};
+use crate::config::{self, Settings, pitfalls};
 use crate::model::voting::SeedFailure;
 use crate::model::{DiscoveryState, SeedState, Trouble};
 use name_check::NameCheck;
@@ -39,6 +39,8 @@ pub(crate) struct Discovery {
     may_any_found: AtomicBool,
     attached: convoke::discovery::Discovery,
     name_check: Arc<NameCheck>,
+    /// Why the other nodes' discovery cannot find this node, with the fix.
+    unfindable_name: Option<String>,
     stopping: CancellationToken,
 }
 
@@ -67,6 +69,10 @@ impl Discovery {
             let checking = async move { name_check.follow(attached.watch()).await };
             tokio::spawn(stopping.clone().run_until_cancelled_owned(checking));
         }
+        let unfindable_name = pitfalls::unfindable_name(settings);
+        if let Some(warning) = &unfindable_name {
+            tracing::warn!("{warning}");
+        }
         Self {
             node: node.clone(),
             strategy: settings.cluster.discovery,
@@ -75,6 +81,7 @@ impl Discovery {
             may_any_found: settings.may_any_found().into(),
             attached,
             name_check,
+            unfindable_name,
             stopping,
         }
     }
@@ -162,10 +169,11 @@ impl Discovery {
 
     /// The mistake in the settings that explains why the seeds fail, with its fix.
     pub(crate) fn seed_mistake(&self) -> Option<String> {
-        if !self.mismatched_seeds().is_empty() {
-            return None;
+        if self.mismatched_seeds().is_empty() {
+            self.followed_seeds()?.port_advice()
+        } else {
+            self.unfindable_name.clone()
         }
-        self.followed_seeds()?.port_advice()
     }
 
     /// Totals for monitoring.

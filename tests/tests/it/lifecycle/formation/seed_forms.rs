@@ -118,3 +118,34 @@ fn a_numbered_name_that_misses_its_own_seed_says_so() {
     let advised = (1..=2).map(|n| launch(n, "web1@web1,web2@web2"));
     Node::wait_until_voters(&Node::start_all(advised));
 }
+
+#[test]
+fn a_records_of_nodes_with_host_names_are_explained() {
+    let network = Network::new(2);
+    let hosts = hosts(2).replace('\n', " replicas\n");
+    let launch = |n: u8| {
+        let launch = network.launch_named(n, &format!("convoke@web{n}"));
+        let launch = super::short_timers(launch).resolver("").hosts(&hosts);
+        launch
+            .env("CONVOKE_CLUSTER_EXPECT", "2")
+            .env("CONVOKE_CLUSTER_DISCOVERY", "dns")
+            .env("CONVOKE_CLUSTER_DNS_NAME", "replicas")
+    };
+    let words = [
+        "A records cannot find",
+        "cluster.static.seeds = [\"replicas\"]",
+    ];
+    let mut nodes = Node::start_all((1..=2).map(launch));
+    nodes[0].wait_for_log(&words);
+    let status = nodes[0].wait_for_status_line(&words);
+    assert!(!status.contains("another secret"), "{status}");
+    for node in &mut nodes {
+        node.terminate();
+        node.restart_as(|launch| {
+            launch
+                .env("CONVOKE_CLUSTER_DISCOVERY", "static")
+                .env("CONVOKE_CLUSTER_STATIC_SEEDS", "replicas")
+        });
+    }
+    Node::wait_until_voters(&nodes);
+}
