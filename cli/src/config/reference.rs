@@ -109,6 +109,9 @@ provide secrets. Its group may write it only in a directory of that group that i
 group-writable, as a pod's volume is. The same holds for `security.key`. For files with several secrets, see
 [Rotating the secret](rotation.md).
 
+A file that is mounted into a container keeps its owner, so the image's user 65532 cannot read it with mode
+0600. On the host, give it mode 0644 in a private directory, and mount the file itself read-only.
+
 ## Checking
 
 `convoke config check` runs the checks of a start without binding a port or changing a file, so it is safe

@@ -192,6 +192,43 @@ mod unprivileged {
     }
 
     #[test]
+    fn the_advice_for_a_secret_of_another_user_lets_the_agent_read_it() {
+        let fleet = Fleet::new();
+        let file = fleet.folder().join("secret");
+        write(&fleet, "secret", convoke::Secret::generate().to_text());
+        for (mount, owner, group, mode, advised) in [
+            ("ro", 1000, 1000, "664", "644"),
+            ("ro", 1000, 1000, "600", "644"),
+            ("ro", 1000, NOBODY, "660", "640"),
+            ("ro", NOBODY, 1000, "666", "600"),
+            ("rw", 1000, 1000, "644", "600"),
+        ] {
+            let read = || {
+                let prepare = format!(
+                    "mount -t tmpfs -o mode=755 none /run && touch /run/secret && \
+                     mount --bind -o {mount} {file:?} /run/secret"
+                );
+                let command = fleet.command(&["secret", "fingerprint", "/run/secret"]);
+                run(&mut as_nobody(&prepare, &command))
+            };
+            chown(&file, Some(owner), Some(group)).unwrap();
+            chmod(&fleet, mode, "secret");
+            let advice = read().expect_code(1).stderr.clone();
+            assert_eq!(advice.contains("read-only"), mount == "rw", "{advice}");
+            let command = advice.split('`').nth(1).expect(&advice);
+            assert!(command.contains(&format!("chmod {advised}")), "{advice}");
+            // A command without a file is for the host's.
+            let script = match command.contains("/run/secret") {
+                true => command.replace("/run/secret", "\"$0\""),
+                false => format!("{command} \"$0\""),
+            };
+            let mut shell = std::process::Command::new("sh");
+            run(shell.args(["-c", &script]).arg(&file)).expect_code(0);
+            read().expect_code(0);
+        }
+    }
+
+    #[test]
     fn a_closed_configuration_directory_is_never_taken_for_an_absent_file() {
         let fleet = Fleet::new();
         let start = || {

@@ -10,6 +10,7 @@ use convoke_discovery::pem::{Block, Kind, Pem, PemError};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::secret::file::is_exposed;
+use crate::secret::remedy;
 use crate::security::CredentialError;
 
 /// A file that has been read, and what it is for.
@@ -23,8 +24,9 @@ impl<'a> PemFile<'a> {
     pub(crate) fn read(purpose: &'static str, path: &'a Path) -> Result<Self, CredentialError> {
         let pem = Pem::read(path).map_err(|cause| match cause {
             PemError::Io(cause) if cause.kind() == ErrorKind::PermissionDenied => {
-                let remedy = "let this user read it, or under systemd pass it with LoadCredential=";
-                error(purpose, path, format!("{cause}: {remedy}"))
+                let fix = "let this user read it, or under systemd pass it with LoadCredential=";
+                let in_container = remedy::of_denial(path, &cause);
+                error(purpose, path, format!("{cause}: {fix}{in_container}"))
             }
             cause => error(purpose, path, cause),
         })?;
@@ -63,7 +65,8 @@ impl<'a> PemFile<'a> {
         let mode = file.metadata().map_err(failed)?.mode() & 0o7777;
         if is_exposed(mode, self.path, &file) {
             return Err(self.error(format!(
-                "it is accessible to other users (mode {mode:04o}): run `chmod 600` on it, or in a container mount it read-only"
+                "it is accessible to other users (mode {mode:04o}): {}",
+                remedy::of_exposure(self.path)
             )));
         }
         Ok(key)

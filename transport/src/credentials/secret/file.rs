@@ -6,7 +6,7 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt
 use std::path::Path;
 
 use ring::rand::{SystemRandom, generate};
-use rustix::fs::{Access, StatVfsMountFlags, access, fstatvfs};
+use rustix::fs::{Access, StatVfsMountFlags, access, fstatvfs, statvfs};
 use zeroize::Zeroizing;
 
 use super::SecretError;
@@ -54,13 +54,20 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
 /// shared volume, and never world-writable. It may be world-readable only if it is a mounted secret,
 /// whose mode the container runtime chooses.
 pub(crate) fn is_exposed(mode: u32, path: &Path, file: &File) -> bool {
-    let in_container_secrets = || {
-        path.canonicalize()
-            .is_ok_and(|path| path.starts_with(CONTAINER_SECRETS))
-    };
     mode & 0o002 != 0
         || (mode & 0o020 != 0 && !is_shared_with_group(path, file))
-        || (mode & 0o004 != 0 && !is_read_only_mount(file) && !in_container_secrets())
+        || (mode & 0o004 != 0 && !is_read_only_mount(file) && !is_container_secret(path))
+}
+
+fn is_container_secret(path: &Path) -> bool {
+    path.canonicalize()
+        .is_ok_and(|path| path.starts_with(CONTAINER_SECRETS))
+}
+
+/// Like the exceptions of [`is_exposed`], but without opening the file, which may be a pipe.
+pub(super) fn may_be_world_readable(path: &Path) -> bool {
+    statvfs(path).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
+        || is_container_secret(path)
 }
 
 /// Whether the file's directory is set-group-ID or writable for the file's group. At every mount,

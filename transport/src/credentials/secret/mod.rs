@@ -7,6 +7,7 @@
 pub(crate) mod file;
 mod keyring;
 mod keys;
+pub(crate) mod remedy;
 
 use std::fmt;
 use std::fs::{self, OpenOptions};
@@ -62,7 +63,7 @@ pub enum SecretError {
         cause: Box<SecretError>,
     },
     /// Other users can read or write the file.
-    #[error("the secret file {path} is accessible to other users (mode {mode:04o}): run `chmod 600 {path}`, or in a container mount it read-only", path = path.display())]
+    #[error("the secret file {} is accessible to other users (mode {mode:04o}): {}", path.display(), remedy::of_exposure(path))]
     Exposed {
         /// The file.
         path: PathBuf,
@@ -76,7 +77,7 @@ pub enum SecretError {
         path: PathBuf,
     },
     /// The file cannot be read or created.
-    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions{}", path.display(), either(", or set security.secret_file", ""))]
+    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions{}{}", path.display(), either(", or set security.secret_file", ""), remedy::of_denial(path, cause))]
     Io {
         /// The operation that failed: `read` or `create`.
         action: &'static str,
