@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke_core::NodeName;
+use rustix::io::Errno;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -54,7 +55,7 @@ enum Host {
     Up,
     /// It refused a TCP connection, which a running node accepts for crash hints.
     Refusing,
-    /// No host has the address, or there is no route to it.
+    /// No host has the address, there is no route to it, or a firewall rejects the connection.
     Unreached,
     /// It did not respond.
     Silent,
@@ -161,8 +162,8 @@ impl Path {
                 format!("start the node; if it is running and not frozen, check its gossip address (`convoke cluster status` on its host), and open UDP port {port} in both directions in the firewalls on and between both hosts"),
             ),
             (PortState::Silent, Host::Unreached) => bad(
-                format!("host {} is unreachable: the address is unused, or there is no route to it", to.ip()),
-                "check the node name and address, that the host is up, and the routes on both hosts".to_owned(),
+                format!("host {} is unreachable: the address is unused, there is no route to it, or a firewall rejects the packets", to.ip()),
+                format!("check the node name and address, that the host is up, and the routes on both hosts, then open UDP port {port} in both directions in the firewalls on and between both hosts"),
             ),
             (PortState::Silent, Host::Silent) => bad(
                 format!("no response from {to} or its host: a firewall is dropping packets, the host is down or frozen, or the address is wrong"),
@@ -171,21 +172,26 @@ impl Path {
         }
     }
 
+    /// The kernel reports a firewall's ICMP "prohibited" as an unreachable host or network, and for IPv6
+    /// as a denied permission. Hosts limit those replies, so the check cannot rely on reading one.
     fn unsent(&self, error: &io::Error) -> Outcome {
         let (to, found) = (self.to, format!("cannot send to {}: {error}", self.to));
+        let port = to.port();
+        let open = format!(
+            "open UDP port {port} in both directions in the firewalls on and between both hosts"
+        );
         let fix = match error.kind() {
+            ErrorKind::PermissionDenied if Errno::from_io_error(error) == Some(Errno::ACCESS) => {
+                format!("a firewall or a route prohibits the packets: {open}, and check this host's routes")
+            }
             ErrorKind::PermissionDenied => {
-                format!(
-                    "allow outbound UDP to port {} in this host's firewall",
-                    to.port()
-                )
+                format!("allow outbound UDP to port {port} in this host's firewall")
             }
-            ErrorKind::HostUnreachable => {
-                "host unreachable: check the node name and address, and that the host is up"
-                    .to_owned()
-            }
+            ErrorKind::HostUnreachable => format!(
+                "host unreachable, or a firewall rejects the packets, as firewalld does by default: check the node name and address, and that the host is up, then {open}"
+            ),
             ErrorKind::NetworkUnreachable => {
-                "network unreachable: check the address and this host's routes".to_owned()
+                "network unreachable: check the address and this host's routes, then look for a firewall reject rule".to_owned()
             }
             _ => "check the address and this host's network configuration".to_owned(),
         };

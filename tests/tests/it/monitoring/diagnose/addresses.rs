@@ -21,6 +21,27 @@ fn a_wrong_family_and_a_small_mtu_are_named() {
 }
 
 #[test]
+fn a_firewall_that_rejects_packets_as_prohibited_is_named() {
+    for (ip, reply) in [
+        ("10.77.0.N", "icmp type admin-prohibited"),
+        ("10.77.0.N", "icmp type host-prohibited"),
+        ("fd77::N", "icmpv6 type admin-prohibited"),
+    ] {
+        let network = Network::new(2);
+        let name = |n: &str| format!("convoke@{}", ip.replace('N', n));
+        let node = network.launch_named(1, &name("1")).start();
+        network.host(2).firewall(&format!(
+            "table inet test {{ chain in {{ type filter hook input priority 0; meta l4proto {{ tcp, udp }} reject with {reply}; }}; }}\n"
+        ));
+        // The second check meets the host's limit on ICMP errors.
+        for _ in 0..2 {
+            let fix = ["open UDP port 4370", "firewalls on and between"];
+            Diagnosis::by(&node, &name("2")).expect_failed("udp", &[], &fix);
+        }
+    }
+}
+
+#[test]
 fn every_address_of_a_name_is_checked() {
     let network = Network::new(3);
     let hosts = "10.77.0.1 box\n10.77.0.2 box\n10.77.0.3 box\n127.0.1.1 debian\n";
