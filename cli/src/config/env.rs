@@ -166,9 +166,15 @@ fn unknown(variable: &str, origin: Origin) -> Problem {
             .chain([CONFIG])
             .chain(CLIENT),
     );
-    let hint = near
-        .map(|near| format!(": did you mean {near}?"))
-        .unwrap_or_default();
+    // The nearest name would invite the secret itself as the value of a path.
+    let holds_secret = variable.ends_with("_SECRET") || variable.ends_with("_COOKIE");
+    let hint = match near.filter(|_| !holds_secret) {
+        Some(near) => format!(": did you mean {near}?"),
+        None if holds_secret || variable.contains("_SECRET_") => {
+            ": the secret is read only from a file: unset this variable, and set CONVOKE_SECURITY_SECRET_FILE to the file's path".to_owned()
+        }
+        None => String::new(),
+    };
     let message = format!("unknown variable{hint}");
     Problem {
         origin,

@@ -68,6 +68,20 @@ fn an_unknown_variable_is_an_error_with_a_suggestion() {
 }
 
 #[test]
+fn a_variable_for_the_secret_is_pointed_to_the_file() {
+    for name in ["SECRET", "SECURITY_SECRET", "SECRET_FILE", "NODE_COOKIE"] {
+        let variable = format!("CONVOKE_{name}");
+        let error = from_environment(&[(&variable, "hunter2")]).unwrap_err();
+        let error = error.to_string();
+        assert!(
+            error.contains("set CONVOKE_SECURITY_SECRET_FILE to the file's path"),
+            "{error}"
+        );
+        assert!(!error.contains("hunter2"), "{error}");
+    }
+}
+
+#[test]
 fn kubernetes_service_variables_are_accepted() {
     let links = [
         ("CONVOKE_SERVICE_HOST", "10.0.0.1"),
