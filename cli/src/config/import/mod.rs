@@ -4,6 +4,7 @@
 mod erlang;
 mod serf;
 mod source;
+mod variables;
 mod yaml;
 
 use std::collections::BTreeMap;
@@ -52,7 +53,8 @@ pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
         document if serf::is_serf(&document) => serf::convert(&[document]),
         document => convert(&document, open)
             .map_err(|error| yaml::explain(error, &document))
-            .map_err(|error| erlang::explain(error, &document)),
+            .map_err(|error| erlang::explain(error, &document))
+            .map_err(|error| variables::explain(error, &document)),
     }
 }
 

@@ -7,13 +7,17 @@ use crate::config::file::Document;
 /// Replaces the error of an import if the file is YAML. Some YAML is valid HOCON, so only a file that
 /// could not be imported is tested.
 pub(super) fn explain(error: ConfigError, document: &Document) -> ConfigError {
-    let extension = document.path().extension().unwrap_or_default();
-    if !(extension == "yaml" || extension == "yml" || looks_like_yaml(document.text())) {
+    if !is_yaml(document) {
         return error;
     }
     let message = "this looks like YAML, which cannot be imported: specify EMQX's emqx.conf or \
         cluster.conf, or Serf's JSON. If the YAML embeds such a file, save that part by itself";
     ConfigError::of(Origin::file(document.path()), message.into())
+}
+
+pub(super) fn is_yaml(document: &Document) -> bool {
+    let extension = document.path().extension().unwrap_or_default();
+    extension == "yaml" || extension == "yml" || looks_like_yaml(document.text())
 }
 
 /// Whether every unindented line is a document marker, a list item or a key with a colon. HOCON would

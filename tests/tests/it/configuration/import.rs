@@ -221,6 +221,27 @@ fn yaml_is_refused_by_name() {
 }
 
 #[test]
+fn variables_are_refused_with_their_equivalents() {
+    for text in [
+        "EMQX_NODE__NAME=emqx@192.0.2.1\nEMQX_NODE__COOKIE=do-not-print\n",
+        "export EMQX_NODE__COOKIE='do-not-print'\nexport EMQX_NODE__NAME=emqx@192.0.2.1\n",
+        "services:\n  emqx:\n    environment:\n      - \"EMQX_NODE__NAME=emqx@192.0.2.1\"\n",
+    ] {
+        let refused = import(text);
+        let words = ["EMQX_* variables", "CONVOKE_NODE_NAME for EMQX_NODE__NAME"];
+        refused.expect_code(78).expect_complaint(&words);
+        for absent in ["found no node", "do-not-print"] {
+            assert!(!refused.stderr.contains(absent), "{refused:?}");
+        }
+    }
+    import("EMQX_LOG__LEVEL=debug\n")
+        .expect_code(78)
+        .expect_complaint(&["none of them has an equivalent"]);
+    let broken = import("# EMQX_NODE__NAME overrides this\nnode {\n");
+    assert!(!broken.expect_code(78).stderr.contains("variables"));
+}
+
+#[test]
 fn erlang_terms_are_refused_by_name() {
     for text in [
         "[{ekka, [{cluster_name, shop}]}].\n",
