@@ -10,7 +10,7 @@ die() { echo "$script: $*" >&2; exit 1; }
 
 usage() { sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$script"; }
 
-# The Debian package that provides each requirement.
+# The Debian packages that provide each requirement.
 declare -A packages=(
     [cc]=build-essential [ip]=iproute2 [nft]=nftables [dnsmasq]=dnsmasq-base [epmd]=erlang-base
     [etcd]=etcd-server [etcdctl]=etcd-client [systemd-analyze]=systemd [libfaketime]=libfaketime
@@ -19,7 +19,7 @@ declare -A packages=(
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
     [gunicorn]=gunicorn [kill]=procps [dbus]=dbus [memberlist]=golang-github-hashicorp-memberlist-dev
     [aarch64-linux-gnu-gcc]=gcc-aarch64-linux-gnu [arm64-libc]=libc6-dev-arm64-cross [qemu-aarch64]=qemu-user
-    [musl-gcc]=musl-tools [musl-unwinder]=libunwind-14-dev
+    [musl-gcc]=musl-tools [musl-unwinder]=libunwind-14-dev [bindfs]=bindfs [rclone]='rclone fuse3'
 )
 
 probe() {
@@ -32,6 +32,8 @@ probe() {
         systemd) [ -x /lib/systemd/systemd ] && [ -x /bin/kill ] && unshare --mount --cgroup sh -ec \
             'mount -t cgroup2 none "$0"; rmdir "$(mktemp -d -p "$0")"' "$scratch" ;;
         dbus) [ -e /lib/systemd/system/dbus.service ] && command -v dbus-daemon ;;
+        bindfs) command -v bindfs && [ -w /dev/fuse ] ;;
+        rclone) command -v rclone && command -v fusermount3 && [ -w /dev/fuse ] ;;
         arm64-libc) [ -e /usr/aarch64-linux-gnu/include/stdio.h ] ;;
         target-*) [ -d "$(rustc --print target-libdir --target "${1#target-}")" ] ;;
         std-*) probe "target-${1#std-}" || command -v micromamba ;;
@@ -59,7 +61,7 @@ have() { [ -n "${found[$1]:-}" ] || { probe "$1" && found[$1]=1; }; }
 install_missing() {
     local requirement missing=()
     for requirement in cc "$@"; do
-        have "$requirement" || missing+=("${packages[$requirement]}")
+        have "$requirement" || missing+=(${packages[$requirement]})
     done
     if [ ${#missing[@]} != 0 ] && have root && have apt-get; then
         tests/tools/install-packages "${missing[@]}" || echo "$script: continuing without ${missing[*]}" >&2
@@ -84,6 +86,8 @@ can_run() {
             namespaces) needed="iproute2 and permission to create namespaces" ;;
             systemd) needed="the packages systemd and procps, and permission to create a cgroup" ;;
             tun) needed="access to /dev/net/tun" ;;
+            bindfs) needed="the package bindfs, and access to /dev/fuse" ;;
+            rclone) needed="the packages rclone and fuse3, and access to /dev/fuse" ;;
             npm-packages) needed="'npm ci' to succeed in tests/browser" ;;
             std-*) needed="micromamba, or rustup target add ${requirement#std-}" ;;
             git) needed="a Git clone" ;;
