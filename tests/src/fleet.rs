@@ -291,6 +291,7 @@ impl Launch {
             std::fs::write(path, text).expect("the fleet's folder is writable");
         }
         self.hosts = Some(file);
+        // As `/etc/host.conf` does on most distributions and in the image.
         self.env("RESOLV_MULTI", "on")
     }
 

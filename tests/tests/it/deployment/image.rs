@@ -56,6 +56,23 @@ fn the_image_runs_as_any_user_with_only_its_volume_writable() {
     run(Command::new("chmod").args(["-R", "a+rX,go-w"]).arg(&secret)).expect_code(0);
     elsewhere.mount(&secret, DATA, true);
     serve(&elsewhere, folder.path(), &["kv put kept 1"]);
+
+    on_two_networks(&image, &volume("networks"));
+}
+
+/// Docker gives the host name one line in `/etc/hosts` for each network, in any order.
+fn on_two_networks(image: &Image, volume: &Path) {
+    let host = Host::new();
+    host.ip("link add eth0 up type bridge\naddress add 10.9.0.1/24 dev eth0\n");
+    // Only the second line has an address that the node can bind.
+    let hosts = "10.8.0.1 web1\n10.9.0.1 web1\n";
+    fs::write(image.root().join("etc/hosts"), hosts).expect("the folder is writable");
+    let mut container = image.container(&host);
+    container.mount(volume, DATA, false);
+    container
+        .env
+        .insert("CONVOKE_NODE_NAME".into(), "convoke@web1".into());
+    serve(&container, volume.parent().expect("it has one"), &[]);
 }
 
 fn has_the_settings_of_the_containerfile(image: &Image) {
