@@ -19,7 +19,7 @@ declare -A packages=(
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
     [gunicorn]=gunicorn [kill]=procps [dbus]=dbus [memberlist]=golang-github-hashicorp-memberlist-dev
     [aarch64-linux-gnu-gcc]=gcc-aarch64-linux-gnu [arm64-libc]=libc6-dev-arm64-cross [qemu-aarch64]=qemu-user
-    [musl-gcc]=musl-tools [musl-unwinder]=libunwind-14-dev [bindfs]=bindfs [rclone]='rclone fuse3'
+    [musl-gcc]=musl-tools [musl-unwinder]=libunwind-14-dev [iptables]=iptables [bindfs]=bindfs [rclone]='rclone fuse3'
 )
 
 probe() {
@@ -32,6 +32,7 @@ probe() {
         systemd) [ -x /lib/systemd/systemd ] && [ -x /bin/kill ] && unshare --mount --cgroup sh -ec \
             'mount -t cgroup2 none "$0"; rmdir "$(mktemp -d -p "$0")"' "$scratch" ;;
         dbus) [ -e /lib/systemd/system/dbus.service ] && command -v dbus-daemon ;;
+        docker) tests/tools/docker-engine true ;;
         bindfs) command -v bindfs && [ -w /dev/fuse ] ;;
         rclone) command -v rclone && command -v fusermount3 && [ -w /dev/fuse ] ;;
         arm64-libc) [ -e /usr/aarch64-linux-gnu/include/stdio.h ] ;;
@@ -86,6 +87,7 @@ can_run() {
             namespaces) needed="iproute2 and permission to create namespaces" ;;
             systemd) needed="the packages systemd and procps, and permission to create a cgroup" ;;
             tun) needed="access to /dev/net/tun" ;;
+            docker) needed="apt-get, micromamba, and 'tests/tools/docker-engine true' to succeed" ;;
             bindfs) needed="the package bindfs, and access to /dev/fuse" ;;
             rclone) needed="the packages rclone and fuse3, and access to /dev/fuse" ;;
             npm-packages) needed="'npm ci' to succeed in tests/browser" ;;

@@ -2,6 +2,7 @@
 
 mod chart;
 mod container;
+mod docker;
 mod image;
 mod notify;
 mod package;
