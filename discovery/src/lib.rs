@@ -54,6 +54,8 @@
 //! ```
 
 mod backoff;
+#[doc(hidden)]
+pub mod blocking;
 #[cfg(any(feature = "etcd", feature = "k8s"))]
 mod certificate;
 #[cfg(feature = "dns")]

@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::backoff;
+use crate::{backoff, blocking};
 
 /// Time after which the next address is tried while earlier attempts are still pending.
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// Connects to any address of `host`. It has no timeout: the caller must set one.
 pub(super) async fn connect(host: &str, port: u16) -> io::Result<TcpStream> {
-    let mut addresses: Vec<_> = lookup_host((host, port)).await?.collect();
+    let mut addresses = blocking::lookup(host, port).await?;
     // Shuffle, so that an etcd member that accepts connections but cannot serve is not chosen every
     // time.
     fastrand::Rng::with_seed(backoff::jitter_seed()).shuffle(&mut addresses);

@@ -1,15 +1,16 @@
 //! Opens the TCP connections of one check.
 
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs as _};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use convoke_discovery::blocking;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use hyper::http::uri::Authority;
 use tokio::net::TcpStream;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 /// Delay before the next address of a host is tried in parallel (RFC 8305 §5), as in `curl`.
@@ -20,7 +21,10 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(200);
 pub(super) struct Dialer {
     /// A name lookup cannot be cancelled. One that outlasts its probe serves the next, so that silent
     /// name servers occupy one thread for each check.
-    lookup: Option<JoinHandle<io::Result<std::vec::IntoIter<SocketAddr>>>>,
+    lookup: Option<JoinHandle<io::Result<Vec<SocketAddr>>>>,
+    /// The last addresses that were found. They serve while no thread can start for a lookup, so that
+    /// a lack of threads does not fail the check of a healthy service.
+    known: Option<Vec<SocketAddr>>,
 }
 
 impl Dialer {
@@ -40,11 +44,19 @@ impl Dialer {
         if let Ok(ip) = host.parse() {
             return Ok(vec![SocketAddr::new(ip, port)]);
         }
-        let name = (host.to_owned(), port);
-        let start = || spawn_blocking(move || name.to_socket_addrs());
+        let host = host.to_owned();
+        let start = || tokio::spawn(async move { blocking::lookup(&host, port).await });
         let found = self.lookup.get_or_insert_with(start).await;
         self.lookup = None;
-        Ok(found??.collect())
+        match found? {
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                self.known.clone().ok_or(error)
+            }
+            found => {
+                self.known = found.as_ref().ok().cloned();
+                found
+            }
+        }
     }
 }
 

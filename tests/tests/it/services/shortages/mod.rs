@@ -1,5 +1,6 @@
 //! A brief lack of threads, descriptors or disk space leaves no damage.
 
+mod lookups;
 mod programs;
 mod starts;
 mod table;
@@ -47,6 +48,11 @@ fn limit(user: u32, pid: u32, resource: &str, value: u32) {
 fn pid(node: &Node) -> u32 {
     let details = node.api().json("/v1/node").expect("the node answers");
     details["pid"].to_string().parse().expect("a number")
+}
+
+fn threads(pid: u32) -> usize {
+    let threads = fs::read_dir(format!("/proc/{pid}/task"));
+    threads.expect("the process runs").count()
 }
 
 #[track_caller]
