@@ -1,8 +1,9 @@
 //! The Tokio runtimes of the commands.
 //!
-//! If a runtime has no blocking thread and cannot start one, `spawn_blocking` and name lookups panic in
-//! their caller. If it has one, the work waits for that thread. So a process that must outlast a limit on
-//! threads [reserves](reserve_thread) one at its start, and no blocking thread ends for being idle.
+//! If a runtime has no blocking thread and cannot start one, `spawn_blocking` panics in its caller. If it
+//! has one, the work waits for that thread. A node has threads of its own, but the commands and kube use
+//! Tokio's. So a process that must outlast a limit on threads [reserves](reserve_thread) one at its
+//! start, and no blocking thread ends for being idle.
 
 use std::io;
 use std::panic::{self, AssertUnwindSafe};

@@ -14,8 +14,8 @@ use rustls::{CertificateError, ClientConfig, InconsistentKeys, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use super::error::ServerFault;
-use crate::certificate;
 use crate::pem::{Kind, Pem};
+use crate::{blocking, certificate};
 
 /// The PEM files for TLS connections to etcd. They are read for every connection, so a renewed
 /// certificate needs no restart.
@@ -67,7 +67,7 @@ impl TlsFiles {
 /// Builds a connector from the current files.
 pub(super) async fn connector(files: &TlsFiles) -> Result<TlsConnector, ServerFault> {
     let files = files.clone();
-    let config = tokio::task::spawn_blocking(move || config(&files)).await;
+    let config = blocking::run(move || config(&files)).await;
     let config = config.map_err(|error| ServerFault::Lost(error.to_string()))??;
     Ok(TlsConnector::from(Arc::new(config)))
 }
@@ -106,7 +106,7 @@ pub(super) async fn client_defect(files: &TlsFiles) -> Option<String> {
         };
         Some(format!("{} {defect}", client.certificate.display()))
     };
-    tokio::task::spawn_blocking(check).await.ok()?
+    blocking::run(check).await.ok()?
 }
 
 fn config(files: &TlsFiles) -> Result<ClientConfig, ServerFault> {

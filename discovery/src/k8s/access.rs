@@ -5,11 +5,11 @@ use std::time::Duration;
 use kube::Client;
 use kube::config::{Cluster, Config, KubeConfigOptions, Kubeconfig};
 use rustls::crypto::{CryptoProvider, ring};
-use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
 use super::error::K8sError;
 use super::{K8sOptions, certificates, proxy};
+use crate::blocking;
 
 /// Time limit for connecting to the API server.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -96,7 +96,7 @@ pub(super) async fn client(config: Config) -> Result<Client, K8sError> {
         let _ = ring::default_provider().install_default();
     }
     // Building the client runs the credential plugin synchronously.
-    let build = spawn_blocking(|| Client::try_from(config).map_err(unusable));
+    let build = blocking::run(|| Client::try_from(config).map_err(unusable));
     match timeout(PLUGIN_TIMEOUT, build).await {
         Ok(built) => built.map_err(unusable)?,
         Err(_) => Err(unusable(format!(

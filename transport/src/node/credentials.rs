@@ -151,14 +151,18 @@ fn open_store(options: Options) -> Result<CredentialStore, CredentialError> {
     CredentialStore::open(&options.name, secret, bindings, options.security)
 }
 
-/// Loads the credentials of a node that is about to start.
-pub(super) async fn open(options: &Options, tasks: &Tasks) -> Result<CredentialStore, StartError> {
+/// Loads the credentials of a node that is about to start. Without a thread, it reads their files directly.
+pub(super) async fn open(
+    options: &Options,
+    tasks: &Tasks,
+    has_thread: bool,
+) -> Result<CredentialStore, StartError> {
     let (has_files, options) = (Stamps::exist_for(&options.security), options.clone());
     if has_files && tasks.uses_threads() {
         FileWatch::prepare();
     }
     let open = move || open_store(options);
-    let opened = match has_files {
+    let opened = match has_files && has_thread {
         true => tasks
             .spawn_blocking(open)
             .await

@@ -16,7 +16,7 @@ use crate::crash_hints::Listener;
 use crate::driver::Driver;
 use crate::driver::reaped::ReapedRecord;
 use crate::elections::Campaigns;
-use crate::error::StartError;
+use crate::error::{StartError, failed};
 use crate::events::Subscription;
 use crate::identity::{GOSSIP_ALPN, RPC_ALPN};
 use crate::network::metered::{Metered, Traffic};
@@ -101,7 +101,8 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let tasks = Tasks::new(!options.network.is_virtual());
     let claim = Claim::make(&options, &tasks).await?;
     let mut unwind = Unwind(Some((tasks.clone(), claim.clone())));
-    let credential_store = credentials::open(&options, &tasks).await?;
+    let has_thread = reserve_thread(&options, &tasks)?;
+    let credential_store = credentials::open(&options, &tasks, has_thread).await?;
     let Stored {
         store,
         remembered,
@@ -260,6 +261,16 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         resumed_discovery,
     };
     Ok((started, notices))
+}
+
+/// Returns whether the node has a thread for its blocking work. Only a data directory requires one.
+/// Without a directory, such work is rare, and waits until a thread can start.
+fn reserve_thread(options: &Options, tasks: &Tasks) -> Result<bool, StartError> {
+    match (tasks.reserve_thread(), &options.data_dir) {
+        (Ok(()), _) => Ok(true),
+        (Err(_), None) => Ok(false),
+        (Err(cause), Some(dir)) => Err(failed("start a thread for", dir)(cause).into()),
+    }
 }
 
 /// Updates the stored peers with their current ports, if those are found in [`RECALL_TIMEOUT`].

@@ -1,8 +1,9 @@
-//! Tokio support for a node: its tasks, clock, timers and timeouts.
+//! Tokio support for a node: its tasks, threads, clock, timers and timeouts.
 //!
 //! Nothing here knows about peers or connections. All protocol timing is monotonic.
 
 pub(crate) mod clock;
+mod pool;
 pub(crate) mod tasks;
 pub(crate) mod timeout;
 pub(crate) mod timer;

@@ -10,7 +10,7 @@ use std::net::UdpSocket;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use dashmap::DashMap;
 use futures_util::FutureExt as _;
@@ -19,10 +19,8 @@ use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, Id, JoinHandle};
 use tokio_util::task::TaskTracker;
 
+use crate::runtime::pool::{BLOCKING_TIMEOUT, Pool};
 use crate::runtime::timer::Timer;
-
-/// How long blocking work can delay the end of a node.
-const BLOCKING_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A node's running tasks. The tables change only when a task starts or ends.
 #[derive(Clone, Debug)]
@@ -33,8 +31,8 @@ struct Inner {
     /// The runtime that started the node. All tasks run there, because a caller's own runtime may
     /// end before they do.
     home: Handle,
-    /// Whether blocking work may run on other threads.
-    uses_threads: bool,
+    /// Absent if blocking work must not run on other threads.
+    pool: Option<Pool>,
     tracker: TaskTracker,
     quic: DashMap<Id, AbortHandle>,
     own: DashMap<Id, AbortHandle>,
@@ -53,7 +51,7 @@ impl Tasks {
     pub(crate) fn new(uses_threads: bool) -> Self {
         Self(Arc::new(Inner {
             home: Handle::current(),
-            uses_threads,
+            pool: uses_threads.then(Pool::default),
             tracker: TaskTracker::new(),
             quic: DashMap::new(),
             own: DashMap::new(),
@@ -62,7 +60,12 @@ impl Tasks {
     }
 
     pub(crate) fn uses_threads(&self) -> bool {
-        self.0.uses_threads
+        self.0.pool.is_some()
+    }
+
+    /// Starts the thread with which blocking work continues while the system refuses new ones.
+    pub(crate) fn reserve_thread(&self) -> io::Result<()> {
+        self.0.pool.as_ref().map_or(Ok(()), Pool::reserve)
     }
 
     /// Spawns a task that [`Tasks::abort`] ends.
@@ -80,14 +83,14 @@ impl Tasks {
         self.0
             .tracker
             .spawn_on(tokio::time::timeout(BLOCKING_TIMEOUT, ended), &self.0.home);
-        let work = move || {
+        let inner = self.0.clone();
+        self.0.home.spawn(async move {
             let _running = running;
-            work()
-        };
-        match self.0.uses_threads {
-            true => self.0.home.spawn_blocking(work),
-            false => self.0.home.spawn(async move { work() }),
-        }
+            match &inner.pool {
+                Some(pool) => pool.run(work).await,
+                None => work(),
+            }
+        })
     }
 
     /// A runtime for Quinn that spawns its tasks into this set.
@@ -102,6 +105,9 @@ impl Tasks {
         self.0.ended.store(true, Ordering::SeqCst);
         for table in [&self.0.quic, &self.0.own] {
             table.iter().for_each(|task| task.abort());
+        }
+        if let Some(pool) = &self.0.pool {
+            pool.close();
         }
         self.0.tracker.close();
     }

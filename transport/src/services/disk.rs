@@ -114,8 +114,6 @@ impl Disk {
         self.not_before = now + BATCH_INTERVAL;
         let backups = std::mem::take(&mut self.backups);
         let write = shared.disk.begin(&shared.tasks, DataFile::Keys);
-        // Tokio panics here if it has no thread and can start none, and keeps `write` in its queue.
-        let _guard = shared.disk.guard(DataFile::Keys);
         self.state = State::Writing(shared.tasks.spawn_blocking(move || {
             let result = log.write(cluster, backups, &record);
             write.end(&result);

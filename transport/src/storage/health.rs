@@ -55,7 +55,7 @@ pub(crate) struct Write {
 }
 
 /// Fails the write to a file if its holder panics. That write would otherwise look like a hung disk.
-pub(crate) struct PanicGuard {
+struct PanicGuard {
     health: DiskHealth,
     file: DataFile,
 }
@@ -87,15 +87,11 @@ impl DiskHealth {
             }
         });
         Write {
-            guard: self.guard(file),
+            guard: PanicGuard {
+                health: self.clone(),
+                file,
+            },
             _timer: timer,
-        }
-    }
-
-    pub(crate) fn guard(&self, file: DataFile) -> PanicGuard {
-        PanicGuard {
-            health: self.clone(),
-            file,
         }
     }
 

@@ -31,7 +31,9 @@ fn sleeps(node: &Node, span: Duration) -> Result<(), String> {
     std::thread::sleep(span);
     let mut woken = node.wakeups();
     let log = node.log().split_off(logged);
-    let may_wake = |name: &str| name == "node" || (name == "output" && log.contains("overload"));
+    let may_wake = |name: &str| {
+        matches!(name, "node" | "convoke-worker") || (name == "output" && log.contains("overload"))
+    };
     woken.retain(|thread| !may_wake(&thread.0) && !before.contains(thread));
     match woken.is_empty() {
         true => Ok(()),

@@ -1,5 +1,6 @@
 //! A brief lack of threads, descriptors or disk space leaves no damage.
 
+mod library;
 mod lookups;
 mod programs;
 mod starts;
