@@ -23,9 +23,9 @@ pub enum Health {
     /// The task has not run for this long, so its peers may have declared the node failed. The
     /// process was paused, or its runtime is blocked. The node recovers when the task runs again.
     Stalled(Duration),
-    /// The task panicked, which ended the node.
+    /// The task panicked, or another that the node needs did, which ended the node.
     Panicked,
-    /// The node was shut down, halted or aborted, or its runtime has ended.
+    /// The node was shut down, halted or aborted, or its runtime has ended, or one of its sockets has failed.
     Stopped,
 }
 

@@ -45,13 +45,10 @@ impl Listener {
         let is_leaving = Arc::<AtomicBool>::default();
         let (report, problem) = watch::channel(None);
         let port = Port::open(shared, shared.bound().gossip, &report);
-        shared.tasks.spawn(serve(
-            shared.clone(),
-            port,
-            addresses,
-            is_leaving.clone(),
-            report,
-        ));
+        shared.tasks.spawn_lasting(
+            "crash hint",
+            serve(shared.clone(), port, addresses, is_leaving.clone(), report),
+        );
         Self {
             address,
             is_leaving,

@@ -52,7 +52,9 @@ impl CallbackRunner {
         campaigns: Arc<Campaigns>,
     ) -> Self {
         let (queue, calls) = mpsc::channel(CALLS_MAX);
-        shared.tasks.spawn(run(callbacks, calls));
+        shared
+            .tasks
+            .spawn_lasting("callback", run(callbacks, calls));
         Self {
             shared,
             campaigns,

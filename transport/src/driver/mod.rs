@@ -39,11 +39,12 @@ use crate::driver::pauses::PauseLog;
 use crate::driver::reaped::ReapedRecord;
 use crate::driver::replies::Replies;
 use crate::elections::Campaigns;
-use crate::health::{Beat, Health};
+use crate::health::Beat;
 use crate::options::Options;
 use crate::quic::checker::PeerChecker;
 use crate::quic::datagrams::Datagrams;
 use crate::quic::dial::Dials;
+use crate::runtime::tasks::Failure;
 use crate::runtime::timer::Timer;
 use crate::seeds::bootstrap::BootstrapSeeds;
 use crate::seeds::dials::SeedDials;
@@ -151,9 +152,10 @@ impl Driver {
         // The engine's state is never read after a panic.
         let serving = AssertUnwindSafe(self.serve(&mut inputs));
         if serving.catch_unwind().await.is_err() {
-            self.shared.heartbeat.end(Health::Panicked);
-            self.shared.abort();
-            tracing::error!(node = %self.shared.name(), "the protocol task panicked, so the node has stopped");
+            self.shared.tasks.fail(Failure {
+                task: "protocol",
+                has_panicked: true,
+            });
         }
     }
 
@@ -337,7 +339,8 @@ impl Driver {
 }
 
 impl Drop for Driver {
+    /// Ends the node if a lasting task has failed, or if the runtime is dropped.
     fn drop(&mut self) {
-        self.shared.heartbeat.end(Health::Stopped);
+        self.shared.abort();
     }
 }

@@ -179,7 +179,10 @@ pub(super) async fn open(
 pub(super) async fn maintain(shared: Arc<Shared>) {
     let mut current = shared.identity.initial();
     let (mut warned, tasks) = (HashMap::new(), &shared.tasks);
-    tasks.spawn(watch_files(shared.credential_store.clone(), tasks.clone()));
+    tasks.spawn_lasting(
+        "credential reload",
+        watch_files(shared.credential_store.clone(), tasks.clone()),
+    );
     loop {
         log_concerns(&shared, &mut warned);
         tokio::select! {

@@ -162,11 +162,11 @@ impl Node {
         self.0.end();
     }
 
-    /// Waits until the node has ended and its ports are free. A panic in its protocol task also
-    /// ends it: see [`Node::health`]. Cancel safe.
+    /// Waits until the node has ended and its ports are free. It also ends if its runtime is dropped,
+    /// or if a task that it needs panics or ends: see [`Node::health`]. Cancel safe.
     pub async fn closed(&self) {
         self.0.started.shared.tasks.ended().await;
-        // After a panic, cached RPC connections still hold their socket.
+        // A call that was still in progress may have cached a connection, which holds its socket.
         self.0.rpc.clear();
     }
 }

@@ -152,6 +152,11 @@ impl Node {
             watches,
             measuring: Arc::new(Semaphore::new(1)),
         }));
+        let guard = EndGuard(node.downgrade());
+        node.0.started.shared.tasks.spawn(async move {
+            let _guard = guard;
+            std::future::pending::<()>().await;
+        });
         node.apply_maintenance();
         Ok((node, notices))
     }
@@ -282,6 +287,18 @@ impl Inner {
         self.started.shared.abort();
         self.rpc.clear();
         self.started.claim.release();
+    }
+}
+
+/// Held by one of the node's tasks. However those end, the handle then releases its connections, which
+/// would keep the RPC port bound.
+struct EndGuard(WeakNode);
+
+impl Drop for EndGuard {
+    fn drop(&mut self) {
+        if let Some(node) = self.0.upgrade() {
+            node.abort();
+        }
     }
 }
 

@@ -82,7 +82,7 @@ impl Monitor {
             unreachable,
             warning,
         };
-        shared.tasks.spawn(monitor.run(tracker));
+        shared.tasks.spawn_lasting("address", monitor.run(tracker));
         current
     }
 

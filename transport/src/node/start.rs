@@ -2,14 +2,15 @@
 //!
 //! The state file is written before the first packet is sent. A failed start leaves no task running.
 
+use std::future::pending;
 use std::num::NonZeroU16;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::future::BoxFuture;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt as _, StreamExt, stream};
 use tokio::sync::{mpsc, watch};
 
 use crate::crash_hints::Listener;
@@ -187,9 +188,8 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         options.name.clone(),
     );
     let notices = published.subscriptions.subscribe();
-    shared
-        .tasks
-        .spawn(accept::accept(shared.clone(), published.clone()));
+    let gossip = accept::accept(shared.clone(), published.clone());
+    spawn_acceptor(&shared, "gossip port", gossip);
     let services = services::Handle::start(
         &shared,
         &published,
@@ -197,11 +197,8 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         kv,
         has_former_keys,
     );
-    shared.tasks.spawn(rpc::serve(
-        shared.clone(),
-        published.clone(),
-        services.acceptor(),
-    ));
+    let calls = rpc::serve(shared.clone(), published.clone(), services.acceptor());
+    spawn_acceptor(&shared, "RPC port", calls);
     let writer = checkpointer.writer();
     let start_writer = |dir| ReapedWriter::start(dir, &shared.tasks, shared.disk.clone());
     let absent_writer = options.data_dir.clone().map(start_writer);
@@ -222,15 +219,14 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     );
     driver.local_state = local_state;
     let seeds = driver.seeds.clone();
-    shared
-        .tasks
-        .spawn(reaped::follow(shared.clone(), published.clone()));
-    shared.tasks.spawn(probes::probe(
-        shared.clone(),
-        published.clone(),
-        seeds.clone(),
-    ));
-    shared.tasks.spawn(credentials::maintain(shared.clone()));
+    let tasks = &shared.tasks;
+    tasks.spawn_lasting(
+        "reaped member",
+        reaped::follow(shared.clone(), published.clone()),
+    );
+    let probes = probes::probe(shared.clone(), published.clone(), seeds.clone());
+    tasks.spawn_lasting("seed probe", probes);
+    tasks.spawn_lasting("credential", credentials::maintain(shared.clone()));
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
     let address_warning = Monitor::spawn(&shared, &published, &ports, hints.clone());
     shared.tasks.spawn(Box::new(driver).run(inputs));
@@ -271,6 +267,24 @@ fn reserve_thread(options: &Options, tasks: &Tasks) -> Result<bool, StartError> 
         (Err(_), None) => Ok(false),
         (Err(cause), Some(dir)) => Err(failed("start a thread for", dir)(cause).into()),
     }
+}
+
+/// Spawns the lasting task that accepts a port's connections. It ends with its endpoint, which is a
+/// failure of the socket unless a shutdown has closed the endpoint ahead of the last write.
+fn spawn_acceptor(
+    shared: &Arc<Shared>,
+    name: &'static str,
+    accept: impl Future<Output = ()> + Send + 'static,
+) {
+    let node = shared.clone();
+    let outlast_shutdown = move |()| async move {
+        if node.is_draining.load(Ordering::Relaxed) {
+            pending::<()>().await;
+        }
+    };
+    shared
+        .tasks
+        .spawn_lasting(name, accept.then(outlast_shutdown));
 }
 
 /// Updates the stored peers with their current ports, if those are found in [`RECALL_TIMEOUT`].

@@ -7,9 +7,10 @@ use std::fmt;
 use std::future::Future;
 use std::io;
 use std::net::UdpSocket;
+use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use dashmap::DashMap;
@@ -37,6 +38,15 @@ struct Inner {
     quic: DashMap<Id, AbortHandle>,
     own: DashMap<Id, AbortHandle>,
     ended: AtomicBool,
+    failure: OnceLock<Failure>,
+}
+
+/// The end of a task that its node cannot work without.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Failure {
+    /// The task's name in the log.
+    pub(crate) task: &'static str,
+    pub(crate) has_panicked: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -56,6 +66,7 @@ impl Tasks {
             quic: DashMap::new(),
             own: DashMap::new(),
             ended: AtomicBool::new(false),
+            failure: OnceLock::new(),
         }))
     }
 
@@ -71,6 +82,35 @@ impl Tasks {
     /// Spawns a task that [`Tasks::abort`] ends.
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn_as(Kind::Own, task);
+    }
+
+    /// Spawns a task that must run for as long as the node does. If it returns or panics, the set [fails](Tasks::fail).
+    pub(crate) fn spawn_lasting(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) {
+        let tasks = self.clone();
+        // After a panic, every task that shares state with this one is aborted.
+        let caught = AssertUnwindSafe(task).catch_unwind();
+        self.spawn(caught.map(move |outcome| {
+            tasks.fail(Failure {
+                task: name,
+                has_panicked: outcome.is_err(),
+            });
+        }));
+    }
+
+    /// Aborts all tasks, and records why. Does nothing if they have already been aborted.
+    pub(crate) fn fail(&self, failure: Failure) {
+        if !self.0.ended.load(Ordering::SeqCst) {
+            let _ = self.0.failure.set(failure);
+            self.abort();
+        }
+    }
+
+    pub(crate) fn failure(&self) -> Option<Failure> {
+        self.0.failure.get().copied()
     }
 
     /// Runs blocking work. It cannot be aborted, so [`Tasks::ended`] waits a limited time for it to
@@ -211,6 +251,18 @@ mod tests {
         tasks.0.tracker.close();
         tasks.ended().await;
         assert!(tasks.0.own.is_empty(), "{}", tasks.0.own.len());
+    }
+
+    #[tokio::test]
+    async fn the_end_of_a_lasting_task_aborts_the_others() {
+        for has_panicked in [false, true] {
+            let tasks = Tasks::new(true);
+            tasks.spawn_lasting("other", std::future::pending());
+            tasks.spawn_lasting("brief", async move { assert!(!has_panicked) });
+            tasks.ended().await;
+            let task = "brief";
+            assert_eq!(tasks.failure(), Some(Failure { task, has_panicked }));
+        }
     }
 
     #[tokio::test]

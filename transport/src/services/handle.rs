@@ -76,7 +76,9 @@ impl Handle {
             task.clear_kv();
         }
         task.turn(Vec::new());
-        shared.tasks.spawn(Box::new(task).run(inputs));
+        shared
+            .tasks
+            .spawn_lasting("services", Box::new(task).run(inputs));
         Self {
             links,
             feeds,

@@ -129,8 +129,12 @@ impl Task {
                 let turn = shared
                     .tasks
                     .spawn_blocking(|| (self.turn(inputs_due), self));
-                let Ok(turned) = turn.await else { return };
-                (wake, self) = turned;
+                (wake, self) = match turn.await {
+                    Ok(turned) => turned,
+                    Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                    // The runtime is ending.
+                    Err(_) => return pending().await,
+                };
             } else {
                 let has_worked = !inputs_due.is_empty() || self.machine.is_merging();
                 wake = self.turn(inputs_due);

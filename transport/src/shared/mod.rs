@@ -28,7 +28,7 @@ use crate::quic::errors::LogLimit;
 use crate::quic::peers::Peers;
 use crate::quic::pool::Pool;
 use crate::runtime::clock::Clock;
-use crate::runtime::tasks::Tasks;
+use crate::runtime::tasks::{Failure, Tasks};
 use crate::security::Limits;
 use crate::shared::command::{Command, Reply};
 use crate::shared::input::Input;
@@ -210,9 +210,19 @@ impl Shared {
     /// Ends everything at once and without a leave message.
     pub(crate) fn abort(&self) {
         if !self.ended.swap(true, Ordering::SeqCst) {
-            self.heartbeat.end(Health::Stopped);
+            let failure = self.tasks.failure();
+            let (health, verb) = if failure.is_some_and(|failure| failure.has_panicked) {
+                (Health::Panicked, "panicked")
+            } else {
+                (Health::Stopped, "ended")
+            };
+            self.heartbeat.end(health);
             self.tasks.abort();
             self.endpoints.store(None);
+            if let Some(Failure { task, .. }) = failure {
+                // Log filters know this error by this path.
+                tracing::error!(target: "convoke::driver", node = %self.name(), "the {task} task {verb}, so the node has stopped");
+            }
         }
     }
 }

@@ -68,7 +68,10 @@ impl ReapedWriter {
     pub(crate) fn start(dir: PathBuf, tasks: &Tasks, health: DiskHealth) -> Self {
         let (newest, records) = watch::channel(Default::default());
         let (progress, attempted) = watch::channel(0);
-        tasks.spawn(run(dir, tasks.clone(), health, records, progress));
+        tasks.spawn_lasting(
+            "absent.json",
+            run(dir, tasks.clone(), health, records, progress),
+        );
         Self { newest, attempted }
     }
 

@@ -72,7 +72,7 @@ impl StateWriter {
             inputs,
             votes_stored,
         };
-        tasks.spawn(task.run(entries));
+        tasks.spawn_lasting("state.json", task.run(entries));
         Self(Some(Open { newest, progress }))
     }
 

@@ -1,11 +1,13 @@
-//! A node whose runtime is blocked says so.
+//! A node whose runtime is blocked or dropped says so.
 
+use std::net::UdpSocket;
 use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use convoke::faults::FaultyNetwork;
 use convoke::{EngineConfig, Health};
+use tokio::runtime::Runtime;
 
 use crate::common::*;
 
@@ -36,4 +38,33 @@ async fn a_paused_node_has_no_quorum_until_the_voters_confirm_it() {
     node.abort();
     assert_eq!(node.health(), Health::Stopped);
     assert!(!node.view().quorum());
+}
+
+#[test]
+fn a_node_ends_with_its_runtime() {
+    let home = Runtime::new().unwrap();
+    let nodes = home.block_on(async {
+        let nodes = fleet(2, |_| {}).await;
+        // Leaves a connection of the RPC port in the handle.
+        nodes[0].fingerprints(PATIENCE).await;
+        nodes
+    });
+    let node = &nodes[0];
+    let mut events = node.subscribe();
+    let mut owners = node.watch_owners(&Default::default());
+    drop(home);
+
+    assert_eq!(node.health(), Health::Stopped);
+    UdpSocket::bind(node.gossip_address()).unwrap();
+    UdpSocket::bind(node.rpc_address()).unwrap();
+    let waits = async {
+        node.closed().await;
+        assert!(node.wait_for(|_| false).await.is_none());
+        while events.next().await.is_some() {}
+        while owners.next().await.is_some() {}
+        node.kv().put("key", "value").await.unwrap_err();
+        node.shutdown().await;
+    };
+    let other = Runtime::new().unwrap();
+    other.block_on(async { within(PATIENCE, waits).await });
 }

@@ -1,18 +1,29 @@
 //! A node that has panicked or cannot write says so.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::sync::{Arc, Mutex};
 use std::{fs, io};
 
-use convoke::{ForceLeaveError, Health, StoreError};
+use convoke::{ForceLeaveError, Health, MemberState, StoreError};
+use tracing::subscriber::DefaultGuard;
 
 use crate::common::*;
 
-/// A log destination that panics in the task that logs a removal, which is the driver.
-struct PanickingLog;
+/// A log destination that panics in the task that first logs a text. It panics only once, because the
+/// subscriber keeps the failed line, and writes it again with the next.
+#[derive(Clone)]
+struct PanickingLog(Arc<Mutex<Option<&'static str>>>);
+
+fn panic_on(text: &'static str) -> DefaultGuard {
+    let log = PanickingLog(Arc::new(Mutex::new(Some(text))));
+    log_to(move || log.clone())
+}
 
 impl io::Write for PanickingLog {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if String::from_utf8_lossy(line).contains("member removed") {
+        let is_logged = |text: &mut &str| String::from_utf8_lossy(line).contains(*text);
+        let found = self.0.lock().unwrap().take_if(is_logged);
+        if found.is_some() {
             panic_quietly();
         }
         Ok(line.len())
@@ -25,7 +36,8 @@ impl io::Write for PanickingLog {
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_ends_the_node_and_its_pending_commands() {
-    let _guard = log_to(|| PanickingLog);
+    // The driver logs removals.
+    let _guard = panic_on("member removed");
     let (cluster, nodes) = fleet(2, |_| {}).await;
     voted(ms(100), &nodes).await;
     let node = &nodes[0];
@@ -40,6 +52,39 @@ async fn a_panic_ends_the_node_and_its_pending_commands() {
     bind(&cluster[0], node.rpc_address()).unwrap();
     node.shutdown().await;
     assert_eq!(node.health(), Health::Panicked);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_of_a_writer_ends_the_node() {
+    let _guard = panic_on("state.json is writable again");
+    let (cluster, nodes) = stored_fleet(3).await;
+    let (node, data) = (&nodes[0], data_dir(&cluster[0]));
+    let moved = data.with_file_name("moved");
+    fs::rename(&data, &moved).unwrap();
+    node.flush().await.unwrap_err();
+    fs::rename(&moved, &data).unwrap();
+    assert!(matches!(node.flush().await, Err(StoreError::Stopped)));
+
+    within(ms(100), node.closed()).await;
+    assert_eq!(node.health(), Health::Panicked);
+    assert!(node.wait_for(|_| false).await.is_none());
+    until(secs(30), "a peer declares it failed", || {
+        let state = state(node.name(), &nodes[1]);
+        (state != Some(MemberState::Failed)).then(|| format!("{state:?}"))
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_of_the_services_ends_the_node() {
+    let (_cluster, nodes) = apart(2, |_| {}).await;
+    nodes[0].kv().put("key", "value").await.unwrap();
+    let _guard = panic_on("fetching the cluster's keys");
+    // The node may end before or after the join returns.
+    let _ = nodes[1].join(&address(&nodes[0])).await;
+    within(secs(1), nodes[1].closed()).await;
+    assert_eq!(nodes[1].health(), Health::Panicked);
+    assert!(!nodes[1].ready().await);
 }
 
 #[tokio::test(start_paused = true)]
