@@ -18,6 +18,7 @@ use crate::peer::ResolveError;
 use crate::port_map::PortError;
 use crate::security::{CredentialError, NotPermitted};
 use crate::setting_names::{Setting, either, renamed};
+use crate::shortage::Shortage;
 
 const ADVERTISE: Setting = Setting("node.advertise");
 const CLUSTER_NAME: Setting = Setting("cluster.name");
@@ -134,6 +135,11 @@ impl StartError {
             Self::Bind { cause, .. } => cause.kind() == io::ErrorKind::AddrNotAvailable,
             _ => false,
         }
+    }
+
+    /// Whether the host lacks a resource, or the volume of the data directory is absent.
+    pub fn is_shortage(&self) -> bool {
+        matches!(self, Self::Store(StoreError::Io { cause, .. }) if Shortage::of_file(cause).is_some())
     }
 }
 

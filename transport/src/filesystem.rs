@@ -15,9 +15,22 @@ use rustix::process::{getegid, geteuid};
 pub(crate) fn create(dir: &Path, mode: u32) -> io::Result<()> {
     let dir = std::path::absolute(dir)?;
     let missing = dir.ancestors().take_while(|path| !path.exists()).count();
-    DirBuilder::new().recursive(true).mode(mode).create(&dir)?;
+    let created = DirBuilder::new().recursive(true).mode(mode).create(&dir);
+    created.map_err(|error| explain_existing(&dir, error))?;
     let mut parents = dir.ancestors().skip(1).take(missing.max(1));
     parents.try_for_each(sync_parent)
+}
+
+/// The mount point of an absent volume exists, but cannot be examined. Only the second error says why.
+fn explain_existing(dir: &Path, error: io::Error) -> io::Error {
+    if error.kind() != ErrorKind::AlreadyExists {
+        return error;
+    }
+    // `NotFound` stands for a symbolic link without a target.
+    let cause = dir.metadata().err();
+    cause
+        .filter(|cause| cause.kind() != ErrorKind::NotFound)
+        .unwrap_or(error)
 }
 
 /// Extends a permission error with the owner and mode of `path`, and with the user and group of

@@ -117,6 +117,8 @@ mod runtime;
 pub mod seeds;
 pub mod services;
 mod shared;
+#[doc(hidden)]
+pub mod shortage;
 pub mod stats;
 mod storage;
 #[cfg(feature = "testing")]

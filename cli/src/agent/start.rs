@@ -54,7 +54,7 @@ async fn with_address(
 
 fn code(error: &StartError) -> Code {
     match error {
-        _ if error.is_temporary() => Code::Temporary,
+        _ if error.is_temporary() || error.is_shortage() => Code::Temporary,
         StartError::Identity(_) | StartError::NameConflict(_) => Code::Refused,
         _ => Code::Configuration,
     }

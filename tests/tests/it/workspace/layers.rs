@@ -14,7 +14,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["excerpt", "filesystem", "ports", "warning"],
+            &["excerpt", "filesystem", "ports", "shortage", "warning"],
             &[
                 "runtime",
                 "network",
