@@ -18,7 +18,7 @@ use crate::peer::ResolveError;
 use crate::port_map::PortError;
 use crate::security::{CredentialError, NotPermitted};
 use crate::setting_names::{Setting, either, renamed};
-use crate::shortage::Shortage;
+use crate::shortage::{Shortage, quoted_in};
 
 const ADVERTISE: Setting = Setting("node.advertise");
 const CLUSTER_NAME: Setting = Setting("cluster.name");
@@ -84,9 +84,7 @@ pub enum StartError {
         address: SocketAddr,
     },
     /// A socket cannot be bound, for a reason other than a port in use.
-    #[error(
-        "cannot listen on {address} for {purpose} ({cause}): set {} to an address of this machine{}", renamed(.setting), behind_nat(.address, .setting, .cause)
-    )]
+    #[error("cannot listen on {address} for {purpose} ({cause}): {}", bind_remedy(.address, .setting, .cause))]
     Bind {
         /// The socket's purpose, such as `gossip` or `RPC`.
         purpose: &'static str,
@@ -126,10 +124,11 @@ pub enum StartError {
 }
 
 impl StartError {
-    /// Whether a later start may succeed unchanged, once DNS or the network is up, or an earlier node has
-    /// stopped.
+    /// Whether a later start may succeed unchanged, once DNS or the network is up, an earlier node has
+    /// stopped, or a [shortage](Self::is_shortage) has ended.
     pub fn is_temporary(&self) -> bool {
         match self {
+            _ if self.is_shortage() => true,
             Self::Host(_) | Self::Predecessor => true,
             Self::Address(error) => error.is_temporary(),
             Self::Bind { cause, .. } => cause.kind() == io::ErrorKind::AddrNotAvailable,
@@ -137,9 +136,20 @@ impl StartError {
         }
     }
 
-    /// Whether the host lacks a resource, or the volume of the data directory is absent.
+    /// Whether the host lacks disk space, file descriptors, memory or threads, or a volume with the node's
+    /// files is failing or absent. No option is then at fault.
     pub fn is_shortage(&self) -> bool {
-        matches!(self, Self::Store(StoreError::Io { cause, .. }) if Shortage::of_file(cause).is_some())
+        match self {
+            Self::Bind { cause, .. } => Shortage::of(cause).is_some(),
+            Self::Store(StoreError::Io { cause, .. }) => Shortage::of_file(cause).is_some(),
+            Self::Credentials(error) => error.is_shortage(),
+            Self::Host(ResolveError::Host { cause, .. })
+            | Self::Address(AddressError::Unresolved { cause, .. })
+            | Self::PortMap(PortError::Service(cause)) => {
+                quoted_in(cause).is_some_and(|cause| Shortage::of(&cause).is_some())
+            }
+            _ => false,
+        }
     }
 }
 
@@ -158,6 +168,17 @@ impl From<AddressError> for StartError {
             }
             other => Self::Address(other),
         }
+    }
+}
+
+fn bind_remedy(address: &SocketAddr, setting: &str, cause: &io::Error) -> String {
+    match Shortage::of(cause) {
+        Some(shortage) => shortage.remedy().to_owned(),
+        None => format!(
+            "set {} to an address of this machine{}",
+            renamed(&setting),
+            behind_nat(address, setting, cause)
+        ),
     }
 }
 
@@ -335,10 +356,10 @@ fn remedy(cause: &io::Error) -> &'static str {
     if let Some(fault) = WriteFault::of(cause) {
         return fault.remedy();
     }
+    if let Some(shortage) = Shortage::of_file(cause) {
+        return shortage.remedy();
+    }
     match cause.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            "the disk is full; free some space or change node.data_dir"
-        }
         io::ErrorKind::PermissionDenied => {
             "grant this user write permission, as the owner or through the group, or change node.data_dir"
         }
@@ -492,4 +513,75 @@ pub enum RpcError {
     /// The local node has stopped.
     #[error("the node has stopped")]
     Stopped,
+}
+
+#[cfg(test)]
+mod tests {
+    use rustix::io::Errno;
+
+    use super::*;
+    use crate::secret::{KeyringError, SecretError};
+
+    /// The errors of the steps that use the network.
+    fn of_network(number: Errno) -> [StartError; 3] {
+        let cause = io::Error::from(number);
+        [
+            StartError::PortMap(PortError::Service(cause.to_string())),
+            StartError::from(AddressError::Unresolved {
+                name: "a@host".parse().unwrap(),
+                cause: cause.to_string(),
+            }),
+            StartError::Bind {
+                purpose: "gossip",
+                address: ([127, 0, 0, 1], 4370).into(),
+                setting: "node.listen",
+                cause,
+            },
+        ]
+    }
+
+    fn of_files(number: Errno) -> [StartError; 2] {
+        let secret = SecretError::Io {
+            action: "read",
+            path: "secret".into(),
+            cause: number.into(),
+        };
+        [
+            failed("open", "lock".as_ref())(number.into()).into(),
+            StartError::Credentials(KeyringError::File(secret).into()),
+        ]
+    }
+
+    #[test]
+    fn a_shortage_at_any_step_is_temporary_and_advises_no_setting() {
+        for number in [
+            Errno::MFILE,
+            Errno::NOSPC,
+            Errno::NOMEM,
+            Errno::AGAIN,
+            Errno::IO,
+        ] {
+            for error in of_network(number).into_iter().chain(of_files(number)) {
+                let message = error.to_string();
+                assert!(error.is_shortage() && error.is_temporary(), "{message}");
+                assert!(
+                    !message.contains("Options::") && !message.contains("permissions"),
+                    "{message}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_network_error_is_not_taken_for_an_absent_volume() {
+        for number in [Errno::NOTCONN, Errno::TIMEDOUT, Errno::HOSTDOWN] {
+            assert!(of_files(number).iter().all(StartError::is_temporary));
+            assert!(!of_network(number).iter().any(StartError::is_shortage));
+        }
+    }
+
+    #[test]
+    fn a_denied_access_is_not_temporary() {
+        assert!(!of_files(Errno::ACCESS).iter().any(StartError::is_temporary));
+    }
 }

@@ -64,10 +64,34 @@ impl Shortage {
     pub fn of_file(error: &io::Error) -> Option<Self> {
         find(&OF_FILES, error).or_else(|| Self::of(error))
     }
+
+    /// What an operator can do. It names no setting, because none is at fault.
+    pub fn remedy(self) -> &'static str {
+        match self {
+            Self::Space => "the disk is full; free some space",
+            Self::Volume => "check that its volume is mounted and works",
+            Self::Descriptors => "try again later, or raise the limit on open files",
+            Self::Memory => "try again later, or free some memory",
+            Self::Threads => "try again later, or raise the limit on threads",
+            Self::Other => "try again later",
+        }
+    }
+}
+
+/// The error of a possible shortage that a message quotes, with its number. This is the only search of a
+/// text for one. It serves the public variants that keep their cause as text.
+pub(crate) fn quoted_in(message: &str) -> Option<io::Error> {
+    let rows = OF_ANY.iter().chain(&OF_FILES);
+    let mut errors = rows.map(|&(number, _)| io::Error::from(number));
+    errors.find(|error| message.contains(&error.to_string()))
 }
 
 fn find(table: &[(Errno, Shortage)], error: &io::Error) -> Option<Shortage> {
-    let number = Errno::from_io_error(error)?;
+    let number = match Errno::from_io_error(error) {
+        Some(number) => number,
+        // A library that adds a path to an error, as tempfile does, keeps the number only in the text.
+        None => Errno::from_io_error(&quoted_in(&error.get_ref()?.to_string())?)?,
+    };
     let row = table.iter().find(|(listed, _)| *listed == number);
     row.map(|&(_, shortage)| shortage)
 }
@@ -88,6 +112,20 @@ mod tests {
             let error = number.into();
             assert_eq!(Shortage::of(&error), None, "{error}");
             assert_eq!(Shortage::of_file(&error), Some(Shortage::Volume), "{error}");
+        }
+    }
+
+    #[test]
+    fn an_error_keeps_its_meaning_inside_another() {
+        for number in 1..=130 {
+            let error = io::Error::from_raw_os_error(number);
+            let outer = io::Error::other(format!("{error} at path /Too many open files"));
+            assert_eq!(Shortage::of(&outer), Shortage::of(&error), "{error}");
+            assert_eq!(
+                Shortage::of_file(&outer),
+                Shortage::of_file(&error),
+                "{error}"
+            );
         }
     }
 

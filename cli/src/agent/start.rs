@@ -38,8 +38,13 @@ async fn with_address(
             let exit = Exit::new(code(&error), error.to_string());
             return Err(borrowed_port::classify("udp", address.port(), exit));
         }
-        // An address that cannot be bound is often a typing error, so it is reported at once.
-        let waits = error.is_temporary() && !matches!(error, StartError::Bind { .. });
+        // An address that cannot be bound is often a typing error, so it is reported at once. After a
+        // shortage at any other step, the service manager tries again.
+        let is_of_address = matches!(
+            error,
+            StartError::Host(_) | StartError::Address(_) | StartError::Predecessor
+        );
+        let waits = is_of_address && error.is_temporary();
         let message = error.to_string();
         if !waits || began.elapsed() >= timeout {
             return Err(Exit::error(code(&error), message));
@@ -54,7 +59,7 @@ async fn with_address(
 
 fn code(error: &StartError) -> Code {
     match error {
-        _ if error.is_temporary() || error.is_shortage() => Code::Temporary,
+        _ if error.is_temporary() => Code::Temporary,
         StartError::Identity(_) | StartError::NameConflict(_) => Code::Refused,
         _ => Code::Configuration,
     }

@@ -7,6 +7,7 @@ use thiserror::Error;
 
 use super::Interface;
 use crate::setting_names::Setting;
+use crate::shortage::{Shortage, quoted_in};
 
 const ADVERTISE: Setting = Setting("node.advertise");
 const INTERFACE: Setting = Setting("node.interface");
@@ -17,9 +18,7 @@ const LISTEN: Setting = Setting("node.listen");
 #[non_exhaustive]
 pub enum AddressError {
     /// The host in the node name does not resolve.
-    #[error(
-        "cannot resolve the host of {name} ({cause}): add it to DNS or /etc/hosts, or set {INTERFACE}, {LISTEN} or {ADVERTISE}"
-    )]
+    #[error("cannot resolve the host of {name} ({cause}): {}", lookup_remedy(.cause))]
     Unresolved {
         /// The node name.
         name: NodeName,
@@ -72,5 +71,12 @@ impl AddressError {
     /// Whether a late DNS record, DHCP lease or route could be the cause.
     pub fn is_temporary(&self) -> bool {
         !matches!(self, Self::Family { .. })
+    }
+}
+
+fn lookup_remedy(cause: &str) -> String {
+    match quoted_in(cause).as_ref().and_then(Shortage::of) {
+        Some(shortage) => shortage.remedy().to_owned(),
+        None => format!("add it to DNS or /etc/hosts, or set {INTERFACE}, {LISTEN} or {ADVERTISE}"),
     }
 }

@@ -5,16 +5,18 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
+use std::os::unix::net::UnixDatagram;
 use std::sync::Arc;
 
 use convoke_core::Host;
 use quinn::AsyncUdpSocket;
 
-use crate::address::{Choice, Interfaces, Policy};
+use crate::address::{AddressError, Choice, Interfaces, Policy};
 use crate::error::StartError;
 use crate::network::Network;
 use crate::options::Options;
 use crate::shared::Bound;
+use crate::shortage::Shortage;
 use crate::storage::file::StoredState;
 
 type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);
@@ -51,7 +53,8 @@ impl Ports {
         let policy = options.address_policy();
         let policy = policy.with_peers(peers.map(|it| Host::Ip(it.address.ip())));
         let interfaces = Interfaces::read();
-        let choice = policy.choose_from(&interfaces, last.as_slice()).await?;
+        let choice = policy.choose_from(&interfaces, last.as_slice()).await;
+        let choice = choice.map_err(|error| blame_shortage(options, error))?;
         let mut warnings = Vec::from_iter(policy.unused_setting(choice));
         let gossip = bind_gossip(options, choice.listen)?;
         let rpc = bind_rpc(options, gossip.1, &mut warnings)?;
@@ -99,6 +102,20 @@ impl Sockets {
             (self.rpc.clone(), rpc)
         };
         Ok(Self::new(moved, rpc))
+    }
+}
+
+/// Without a socket to ask with, the machine seems to have no interfaces, and the resolver may call a name
+/// unknown. So if no socket can be opened, that is reported instead.
+fn blame_shortage(options: &Options, error: AddressError) -> AddressError {
+    match UnixDatagram::unbound() {
+        Err(cause) if error.is_temporary() && Shortage::of(&cause).is_some() => {
+            AddressError::Unresolved {
+                name: options.name.clone(),
+                cause: cause.to_string(),
+            }
+        }
+        _ => error,
     }
 }
 

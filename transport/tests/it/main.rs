@@ -10,5 +10,6 @@ mod membership;
 mod port_check;
 mod restart;
 mod services;
+mod shortage;
 mod stall;
 mod start;

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::fs::File;
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
@@ -12,6 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use crate::secret::file::is_exposed;
 use crate::secret::remedy;
 use crate::security::CredentialError;
+use crate::shortage::Shortage;
 
 /// A file that has been read, and what it is for.
 pub(crate) struct PemFile<'a> {
@@ -23,11 +24,7 @@ pub(crate) struct PemFile<'a> {
 impl<'a> PemFile<'a> {
     pub(crate) fn read(purpose: &'static str, path: &'a Path) -> Result<Self, CredentialError> {
         let pem = Pem::read(path).map_err(|cause| match cause {
-            PemError::Io(cause) if cause.kind() == ErrorKind::PermissionDenied => {
-                let fix = "let this user read it, or under systemd pass it with LoadCredential=";
-                let in_container = remedy::of_denial(path, &cause);
-                error(purpose, path, format!("{cause}: {fix}{in_container}"))
-            }
+            PemError::Io(cause) => error(purpose, path, unreadable(path, cause)),
             cause => error(purpose, path, cause),
         })?;
         Ok(Self { purpose, path, pem })
@@ -60,7 +57,7 @@ impl<'a> PemFile<'a> {
     /// The first private key. Fails if other users can access the file.
     pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>, CredentialError> {
         let key = self.pem.key().map_err(|cause| self.error(cause))?;
-        let failed = |cause| self.error(PemError::Io(cause));
+        let failed = |cause| self.error(unreadable(self.path, cause));
         let file = File::open(self.path).map_err(failed)?;
         let mode = file.metadata().map_err(failed)?.mode() & 0o7777;
         if is_exposed(mode, self.path, &file) {
@@ -70,6 +67,17 @@ impl<'a> PemFile<'a> {
             )));
         }
         Ok(key)
+    }
+}
+
+fn unreadable(path: &Path, cause: io::Error) -> String {
+    if let Some(shortage) = Shortage::of_file(&cause) {
+        format!("{cause}: {}", shortage.remedy())
+    } else if cause.kind() == ErrorKind::PermissionDenied {
+        let fix = "let this user read it, or under systemd pass it with LoadCredential=";
+        format!("{cause}: {fix}{}", remedy::of_denial(path, &cause))
+    } else {
+        PemError::Io(cause).to_string()
     }
 }
 

@@ -23,6 +23,7 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 use crate::setting_names::either;
+use crate::shortage::Shortage;
 
 pub use keyring::{Keyring, KeyringError, SECRETS_MAX};
 pub(crate) use keys::DerivedKeys;
@@ -77,7 +78,7 @@ pub enum SecretError {
         path: PathBuf,
     },
     /// The file cannot be read or created.
-    #[error("cannot {action} the secret file {} ({cause}): check the path and its permissions{}{}", path.display(), either(", or set security.secret_file", ""), remedy::of_denial(path, cause))]
+    #[error("cannot {action} the secret file {} ({cause}): {}", path.display(), io_remedy(.path, .cause))]
     Io {
         /// The operation that failed: `read` or `create`.
         action: &'static str,
@@ -86,6 +87,23 @@ pub enum SecretError {
         /// The operating system's error.
         cause: io::Error,
     },
+}
+
+impl SecretError {
+    /// Whether the cause is a [shortage on the host](crate::StartError::is_shortage), so that the same call
+    /// may succeed later.
+    pub fn is_shortage(&self) -> bool {
+        matches!(self, Self::Io { cause, .. } if Shortage::of_file(cause).is_some())
+    }
+}
+
+fn io_remedy(path: &Path, cause: &io::Error) -> String {
+    if let Some(shortage) = Shortage::of_file(cause) {
+        return shortage.remedy().to_owned();
+    }
+    let setting = either(", or set security.secret_file", "");
+    let in_container = remedy::of_denial(path, cause);
+    format!("check the path and its permissions{setting}{in_container}")
 }
 
 impl Secret {

@@ -171,6 +171,16 @@ pub enum CredentialError {
     Generate(String),
 }
 
+impl CredentialError {
+    pub(crate) fn is_shortage(&self) -> bool {
+        match self {
+            Self::Secret(KeyringError::File(error)) => error.is_shortage(),
+            Self::File { problem, .. } => crate::shortage::quoted_in(problem).is_some(),
+            Self::Secret(_) | Self::NoPkiFiles | Self::Generate(_) => false,
+        }
+    }
+}
+
 /// [`Security::force_leave_by`] does not allow this node to remove members.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
