@@ -5,6 +5,8 @@ use std::fmt;
 use std::io;
 use std::process::ExitCode;
 
+use convoke::shortage::Shortage;
+
 use crate::config::ConfigError;
 use crate::host::logging;
 use crate::text::escape;
@@ -50,6 +52,11 @@ impl Exit {
         }
     }
 
+    /// `failure` says what failed and why, without advice.
+    pub(crate) fn of_shortage(shortage: Shortage, failure: impl fmt::Display) -> Self {
+        Self::new(Code::Temporary, format!("{failure}: {}", shortage.remedy()))
+    }
+
     /// As [`Exit::new`], wrapped in an [`anyhow::Error`].
     pub(crate) fn error(code: Code, message: impl Into<String>) -> anyhow::Error {
         Self::new(code, message).into()
@@ -63,6 +70,20 @@ impl fmt::Display for Exit {
 }
 
 impl Error for Exit {}
+
+/// Gives [`Code::Temporary`] to an error whose cause is an [`io::Error`] in which `recognize` finds a shortage.
+pub(crate) fn blame_shortage(
+    error: anyhow::Error,
+    recognize: fn(&io::Error) -> Option<Shortage>,
+) -> anyhow::Error {
+    let cause = error
+        .chain()
+        .find_map(|cause| cause.downcast_ref::<io::Error>());
+    match cause.and_then(recognize) {
+        Some(shortage) => Exit::of_shortage(shortage, describe(&error)).into(),
+        None => error,
+    }
+}
 
 /// The [`Exit::problem`] of an error.
 pub(crate) fn problem(error: &anyhow::Error) -> Option<&str> {
@@ -92,7 +113,10 @@ impl Error for Status {}
 
 impl From<ConfigError> for Exit {
     fn from(error: ConfigError) -> Self {
-        Self::new(Code::Configuration, error.to_string())
+        match error.shortage {
+            Some(shortage) => Self::of_shortage(shortage, error),
+            None => Self::new(Code::Configuration, error.to_string()),
+        }
     }
 }
 
@@ -153,6 +177,7 @@ fn is_closed_pipe(error: &anyhow::Error) -> bool {
 mod tests {
     use super::*;
     use anyhow::Context as _;
+    use rustix::io::Errno;
 
     #[test]
     fn an_exit_code_survives_added_context() {
@@ -166,6 +191,20 @@ mod tests {
     #[test]
     fn an_error_without_a_code_is_a_refusal() {
         assert_eq!(code(&anyhow::anyhow!("no")), Code::Refused);
+    }
+
+    #[test]
+    fn a_shortage_is_recognized_by_the_cause_and_not_by_the_message() {
+        let blamed = |error| code(&blame_shortage(error, Shortage::of));
+        let failed =
+            |number: Errno| anyhow::Error::from(io::Error::from(number)).context("cannot listen");
+        assert_eq!(blamed(failed(Errno::MFILE)), Code::Temporary);
+        assert_eq!(blamed(failed(Errno::TIMEDOUT)), Code::Refused);
+        let quoting = format!("invalid value: {:#}", failed(Errno::MFILE));
+        assert_eq!(
+            blamed(Exit::error(Code::Configuration, quoting)),
+            Code::Configuration
+        );
     }
 
     #[test]

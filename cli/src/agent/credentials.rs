@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
-use convoke::secret::Keyring;
+use convoke::secret::{Keyring, KeyringError};
 use convoke::security::{Secrets, Security};
 use convoke::{Secret, SecretError};
 
@@ -21,8 +21,6 @@ pub(crate) struct Credentials {
 impl Credentials {
     /// With `create`, a missing secret file is generated, unless the node is in pki mode.
     pub(crate) fn prepare(settings: &Settings, create: bool) -> Result<Self, Exit> {
-        let refuse =
-            |error: &dyn std::error::Error| Exit::new(Code::Configuration, error.to_string());
         let (security, mut credentials) = (&settings.security, Self::default());
         let path = security.secret_path();
         if security.uses_secret() && is_pipe(&path) {
@@ -33,7 +31,7 @@ impl Credentials {
                 Ok((_, is_new)) => credentials.secret_is_new = is_new,
                 // The node reports this error when it starts, with the line number.
                 Err(SecretError::Content { .. }) => {}
-                Err(error) => return Err(refuse(&error)),
+                Err(error) => return Err(refuse(&error.into())),
             }
         }
         Ok(credentials)
@@ -48,6 +46,14 @@ impl Credentials {
         }
         security
     }
+}
+
+fn refuse(error: &KeyringError) -> Exit {
+    let code = match error {
+        KeyringError::File(error) if error.is_shortage() => Code::Temporary,
+        _ => Code::Configuration,
+    };
+    Exit::new(code, error.to_string())
 }
 
 pub(crate) fn is_pipe(file: &Path) -> bool {

@@ -9,12 +9,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use convoke::file_watch::FileWatch;
+use convoke::shortage::Shortage;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
-use crate::config::{self, Effective, Sources};
-use crate::host::shortage::quotes_shortage;
+use crate::config::{self, ConfigError, Effective, Sources};
 
 /// Time between two looks at a file whose changes the kernel cannot report, or during a shortage.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -42,7 +42,7 @@ pub(super) fn follow(sources: &Sources, running: &Effective, expected: watch::Se
             seen = content;
             match stated {
                 Ok(Some(nodes)) => _ = expected.send_replace(Some(nodes)),
-                Err(error) if quotes_shortage(&error.to_string()) => {
+                Err(error) if is_shortage(&error) => {
                     seen = None;
                     sleep(INTERVAL).await;
                     continue;
@@ -53,6 +53,14 @@ pub(super) fn follow(sources: &Sources, running: &Effective, expected: watch::Se
             watch.changed(INTERVAL).await;
         }
     });
+}
+
+fn is_shortage(error: &anyhow::Error) -> bool {
+    let shortage = match error.downcast_ref::<ConfigError>() {
+        Some(error) => error.shortage,
+        None => error.downcast_ref().and_then(Shortage::of_file),
+    };
+    shortage.is_some()
 }
 
 /// The stated size, if the file's content is not the one that was `seen` last.

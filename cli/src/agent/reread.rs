@@ -14,9 +14,7 @@ use crate::config::{self, ConfigError, Effective, Settings, Sources};
 pub(super) fn load(sources: &Sources, file: Option<&Path>) -> Result<Effective, ConfigError> {
     let effective = config::load(sources)?;
     match effective.hidden_file.clone().filter(|_| file.is_some()) {
-        Some(problem) => Err(ConfigError {
-            problems: vec![problem],
-        }),
+        Some(problem) => Err(ConfigError::new(vec![problem])),
         None => Ok(effective),
     }
 }

@@ -64,7 +64,7 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
     problems.extend(findings.errors.into_iter().chain(fatal));
     match problems.is_empty() {
         true => Ok(()),
-        false => Err(ConfigError { problems }.into()),
+        false => Err(ConfigError::new(problems).into()),
     }
 }
 

@@ -90,7 +90,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let code = match outcome? {
         Outcome::Exited(code) | Outcome::Stopped(code) => code,
         Outcome::Killed => status_after(Signal::KILL),
-        Outcome::NotRun { code, reason } => {
+        Outcome::NotRun { code, reason, .. } => {
             report(&reason);
             code
         }

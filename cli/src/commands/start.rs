@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use convoke::shortage::Shortage;
 use tokio::runtime::{Handle, Runtime};
 
 use super::config;
 use super::runtimes::{one_thread, reserve_thread, thread_of_node};
 use crate::agent;
 use crate::args::StartArgs;
-use crate::exit::{self, Code, Exit};
+use crate::exit::{self, Exit};
 use crate::host::orphans;
-use crate::host::shortage::quotes_shortage;
 
 /// How long the exit waits for the threads of each runtime.
 const THREADS_WAIT: Duration = Duration::from_secs(1);
@@ -22,10 +22,8 @@ pub(super) fn run(args: &StartArgs) -> anyhow::Result<()> {
     // Dropping a runtime would wait forever for a thread that is stuck.
     main.shutdown_timeout(THREADS_WAIT);
     node.shutdown_timeout(THREADS_WAIT);
-    match ended {
-        Err(error) if quotes_shortage(&exit::describe(&error)) => Err(as_shortage(&error)),
-        ended => ended,
-    }
+    // Any step of a start can meet a shortage, including those that choose no exit code.
+    ended.map_err(|error| exit::blame_shortage(error, Shortage::of))
 }
 
 async fn serve(args: &StartArgs, thread: &Handle) -> anyhow::Result<()> {
@@ -41,11 +39,7 @@ fn reserved(build: fn() -> anyhow::Result<Runtime>) -> anyhow::Result<Runtime> {
     Ok(runtime)
 }
 
-/// Any step of a start can meet a shortage, so the exit code is decided here for all of them.
-fn as_shortage(error: &anyhow::Error) -> anyhow::Error {
-    let message = format!(
-        "{}. If this is a temporary shortage on the host, a later start succeeds with the same settings",
-        exit::describe(error)
-    );
-    Exit::error(Code::Temporary, message)
+/// A runtime needs only threads and descriptors, and Tokio does not always say which it lacked.
+fn as_shortage(error: &anyhow::Error) -> Exit {
+    Exit::of_shortage(Shortage::Other, exit::describe(error))
 }

@@ -79,7 +79,7 @@ impl Environment {
             .collect();
         match problems.is_empty() {
             true => Ok(()),
-            false => Err(ConfigError { problems }),
+            false => Err(ConfigError::new(problems)),
         }
     }
 

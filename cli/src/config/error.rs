@@ -3,6 +3,7 @@
 use std::fmt;
 
 use convoke::excerpt;
+use convoke::shortage::Shortage;
 
 use super::origin::Origin;
 use crate::text::escape;
@@ -47,18 +48,25 @@ impl fmt::Display for Problem {
 pub(crate) struct ConfigError {
     /// Ordered by source, and by line within the file.
     pub(crate) problems: Vec<Problem>,
+    /// Set if a shortage kept the file from being read. Its content may be valid.
+    pub(crate) shortage: Option<Shortage>,
 }
 
 impl ConfigError {
+    pub(crate) fn new(problems: Vec<Problem>) -> Self {
+        Self {
+            problems,
+            shortage: None,
+        }
+    }
+
     /// An error about a whole source, such as an unreadable file.
     pub(crate) fn of(origin: Origin, message: String) -> Self {
-        Self {
-            problems: vec![Problem {
-                origin,
-                key: None,
-                message,
-            }],
-        }
+        Self::new(vec![Problem {
+            origin,
+            key: None,
+            message,
+        }])
     }
 }
 

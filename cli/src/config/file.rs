@@ -6,6 +6,8 @@ use std::io::ErrorKind::{NotADirectory, NotFound};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use convoke::shortage::Shortage;
+
 use super::checks::Drafts;
 use super::error::{ConfigError, PROBLEMS_MAX, Problem};
 use super::key::{self, CHECK_PREFIX, CHECKS, TAG_PREFIX, TAGS};
@@ -73,14 +75,18 @@ impl Document {
     /// If it is not a regular file, cannot be read, is too large, or is not text.
     pub(super) fn open(path: &Path) -> Result<Self, ConfigError> {
         let fail = |message: String| ConfigError::of(Origin::file(path), message);
+        let unreadable = |error: io::Error| ConfigError {
+            shortage: Shortage::of_file(&error),
+            ..fail(format!("cannot read the configuration file: {error}"))
+        };
         // Checked first, because opening a pipe blocks until it has a writer.
-        let metadata = std::fs::metadata(path).map_err(|error| fail(unreadable(&error)))?;
+        let metadata = std::fs::metadata(path).map_err(unreadable)?;
         if !metadata.is_file() {
             return Err(fail(
                 "is not a regular file: specify the path of a TOML file".into(),
             ));
         }
-        let bytes = read(path).map_err(|error| fail(unreadable(&error)))?;
+        let bytes = read(path).map_err(unreadable)?;
         if bytes.len() as u64 > FILE_BYTES_MAX {
             return Err(fail(format!(
                 "the file is too large: the limit is {FILE_BYTES_MAX} bytes"
@@ -234,10 +240,6 @@ pub(super) fn decode(bytes: &[u8]) -> Result<String, String> {
     }
     let text = text.trim_start_matches('\u{feff}');
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
-}
-
-fn unreadable(error: &io::Error) -> String {
-    format!("cannot read the configuration file: {error}")
 }
 
 /// The line and column of a byte offset, both counted from 1.

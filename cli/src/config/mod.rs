@@ -225,7 +225,7 @@ fn finish(
         Ok(effective)
     } else {
         problems.sort_by_key(|problem| problem.origin.order());
-        Err(ConfigError { problems })
+        Err(ConfigError::new(problems))
     }
 }
 

@@ -5,7 +5,6 @@ pub(crate) mod logging;
 pub(crate) mod orphans;
 pub(crate) mod paths;
 pub(crate) mod registry;
-pub(crate) mod shortage;
 pub(crate) mod signals;
 pub(crate) mod supervision;
 pub(crate) mod tls;

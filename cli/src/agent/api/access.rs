@@ -18,6 +18,7 @@ use axum::extract::{Request, State};
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use convoke::Warning;
+use convoke::shortage::Shortage;
 
 use crate::config::http::{HostName, Http};
 use crate::host::token::{Token, TokenFile};
@@ -208,6 +209,10 @@ fn open_configured(settings: &Http) -> anyhow::Result<[Option<TokenFile>; 3]> {
     let open = |key: &str, path: &Option<PathBuf>| {
         let opened = path.clone().map(TokenFile::open).transpose();
         opened.map_err(|error| {
+            // A new token would not help.
+            if error.downcast_ref().and_then(Shortage::of_file).is_some() {
+                return error.context(key.to_owned());
+            }
             anyhow!(
                 "{key}: {error:#}: create a token with `convoke secret generate --token --out FILE`"
             )

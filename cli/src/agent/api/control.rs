@@ -10,6 +10,7 @@ use std::{fs, io};
 
 use anyhow::Context as _;
 use convoke::file_watch::FileWatch;
+use convoke::shortage::Shortage;
 use tokio::net::{UnixListener, UnixStream};
 use tracing::warn;
 
@@ -38,10 +39,12 @@ pub(super) struct ControlSocket {
 impl ControlSocket {
     pub(super) fn open(places: &Places, node: &Details) -> anyhow::Result<Self> {
         let failed = |what: &str, path: &Path, error: io::Error| {
+            let failure = format!("cannot {what} {}: {error}", path.display());
+            if let Some(shortage) = Shortage::of_file(&error) {
+                return Exit::of_shortage(shortage, failure).into();
+            }
             let message = format!(
-                "cannot {what} {}: {error}: set node.data_dir or XDG_RUNTIME_DIR to a directory \
-                 writable by this user",
-                path.display()
+                "{failure}: set node.data_dir or XDG_RUNTIME_DIR to a directory writable by this user"
             );
             Exit::error(Code::Configuration, message)
         };

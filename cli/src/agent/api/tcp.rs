@@ -8,6 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, anyhow};
 use axum::Router;
 use convoke::Warning;
+use convoke::shortage::Shortage;
 use convoke_core::NodeName;
 use convoke_core::name::HTTP_PORT_BASE;
 use socket2::SockRef;
@@ -21,8 +22,7 @@ use super::tls::Tls;
 use super::{http_addresses, routes};
 use crate::agent::borrowed_port;
 use crate::config::http::{Http, Listen};
-use crate::exit::{Code, Exit};
-use crate::host::shortage::quotes_shortage;
+use crate::exit::{self, Code, Exit};
 
 const BACKLOG: u32 = 1024;
 
@@ -55,10 +55,12 @@ impl Endpoint {
                 .and_then(|port| bind_configured((ip, port).into())),
             None => bind_default(name, warnings),
         };
-        match listener.and_then(|listener| Self::new(listener, settings, data_dir, warnings)) {
+        let opened =
+            listener.and_then(|listener| Self::new(listener, settings, data_dir, warnings));
+        match opened.map_err(|error| exit::blame_shortage(error, Shortage::of)) {
             Ok(endpoint) => Ok(Some(endpoint)),
             // The next start may have HTTP, whereas this one would lack it for good.
-            Err(error) if quotes_shortage(&format!("{error:#}")) => Err(error),
+            Err(error) if exit::code(&error) == Code::Temporary => Err(error),
             Err(error) if *settings == Http::default() => {
                 warnings.push(Warning::UntilRestart(format!("HTTP is off: {error:#}")));
                 Ok(None)
@@ -75,12 +77,20 @@ impl Endpoint {
         warnings: &mut Vec<Warning>,
     ) -> anyhow::Result<Self> {
         let address = listener.local_addr()?;
-        let tls = Tls::load(settings).map_err(|it| anyhow!("{}: {}", it.key, it.message))?;
+        let tls = Tls::load(settings).map_err(|error| {
+            let message = format!("{}: {}", error.key, error.message);
+            if error.is_shortage {
+                Exit::error(Code::Temporary, message)
+            } else {
+                anyhow!(message)
+            }
+        })?;
+        let policy = Policy::load(settings, data_dir, warnings);
         Ok(Self {
             listener,
             address,
             advertised: settings.advertise.map_or(address, |advertise| advertise.0),
-            policy: Policy::load(settings, data_dir, warnings)?,
+            policy: policy.map_err(|error| exit::blame_shortage(error, Shortage::of_file))?,
             tls: tls.map(Arc::new),
         })
     }
@@ -157,13 +167,16 @@ pub(crate) async fn await_port(settings: &Http, name: &NodeName) -> anyhow::Resu
 
 fn bind_configured(address: SocketAddr) -> anyhow::Result<TcpListener> {
     bind(address).map_err(|error| {
+        let failure = format!("cannot listen on {address} (tcp): {error}");
+        if let Some(shortage) = Shortage::of(&error) {
+            return Exit::of_shortage(shortage, failure).into();
+        }
         let code = match error.kind() {
             io::ErrorKind::AddrNotAvailable => Code::Temporary,
             _ => Code::Configuration,
         };
         let message = format!(
-            "cannot listen on {address} (tcp): {error}: set http.listen to a free port on an \
-             address of this host, or to \"off\""
+            "{failure}: set http.listen to a free port on an address of this host, or to \"off\""
         );
         let exit = Exit::new(code, message);
         match error.kind() {

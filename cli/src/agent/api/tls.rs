@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use convoke::file_watch::FileWatch;
+use convoke::shortage::Shortage;
 use convoke_discovery::pem::{Pem, PemError};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::ring::default_provider;
@@ -33,6 +34,26 @@ pub(crate) struct FileError {
     pub(crate) message: String,
     /// Whether the file is missing or inaccessible, which may depend on the host and the user.
     pub(crate) is_unreadable: bool,
+    pub(crate) is_shortage: bool,
+}
+
+impl FileError {
+    fn unusable(key: &'static str, path: &Path, error: &PemError) -> Self {
+        let shortage = match error {
+            PemError::Io(cause) => Shortage::of_file(cause).map(|shortage| (cause, shortage)),
+            _ => None,
+        };
+        let problem = match shortage {
+            Some((cause, shortage)) => format!("{cause}: {}", shortage.remedy()),
+            None => error.to_string(),
+        };
+        Self {
+            key,
+            message: format!("cannot use {}: {problem}", path.display()),
+            is_unreadable: matches!(error, PemError::Io(_)),
+            is_shortage: shortage.is_some(),
+        }
+    }
 }
 
 /// A certificate chain with its key, ready for handshakes.
@@ -180,20 +201,16 @@ impl Tls {
 
 impl Certificate {
     fn load(cert: &Path, key: &Path) -> Result<Self, FileError> {
-        let unusable = |key, path: &Path, error: PemError| FileError {
-            key,
-            message: format!("cannot use {}: {error}", path.display()),
-            is_unreadable: matches!(error, PemError::Io(_)),
-        };
         let invalid = |key, message| FileError {
             key,
             message,
             is_unreadable: false,
+            is_shortage: false,
         };
         let chain = Pem::read(cert).and_then(|pem| pem.certificates());
-        let chain = chain.map_err(|error| unusable("http.cert", cert, error))?;
+        let chain = chain.map_err(|error| FileError::unusable("http.cert", cert, &error))?;
         let private = Pem::read(key).and_then(|pem| pem.key());
-        let private = private.map_err(|error| unusable("http.key", key, error))?;
+        let private = private.map_err(|error| FileError::unusable("http.key", key, &error))?;
         let (cert, key) = (cert.display(), key.display());
         if ParsedCertificate::try_from(&chain[0]).is_err() {
             let message = format!(

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::serve::Listener;
+use convoke::shortage::Shortage;
 use futures_util::{StreamExt as _, stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -45,13 +46,16 @@ impl Sockets {
             Ok(Self { address, udp, tcp })
         };
         bound.await.map_err(|(protocol, error): (_, io::Error)| {
+            let failure = format!("cannot listen on {address} (udp and tcp): {error}");
+            if let Some(shortage) = Shortage::of(&error) {
+                return Exit::of_shortage(shortage, failure).into();
+            }
             let code = match error.kind() {
                 io::ErrorKind::AddrNotAvailable => Code::Temporary,
                 _ => Code::Configuration,
             };
             let message = format!(
-                "cannot listen on {address} (udp and tcp): {error}: set dns.listen to a free port \
-                 on an address of this host, or to \"off\""
+                "{failure}: set dns.listen to a free port on an address of this host, or to \"off\""
             );
             let exit = Exit::new(code, message);
             match error.kind() {

@@ -89,6 +89,8 @@ pub(in crate::commands) enum Outcome {
     NotRun {
         code: u8,
         reason: String,
+        /// Whether the host lacked a resource, so that another attempt may succeed.
+        is_shortage: bool,
     },
 }
 

@@ -14,6 +14,7 @@ use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use convoke::shortage::Shortage;
 use rustix::process::{Signal, getppid};
 use rustix::stdio::{dup2_stderr, dup2_stdin, dup2_stdout};
 use tokio::signal::unix::{self, SignalKind};
@@ -131,6 +132,7 @@ async fn run(
                 126
             },
             reason: format!("cannot run {}: {error}", command.get_program().display()),
+            is_shortage: Shortage::of(&error).is_some(),
         },
         Some(Ok((descendants, _))) => {
             link.send(&Report::Started(descendants.leader())).await;

@@ -13,6 +13,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use convoke::shortage::Shortage;
 use futures_util::StreamExt as _;
 use rustix::process::Signal;
 use tokio::runtime::Handle;
@@ -27,7 +28,6 @@ use crate::agent::checks::Reports;
 use crate::args::LeadArgs;
 use crate::exit::{Code, Status};
 use crate::host::logging;
-use crate::host::shortage::{is_shortage, quotes_shortage};
 
 const NOT_RENEWED: &str = "the lease was not renewed in time";
 /// Time between two attempts to start a process during a shortage.
@@ -93,7 +93,7 @@ async fn prepare(args: &LeadArgs, node: Option<&str>) -> anyhow::Result<Job> {
     let mut is_reported = false;
     loop {
         match Job::prepare(&args.command, node, Some(args.name.as_str())) {
-            Err(error) if is_shortage(&error) && args.wait.is_none() => {
+            Err(error) if Shortage::of(&error).is_some() && args.wait.is_none() => {
                 if !is_reported {
                     report_problem(&format!("waiting to lead {}: {FAILED}: {error}", args.name));
                 }
@@ -176,11 +176,15 @@ async fn lead(
     let (code, reason) = match outcome? {
         Outcome::Exited(code) => return Ok(AfterTerm::Exit(code)),
         // The lease is released, so a candidate on another host can run the command meanwhile.
-        Outcome::NotRun { code, reason } if quotes_shortage(&reason) && args.wait.is_none() => {
+        Outcome::NotRun {
+            code,
+            reason,
+            is_shortage,
+        } if is_shortage && args.wait.is_none() => {
             sleep(SHORTAGE_PAUSE).await;
             (code, reason)
         }
-        Outcome::NotRun { code, reason } => {
+        Outcome::NotRun { code, reason, .. } => {
             report(&reason);
             return Ok(AfterTerm::Exit(code));
         }

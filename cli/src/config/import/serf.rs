@@ -247,7 +247,7 @@ impl Serf {
             _ => format!("{path} is limited to {limit} entries: remove some"),
         };
         let problems = vec![Problem::of_key(origin.clone(), name, message)];
-        Err(ConfigError { problems })
+        Err(ConfigError::new(problems))
     }
 
     fn take(&mut self, name: &str, value: Value, origin: &Origin) -> Result<(), String> {
@@ -343,7 +343,7 @@ impl Serf {
         });
         let invalid = imported.incomplete.into_iter().flat_map(|it| it.problems);
         let problems: Vec<_> = refused.chain(unusable).chain(invalid).collect();
-        imported.incomplete = (!problems.is_empty()).then_some(ConfigError { problems });
+        imported.incomplete = (!problems.is_empty()).then(|| ConfigError::new(problems));
         imported
     }
 

@@ -92,7 +92,7 @@ impl Source {
             {
                 let problem = Problem::of_key(document.origin(value_at), &path, reason.into());
                 let problems = vec![problem];
-                return Err(ConfigError { problems });
+                return Err(ConfigError::new(problems));
             }
             match included_at.zip(raw.text()) {
                 Some((prefix, argument)) => {

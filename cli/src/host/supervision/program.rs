@@ -10,12 +10,12 @@ use std::str::FromStr;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use convoke::shortage::Shortage;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::net::UnixStream;
 use tokio::process::Command;
 
 use super::supervisor::{self, Job, Progress};
-use crate::host::shortage::is_shortage;
 
 /// A program and its arguments, split like a shell line but with no expansion.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,7 +101,7 @@ impl Program {
     ) -> Result<Vec<u8>, Failure> {
         let mut socket = start_supervisor(&input).map_err(|error| {
             let reason = format!("cannot start its supervisor process: {error}");
-            if is_shortage(&error) {
+            if Shortage::of(&error).is_some() {
                 Failure::Temporary(reason)
             } else {
                 Failure::Final(reason)

@@ -16,6 +16,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::Context as _;
+use convoke::shortage::Shortage;
 use futures_util::future::{FusedFuture as _, FutureExt as _};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,6 @@ use tokio::time::timeout;
 use super::descendants::Descendants;
 use super::relay::Relay;
 use crate::host::logging;
-use crate::host::shortage::is_shortage;
 
 /// The only argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-handler";
@@ -112,7 +112,7 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
             let cause = is_missing.then(|| missing_interpreter(program)).flatten();
             let cause = cause.unwrap_or_else(|| error.to_string());
             let reason = format!("cannot run {program}: {cause}");
-            let progress = if is_shortage(&error) {
+            let progress = if Shortage::of(&error).is_some() {
                 Progress::Postponed(reason)
             } else {
                 Progress::Finished(Err(reason))

@@ -250,6 +250,7 @@ fn a_full_disk_is_a_temporary_failure() {
     full.expect_code(75)
         .expect_complaint(&["/disk/data", "space"]);
     assert_eq!(full.stderr.lines().count(), 1, "{full:#?}");
+    assert!(!full.stderr.contains("node.data_dir"), "{full:#?}");
 }
 
 #[test]

@@ -79,7 +79,6 @@ const CRATES: &[(&str, &[&[&str]])] = &[
                 "host::logging",
                 "host::orphans",
                 "host::registry",
-                "host::shortage",
                 "host::signals",
                 "host::tls",
                 "host::token",
