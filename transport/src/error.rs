@@ -282,7 +282,7 @@ pub enum StoreError {
         known: u32,
     },
     /// A file system operation failed.
-    #[error("cannot {action} {} ({cause}): {}", path.display(), renamed(&remedy(cause)))]
+    #[error("{}: {}", describe_failure(action, path, cause), renamed(&remedy(cause)))]
     Io {
         /// The operation, as a verb for the error message.
         action: &'static str,
@@ -297,6 +297,11 @@ pub enum StoreError {
     /// The node ended before it confirmed the write.
     #[error("the node has stopped")]
     Stopped,
+}
+
+/// The message of [`StoreError::Io`] without its remedy.
+pub(crate) fn describe_failure(action: &str, path: &Path, cause: &io::Error) -> String {
+    format!("cannot {action} {} ({cause})", path.display())
 }
 
 fn erase(dir: Option<&Path>) -> Step<'_> {

@@ -97,6 +97,12 @@ impl Fault {
         )
     }
 
+    /// `None` unless writes fail for a reason that no repair of the disk ends.
+    pub(crate) fn of_storage(node: &Node) -> Option<Self> {
+        let remedy = node.storage_remedy()?;
+        Some(Self::new(node.storage_observation()?, remedy))
+    }
+
     /// Behind NAT, the checks pass on the affected node, and fail only towards it.
     pub(crate) fn of_keys(out_of_sync: Duration) -> Self {
         Self::new(

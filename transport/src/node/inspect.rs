@@ -59,6 +59,18 @@ impl Node {
         Some(self.0.started.shared.disk.fault()?.remedy())
     }
 
+    /// [`Self::storage_problem`] without the text of [`Self::storage_remedy`].
+    #[doc(hidden)]
+    pub fn storage_observation(&self) -> Option<String> {
+        self.0
+            .started
+            .shared
+            .disk
+            .observation()
+            .as_ref()
+            .map(renamed)
+    }
+
     /// Asks every running member, including this node, for its [membership
     /// fingerprint](crate::View::fingerprint). If all are equal, the views have converged.
     ///

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::error::{StoreError, WriteFault};
+use crate::error::{StoreError, WriteFault, describe_failure};
 use crate::runtime::tasks::Tasks;
 use crate::setting_names::Setting;
 
@@ -44,8 +44,8 @@ struct Writes {
     began: Option<Instant>,
     /// Why the last write failed.
     failure: Option<String>,
-    /// The cause of that failure, if it is not the disk.
-    fault: Option<WriteFault>,
+    /// The cause of that failure if it is not the disk, and the failure without its remedy.
+    fault: Option<(WriteFault, String)>,
 }
 
 /// A write in progress.
@@ -99,12 +99,21 @@ impl DiskHealth {
     pub(crate) fn fault(&self) -> Option<WriteFault> {
         DataFile::ALL
             .into_iter()
-            .find_map(|file| self.writes(file).fault)
+            .find_map(|file| Some(self.writes(file).fault.as_ref()?.0))
     }
 
     /// What is wrong with the first file that has a problem, and the fix. Other such files are named.
     pub(crate) fn problem(&self) -> Option<String> {
-        let problem = |file: DataFile| Some((file.name(), self.problem_of(file)?));
+        self.describe(Writes::problem)
+    }
+
+    /// As [`Self::problem`], but without the remedy of a [fault](Self::fault).
+    pub(crate) fn observation(&self) -> Option<String> {
+        self.describe(Writes::observation)
+    }
+
+    fn describe(&self, text: fn(&Writes, DataFile) -> Option<String>) -> Option<String> {
+        let problem = |file: DataFile| Some((file.name(), text(&self.writes(file), file)?));
         let mut problems = DataFile::ALL.into_iter().filter_map(problem);
         let (_, first) = problems.next()?;
         let others = Vec::from_iter(problems.map(|(name, _)| name));
@@ -141,7 +150,11 @@ impl DiskHealth {
 impl Writes {
     fn ended(error: Option<&StoreError>) -> Self {
         let fault = match error {
-            Some(StoreError::Io { cause, .. }) => WriteFault::of(cause),
+            Some(StoreError::Io {
+                action,
+                path,
+                cause,
+            }) => WriteFault::of(cause).map(|fault| (fault, describe_failure(action, path, cause))),
             _ => None,
         };
         Self {
@@ -152,15 +165,25 @@ impl Writes {
     }
 
     fn problem(&self, file: DataFile) -> Option<String> {
-        match self.began.map(|began| began.elapsed()) {
-            Some(waited) if waited >= OVERDUE_AFTER => Some(format!(
+        self.overdue(file).or_else(|| self.failure.clone())
+    }
+
+    fn observation(&self, file: DataFile) -> Option<String> {
+        let of_fault = self.fault.as_ref().map(|(_, failure)| failure);
+        self.overdue(file)
+            .or_else(|| of_fault.or(self.failure.as_ref()).cloned())
+    }
+
+    fn overdue(&self, file: DataFile) -> Option<String> {
+        let waited = self.began?.elapsed();
+        (waited >= OVERDUE_AFTER).then(|| {
+            format!(
                 "a write to {} has not finished after {} s: check the disk that holds {}",
                 file.name(),
                 waited.as_secs(),
                 Setting("node.data_dir")
-            )),
-            _ => self.failure.clone(),
-        }
+            )
+        })
     }
 }
 
@@ -240,6 +263,8 @@ mod tests {
             "{problem}"
         );
         assert!(matches!(health.fault(), Some(WriteFault::Panicked)));
+        let observation = health.observation().unwrap();
+        assert_eq!(observation, "cannot write state.json (its writer panicked)");
     }
 
     #[tokio::test]

@@ -130,7 +130,7 @@ fn facts(service: &Service, view: &View, census: &Census<'_>) -> Facts {
         is_overloaded: node.stats().slowdown > 1,
         engine: Fault::of_engine(node.health()),
         keys: node.lifecycle().out_of_sync.map(Fault::of_keys),
-        storage_remedy: node.storage_remedy(),
+        storage: Fault::of_storage(node),
         panics: logging::panics(),
         concerns: concerns.map(concern).collect(),
         credentials_error: node.credentials().reload_error,

@@ -71,8 +71,8 @@ pub(crate) struct Facts {
     pub(crate) hazards: Vec<Hazard>,
     pub(crate) engine: Option<Fault>,
     pub(crate) keys: Option<Fault>,
-    /// The fix for the storage problem, if the disk is not at fault.
-    pub(crate) storage_remedy: Option<&'static str>,
+    /// Set only if the disk is not at fault.
+    pub(crate) storage: Option<Fault>,
     /// The places in the source code at which the agent has panicked.
     pub(crate) panics: Vec<String>,
     /// The other members that say that they have long lacked the keys.

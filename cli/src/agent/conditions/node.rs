@@ -39,7 +39,8 @@ fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
     let all = [
         (health.reason.as_ref())
             .map(|it| condition(Kind::EngineStalled, it, facts.engine.as_ref())),
-        (health.storage.as_ref()).map(|it| storage(it, facts.storage_remedy)),
+        (health.storage.as_ref())
+            .map(|it| condition(Kind::StorageFailing, it, facts.storage.as_ref())),
         (health.keys.as_ref()).map(|it| condition(Kind::KeysOutOfSync, it, facts.keys.as_ref())),
         facts.is_overloaded.then(|| {
             Kind::Overloaded.with(
@@ -59,13 +60,6 @@ fn health(health: &Health, facts: &Facts) -> Vec<Condition> {
         }),
     ];
     all.into_iter().flatten().collect()
-}
-
-fn storage(problem: &str, remedy: Option<&str>) -> Condition {
-    let Some(remedy) = remedy else {
-        return Kind::StorageFailing.with(problem);
-    };
-    Kind::StorageFailing.advising(problem.replace(&format!(": {remedy}"), ""), remedy)
 }
 
 fn panics(places: &[String]) -> Option<Condition> {
