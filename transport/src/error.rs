@@ -405,6 +405,34 @@ impl JoinError {
     }
 }
 
+/// A node answered at an address under another name than the one that was dialed. It is displayed after that
+/// address.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{}{found}{}{meant}", Self::BEFORE_FOUND, Self::BEFORE_MEANT)]
+pub struct OtherNode {
+    /// The node that answered.
+    pub found: NodeName,
+    /// The node that was dialed.
+    pub meant: NodeName,
+}
+
+impl OtherNode {
+    const BEFORE_FOUND: &str = "is another node (";
+    const BEFORE_MEANT: &str = "), not ";
+
+    /// The refusal behind a reason of [`Node::seed_failures`](crate::Node::seed_failures), which gives only
+    /// text.
+    pub fn of_seed_failure(reason: &str) -> Option<Self> {
+        let (_, names) = reason.split_once(Self::BEFORE_FOUND)?;
+        let (found, meant) = names.split_once(Self::BEFORE_MEANT)?;
+        Some(Self {
+            found: found.parse().ok()?,
+            meant: meant.parse().ok()?,
+        })
+    }
+}
+
 /// Why [`Node::leave`](crate::Node::leave) failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum LeaveError {
@@ -583,6 +611,20 @@ mod tests {
             assert!(of_files(number).iter().all(StartError::is_temporary));
             assert!(!of_network(number).iter().any(StartError::is_shortage));
         }
+    }
+
+    #[test]
+    fn another_node_is_read_back_from_a_seed_failure() {
+        let other = OtherNode {
+            found: "a@10.0.0.1".parse().unwrap(),
+            meant: "b@::1".parse().unwrap(),
+        };
+        let reason = format!("10.0.0.1:4370 {other}");
+        assert_eq!(OtherNode::of_seed_failure(&reason), Some(other));
+        assert_eq!(
+            OtherNode::of_seed_failure("10.0.0.1:4370 did not respond"),
+            None
+        );
     }
 
     #[test]

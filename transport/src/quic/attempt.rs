@@ -16,6 +16,7 @@ use quinn::{ClientConfig, Connecting, Connection, ConnectionError, VarInt};
 use thiserror::Error;
 
 use crate::address::Candidates;
+use crate::error::OtherNode;
 use crate::identity::server_name;
 use crate::quic::checker::PeerChecker;
 use crate::quic::errors::Refused;
@@ -247,7 +248,11 @@ impl Attempt {
                 Close::OtherNode,
                 &format!("{meant} was dialed, and {name} answered"),
             );
-            let reason = format!("{address} is another node ({name}), not {meant}");
+            let other = OtherNode {
+                found: name,
+                meant: meant.clone(),
+            };
+            let reason = format!("{address} {other}");
             return Err(DialError::Refused(SeedFault::Mismatch, reason));
         }
         if self.shared.identity.is_own(&connection) {

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use convoke::error::OtherNode;
 use convoke::{Host, Node, Warning};
 use convoke_discovery::etcd::Server;
 use convoke_discovery::{Seed, Strategy, Watch};
@@ -97,10 +98,8 @@ impl NameCheck {
 
     /// Adds the key to a seed's failure, if the node there has another name before the `@`.
     pub(super) fn explain(&self, reason: String) -> String {
-        let app_after = |words| Some(reason.split_once(words)?.1.split_once('@')?.0);
-        let apps = app_after("is another node (").zip(app_after("), not "));
-        match self.app_key.zip(apps) {
-            Some((key, (found, sought))) if found != sought => {
+        match self.app_key.zip(OtherNode::of_seed_failure(&reason)) {
+            Some((key, other)) if other.found.local_part() != other.meant.local_part() => {
                 format!("{reason}: the part of each name before the @ must be {key}")
             }
             _ => reason,
