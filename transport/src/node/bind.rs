@@ -145,7 +145,12 @@ fn bind_rpc(
     if let Some(configured) = options.rpc_listen {
         return bind(configured);
     }
-    let default = options.port_map.rpc_port(&options.name)?;
+    let is_gossip_free = options.listen.is_some_and(|listen| listen.port() == 0);
+    let default = match options.port_map.rpc_port(&options.name) {
+        // No firewall or NAT expects a port of this node, so its name need not imply one.
+        Err(_) if is_gossip_free && options.rpc_advertise_port.is_none() => 0,
+        default => default?,
+    };
     match bind(SocketAddr::new(gossip.ip(), default)) {
         // No fallback with `rpc_advertise_port`, because a NAT then forwards to the default port.
         Err(StartError::PortTaken { .. }) if options.rpc_advertise_port.is_none() => {

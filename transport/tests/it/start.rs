@@ -2,8 +2,9 @@
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::net::{SocketAddr, UdpSocket};
+use std::num::NonZeroU16;
 
-use convoke::{Node, Options, Secret};
+use convoke::{Node, Options, Secret, StartError};
 
 use crate::common::*;
 
@@ -48,6 +49,42 @@ async fn a_taken_port_is_an_error_but_a_default_rpc_port_gives_way() {
     assert!(
         error.contains("192.0.2.1:4370") && error.contains("Options::listen"),
         "{error}"
+    );
+}
+
+#[tokio::test]
+async fn a_name_without_ports_takes_a_free_rpc_port_only_beside_a_free_gossip_port() {
+    const UUID: &str = "0192f3c1-7a4e-7b20-9c55-426614174000";
+    let (secret, ip) = (Secret::generate(), own_ip());
+    let on_port = |local_part: &str, port| Options {
+        listen: Some(SocketAddr::new(ip, port)),
+        engine: patient(),
+        ..Options::new(name(&format!("{local_part}@{ip}")), secret.clone())
+    };
+    let forwarded = Options {
+        rpc_advertise_port: NonZeroU16::new(15_370),
+        ..on_port(UUID, 0)
+    };
+    for options in [on_port(UUID, 14_370), forwarded] {
+        let error = Node::start(options).await.unwrap_err();
+        assert!(matches!(error, StartError::Offset(_)), "{error}");
+    }
+
+    let mut nodes = Vec::new();
+    for local_part in ["ip-10-0-3-217", UUID, "n1000"] {
+        nodes.push(Node::start(on_port(local_part, 0)).await.unwrap());
+    }
+    assert_eq!(nodes[0].rpc_address().port(), 5587);
+    for node in &nodes[1..] {
+        assert_eq!(node.warnings(), [""; 0]);
+        node.join(&address(&nodes[0])).await.unwrap();
+    }
+    converged(PATIENCE, &nodes).await;
+    // This asks each member at its RPC port.
+    let answers = nodes[0].member_credentials(PATIENCE).await;
+    assert!(
+        answers.len() == 3 && answers.iter().all(|(_, answer)| answer.is_ok()),
+        "{answers:?}"
     );
 }
 
