@@ -20,7 +20,8 @@
 //! | `etcd::Etcd` | `etcd` | Leased keys under an etcd prefix |
 //! | `k8s::K8s` | `k8s` | The pods behind a Kubernetes Service |
 //!
-//! The `epmd` feature adds a client and server for the Erlang port mapper protocol.
+//! The `epmd` feature adds a client and server for the Erlang port mapper protocol. A program that
+//! chooses a version feature of k8s-openapi itself needs `k8s-unversioned` in place of `k8s`.
 //!
 //! To use another source, implement [`Strategy`]:
 //!
@@ -56,7 +57,7 @@
 mod backoff;
 #[doc(hidden)]
 pub mod blocking;
-#[cfg(any(feature = "etcd", feature = "k8s"))]
+#[cfg(any(feature = "etcd", feature = "k8s-unversioned"))]
 mod certificate;
 #[cfg(feature = "dns")]
 mod dns;
@@ -64,9 +65,9 @@ mod dns;
 pub mod epmd;
 #[cfg(feature = "etcd")]
 pub mod etcd;
-#[cfg(any(feature = "dns", feature = "k8s"))]
+#[cfg(any(feature = "dns", feature = "k8s-unversioned"))]
 mod family;
-#[cfg(feature = "k8s")]
+#[cfg(feature = "k8s-unversioned")]
 pub mod k8s;
 mod manual;
 #[cfg(feature = "mcast")]

@@ -79,7 +79,8 @@
 //! None is enabled by default. `dns`, `etcd`, `k8s` and `mcast` each add a strategy to
 //! [`discovery`], and `epmd` adds a client and server for the Erlang port mapper. `tower` adds
 //! `Node::endpoints`, a `tower::discover::Discover` of the members with given tags. `testing` adds
-//! the module of that name.
+//! the module of that name. A program that chooses a version feature of k8s-openapi itself needs
+//! `k8s-unversioned` in place of `k8s`.
 
 mod address;
 #[cfg(test)]

@@ -41,8 +41,10 @@ impl Slices {
             );
             return false;
         }
-        self.pods
-            .insert(name, slice.endpoints.iter().filter_map(pod).collect());
+        // The field is optional from Kubernetes 1.36 on, and this converts both types.
+        let endpoints: Option<&Vec<Endpoint>> = (&slice.endpoints).into();
+        let pods = endpoints.into_iter().flatten().filter_map(pod);
+        self.pods.insert(name, pods.collect());
         true
     }
 
