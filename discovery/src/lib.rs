@@ -59,6 +59,9 @@ mod backoff;
 pub mod blocking;
 #[cfg(any(feature = "etcd", feature = "k8s-unversioned"))]
 mod certificate;
+#[cfg(feature = "pem")]
+#[doc(hidden)]
+pub mod crypto;
 #[cfg(feature = "dns")]
 mod dns;
 #[cfg(feature = "epmd")]

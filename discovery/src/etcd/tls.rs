@@ -87,7 +87,7 @@ pub(super) async fn client_defect(files: &TlsFiles) -> Option<String> {
     let check = move || {
         let chain = certificates(&client.certificate).ok()?;
         let (leaf, intermediates) = chain.split_first()?;
-        let (roots, provider) = (roots(&ca).ok()?.into(), ring::default_provider().into());
+        let (roots, provider) = (roots(&ca).ok()?.into(), crate::crypto::provider().into());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
             .build()
             .ok()?;
@@ -110,7 +110,7 @@ pub(super) async fn client_defect(files: &TlsFiles) -> Option<String> {
 }
 
 fn config(files: &TlsFiles) -> Result<ClientConfig, ServerFault> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crate::crypto::provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .expect("the provider has suites of the default versions")

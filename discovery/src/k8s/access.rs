@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kube::Client;
 use kube::config::{Cluster, Config, KubeConfigOptions, Kubeconfig};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use tokio::time::timeout;
 
 use super::error::K8sError;
@@ -93,7 +93,7 @@ pub(super) async fn client(config: Config) -> Result<Client, K8sError> {
     // providers are linked.
     if CryptoProvider::get_default().is_none() {
         // This fails only if another thread has just installed one.
-        let _ = ring::default_provider().install_default();
+        let _ = crate::crypto::provider().install_default();
     }
     // Building the client runs the credential plugin synchronously.
     let build = blocking::run(|| Client::try_from(config).map_err(unusable));

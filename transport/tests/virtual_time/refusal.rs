@@ -91,7 +91,7 @@ async fn a_client_that_trusts_the_node_but_is_not_trusted_gets_no_further() {
 
 /// Like [`end_of`], but the client accepts any server certificate.
 async fn end_without_verifying(identity: &Identity, host: &Host) -> ConnectionError {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(convoke_discovery::crypto::provider());
     let mut tls = rustls::ClientConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .unwrap()

@@ -6,9 +6,9 @@ use std::time::{Duration, SystemTime};
 
 use convoke::file_watch::FileWatch;
 use convoke::shortage::Shortage;
+use convoke_discovery::crypto;
 use convoke_discovery::pem::{Pem, PemError};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, RootCertStore, ServerConfig};
@@ -218,7 +218,7 @@ impl Certificate {
             );
             return Err(invalid("http.cert", message));
         }
-        let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(crypto::provider()))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .with_no_client_auth()

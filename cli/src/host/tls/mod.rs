@@ -7,10 +7,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, ensure};
+use convoke_discovery::crypto;
 use convoke_discovery::pem::Pem;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
@@ -66,7 +66,7 @@ impl Connector {
             usable > 0,
             "this system has no CA certificates: name the node's CA with --ca-file"
         );
-        let provider = Arc::new(default_provider());
+        let provider = Arc::new(crypto::provider());
         let chains = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());
         let chains = chains.build()?;
         let mut config = ClientConfig::builder_with_provider(provider)

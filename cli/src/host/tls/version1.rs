@@ -3,8 +3,8 @@
 //! They have no extensions, so webpki refuses them for a server. One that is trusted directly needs only
 //! its validity period and its key (RFC 5280 §4.1).
 
+use convoke_discovery::crypto;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified};
-use rustls::crypto::ring::default_provider;
 use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::pki_types::{SubjectPublicKeyInfoDer, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error};
@@ -51,7 +51,7 @@ impl Version1 {
         message: &[u8],
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        let algorithms = default_provider().signature_verification_algorithms;
+        let algorithms = crypto::provider().signature_verification_algorithms;
         verify_tls13_signature_with_raw_key(message, &self.key, signature, &algorithms)
     }
 
@@ -62,7 +62,7 @@ impl Version1 {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let key = RawPublicKeyEntity::try_from(&self.key).or(Err(CertificateError::BadEncoding))?;
-        let schemes = default_provider().signature_verification_algorithms.mapping;
+        let schemes = crypto::provider().signature_verification_algorithms.mapping;
         let scheme = schemes.iter().filter(|it| it.0 == signature.scheme);
         let mut algorithms = scheme.flat_map(|it| it.1);
         match algorithms.any(|it| {

@@ -218,7 +218,7 @@ pub(crate) fn certified_name(certificate: &CertificateDer<'_>) -> Result<NodeNam
 /// Prefers AES-128-GCM with SHA-256, the cheapest suite: most processors have SHA-256 instructions,
 /// and the key exchange offers no more than 128 bits of security.
 fn provider() -> CryptoProvider {
-    let mut provider = rustls::crypto::ring::default_provider();
+    let mut provider = convoke_discovery::crypto::provider();
     provider
         .cipher_suites
         .sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
