@@ -34,7 +34,8 @@ impl Server {
     }
 
     /// The host name or IP address. An IPv6 address has no brackets.
-    pub(super) fn host(&self) -> &str {
+    #[doc(hidden)]
+    pub fn host(&self) -> &str {
         &self.host
     }
 

@@ -11,8 +11,7 @@ use std::time::Duration;
 use convoke::error::OtherNode;
 use convoke::{Host, Node, Warning};
 use convoke_discovery::etcd::Server;
-use convoke_discovery::{Seed, Strategy, Watch};
-use tokio::net::{ToSocketAddrs, lookup_host};
+use convoke_discovery::{Seed, Strategy, Watch, blocking};
 use tokio::time::{sleep, timeout};
 
 use super::other_hosts::{are_remote, name_flag};
@@ -191,20 +190,18 @@ impl NameCheck {
         let listed = self.strategy.addresses_of(name);
         match name.host() {
             Host::Ip(ip) => vec![ip.to_canonical()],
-            Host::Domain(domain) if listed.is_empty() => resolve((domain, 0)).await,
+            Host::Domain(domain) if listed.is_empty() => resolve(&domain).await,
             Host::Domain(_) => listed,
         }
     }
 }
 
 async fn addresses_of(server: &Server) -> Option<Vec<IpAddr>> {
-    let url = server.to_string();
-    let (_, authority) = url.split_once("://")?;
-    timeout(LOOKUP_TIMEOUT, resolve(authority)).await.ok()
+    timeout(LOOKUP_TIMEOUT, resolve(server.host())).await.ok()
 }
 
 /// Empty if the lookup fails, which discovery reports itself.
-async fn resolve(host: impl ToSocketAddrs) -> Vec<IpAddr> {
-    let found = lookup_host(host).await.into_iter().flatten();
+async fn resolve(host: &str) -> Vec<IpAddr> {
+    let found = blocking::lookup(host, 0).await.into_iter().flatten();
     found.map(|address| address.ip().to_canonical()).collect()
 }
