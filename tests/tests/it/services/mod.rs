@@ -13,6 +13,7 @@ mod shortages;
 mod storage;
 pub(crate) mod supervision;
 mod tags;
+mod volumes;
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -95,6 +96,26 @@ impl Background {
         let child = command.args(args).stdin(Stdio::null()).stdout(file).spawn();
         let child = child.expect("convoke runs");
         Self { child, output }
+    }
+
+    /// A ready agent whose data directory cannot hold the socket that a [`Node`] needs.
+    fn agent(fleet: &Fleet, launch: &Launch) -> Self {
+        let output = fleet.folder().join("agent.log");
+        let log = File::create(&output).expect("the folder is writable");
+        let mut start = launch.start_command();
+        let child = start
+            .stdout(Stdio::null())
+            .stderr(log)
+            .spawn()
+            .expect("convoke runs");
+        let agent = Self { child, output };
+        eventually("the node is ready", || {
+            match fleet.convoke(&["health"]).code {
+                Some(0) => Ok(()),
+                _ => Err(fs::read_to_string(&agent.output).unwrap_or_default()),
+            }
+        });
+        agent
     }
 
     /// Sends the event `ready` until the command has printed that word.

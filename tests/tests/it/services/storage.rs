@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use convoke_tests::{Disk, Fleet, Node, eventually, run};
 
@@ -244,17 +244,7 @@ fn a_share_without_sockets_or_directory_flushes_keeps_the_keys() {
         (&["put", "k", "v"][..], "Stored k.\n"),
         (&["get", "k"], "v"),
     ] {
-        let output = fleet.folder().join("agent.log");
-        let log = fs::File::create(&output).unwrap();
-        let mut start = launch.start_command();
-        let child = start.stdout(Stdio::null()).stderr(log).spawn().unwrap();
-        let agent = Background { child, output };
-        eventually("the node is ready", || {
-            match fleet.convoke(&["health"]).code {
-                Some(0) => Ok(()),
-                _ => Err(fs::read_to_string(&agent.output).unwrap()),
-            }
-        });
+        let _agent = Background::agent(&fleet, &launch);
         let run = fleet.convoke(&[&["kv"], command].concat());
         assert_eq!(run.expect_code(0).stdout, expected);
         assert!(!launch.data_dir().join("control.sock").exists());
