@@ -67,7 +67,7 @@ int statx(int dir, const char *path, int flags, unsigned mask, struct statx *fil
         return -1;
     }
     int result = syscall(SYS_statx, dir, path, flags, mask, file);
-    if (is_unsteady && result == 0) file->stx_ino++;
+    if (is_unsteady && result == 0 && *path) file->stx_ino++;
     return result;
 }
 
@@ -122,7 +122,8 @@ impl Disk {
         self.set("-2");
     }
 
-    /// Acts like a FUSE volume after a rename: inode numbers change, and every other look misses `state.json`.
+    /// Acts like a FUSE volume after a rename: a path has another inode number than its open file, and every
+    /// other look misses `state.json`.
     pub fn unsettle(&self) {
         self.set("-3");
     }

@@ -147,13 +147,11 @@ impl KvLog {
     /// Fails if another file has taken the place of the open one. The retry writes a snapshot.
     fn require_same_file(&self, open: &File) -> Result<(), StoreError> {
         let path = self.dir.join(FILE);
-        // Some volumes change a file's inode number after a rename, so both are read at the same time.
         let differs = || {
-            let written = identity(open.metadata());
-            let found = identity(path.metadata());
-            written
-                .zip(found)
-                .is_some_and(|(written, found)| written != found)
+            let (Ok(written), Ok(found)) = (open.metadata(), path.metadata()) else {
+                return false;
+            };
+            is_another_file(&written, &found)
         };
         if data_dir::persists(differs) {
             let cause = io::Error::other("another program has replaced it");
@@ -163,10 +161,13 @@ impl KvLog {
     }
 }
 
-/// The device and the inode of a file. Its link count is of no use: some file systems always report 0.
-fn identity(metadata: io::Result<Metadata>) -> Option<(u64, u64)> {
-    let file = metadata.ok()?;
-    Some((file.dev(), file.ino()))
+/// Whether `found` is not the file that was just `written`. Neither its link count nor its inode number can
+/// tell alone: some file systems always report no link, and rclone gives a renamed file two numbers. But
+/// another file also lacks the latest write.
+fn is_another_file(written: &Metadata, found: &Metadata) -> bool {
+    let identity = |file: &Metadata| (file.dev(), file.ino());
+    let version = |file: &Metadata| (file.len(), file.mtime(), file.mtime_nsec());
+    identity(written) != identity(found) && version(written) != version(found)
 }
 
 /// What a file holds up to its first damaged record.
