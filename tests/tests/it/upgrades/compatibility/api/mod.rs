@@ -19,8 +19,8 @@ use convoke_tests::{run, run_within, without_package_variables};
 use crates::Crates;
 
 /// Oldest first. Release 0.1.8 added only hidden items.
-const RELEASES: [&str; 9] = [
-    "0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.1.9",
+const RELEASES: [&str; 10] = [
+    "0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7", "0.1.9", "0.1.10",
 ];
 const CRATES: [&str; 3] = ["convoke", "convoke_core", "convoke_discovery"];
 /// Time limit for building the JSON. With an empty `target`, Cargo must first check all dependencies.
