@@ -3,7 +3,6 @@
 //! The engine decides whether discovery is on: a leave turns it off, even across restarts. The loop that runs
 //! the strategy is enabled and disabled to match, and is told when the node's address changes or it may rest.
 
-mod moved_port;
 pub(crate) mod seed_list;
 
 use std::collections::BTreeSet;

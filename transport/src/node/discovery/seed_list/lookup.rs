@@ -1,0 +1,210 @@
+//! Finds the peers that one seed stands for, and how it counts towards the first quorum.
+//!
+//! A seed of one word has two meanings: the node `word@127.0.0.1`, and the host `word`. A node on
+//! loopback proposes both, because its peers may start later. Any other node proposes the first only once
+//! it has found it running, because a proposed seed is awaited and reported.
+
+use std::net::{Ipv4Addr, SocketAddr};
+
+use convoke_core::voting::Seed as BootstrapSeed;
+use convoke_core::{Host, NodeName};
+
+use super::{SeedList, running_member};
+use crate::diagnose::occupant::{Occupant, occupant};
+use crate::node::Node;
+use crate::peer::Peer;
+use crate::quic::address_of;
+use crate::seeds::Target;
+use crate::services::lock;
+
+/// What a seed of one word has turned out to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Meaning {
+    /// The node `word@127.0.0.1` has run.
+    Local,
+    /// A member has run on the host `word`.
+    Host,
+}
+
+impl SeedList {
+    /// The peers that a target stands for at present, and how it counts towards the first quorum.
+    pub(super) async fn resolve(
+        &self,
+        node: &Node,
+        target: &Target,
+    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
+        let Target::Word(word) = target else {
+            let literal = target.literal();
+            propose(node, literal.as_slice()).await;
+            let found = self.look_up(node, target).await;
+            // The watch loop reports the lookups of a node name.
+            if literal.is_none() {
+                node.record_lookup(target, found.as_ref().err());
+            }
+            return self.conclude(target, literal, found.ok(), target.bootstrap_seed());
+        };
+        if running_member(node, target).is_some() {
+            self.learn(word, Meaning::Local);
+            node.record_lookup(target, None::<&str>);
+            let found = (vec![word.clone().into()], vec![target.bootstrap_seed()]);
+            propose(node, &found.0).await;
+            self.remember(target, &found.1, true);
+            return found;
+        }
+        self.resolve_word(node, target, word).await
+    }
+
+    /// Like [`Self::resolve`], for a word that is not the name of a running member.
+    async fn resolve_word(
+        &self,
+        node: &Node,
+        target: &Target,
+        word: &NodeName,
+    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
+        let meaning = lock(&self.state).words.get(word).copied();
+        let local = Peer::Name(word.clone());
+        if is_on_loopback(node) || target.endpoint().is_none() || meaning == Some(Meaning::Local) {
+            let literal = (meaning != Some(Meaning::Host)).then_some(local);
+            propose(node, literal.as_slice()).await;
+            let found = self.look_up(node, target).await;
+            // The word need not be a host name.
+            node.record_lookup(target, None::<&str>);
+            return self.conclude(target, literal, found.ok(), target.bootstrap_seed());
+        }
+        let ask_local = async {
+            if meaning == Some(Meaning::Host) {
+                return None;
+            }
+            let at = address_of(&node.resolve(&local).await.ok()?);
+            let found = occupant(&node.0.started.shared, at).await?;
+            if found == Occupant::Named(word.clone()) {
+                self.learn(word, Meaning::Local);
+                propose(node, std::slice::from_ref(&local)).await;
+            }
+            Some(found)
+        };
+        let (occupant, found) = tokio::join!(Box::pin(ask_local), self.look_up(node, target));
+        let is_local = match occupant {
+            Some(Occupant::Named(name)) => name == *word,
+            // If there is no such host, the credentials are the likely mistake, and a dial reports them.
+            Some(Occupant::Untrusted) => found.is_err(),
+            None => false,
+        };
+        node.record_lookup(target, found.as_ref().err().filter(|_| !is_local));
+        if is_local {
+            self.conclude(target, Some(local), found.ok(), target.bootstrap_seed())
+        } else {
+            self.conclude(target, None, found.ok(), target.host_seed())
+        }
+    }
+
+    /// Keeps the previous result if the lookup has failed, so that a DNS outage changes no count.
+    fn remember(&self, target: &Target, seeds: &[BootstrapSeed], is_found: bool) {
+        let resolved = &mut lock(&self.state).resolved;
+        if is_found || !resolved.contains_key(target) {
+            resolved.insert(target.clone(), seeds.to_vec());
+        }
+    }
+
+    fn learn(&self, word: &NodeName, meaning: Meaning) {
+        lock(&self.state).words.insert(word.clone(), meaning);
+    }
+
+    /// Looks up the host of a target, and proposes its addresses.
+    async fn look_up(&self, node: &Node, target: &Target) -> Result<Found, String> {
+        let mut counts_as = None;
+        let peers = match (target, running_member(node, target)) {
+            (Target::NameAt(..), Some(member)) => vec![member.address.into()],
+            (Target::NameAt(..), None) => {
+                vec![node.locate(target).await.map_err(|it| it.to_string())?]
+            }
+            _ => {
+                let addresses = target.addresses().await?;
+                if let Some((seeds, has_member)) = count(node, target, &addresses) {
+                    if has_member && let Target::Word(word) = target {
+                        self.learn(word, Meaning::Host);
+                    }
+                    counts_as = Some(seeds);
+                }
+                addresses.into_iter().map(Peer::Address).collect()
+            }
+        };
+        if let Some((host, _)) = target.endpoint() {
+            let address = |peer: &Peer| match peer {
+                Peer::Address(address) => Some(*address),
+                Peer::Name(_) => None,
+            };
+            let addresses: Vec<_> = peers.iter().filter_map(address).collect();
+            (self.seeds).set_host(&host, &addresses, node.0.started.shared.now());
+        }
+        propose(node, &peers).await;
+        Ok(Found { peers, counts_as })
+    }
+
+    /// Combines the peer that needs no lookup with those of the lookup. The target counts as `written`,
+    /// unless the lookup knows better.
+    fn conclude(
+        &self,
+        target: &Target,
+        literal: Option<Peer>,
+        found: Option<Found>,
+        written: BootstrapSeed,
+    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
+        let is_found = found.is_some();
+        let Found { peers, counts_as } = found.unwrap_or_default();
+        let counts_as = counts_as.unwrap_or_else(|| vec![written]);
+        self.remember(target, &counts_as, is_found);
+        (literal.into_iter().chain(peers).collect(), counts_as)
+    }
+}
+
+/// The result of a lookup.
+#[derive(Default)]
+struct Found {
+    peers: Vec<Peer>,
+    /// `None` if the target counts as it is written.
+    counts_as: Option<Vec<BootstrapSeed>>,
+}
+
+/// Proposes peers before the pass ends, so that another seed's slow lookup does not delay them.
+async fn propose(node: &Node, peers: &[Peer]) {
+    for peer in peers {
+        // The watch loop proposes the peer again, and reports a failure.
+        let _ = node.propose(peer).await;
+    }
+}
+
+/// Whether the node's name or address suggests a cluster on one machine.
+fn is_on_loopback(node: &Node) -> bool {
+    node.name().host() == Host::Ip(Ipv4Addr::LOCALHOST.into())
+        || node.discovery_identity().address.ip().is_loopback()
+}
+
+/// How a host counts towards the first quorum, and whether a member runs there.
+///
+/// A host that appears in a member's name counts as one seed. Any other host name may stand for
+/// several nodes, which must not each form a cluster. Each of its addresses therefore counts as a
+/// seed, but only within one address family.
+fn count(
+    node: &Node,
+    target: &Target,
+    addresses: &[SocketAddr],
+) -> Option<(Vec<BootstrapSeed>, bool)> {
+    let ((host, port), view) = (target.endpoint()?, node.view());
+    let running = || view.members().filter(|member| member.state.is_running());
+    if let Some(member) = running().find(|of| of.address.port() == port && of.name.host() == host) {
+        return Some((vec![BootstrapSeed::Name(member.name.clone())], true));
+    }
+    let own = node.discovery_identity().address;
+    let in_family = |address: &SocketAddr| address.is_ipv4() == own.is_ipv4();
+    let has_family = addresses.iter().any(in_family);
+    // Debian's hosts file maps the machine's own name to 127.0.1.1.
+    let is_own =
+        |at: &SocketAddr| at.ip().is_loopback() && !own.ip().is_loopback() && port == own.port();
+    let counted = addresses.iter().filter(|at| !has_family || in_family(at));
+    let counted = counted.map(|at| if is_own(at) { own } else { *at });
+    let has_member = counted
+        .clone()
+        .any(|at| running().any(|of| of.address == at));
+    Some((counted.map(BootstrapSeed::Address).collect(), has_member))
+}
