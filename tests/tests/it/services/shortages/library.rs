@@ -69,7 +69,7 @@ async fn program(names: &str) {
     assert!(failed.to_string().contains("thread"), "{failed}");
     let refused = Node::start(options(names[2])).await;
     let refused = refused.expect_err("it needs a thread");
-    assert!(refused.to_string().contains("thread"), "{refused}");
+    assert!(refused.is_temporary(), "{refused}");
 
     limit_threads(PLENTY);
     let third = Node::start(options(names[2])).await.expect("it starts");
