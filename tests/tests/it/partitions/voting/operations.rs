@@ -162,17 +162,38 @@ fn the_only_holder_of_a_key_is_not_safe_to_stop() {
     eventually("the key is copied", || safe_to_stop(&nodes[0]));
 }
 
-#[test]
-fn nodes_that_are_joined_by_hand_form_a_cluster_although_the_first_was_rebuilt() {
-    let fleet = Fleet::new();
+/// Starts five nodes that wait for each other, and joins the second to the first. Then stops the first
+/// and erases its disk.
+fn erase_the_first_of_five(fleet: &Fleet) -> Vec<Node> {
     let launch = |n| -> Launch { short_timers(fleet.launch(n)).env("CONVOKE_CLUSTER_EXPECT", "5") };
     let mut nodes = Node::start_all((1..=5).map(launch));
     nodes[1].join(&fleet.name(1));
     nodes[0].terminate();
-    std::fs::remove_dir_all(nodes[0].data_dir()).unwrap();
-    nodes[0].restart();
+    std::fs::remove_dir_all(nodes[0].data_dir()).expect("the data directory is ours");
+    nodes
+}
+
+#[test]
+fn nodes_that_are_joined_by_hand_form_a_cluster_although_the_first_was_rebuilt() {
+    let fleet = Fleet::new();
+    let mut nodes = erase_the_first_of_five(&fleet);
+    // The second node keeps contacting the old port, where it would find this one before the command.
+    let new_port = format!("{}:4999", fleet.address(1));
+    nodes[0].restart_as(|launch| launch.args(&["--listen", &new_port]));
     for node in [0, 2, 3, 4] {
         nodes[node].join(&fleet.name(2));
+    }
+    wait_until_settled(&nodes);
+}
+
+#[test]
+fn nodes_that_are_joined_by_hand_form_a_cluster_after_the_second_has_found_the_rebuilt_first() {
+    let fleet = Fleet::new();
+    let mut nodes = erase_the_first_of_five(&fleet);
+    nodes[0].restart();
+    Node::wait_until_one(&[&nodes[0], &nodes[1]]);
+    for node in &nodes[2..] {
+        node.join(&fleet.name(2));
     }
     wait_until_settled(&nodes);
 }
