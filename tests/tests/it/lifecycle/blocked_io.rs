@@ -5,8 +5,10 @@ use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
 use std::time::Duration;
 
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Launch, Node, TIMEOUT, eventually};
 use rustix::process::Signal;
+use serde_json::json;
 
 /// Starts a node whose stdout and stderr go to a socket with a full buffer. Also returns the
 /// reading end.
@@ -38,16 +40,13 @@ fn a_node_with_blocked_output_stays_a_member_and_exits_gracefully() {
 fn dropped_lines_are_reported_in_the_status_and_in_the_log() {
     let fleet = Fleet::new();
     let (node, reader) = start_blocked(fleet.launch(1).args(&["--log-format", "json"])).unwrap();
-    // Each reload logs an error for each unknown key.
-    let keys = (0..20).map(|n| format!("{}{n} = 1\n", "k".repeat(1000)));
-    let config: String = keys.collect();
-    fs::write(fleet.folder().join("convoke.toml"), config).unwrap();
+    // Each removal logs all its names, which take 54 kB. Forty such lines fill the queue of 2 MiB.
+    let names = Vec::from_iter((0..800).map(|n| format!("{n:064}@h")));
+    let removal = Request::post("/v1/cluster/removals", json!({"nodes": names}));
     let is_report = |line: &str| line.contains("log lines: stderr was blocked");
     eventually("the status reports dropped lines", || {
-        for _ in 0..200 {
-            node.reload();
-            // Pause between signals, because signals that arrive together cause only one reload.
-            std::thread::sleep(Duration::from_millis(3));
+        for _ in 0..40 {
+            assert_eq!(node.api().open(&removal)?.0.status, 200);
         }
         let status = node.convoke(&["cluster", "status"]).stdout;
         is_report(&status).then_some(()).ok_or(status)
