@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use convoke_tests::http::Request;
-use convoke_tests::{Cut, Fleet, Launch, Network, Node, eventually};
+use convoke_tests::{Cut, Fleet, Launch, Network, Node, eventually, long};
 use serde_json::{Value, json};
 
 const YEAR: i64 = 365 * 24 * 3600;
@@ -19,6 +19,9 @@ fn number(value: &Value) -> f64 {
 
 /// Node 2 has no added delay. Node 3 has 200 ms in each direction, and node 4 has 200 ms only for
 /// the packets that it receives. The scenarios in `markers` assert how fast a marker spreads.
+///
+/// How close the figures come to those delays depends on the machine's load, so only `--long` checks
+/// that here. The twin in `twins::measure` always does.
 #[test]
 fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
     const DELAY: f64 = 200.0;
@@ -40,7 +43,8 @@ fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
     }));
     Node::form_cluster(&nodes);
     let began = Instant::now();
-    let report = measure(&nodes[0], &["--markers", &MARKERS.to_string()], 0);
+    let args = ["--markers", &MARKERS.to_string(), "--timeout", "1m"];
+    let report = measure(&nodes[0], &args, 0);
     let took = began.elapsed().as_secs_f64() * 1000.0;
     // Each member, its zone, its true delay, and half of its round trip.
     let paths = [
@@ -62,8 +66,11 @@ fn a_known_delay_is_reported_within_the_stated_error_despite_skewed_clocks() {
             "{report:#}"
         );
         // The error comes from the fastest round trip, and the estimate assumes a symmetric path.
-        assert!((error - half_trip).abs() < TOLERANCE, "{report:#}");
-        assert!((fastest - half_trip).abs() < TOLERANCE, "{report:#}");
+        assert!(error >= half_trip, "{report:#}");
+        if long() {
+            assert!((error - half_trip).abs() < TOLERANCE, "{report:#}");
+            assert!((fastest - half_trip).abs() < TOLERANCE, "{report:#}");
+        }
         let middle = times[MARKERS / 2 - 1] - 1.0..=times[MARKERS / 2] + 1.0;
         assert!(
             middle.contains(&number(&zone["time_ms"]["p50"])),

@@ -12,6 +12,7 @@ mod events;
 mod formation;
 mod links;
 mod loss;
+mod measure;
 mod meetings;
 mod one_way;
 mod outages;
