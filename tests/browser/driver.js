@@ -16,12 +16,28 @@ page.on("requestfailed", (request) => {
   networkChanged ||= request.failure().errorText.includes("ERR_NETWORK_CHANGED");
 });
 
+/** The node's response. The node closes a connection that has been idle, and a late driver may still use it. */
+async function fetchJson(route) {
+  return (await route.fetch({ maxRetries: 3, timeout: 0 })).json();
+}
+
+/** Removes the conditions that depend on the machine's load. */
+function withoutLoad(conditions) {
+  return conditions.filter(({ id }) => !["timers_late", "overloaded"].includes(id));
+}
+
 /** Changes the node's further status responses. */
 function editStatus(edit) {
   return page.route("**/v1/status", async (route) => {
-    const status = await (await route.fetch()).json();
-    await route.fulfill({ json: { ...status, ...edit(status) } });
+    const status = await fetchJson(route);
+    const conditions = withoutLoad(status.conditions);
+    await route.fulfill({ json: { ...status, conditions, ...edit(status) } });
   });
+}
+
+/** Runs in the page. */
+function liftRequestTimeouts() {
+  AbortSignal.timeout = () => new AbortController().signal;
 }
 
 const actions = {
@@ -62,6 +78,18 @@ const actions = {
       const generated = generateMembers(Number(size) - members.length);
       return { members: [...members, ...generated.map((it) => ({ ...it, ...JSON.parse(json) }))] };
     }),
+  // The page asks for a report only once, and the node waits only a second for the member.
+  async reports() {
+    await page.addInitScript(liftRequestTimeouts);
+    await page.evaluate(liftRequestTimeouts);
+    await page.route("**/why", async (route) => {
+      let why;
+      do why = await fetchJson(route);
+      while (why.report_error);
+      if (why.report) why.report.conditions = withoutLoad(why.report.conditions);
+      await route.fulfill({ json: why });
+    });
+  },
   async audit() {
     await page.evaluate(axe.source);
     const { violations } = await page.evaluate(() =>

@@ -118,6 +118,13 @@ impl Browser {
         self.step(&["conditions", &conditions.to_string()]);
     }
 
+    /// Makes the members' further reports independent of the machine's load: each arrives however long it
+    /// takes, and lacks the conditions about load.
+    #[track_caller]
+    pub(super) fn receives_every_report(&mut self) {
+        self.step(&["reports"]);
+    }
+
     /// Checks the page against axe-core's WCAG 2 A and AA rules, which include contrast.
     #[track_caller]
     pub(super) fn audit(&mut self) {

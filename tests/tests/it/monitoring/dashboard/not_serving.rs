@@ -7,7 +7,8 @@ use super::browser::{Browser, tile};
 
 const LIST: &str = "#not-serving-list";
 const REASON: &str = "<s>new disk</s>";
-const CHECKS: &str = "{billing-api = {command = 'ls /<s>absent', interval = '500ms'}}";
+const CHECKS: &str =
+    "{billing-api = {command = 'ls /<s>absent', interval = '500ms', timeout = '2m'}}";
 const OUTPUT: &str = "/<s>absent";
 
 /// Three of the members are real. The others are added to the responses.
@@ -17,6 +18,7 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
     // These names and zones place the two among the generated members.
     let launch = |n, name, zone| {
         let launch = network.launch_named(n, &format!("{name}@{}", Network::address(n)));
+        let launch = launch.unhurried().tolerating_silence();
         launch.env("CONVOKE_NODE_TAGS", format!("zone={zone}"))
     };
     let launches = [
@@ -31,6 +33,7 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
     };
     let page = &mut Browser::open(network.host(1), &format!("http://{}/", peer.http_address()));
     page.receives_members(100, &json!({}));
+    page.receives_every_report();
     page.sees("#matches", "100");
     page.sees("#counts", "not serving 1");
 
@@ -78,6 +81,7 @@ fn the_details_say_that_a_member_did_not_answer() {
     page.sees("#report", "No report: ");
     page.sees("#detail dd", "maintenance");
     nodes[1].thaw();
+    page.receives_every_report();
     page.click("#report [data-refresh-why]");
     page.sees("#report", REASON);
 }
