@@ -1,4 +1,4 @@
-//! Creates directories that survive a power loss, and explains a denied access.
+//! Creates directories that survive a power loss, explains a denied access, and allows for network file systems.
 //!
 //! A directory's name is stored in its parent. Until the parent is synced, a power loss can remove
 //! the directory together with the files that were synced inside it.
@@ -61,6 +61,21 @@ pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
         ErrorKind::InvalidInput | ErrorKind::Unsupported => Ok(()),
         _ => Err(error),
     })
+}
+
+/// The length of a file according to its server, if the system can ask for that. For FUSE and network file
+/// systems, the kernel otherwise answers from a cache. Blocks.
+#[cfg(target_os = "linux")]
+pub(crate) fn uncached_len(path: &Path) -> Option<u64> {
+    use rustix::fs::{AtFlags, CWD, StatxFlags, statx};
+
+    let file = statx(CWD, path, AtFlags::STATX_FORCE_SYNC, StatxFlags::SIZE);
+    Some(file.ok()?.stx_size)
+}
+
+#[cfg(not(target_os = "linux"))]
+pub(crate) fn uncached_len(_: &Path) -> Option<u64> {
+    None
 }
 
 /// Skips a parent that this user may not read, or that is read-only, such as the root around a

@@ -13,7 +13,7 @@
 
 mod frame;
 
-use std::fs::{File, Metadata};
+use std::fs::File;
 use std::io::{self, BufReader, ErrorKind, Read};
 use std::iter::once;
 use std::os::unix::fs::MetadataExt as _;
@@ -27,6 +27,7 @@ use super::health::DataFile;
 use super::kv_backup::{self, Backup};
 use super::{damaged, data_dir, whole_file};
 use crate::error::{StoreError, failed};
+use crate::filesystem;
 use crate::warning::Warning;
 
 const FILE: &str = DataFile::Keys.name();
@@ -147,13 +148,7 @@ impl KvLog {
     /// Fails if another file has taken the place of the open one. The retry writes a snapshot.
     fn require_same_file(&self, open: &File) -> Result<(), StoreError> {
         let path = self.dir.join(FILE);
-        let differs = || {
-            let (Ok(written), Ok(found)) = (open.metadata(), path.metadata()) else {
-                return false;
-            };
-            is_another_file(&written, &found)
-        };
-        if data_dir::persists(differs) {
+        if data_dir::persists(|| is_another_file(open, &path)) {
             let cause = io::Error::other("another program has replaced it");
             return Err(failed("write", &path)(cause));
         }
@@ -161,13 +156,15 @@ impl KvLog {
     }
 }
 
-/// Whether `found` is not the file that was just `written`. Neither its link count nor its inode number can
-/// tell alone: some file systems always report no link, and rclone gives a renamed file two numbers. But
-/// another file also lacks the latest write.
-fn is_another_file(written: &Metadata, found: &Metadata) -> bool {
-    let identity = |file: &Metadata| (file.dev(), file.ino());
-    let version = |file: &Metadata| (file.len(), file.mtime(), file.mtime_nsec());
-    identity(written) != identity(found) && version(written) != version(found)
+/// Whether the file at `path` is not the one that was just `written`. Neither its link count nor its inode
+/// number can tell alone: some file systems always report no link, and rclone gives a renamed file two
+/// numbers. But another file also lacks the latest write.
+fn is_another_file(written: &File, path: &Path) -> bool {
+    let (Ok(written), Ok(found)) = (written.metadata(), path.metadata()) else {
+        return false;
+    };
+    (written.dev(), written.ino()) != (found.dev(), found.ino())
+        && written.len() != filesystem::uncached_len(path).unwrap_or(found.len())
 }
 
 /// What a file holds up to its first damaged record.
