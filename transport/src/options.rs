@@ -69,7 +69,9 @@ pub struct Options {
     /// here is in use, the start fails.
     ///
     /// Default: the gossip IP address, with port 5370 plus the number in the name. If that port is
-    /// in use, the node binds a free one and adds a [warning](crate::Node::warnings).
+    /// in use, the node binds a free one and adds a [warning](crate::Node::warnings). With port 0 in
+    /// [`Options::listen`] and no [`Options::rpc_advertise_port`], a name whose number exceeds 999 takes a
+    /// free port.
     pub rpc_listen: Option<SocketAddr>,
     /// The gossip address that other members use (containers, NAT). Port 0 stands for the bound port.
     /// Default: the bound address. If that is a wildcard, the default is the address of the selected
