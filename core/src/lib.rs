@@ -172,6 +172,8 @@ pub use message::{ClusterId, Contact, Packet};
 pub use name::{Host, NodeId, NodeName};
 pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};
 pub use reconnect::Redial;
+#[doc(hidden)]
+pub use sizes::ALL_TO_ALL_MAX;
 pub use stats::Stats;
 pub use time::Instant;
 pub use uncertainty::Uncertainty;

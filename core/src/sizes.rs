@@ -59,7 +59,7 @@ pub(crate) const UNSAMPLED_VOTERS_MAX: usize = 32;
 /// Up to this many members, every node can afford some work for every other node. It retries probes under
 /// overload, verifies all declarations of a merge at once, refutes after a partition, and can run the quorum
 /// check. It also probes everybody soon enough to need no roll call.
-pub(crate) const ALL_TO_ALL_MAX: usize = 64;
+pub const ALL_TO_ALL_MAX: usize = 64;
 
 /// The largest voter set. In a cluster of up to this size every member votes; a larger one votes
 /// through a sample, so that the cost of a vote does not grow with the cluster.

@@ -1,6 +1,7 @@
 //! Warnings about keys that are set but have no effect, given the other settings.
 
 use convoke::Bootstrap;
+use convoke_core::ALL_TO_ALL_MAX;
 use convoke_core::config::QuorumRule;
 
 use super::choice::{AddressType, Choice, Discovery, PortMapping, RecordType, SplitBrain};
@@ -48,8 +49,9 @@ fn unreachable_quorum_bound(effective: &Effective) -> Option<Problem> {
     let needed = engine.probe_interval * NOTICING_INTERVALS + engine.suspicion_min;
     (bound < needed && engine.quorum != QuorumRule::None).then(|| {
         let message = format!(
-            "gives a quorum bound of {bound:?}, but among more than 64 members a cut-off node can keep \
-             quorum for about {needed:?}: raise it to {}ms, or probe more often with detector.detect_within",
+            "gives a quorum bound of {bound:?}, but among more than {ALL_TO_ALL_MAX} members a cut-off \
+             node can keep quorum for about {needed:?}: raise it to {}ms, or probe more often with \
+             detector.detect_within",
             needed.as_millis().div_ceil(2)
         );
         Problem::of_key(effective.origin(PATH), PATH, message)
