@@ -2,6 +2,10 @@
 //!
 //! A handshake costs far more than a probe, so handshakes alone can sustain an overload. The budget refills
 //! more slowly as the [slowdown](crate::overload) grows.
+//!
+//! It allows one dial per 0.25 s times the slowdown. Neighbors and reliable packets may use a burst of
+//! four. Joins by address are exempt. So are votes and one confirmation probe in 6 s, unless the node
+//! is saturated. A probe whose dial is refused has no outcome, because nothing was sent.
 
 use std::time::Duration;
 

@@ -3,6 +3,18 @@
 //! An unhealthy node tends to suspect healthy members. Two measures prevent that. A score stretches
 //! the node's timeouts while its probes fail (Lifeguard §IV.A, LHA-Probe), and a gate blocks
 //! suspicions and declarations while the node receives nothing from anyone.
+//!
+//! The gate applies among five or more live members, because among fewer all others may really be dead.
+//! It opens after `silence_max`, three minutes by default. The node then marks all members failed, and
+//! later returns as a side of one.
+//!
+//! Time in which the node could not hear a refutation must not count against a suspect. After a silence
+//! or a pause, the node therefore extends its suspicions by that time. It does not query its peers when
+//! it resumes, because any member that suspects it notifies it. Nodes that were paused together thus
+//! cause no burst.
+//!
+//! Dead relays would worsen the score of a healthy node. With an indirect probe, the node therefore
+//! also pings another member, unless one has just replied. A reply preserves the score.
 
 use std::time::Duration;
 

@@ -7,6 +7,18 @@
 //! The node that passes a declaration on is checked as well as its author. A side with inbound loss
 //! declares everyone else failed and would never hear a refutation. So while several members are
 //! failing, a declaration is forwarded only once its sender has answered a probe.
+//!
+//! A merge delivers stale declarations just while hosts are busiest. For a second after any sign of a
+//! merge, the node therefore verifies each declaration with a probe of its own. The signs are a refuted
+//! declaration, the return of a failed member, and a refutation that took one of several suspects a
+//! second or more, unless overload explains that delay. The verified member gets half of
+//! `suspicion_min` to answer, and a peer's record of its failure does not end a suspicion that is under
+//! a second old. A member whose port is closed gets neither allowance.
+//!
+//! Some declarations probably describe another side. Those from a member that is suspected, or has just
+//! returned, count only as suspicions, and those from a failed member are ignored. An author that hears
+//! only a small share of the members, failed ones included, may itself be cut off. Only nodes in the
+//! same condition accept its declarations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -3,6 +3,21 @@
 //! Silence proves a failure only if the local node would have heard an answer. The node therefore
 //! waits while the fault may be its own, or the suspect may only be slow. It then declares the
 //! failure on a probe that failed recently, and probes again if it has none.
+//!
+//! A suspicion with too few reporters may mean that the node is on a small side. It therefore waits 24
+//! s, twice `suspicion_max`. If the network returns meanwhile, the node probes the suspect once more,
+//! so that it can refute.
+//!
+//! A node on a lossy link misses acks, and so suspects healthy members. The sign of this is that a
+//! suspect answers that it is alive. For 24 s after such a refutation, the node declares a failure only
+//! if enough others confirm it.
+//!
+//! If nobody else reports the suspect, that period is 96 s, because the same link also loses most
+//! refutations. It stays at 24 s when three quarters of the probed members are silent, since the node
+//! is then probably cut off.
+//!
+//! Clusters of up to 20 members skip these waits, because they cannot supply many reporters. With
+//! `verdict_quorum = 1`, one reporter is enough.
 
 use std::time::Duration;
 

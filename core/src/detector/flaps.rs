@@ -2,6 +2,9 @@
 //!
 //! If several members did so on separate occasions, the cause is probably
 //! load, and every member counts as flapping.
+//!
+//! Each recent refutation doubles a member's shortest suspicion timeout. With the LAN defaults, three
+//! members that refute within a minute, at least 2 s apart, bring all suspicion timeouts to 12 s.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

@@ -3,6 +3,9 @@
 //! A returning side brings a stale declaration about every other member, and several nodes get all of them.
 //! Each verification costs a handshake. Hundreds at once would delay each other until they time out, and
 //! so fail running members. With a few at a time, most members have refuted before their turn comes.
+//!
+//! The limit applies among more than 64 members, for `suspicion_max` after a member has returned. It
+//! starts at eight, and each true declaration in a row adds seven.
 
 use crate::context::Context;
 use crate::sizes::ALL_TO_ALL_MAX;

@@ -9,6 +9,19 @@
 //! A firewall that drops only UDP makes a partition look like starvation. There is therefore no
 //! patience when several members are silent, or when quorum may depend on a few. The latter is
 //! normal while a fleet starts at once: its few voters are then the seeds, which have the most work.
+//!
+//! In a settled cluster, patience must not delay the loss of quorum beyond its bound. No suspect gets
+//! any:
+//!
+//! - while three suspects have been silent for half of `suspicion_min` (1.5 s), or during a mass
+//!   failure;
+//! - once a third of the voters are suspected or missing, or, under `keep-oldest`, the oldest is;
+//! - while voting is suspended.
+//!
+//! While a fleet starts, members join faster than votes admit them. A node recognizes this by having no
+//! voter set, or one that fills less than half of the seats while no member has failed. It then has
+//! patience whatever the voters and the length of its list. Eight silent members or a mass failure end
+//! that, and so do 24 s without a new member.
 
 use std::time::Duration;
 

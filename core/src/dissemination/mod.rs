@@ -5,6 +5,17 @@
 //! two successors only. Periodic gossip rounds retransmit to random neighbors until enough of them
 //! show the local fingerprint.
 //!
+//! The network counts as healthy while the node suspects nobody, has lost no probe for about 90 s, and
+//! sees round trips under 20 ms. The two successors are on different rings, so every member gets two
+//! copies. A member that gets only one retransmits it to the predecessor that stayed silent, which may
+//! lack it. A lost probe puts the node back on four copies. Further copies would only add to the load
+//! of a busy host, so a node whose timers are 4 ms late sends two whatever the round trips, unless the
+//! network is lossy.
+//!
+//! A single leave, or a single declaration with a closed port, is not delayed for batching. With round
+//! trips under 20 ms, the node repeats such a leave after 40 ms to each of its two predecessors that
+//! has not forwarded it.
+//!
 //! Invariants:
 //!
 //! 1. At most one rumor per member is queued, and at most `rumors_max` in all.

@@ -2,6 +2,14 @@
 //!
 //! A running cluster has keys, leaders and removals to lose, and new nodes have nothing. So a new node
 //! founds a cluster only when no other can be within reach.
+//!
+//! A cluster of one restarts without waiting. It does wait if it has since been given discovery, or if
+//! it may form a cluster but is no majority of its seeds or of `cluster.expect`.
+//!
+//! Seeds that are replaced together list only each other, so a new seed also waits for a running
+//! cluster to dial it. A node that its own discovery lists listens after its start for twice
+//! `probe_timeout_max`, but between 1 and 4 s. The only seed listens for one discovery interval while
+//! it is alone, 7 s in all, unless `cluster.expect = 1`.
 
 use super::Stage;
 

@@ -1,4 +1,8 @@
 //! Seeds that must not be joined: members of another cluster, and processes with the local name.
+//!
+//! A side that has a seed in its own cluster is bound to that cluster, and a gap in discovery must not
+//! free it. It stays bound while its discovery fails or rests, and until discovery has named only other
+//! nodes for a minute, in at least two passes.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -7,6 +7,18 @@
 //! A seed that is silent, does not resolve or has other credentials cannot say whether it has a
 //! cluster. A few such seeds are usually hosts that are missing from a first start, and get little time
 //! or none. If they are enough to be a cluster, they get much more.
+//!
+//! The two waits are `suspicion_min` (3 s) and `suspicion_max` (12 s). How many silent seeds are enough
+//! to be a cluster depends on the node:
+//!
+//! - For a node that needs a majority, it is that majority.
+//! - For a node that needs no other, it is one while the node is alone, and two once it has met
+//!   another.
+//! - A node that may not be the founder does not know the majority. It takes the number of new nodes
+//!   that have met so far.
+//!
+//! A member with a new name may be the first sign that a partition has ended. Each one therefore
+//! restarts the wait, at most once a second.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,12 @@
 //! The decision on a grant: a pure function of the [facts](super::facts).
+//!
+//! Two cases adjust what the [rule](super::rule) sees. A stale side may need just one of its voters to
+//! regain quorum. When it meets that voter, it counts as established, so that the voter can return to
+//! it.
+//!
+//! A cluster that formed through discovery may later find, among the same seeds, another cluster that
+//! has voted. That shows that one cluster was formed twice, so it is not bound against the other. This
+//! lasts until a restart or a reload of the seeds, because new seeds prove nothing of the kind.
 
 use super::facts::{Asker, Command, Discovered, Invitation, Link, Local, Reply, Seed};
 use super::rule::{self, Follow, Side};

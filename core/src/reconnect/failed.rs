@@ -1,4 +1,13 @@
 //! Contacting failed and reaped members, so that a partition heals by itself.
+//!
+//! A node takes a turn every 0.5 to 1.5 times `heal_interval`: every 2.5 to 7.5 s by default, plus up
+//! to 2 s of timer slack. In a large cluster only a sample of the nodes use their turn, so that each
+//! lost member is contacted about six times a second, whatever the size.
+//!
+//! Dials to a host that has gone for good are wasted. A reaped member that has probably gone is
+//! therefore contacted 64 times less often, and so is a failed member whose address a running member
+//! has taken. [`Redial`] has the cases. A dial by address alone costs more still, so it is rationed for
+//! reaped members, except in the first 64 intervals (five minutes) after a restart.
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,7 @@
 //! Rejoining after a restart: asking stored members for readmission, with backoff.
+//!
+//! The node asks three members at a time. Those may all be down while others run. If it has stored no
+//! more than 32 running members, it therefore asks them all at once when none has answered after 0.8 s.
 
 use std::time::Duration;
 

@@ -6,6 +6,10 @@
 //! restart of the whole cluster, the node needs quorum and the writes of all holders, or of
 //! [`HOLDERS_MAX`] of them. After [`SILENCE_WAIT`], a majority of the holders is enough.
 //!
+//! If no running member has keys, it is enough that the node has reached its cluster and has quorum. So
+//! if the only holders have failed or left, the others become ready without the keys. They synchronize
+//! again when a holder comes back, unless they have written keys meanwhile.
+//!
 //! Members of release 0.1.1 announce nothing, so each counts as a holder until it has answered or
 //! `SILENCE_WAIT` has passed. After that time, it is enough to have fetched the keys of one such
 //! member.

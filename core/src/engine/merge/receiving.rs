@@ -50,6 +50,10 @@ impl Engine {
 
     /// A member that has returned may have refuted only a suspicion. It has to know that it was listed as
     /// failed, because others may have taken over its work.
+    ///
+    /// A node sends this notice if it had listed the member as failed, and gets the refutation from the
+    /// member itself. The node that declared the failure also sends it, if the member returns within
+    /// `suspicion_min`.
     pub(super) fn tell_of_failure(
         &mut self,
         now: Instant,

@@ -11,6 +11,18 @@
 //!
 //! A single silent member cannot be told from a crash until the same process returns and names its side.
 //! That partition is reported only when it is over.
+//!
+//! It is not reported if the member was reaped meanwhile, or if another partition had ended less than
+//! `suspicion_max` before it fell silent, because the others cannot tell that from a pause. A member
+//! whose address another has taken is an ordinary failure.
+//!
+//! The first report of a partition waits for no agreement. More members may be lost afterwards, and the
+//! nodes of a side should all report the same ones. The report that a partition has grown therefore
+//! waits until two thirds of the peers heard in the last half second have the local member list, but at
+//! most `suspicion_max`.
+//!
+//! Only some nodes of a side may hear the lost members, so they gossip which ones they hear. They
+//! repeat that after 3, 12, 48 s and so on, which is why a cut may later become one-way.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

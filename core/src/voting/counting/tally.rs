@@ -1,6 +1,13 @@
 //! Which voters are on this node's side, according to the failure detector.
 //!
 //! [`presence`] decides about each voter. The tally keeps the results, and the time to count again.
+//!
+//! A node that is fetching the member list also counts the voters that it has not heard of yet. That
+//! ends twice `suspicion_min` before the quorum bound, but lasts at least `suspicion_min`.
+//!
+//! A removed voter counts as missing from `suspicion_min` (3 s) after its removal until it is voted
+//! out. The exception is a node on which an operator ran `force-leave` without quorum. That node leaves
+//! the voter out of the count, and has the remaining voters adopt the smaller set.
 
 use std::time::Duration;
 

@@ -9,6 +9,13 @@
 //! The candidate raises the range only far enough to exceed the floors of some quorum. One correct
 //! clock in that quorum is enough to exceed the lost history's tokens. A voter whose clock is ahead
 //! affects the range only if no quorum answers without that voter.
+//!
+//! It asks for a higher floor if a second node's clock has passed that too, which saves later votes. If
+//! only one clock supports the floor, and a healthy voter has not answered, it first retries for
+//! `suspicion_min`.
+//!
+//! A voter's clock floor is its clock in seconds, times a million, plus any lead with which its stored
+//! set's tokens began. A node that adopts such a set late learns the set's age when it regains quorum.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

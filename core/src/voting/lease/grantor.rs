@@ -1,4 +1,8 @@
 //! A voter's side of elections: until when it backs each lease of its [`Ledger`].
+//!
+//! A voter refuses the holder while it backs a rival's claim with a higher token. It remembers released
+//! claims, so that a late request or a vote revives none. A dead candidate releases nothing, so its
+//! claim stays for one lease.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,17 @@
 //! The two choices behind the [next voters](super::selection): whether workers get seats, and whether
 //! voters that have left keep theirs.
+//!
+//! A voter that leaves is often about to restart, and a vote in a large set is costly. It therefore
+//! keeps its seat for twice `suspicion_max`, and counts as missing, if all of these hold:
+//!
+//! - The set has 12 voters or more.
+//! - The age of the voters does not decide quorum, since a restart resets it.
+//! - The margin is at least three quarters of what a vote would leave.
+//!
+//! It also keeps its seat while failing disks would leave the smaller set unable to vote. A failing
+//! disk is noticed only at a write, so the proposer waits for promises from a quorum of the smaller
+//! set. If the others would have no quorum either way, the vote drops the failed and unwritable voters
+//! together with the leaver.
 
 use crate::sizes::KEEPING_VOTERS_MIN;
 

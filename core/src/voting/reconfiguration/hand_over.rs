@@ -2,6 +2,15 @@
 //!
 //! Most voters can go at once, because the others keep quorum and vote them out later. A voter stays
 //! if a vote may need it, and until it has heard enough to know that none does.
+//!
+//! | The node waits | For at most |
+//! |---|---|
+//! | For the answers of its [neighbors](super::leaving) | `leave_linger` |
+//! | To be voted out, or while more than three voters are leaving | Twice that |
+//! | While quorum depends on it, or on a restarted neighbor that has yet to answer | `suspicion_max` |
+//!
+//! It goes at once when all others have left. Gossip skips members that have left, so once half of the
+//! members are leaving, they pass each other's leave messages on.
 
 use std::time::Duration;
 

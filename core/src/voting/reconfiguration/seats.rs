@@ -1,6 +1,10 @@
 //! Who may have a seat in the next voter set.
 //!
 //! A *worker* asks not to be chosen. If it has a seat all the same, it votes like any other member.
+//!
+//! A worker gives up its seat only if the remaining voters can serve, and the last voter keeps its seat
+//! when it stops. A cluster without voters could not tell its sides apart, so workers get new seats
+//! while no other member has one, as after every voter has been removed.
 
 use std::cell::LazyCell;
 

@@ -14,6 +14,20 @@
 //!
 //! The price is that an unseated voter that returns cannot restore a lost quorum. No node can tell a
 //! successor from a host that is added just before a failure, so that price applies to both.
+//!
+//! "Shortly before" means up to `suspicion_max`. In a sample, new members count from that long before
+//! the first failure. Not every arrival is a successor, though. A member that has restarted, or returns
+//! after it was reaped, is no new host. Nor is one that only brings the set up to `cluster.expect`, or
+//! else to the number of static seeds. Only a minority can be replaced at once, so a set that has just
+//! grown by half or more is taken to be scaling out.
+//!
+//! With 12 or more voters, the vote waits for further joins, as long as that costs at most a quarter of
+//! the margin. It starts at once after a wave of failures, as when 30 of 100 members fail and 20 are
+//! replaced.
+//!
+//! A node that is overloaded, or still learning the member list, cannot trust that list and unseats
+//! nobody. Yielding is also off with `autoclean = "never"`, and under `keep-oldest` and `down-all`,
+//! which count missing voters.
 
 use super::change::Change;
 use crate::config::{QuorumRule, SplitBrain};

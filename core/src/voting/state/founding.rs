@@ -6,6 +6,11 @@
 //! every member, so one node that knows of a cluster, or is still asking its seeds, holds back all
 //! others. A node withholds its vote if it knows a member that the proposer does not. So if A's seed
 //! is B and B's seed is C, A cannot form a cluster without C's answer.
+//!
+//! The vote does not wait for a member that cannot write or keeps restarting. Of more than 127 nodes, a
+//! majority of 127 is enough. A node that has moved in from another cluster, as by `cluster join` on
+//! the founder, is stricter. Any silent member may have a voter set, so it proposes a first set only if
+//! every member that it has heard of answers.
 
 use super::VotingState;
 use crate::config::QuorumRule;

@@ -9,6 +9,11 @@
 //!
 //! That vote is stuck if stale nodes got half of the seats before the proposer knew of their history.
 //! They then discard their records, and count in their old sets like voters with an empty disk.
+//!
+//! They do so once the vote is overdue. Each adopts the set in which it has a seat, and never discards
+//! the new record for one of its old sets. Those sets must not take the new record for intact, so it
+//! needs a higher incarnation than they list. A node that has not restarted raises its incarnation
+//! first, and the vote then needs an answer from every voter.
 
 use std::sync::Arc;
 

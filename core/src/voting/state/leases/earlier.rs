@@ -3,6 +3,10 @@
 //! A voter consents to no claim after it has accepted a successor, and every grant has a voter in
 //! common with the quorum that chose the successor. The acceptances therefore bound all tokens so far.
 //! Any doubt makes the bound the start of the successor's range.
+//!
+//! That is the case if the vote skips epochs, or if a voter runs a release that states no token. A
+//! voter that has lost its record states only its clock, and one whose clock is ahead of all others
+//! leaves that out.
 
 use super::VotingState;
 use crate::member::Profile;

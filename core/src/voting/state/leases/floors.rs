@@ -1,4 +1,14 @@
 //! Raises the range of tokens by a vote, and carries tokens and leases into another history.
+//!
+//! A vote normally adds one to the epoch. For a floor, it skips epochs until the range is above it.
+//! Tokens continue from a floor that is already below the range.
+//!
+//! | Occasion | Floor | The vote is started by |
+//! |---|---|---|
+//! | A voter has started, perhaps from a backup | Its clock floor | A candidate that the voter has refused. A floor below the range needs no vote |
+//! | Forced recovery | The same, read during the recovery, and at least the next second after its clock and its highest token | The recovery itself |
+//! | A merge, or a join from a cluster that held elections | The same, read when the node moves, but no more than the end of its former range | That node |
+//! | An operator's command | As given. The vote always skips an epoch, which binds every voter at once | The node that got it |
 
 use super::VotingState;
 use crate::config::QuorumRule;

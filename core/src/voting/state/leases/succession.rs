@@ -3,6 +3,12 @@
 //! A node consents only to a lease that it has stored. So before a vote that seats new voters, the
 //! proposer has them store the leases. During the vote, the holder learns the proposed
 //! sets, against which it counts provisional consents.
+//!
+//! The new voters also get the renewals. The proposer waits up to `suspicion_max` for them to store the
+//! leases, unless quorum depends on the vote. A claim before the proposal makes it wait again.
+//!
+//! Renewals wait for none of the vote's writes. A voter that has adopted the successor therefore
+//! consents before it has stored the new set. After a crash, it backs the lease under the old one.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
