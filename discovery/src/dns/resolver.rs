@@ -3,6 +3,10 @@
 //! The first server that answers decides, even with NXDOMAIN. One that refuses, fails or is silent
 //! is skipped. Hickory's server pool stops at a refusal and shares one timeout among all servers, so
 //! each server has its own client here.
+//!
+//! Of the settings in `resolv.conf`, `nameserver`, `search`, `domain`, `ndots` and `timeout` apply, and
+//! `rotate` and `attempts` do not. A lookup has 9 s, so a server gets at most 4.5 s if there are two, and
+//! 3 s if there are more.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -6,6 +6,20 @@
 //! a server that answers a [`Probe`], and backs off until a token works. Each server has one login at a
 //! time. A slow one may have been lost with its server or with the leader, so calls move on to the next
 //! server, and log in there too unless it is busy.
+//!
+//! A login may take a minute, while lookups, starts and stops keep their own, shorter time limits.
+//! Calls move on after 2.5 s, and the next server counts as busy if it takes 0.5 s to answer the probe.
+//! Under load, a node can therefore log in once at each server.
+//!
+//! The probe reads one key without a token, which etcd's metrics count as a refused request. If a proxy
+//! reports an outage, or the server is a learner, no login is tried, and no pause follows.
+//!
+//! After a failed login, the pause before the next one at that server doubles from 1 s to 4 minutes, or
+//! to one minute for a wrong password. Jitter takes off up to half. `convoke cluster discovery run`
+//! ends the pause.
+//!
+//! The token is valid at every server, until etcd refuses it. Since 3.4.42, 3.5.28 and 3.6.9, etcd
+//! checks it at each renewal of a lease, so every node logs in once in the lifetime of a JWT.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,11 @@
 //! When a loop rests, so that the load on a source does not grow with the cluster.
+//!
+//! A resting loop closes its watch. It runs a pass on request, when the node's address or its seeds
+//! change, and about once in as many intervals as there are members.
+//!
+//! A loop that watches its source runs a pass after each change. It first waits 30 ms for each member
+//! beyond 16, and at most one interval. A node that has just registered usually joins by itself in that
+//! time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};

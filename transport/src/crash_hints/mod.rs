@@ -13,6 +13,9 @@
 //! so each side knows the process at the other end without a further handshake.
 //!
 //! The same port serves host checks, which only test whether a suspect's kernel accepts a connection.
+//!
+//! A suspicion causes one such attempt, which lasts up to 2 s. There are none while the connections for
+//! hints go through a proxy, which would answer in place of the suspect's host.
 
 mod host_check;
 mod listener;

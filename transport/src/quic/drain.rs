@@ -2,6 +2,10 @@
 //!
 //! Each exchange holds a [`Work`]. Once a connection is draining, its users start new work on
 //! another one, and it is closed when the last exchange has ended or a limit has passed.
+//!
+//! A connection of the RPC port normally closes 1 s after its last call or request, and a gossip
+//! connection as soon as no packet is in transit. The limits are 10 minutes, the longest timeout of a
+//! call, and 2 s for gossip.
 
 use std::time::Duration;
 

@@ -3,6 +3,9 @@
 //! The first join requests are sent at once. Further ones wait here, and leave at the pace at which their
 //! dials would start anyway, so silent seeds delay nothing. The queue pauses while a seed that has answered
 //! is admitting the node. By then most of the waiting seeds are known as members, and are not dialed.
+//!
+//! Four dials start every 10 ms. After the first eight, the queue pauses for up to 0.5 s if a seed has
+//! accepted a connection, and for 2 s if a seed with quorum has admitted the node.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,6 +1,15 @@
 //! Waits for the phases of a node, and carries out its drain.
 //!
 //! The state machine decides the phase, and the task publishes it as a [`Status`].
+//!
+//! A draining node refuses new writes, events, queries and calls. That includes the queries and calls
+//! of other members, and those of their calls that wait for a handler. Tags that are not held stay.
+//!
+//! A leader or a call handler that is still at work may need to save its state. Requests to the node's
+//! own API are accepted meanwhile, and the handoff covers these writes too. That lasts for at most four
+//! fifths of the drain timeout, which leaves time for the handoff.
+//!
+//! After its leave message, the node lets a discovery lookup in progress finish.
 
 use std::fmt;
 use std::time::Duration;

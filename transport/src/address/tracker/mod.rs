@@ -9,6 +9,17 @@
 //! 3. The node never moves to loopback, or from an external address to a container bridge, or from a
 //!    working link to one that is down. It keeps a usable address in the family that all other members
 //!    use. These rules override the first.
+//!
+//! Checks run about every two seconds, which gives these times:
+//!
+//! - When a lost address returns, the node moves back. Flapping extends the time between moves to a
+//!   minute.
+//! - When its link is down or has no carrier, the node warns. A replugged cable is soon back, so it
+//!   waits 16 s before it moves to a link that is up. It stays if only its own link has a default
+//!   route.
+//! - When only loopback or container bridges remain, the node keeps its address and warns.
+//! - Falling back to another interface without a default route takes 30 s, because most restarts of a
+//!   network are shorter.
 
 use std::net::IpAddr;
 

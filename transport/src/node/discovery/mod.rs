@@ -2,6 +2,10 @@
 //!
 //! The engine decides whether discovery is on: a leave turns it off, even across restarts. The loop that runs
 //! the strategy is enabled and disabled to match, and is told when the node's address changes or it may rest.
+//!
+//! If every member asked the source, its load would grow with the cluster. A member therefore rests
+//! once it is in its cluster, its last pass has succeeded, and it sees 32 alive members with lower IDs.
+//! Each side of a partition has its own 32.
 
 pub(crate) mod seed_list;
 

@@ -4,6 +4,9 @@
 //! member's next discovery pass. A new seed therefore listens for a second, and within that time the
 //! cluster has to notice it. Dialing that often would cost kilobytes each time, so three members send
 //! reset probes in turn, and dial only when it is answered. Only a node without a cluster answers.
+//!
+//! The probers are the three members with the lowest IDs. They probe up to 16 seeds, and each of those
+//! gets four probes of 45 bytes a second.
 
 mod names;
 
