@@ -7,6 +7,9 @@
 //! The seed, not the joiner, announces the join.
 //!
 //! The time that the join request took measures how busy the hosts are, and scales the delays here.
+//!
+//! The joiner's own pauses do not count as time in which the list was stable. It announces itself
+//! during the period only if its profile changes.
 
 use std::time::Duration;
 

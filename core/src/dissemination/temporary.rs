@@ -2,6 +2,8 @@
 //!
 //! A member that just returned may be the only link to a whole side of a partition, and a member
 //! that just joined is on nobody's rings yet.
+//!
+//! A member stays a temporary peer for `bridge`, 3 s by default, and a node keeps up to 64.
 
 use std::collections::BTreeMap;
 

@@ -3,6 +3,11 @@
 //! A node that lists only itself may be the whole cluster, or may not have found the rest. It tells
 //! these cases apart by its voter set, so a node without one is never certain. If the operator has
 //! chosen a rule that gives quorum to a lone node, such a node answers for the members that it lists.
+//!
+//! A node has reached its cluster when it has the member list and a quorum of the voters has confirmed
+//! it. After a restart, it waits up to `probe_interval` for the other members that it remembers.
+//! Without that confirmation, it has reached its cluster once it has had a voter set, and a peer or
+//! quorum, for `suspicion_min`.
 
 use super::Backing;
 use crate::context::Context;

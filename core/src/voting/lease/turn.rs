@@ -13,7 +13,7 @@ use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
 
 /// A step is the time that other candidates need to learn of a claim: the gossip interval divided by
-/// this.
+/// this, or 10 ms on a LAN.
 const STEPS_PER_GOSSIP_INTERVAL: u32 = 20;
 
 pub(super) fn step(fleet: Fleet<'_>) -> Duration {
