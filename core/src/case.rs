@@ -7,6 +7,27 @@
 //!
 //! A node keeps the newest [`FINDINGS_MAX`] entries, and at most [`FINDINGS_A_MEMBER_MAX`] about
 //! one member, so that a flapping member does not displace the others.
+//!
+//! # Names
+//!
+//! `convoke why` merges the logs of several nodes, and its JSON lists their entries as `findings`. An
+//! entry is a [`Finding`] in the engine. In the result of the `convoke` crate's `Node::why` it is a
+//! `Testimony`, and a `Witness` is one node's log.
+//!
+//! | JSON | Rust | Standard term |
+//! |---|---|---|
+//! | `"finding": "silent"` | [`What::Silent`] | Suspicion by this node |
+//! | `"finding": "host_answered"`, `"host_silent"` | [`What::host_check`] | Host check |
+//! | `"finding": "accused"` | [`What::Accused`] | Suspicion by another node |
+//! | `"finding": "denied"` | [`What::Denied`] | Refutation by this node |
+//! | `"finding": "convicted"` | [`What::Convicted`] | Failure declaration by this node; *confirm* in SWIM |
+//! | `"finding": "believed"` | [`What::Believed`] | Failure declaration by another node |
+//! | `"finding": "forgotten"` | [`What::Forgotten`] | Reaping |
+//! | `"finding": "gave_way"` | [`What::GaveWay`] | Name conflict |
+//! | `accusers`, `accusers_count` | `accusers` | The suspecting nodes, or their number |
+//! | `"way": "trial"` | [`Way::Trial`] | Confirmation probe |
+//! | `"way": "knock"` | [`Way::Knock`] | Port check |
+//! | `refused` | `refused` | Port unreachable: a port check found the port closed |
 #![doc(alias = "decision log")]
 
 use std::collections::VecDeque;

@@ -104,6 +104,7 @@
 //! | Term | Meaning |
 //! |---|---|
 //! | Live member | A member that is alive or suspect |
+//! | Admission | A member's join epoch. A removal ends it, and a new join raises it: see [`Admission`] |
 //! | Observer | One of up to ten neighbors on the hash rings that probe a member: see [`observers`] |
 //! | Primary observer | One of the first four observers, which confirm a suspicion |
 //! | Rumor | A gossiped update about one member: see [`message::Rumor`] |
@@ -112,6 +113,23 @@
 //! | Port check | A UDP packet that tests whether a member's port is closed: see [`Output::Knock`] |
 //! | Reaping | Dropping a failed or left member from the list: see [`Config::autoclean`] |
 //! | Tombstone | The record of a member that an operator removed |
+//!
+//! Some stable names in the configuration, in JSON and in this API use other words than the manual.
+//! Searching the API reference for the standard term finds them: "port check" finds [`Output::Knock`],
+//! for example. Each `detector` key of the agent is a field of [`Config`], which the `convoke` crate
+//! exports as `EngineConfig`. [`case`] translates the names in the decision log.
+//!
+//! | Name | Standard term |
+//! |---|---|
+//! | [`Config::address_book_max`] | Known peers |
+//! | [`Config::awareness_max`] | Local health |
+//! | [`Config::bridge`] | Temporary gossip peer |
+//! | [`Config::challenges_max`] | Confirmation probe |
+//! | *Cut*, as in [`Config::cut_window`] | Partition |
+//! | *Forgotten*, in flags, JSON and Rust; *absent* in the file `absent.json` | Reaped |
+//! | *Goodbye*, as in [`Config::goodbye_fanout`] | Leave message |
+//! | *Nonvoter*, in the wire format | Worker: a member with `cluster.voter = false` |
+//! | *Verdict*, as in [`Config::verdict_quorum`] | Failure declaration. That quorum is unrelated to the cluster's |
 
 mod anti_entropy;
 pub mod case;

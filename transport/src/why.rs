@@ -20,7 +20,8 @@ pub const WITNESSES_MAX: usize = 16;
 /// Size limit of one node's findings, which must fit in one response. The oldest are left out.
 const FINDINGS_BYTES_MAX: usize = 48 << 10;
 
-/// One node's decision log about a member.
+/// One node's decision log about a member. It is unrelated to the witness of two sites, and to that of a
+/// retraction.
 #[doc(alias = "decision log")]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
