@@ -1,4 +1,4 @@
-// Measures the dashboard's input latency with a large cluster. See benches/docs/dashboard.md.
+// Measures the dashboard's input latency with a large cluster. See benches/docs/services.md.
 
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";

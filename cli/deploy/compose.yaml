@@ -1,5 +1,5 @@
 # Three Convoke nodes on one machine, to try it: docker compose -f cli/deploy/compose.yaml up --wait
-# The manual has further commands and recipes, in ../docs/deployment.md.
+# The manual has further commands and recipes, in ../docs/install.md.
 name: convoke
 
 x-node: &node

@@ -1,4 +1,4 @@
-//! Measures how long a successor takes to lead, compared with etcd. `benches/docs/elections.md`
+//! Measures how long a successor takes to lead, compared with etcd. `benches/docs/services.md`
 //! describes the method.
 
 mod etcd;

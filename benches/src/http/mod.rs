@@ -1,4 +1,4 @@
-//! Measures what the HTTP listener costs a node. `benches/docs/http.md` describes the method.
+//! Measures what the HTTP listener costs a node. `benches/docs/services.md` describes the method.
 
 mod load;
 

@@ -185,7 +185,7 @@ fn an_unfinished_run_shows_its_time_limit_and_no_traffic() {
 
 #[test]
 fn the_settings_for_clouds_survive_their_pauses_and_detect_as_stated() {
-    let page = page("cli/docs/operations.md");
+    let page = page("cli/docs/detector.md");
     let table = page
         .lines()
         .skip_while(|line| !line.starts_with("| Documented pause"));

@@ -209,9 +209,9 @@ fn a_paused_node_gets_its_name_back_after_a_takeover() {
 }
 
 fn replacement_manual(name: &str, member: &str) -> String {
-    let page = include_str!("../../../../cli/docs/lifecycle.md");
+    let page = include_str!("../../../../cli/docs/members.md");
     let (_, section) = page
-        .split_once("## Replacing an unreachable host")
+        .split_once("## Replace an unreachable host")
         .expect("the section exists");
     section.replace("NAME", name).replace("MEMBER", member)
 }

@@ -148,7 +148,7 @@ fn every_condition_is_documented_and_fires_one_alert_of_its_severity() {
         .filter(|it| it.starts_with("convoke_condition{"));
     let series = Vec::from_iter(samples.filter_map(|it| Some(it.split_once(' ')?.0)));
     assert_eq!(series.len(), examples().len());
-    let manual = read("../cli/docs/monitoring.md") + &read("../cli/docs/troubleshooting.md");
+    let manual = read("../cli/docs/metrics.md") + &read("../cli/docs/troubleshooting.md");
     let case = |condition: &Value| {
         let (id, severity) = (text(&condition["id"]), text(&condition["severity"]));
         assert!(
@@ -193,7 +193,7 @@ fn expect_valid_and_documented(page: &str) {
     convoke_tests::require("prometheus");
     let lint = r#"printf %s "$0" | promtool check metrics"#;
     run(Command::new("sh").args(["-c", lint, page])).expect_code(0);
-    let manual = read("../cli/docs/monitoring.md");
+    let manual = read("../cli/docs/metrics.md");
     let families = page
         .lines()
         .filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next());
@@ -251,7 +251,7 @@ fn read(path: &str) -> String {
 #[test]
 fn the_token_file_of_the_helm_guide_works_byte_for_byte() {
     let (network, fleet) = (Network::new(1), convoke_tests::Fleet::new());
-    let mut guide = include_str!("../../../../cli/docs/helm.md").lines();
+    let mut guide = include_str!("../../../../cli/docs/kubernetes.md").lines();
     let recipe = guide
         .find(|line| line.ends_with("--out read-token"))
         .unwrap();

@@ -9,9 +9,9 @@ use super::text;
 
 const IMAGE: &str = concat!("convoke:", env!("CARGO_PKG_VERSION"));
 
-/// The text under a heading of the deployment page, up to the next heading.
+/// The text under a heading of the installation page, up to the next heading.
 fn section(heading: &str) -> String {
-    let page = text("../docs/deployment.md");
+    let page = text("../docs/install.md");
     let (_, rest) = page.split_once(&format!("# {heading}\n")).expect(heading);
     rest.split("\n#").next().expect("it has text").to_owned()
 }
@@ -70,7 +70,7 @@ fn one_service_builds_the_containerfile_in_the_workspace() {
 
 #[test]
 fn every_docker_run_names_the_current_version_and_a_node_has_time_to_drain() {
-    let mut runs = commands(&text("../docs/deployment.md"));
+    let mut runs = commands(&text("../docs/install.md"));
     runs.retain(|command| command.contains("docker run") && !command.contains("busybox"));
     assert!(runs.iter().any(|command| command.contains(" start ")));
     for command in runs {

@@ -188,7 +188,7 @@ fn a_check_that_runs_systemctl_passes_after_the_printed_remedy() {
     );
     let warning = host.shell("convoke config check").stderr;
     let remedy = warning.split('`').nth(1).expect(&warning);
-    assert!(include_str!("../../../../../cli/docs/deployment.md").contains(remedy));
+    assert!(include_str!("../../../../../cli/docs/install.md").contains(remedy));
     host.expect(&format!("systemctl stop convoke\n{remedy}\n{START}"));
     host.expect("convoke health --serving --wait 1m; convoke kv get a");
     assert_eq!(host.shell("convoke config check").stderr, "");
