@@ -17,7 +17,7 @@ use self::transcript::Step;
 use super::{read, repository};
 use crate::services::elections::Process;
 
-const HOSTS: u8 = 4;
+const HOSTS: u8 = 5;
 /// The commands that change nothing.
 const QUERIES: [&str; 6] = [
     "cluster status",
@@ -31,6 +31,11 @@ const QUERIES: [&str; 6] = [
 #[test]
 fn three_hosts_form_break_and_repair_a_cluster() {
     tell("cli/docs/three-hosts.md");
+}
+
+#[test]
+fn members_are_added_removed_brought_back_and_replaced() {
+    tell("cli/docs/members.md");
 }
 
 #[test]
