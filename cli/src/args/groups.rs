@@ -8,7 +8,7 @@ use clap::{Command, CommandFactory as _, Error};
 use super::Cli;
 
 #[rustfmt::skip]
-const GROUPS: [(&str, &[&str]); 7] = [
+pub(super) const GROUPS: [(&str, &[&str]); 7] = [
     ("Membership", &["start", "stop", "cluster", "members", "maintenance"]),
     ("Monitoring and diagnosis", &["health", "top", "monitor", "why", "diagnose", "measure"]),
     ("Services and leaders", &["run", "tags", "owner", "lead", "leader"]),

@@ -8,6 +8,8 @@ mod maintenance;
 mod measure;
 mod member;
 mod operate;
+#[cfg(test)]
+mod reference;
 mod run;
 mod security;
 mod services;

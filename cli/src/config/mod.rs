@@ -413,6 +413,6 @@ fn unknown_table(path: &str, origin: Origin) -> Problem {
 }
 
 #[cfg(test)]
-mod reference;
+pub(crate) mod reference;
 #[cfg(test)]
 mod tests;

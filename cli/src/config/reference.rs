@@ -11,7 +11,7 @@ use super::{Flag, Settings, detector, from_flags, is_reloadable, validate};
 
 /// Set this variable to rewrite the page.
 const UPDATE: &str = "UPDATE_DOCS";
-const TEST_COMMAND: &str = "cargo test --workspace --lib config::reference";
+const FILTER: &str = "config::reference";
 
 const INTRODUCTION: &str = r#"# Configuration reference
 
@@ -184,9 +184,9 @@ fn is_tuning(key: &Key) -> bool {
 }
 
 fn page(introduction: &str, keys: &[&Key]) -> String {
-    let mut page = format!(
-        "<!-- Generated from cli/src/config. To update: {UPDATE}=1 {TEST_COMMAND} -->\n\n{introduction}"
-    );
+    let update = update_command(FILTER);
+    let mut page =
+        format!("<!-- Generated from cli/src/config. To update: {update} -->\n\n{introduction}");
     for keys in keys.chunk_by(|a, b| a.split().0 == b.split().0) {
         page += &format!("\n## `[{}]`\n\n{TABLE_HEADER}", keys[0].split().0);
         page.extend(keys.iter().copied().map(row));
@@ -265,22 +265,30 @@ fn markdown(text: &str) -> String {
 fn the_reference_pages_are_up_to_date() {
     let (tuning, others): (Vec<_>, Vec<_>) = key::all().iter().partition(|key| is_tuning(key));
     let configuration = page(INTRODUCTION, &others) + TUNING_LINK;
-    assert_page("docs/configuration.md", &configuration);
+    assert_page("docs/configuration.md", &configuration, FILTER);
     assert_page(
         "../core/docs/tuning.md",
         &page(TUNING_INTRODUCTION, &tuning),
+        FILTER,
     );
 }
 
-fn assert_page(path: &str, expected: &str) {
+/// The command that rewrites the pages of the tests that `filter` selects.
+pub(crate) fn update_command(filter: &str) -> String {
+    format!("{UPDATE}=1 cargo test --workspace --lib {filter}")
+}
+
+/// Checks a generated page, whose `path` is relative to this crate.
+pub(crate) fn assert_page(path: &str, expected: &str, filter: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     if std::env::var_os(UPDATE).is_some() {
         fs::write(&path, expected).unwrap();
     }
     assert!(
         fs::read_to_string(&path).is_ok_and(|found| found == expected),
-        "{} is missing or stale. Regenerate it with:\n  {UPDATE}=1 {TEST_COMMAND}",
-        path.display()
+        "{} is missing or stale. Regenerate it with:\n  {}",
+        path.display(),
+        update_command(filter)
     );
 }
 

@@ -60,10 +60,7 @@ fn the_release_is_complete_and_its_program_runs_the_demo() {
         ),
         ("usr/share/zsh/vendor-completions/_convoke", "force-leave"),
         ("usr/share/convoke/alerts.yml", "ConvokePartition"),
-        (
-            "usr/share/doc/convoke/README.md",
-            "](cli/docs/commands.md)",
-        ),
+        ("usr/share/doc/convoke/README.md", "](cli/docs/commands.md)"),
         (
             "usr/share/doc/convoke/copyright",
             "Permission is hereby granted",
