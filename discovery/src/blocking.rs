@@ -1,25 +1,45 @@
-//! Host name lookups and other blocking calls, each on a thread that ends with it.
+//! Host name lookups and other blocking calls, on threads that end as soon as they have no call.
 //!
 //! Tokio's blocking pool does not suit them. It panics if the system refuses it a thread, and calls
-//! that hang fill it, so that other work waits behind them. Here a refused thread is an error.
+//! that hang fill it, so that other work waits behind them. Here a call whose thread is refused waits
+//! for the thread of an earlier call, and fails if there is none.
 
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::{io, thread};
 
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::oneshot;
 
 /// Maximum number of calls that run at once in the process. Further ones wait without a thread.
 const THREADS_MAX: usize = 512;
 
-static THREADS: Semaphore = Semaphore::const_new(THREADS_MAX);
+/// It is locked only to add or take a call.
+static QUEUE: Mutex<Queue> = Mutex::new(Queue {
+    calls: VecDeque::new(),
+    threads: 0,
+});
+
+struct Queue {
+    /// Oldest first, so that the last seeds of a list get their turn. Abandoned calls are dropped.
+    calls: VecDeque<Call>,
+    threads: usize,
+}
+
+struct Call {
+    work: Box<dyn FnOnce() + Send>,
+    /// Closed once the caller has stopped waiting.
+    caller: oneshot::Sender<()>,
+}
 
 /// Asks the system resolver for the addresses of `host`. An IP address needs no thread.
 ///
 /// Dropping the future abandons the lookup. Its thread ends when the resolver returns.
 ///
 /// # Errors
-/// If the lookup fails. The kind is [`io::ErrorKind::WouldBlock`] if no thread can start.
+/// If the lookup fails. The kind is [`io::ErrorKind::WouldBlock`] if it can get no thread.
 pub async fn lookup(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return Ok(vec![SocketAddr::new(ip, port)]);
@@ -28,28 +48,68 @@ pub async fn lookup(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     Ok(run(move || name.to_socket_addrs()).await??.collect())
 }
 
-/// Runs `call` on a new thread, in the context of the current runtime. Dropping the future does not stop it.
+/// Runs `call` on another thread, in the context of the current runtime. Dropping the future does not stop a
+/// call that has begun.
 pub(crate) async fn run<T: Send + 'static>(
     call: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<T> {
     if is_clock_paused() {
         return Ok(tokio::task::spawn_blocking(call).await?);
     }
-    let permit = THREADS.acquire().await.expect("it is never closed");
     let runtime = Handle::current();
     let (reply, outcome) = oneshot::channel();
-    let answer = move || {
-        let _permit = permit;
+    let (caller, _waiting) = oneshot::channel();
+    let work = Box::new(move || {
         let _context = runtime.enter();
         let _ = reply.send(call());
-    };
-    let refused =
-        |error: io::Error| io::Error::new(error.kind(), format!("cannot start a thread: {error}"));
-    let builder = thread::Builder::new().name("convoke-call".into());
-    builder.spawn(answer).map_err(refused)?;
+    });
+    submit(Call { work, caller })
+        .map_err(|error| io::Error::new(error.kind(), format!("cannot start a thread: {error}")))?;
     outcome
         .await
         .map_err(|_| io::Error::other("its thread panicked"))
+}
+
+fn submit(call: Call) -> io::Result<()> {
+    let mut queue = lock();
+    if queue.threads < THREADS_MAX {
+        let builder = thread::Builder::new().name("convoke-call".into());
+        match builder.spawn(serve) {
+            Ok(_) => queue.threads += 1,
+            Err(error) if queue.threads == 0 => return Err(error),
+            Err(_) => {}
+        }
+    }
+    queue.calls.push_back(call);
+    let is_awaited = |call: &Call| !call.caller.is_closed();
+    let (awaited, abandoned): (VecDeque<_>, VecDeque<_>) =
+        queue.calls.drain(..).partition(is_awaited);
+    queue.calls = awaited;
+    // What a call has captured may make another call when it is dropped.
+    drop(queue);
+    drop(abandoned);
+    Ok(())
+}
+
+fn serve() {
+    while let Some(call) = take_or_end() {
+        if !call.caller.is_closed() {
+            // The caller learns of a panic from the dropped reply.
+            let _ = catch_unwind(AssertUnwindSafe(call.work));
+        }
+    }
+}
+
+/// The next call. Without one, the calling thread no longer counts.
+fn take_or_end() -> Option<Call> {
+    let mut queue = lock();
+    let call = queue.calls.pop_front();
+    queue.threads -= usize::from(call.is_none());
+    call
+}
+
+fn lock() -> MutexGuard<'static, Queue> {
+    QUEUE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Whether a test has paused the current runtime's clock. Blocking work must then use Tokio's own pool:

@@ -46,7 +46,8 @@ pub enum ResolveError {
     Port(#[from] PortError),
     /// The host in the name does not resolve.
     #[error(
-        "cannot resolve the host of {name} ({cause}): check the name, or use the peer's address"
+        "cannot resolve the host of {name} ({cause}): {}",
+        crate::shortage::lookup_remedy_or(.cause, "check the name, or use the peer's address")
     )]
     Host {
         /// The peer's name.

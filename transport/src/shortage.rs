@@ -86,6 +86,12 @@ pub(crate) fn quoted_in(message: &str) -> Option<io::Error> {
     errors.find(|error| message.contains(&error.to_string()))
 }
 
+/// The remedy for a failed lookup whose `cause` is a shortage, and otherwise `usual`.
+pub(crate) fn lookup_remedy_or<'a>(cause: &str, usual: &'a str) -> &'a str {
+    let shortage = quoted_in(cause).as_ref().and_then(Shortage::of);
+    shortage.map_or(usual, |shortage| shortage.remedy())
+}
+
 fn find(table: &[(Errno, Shortage)], error: &io::Error) -> Option<Shortage> {
     let number = match Errno::from_io_error(error) {
         Some(number) => number,

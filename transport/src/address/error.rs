@@ -7,7 +7,7 @@ use thiserror::Error;
 
 use super::Interface;
 use crate::setting_names::Setting;
-use crate::shortage::{Shortage, quoted_in};
+use crate::shortage::lookup_remedy_or;
 
 const ADVERTISE: Setting = Setting("node.advertise");
 const INTERFACE: Setting = Setting("node.interface");
@@ -75,8 +75,6 @@ impl AddressError {
 }
 
 fn lookup_remedy(cause: &str) -> String {
-    match quoted_in(cause).as_ref().and_then(Shortage::of) {
-        Some(shortage) => shortage.remedy().to_owned(),
-        None => format!("add it to DNS or /etc/hosts, or set {INTERFACE}, {LISTEN} or {ADVERTISE}"),
-    }
+    let usual = format!("add it to DNS or /etc/hosts, or set {INTERFACE}, {LISTEN} or {ADVERTISE}");
+    lookup_remedy_or(cause, &usual).to_owned()
 }

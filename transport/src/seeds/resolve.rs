@@ -24,7 +24,8 @@ impl Target {
         match lookup_host(host.clone(), ADDRESSES_MAX).await {
             Ok(ips) => Ok(ips.into_iter().map(|ip| (ip, port).into()).collect()),
             Err(cause) => Err(format!(
-                "cannot resolve {host} ({cause}): check the name, or use an IP address"
+                "cannot resolve {host} ({cause}): {}",
+                crate::shortage::lookup_remedy_or(&cause, "check the name, or use an IP address")
             )),
         }
     }

@@ -46,3 +46,24 @@ fn a_silent_name_server_delays_no_write_and_leaves_no_thread() {
     wait_for_text(&fleet.folder().join("handled"), "after");
     assert!(!node.log().contains("panicked"));
 }
+
+#[test]
+fn more_seeds_than_free_threads_are_all_looked_up() {
+    const USER: u32 = 59_012;
+    let fleet = Fleet::new();
+    let peer = fleet.start(2);
+    let ip = fleet.address(9);
+    // Each name that /etc/hosts lacks holds its thread for a second.
+    let _silent = UdpSocket::bind((ip, 53)).unwrap();
+    let seeds = (0..4).map(|n| format!("host{n}.fleet.test"));
+    let seeds: Vec<_> = seeds.chain(["last.fleet.test:4372".into()]).collect();
+    let wrapper = format!("{} prlimit --nproc=10", setpriv(USER));
+    let launch = under(&wrapper, &fleet, fleet.launch(1))
+        .resolver(&format!("nameserver {ip}\noptions timeout:1 attempts:1\n"))
+        .hosts(&format!("{} last.fleet.test\n", fleet.address(2)))
+        .args(&["--seed", &seeds.join(",")]);
+    let sources = fleet.folder().join(format!("{}.nss", launch.name()));
+    std::fs::write(sources, "hosts: files dns\n").unwrap();
+    let node = launch.start();
+    node.wait_for_state(&peer.name, "alive");
+}
