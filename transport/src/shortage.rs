@@ -96,7 +96,12 @@ fn find(table: &[(Errno, Shortage)], error: &io::Error) -> Option<Shortage> {
     let number = match Errno::from_io_error(error) {
         Some(number) => number,
         // A library that adds a path to an error, as tempfile does, keeps the number only in the text.
-        None => Errno::from_io_error(&quoted_in(&error.get_ref()?.to_string())?)?,
+        None => {
+            let quoted = quoted_in(&error.get_ref()?.to_string())?;
+            // With another kind, the text is part of the path.
+            let is_cause = [quoted.kind(), io::ErrorKind::Other].contains(&error.kind());
+            Errno::from_io_error(&quoted).filter(|_| is_cause)?
+        }
     };
     let row = table.iter().find(|(listed, _)| *listed == number);
     row.map(|&(_, shortage)| shortage)
@@ -139,6 +144,9 @@ mod tests {
     fn a_wrong_path_or_permission_is_no_shortage() {
         for number in [Errno::NOENT, Errno::NOTDIR, Errno::ACCESS, Errno::ROFS] {
             assert_eq!(Shortage::of_file(&number.into()), None, "{number}");
+            let path = format!("/{}", io::Error::from(Errno::NOSPC));
+            let with_path = io::Error::new(io::Error::from(number).kind(), path);
+            assert_eq!(Shortage::of_file(&with_path), None, "{number}");
         }
     }
 }
