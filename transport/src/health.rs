@@ -25,7 +25,7 @@ pub enum Health {
     Stalled(Duration),
     /// The task panicked, or another that the node needs did, which ended the node.
     Panicked,
-    /// The node was shut down, halted or aborted, or its runtime has ended, or one of its sockets has failed.
+    /// The node was shut down, halted or aborted, or its runtime has ended, or a task that it needs has returned.
     Stopped,
 }
 

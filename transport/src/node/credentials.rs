@@ -151,13 +151,18 @@ fn open_store(options: Options) -> Result<CredentialStore, CredentialError> {
     CredentialStore::open(&options.name, secret, bindings, options.security)
 }
 
+pub(super) fn has_files(options: &Options) -> bool {
+    Stamps::exist_for(&options.security)
+}
+
 /// Loads the credentials of a node that is about to start. Without a thread, it reads their files directly.
 pub(super) async fn open(
     options: &Options,
     tasks: &Tasks,
     has_thread: bool,
 ) -> Result<CredentialStore, StartError> {
-    let (has_files, options) = (Stamps::exist_for(&options.security), options.clone());
+    let has_files = has_files(options);
+    let options = options.clone();
     if has_files && tasks.uses_threads() {
         FileWatch::prepare();
     }

@@ -259,9 +259,11 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     Ok((started, notices))
 }
 
-/// Returns whether the node has a thread for its blocking work. Only a data directory requires one.
-/// Without a directory, such work is rare, and waits until a thread can start.
+/// Reserves a thread for a node that has files, and returns whether it has. Only a data directory requires one.
 fn reserve_thread(options: &Options, tasks: &Tasks) -> Result<bool, StartError> {
+    if options.data_dir.is_none() && !credentials::has_files(options) {
+        return Ok(false);
+    }
     match (tasks.reserve_thread(), &options.data_dir) {
         (Ok(()), _) => Ok(true),
         (Err(_), None) => Ok(false),

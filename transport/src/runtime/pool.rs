@@ -1,8 +1,11 @@
 //! The threads for a node's blocking work: its files, large maps and address checks.
 //!
-//! Tokio's own pool ends its idle threads, and panics if it then cannot start one. This pool keeps its
-//! last idle thread until the node ends. Work that finds no idle thread gets a new one, so a write that
-//! hangs delays nothing else. Only if the system refuses that thread does the work wait for a busy one.
+//! Tokio's own pool ends its idle threads, and panics if it then cannot start one. Here work that finds no
+//! idle thread gets a new one, so a write that hangs delays nothing else. Only if the system refuses that
+//! thread does the work wait for a busy one.
+//!
+//! A node with files [reserves](Pool::reserve) a thread, and its pool then keeps one until the node ends. The
+//! work of any other node cannot hang, so it runs on the runtime if the pool has no thread and gets none.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -17,7 +20,7 @@ use tokio::time::timeout;
 
 /// How long blocking work can delay the end of a node or its runtime.
 pub(super) const BLOCKING_TIMEOUT: Duration = Duration::from_secs(2);
-/// A thread of this age ends as soon as it and another are both idle.
+/// A thread of this age ends as soon as it is idle, unless it is the one to keep.
 const SPARE_LIFETIME: Duration = Duration::from_secs(10);
 /// Time between two attempts to start a thread for work that waits.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -43,13 +46,16 @@ struct State {
     threads: usize,
     /// The threads without a job, including those that are still starting.
     idle: usize,
+    keeps_thread: bool,
     is_closed: bool,
 }
 
 impl Pool {
-    /// Starts a thread ahead of the first work.
+    /// Starts a thread ahead of the first work, and keeps one from now on.
     pub(super) fn reserve(&self) -> io::Result<()> {
-        self.start_thread(&mut self.0.lock())
+        let mut state = self.0.lock();
+        state.keeps_thread = true;
+        self.start_thread(&mut state)
     }
 
     /// Runs `work` in the context of the current runtime, and passes on its panic.
@@ -78,6 +84,9 @@ impl Pool {
             if self.staff() {
                 break outcome.await;
             }
+            while let Some(job) = self.take_stranded() {
+                job();
+            }
             if let Ok(outcome) = timeout(RETRY_INTERVAL, &mut outcome).await {
                 break outcome;
             }
@@ -105,6 +114,12 @@ impl Pool {
             }
         }
         true
+    }
+
+    /// A job that no thread will ever take.
+    fn take_stranded(&self) -> Option<Job> {
+        let mut state = self.0.lock();
+        (state.threads == 0).then(|| state.jobs.pop_front())?
     }
 
     fn start_thread(&self, state: &mut State) -> io::Result<()> {
@@ -147,7 +162,7 @@ impl Queue {
                 state.idle += 1;
                 continue;
             }
-            let is_spare = state.idle > 1;
+            let is_spare = state.idle > usize::from(state.keeps_thread);
             let remaining = SPARE_LIFETIME.saturating_sub(started.elapsed());
             if state.is_closed || (is_spare && remaining.is_zero()) {
                 break;
@@ -202,6 +217,21 @@ mod tests {
             }
         };
         timeout(PATIENCE, ended).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn only_a_reserved_thread_outlasts_its_work() {
+        let [reserved, other] = [Pool::default(), Pool::default()];
+        reserved.reserve().unwrap();
+        reserved.run(|| ()).await;
+        other.run(|| ()).await;
+        let ended = async {
+            while other.0.lock().threads > 0 || reserved.0.lock().threads > 1 {
+                sleep(Duration::from_millis(100)).await;
+            }
+        };
+        timeout(PATIENCE, ended).await.unwrap();
+        assert_eq!(reserved.0.lock().threads, 1);
     }
 
     #[tokio::test(start_paused = true)]
