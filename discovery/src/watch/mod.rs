@@ -29,6 +29,8 @@ use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 pub const SEEDS_MAX: usize = 1024;
 /// Maximum number of requests queued for the loop. Further callers wait.
 const REQUESTS_MAX: usize = 16;
+/// A longer interval is reduced to these ten years, so that the time of the next pass cannot overflow.
+const INTERVAL_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// The settings of the discovery loop that [`watch`] starts.
 #[derive(Clone, Debug)]
@@ -131,6 +133,7 @@ pub struct Watch {
     counters: cell::Receiver<Counters>,
     rest: RestHandle,
     clock: Clock,
+    has_panicked: cell::Receiver<bool>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -142,10 +145,11 @@ pub struct Watch {
 ///
 /// # Panics
 /// Outside a Tokio runtime with timers enabled.
-pub fn watch<P>(strategy: Arc<dyn Strategy>, options: WatchOptions, propose: P) -> Watch
+pub fn watch<P>(strategy: Arc<dyn Strategy>, mut options: WatchOptions, propose: P) -> Watch
 where
     P: Fn(Seed) -> BoxFuture<'static, ()> + Send + Sync + 'static,
 {
+    options.interval = options.interval.min(INTERVAL_MAX);
     let (enabled, enabled_rx) = cell::channel(options.enabled);
     let (requests, requests_rx) = mpsc::channel(REQUESTS_MAX);
     let (status_tx, status) = cell::channel(Status {
@@ -165,7 +169,11 @@ where
         resting,
     );
     let (counters, clock) = (poller.counters.subscribe(), poller.clock);
-    let task = tokio::spawn(poller.run(Requests::new(requests_rx)));
+    let (alarm, has_panicked) = cell::channel(false);
+    let task = tokio::spawn(async move {
+        let _alarm = PanicAlarm(alarm);
+        poller.run(Requests::new(requests_rx)).await;
+    });
     Watch {
         enabled,
         requests,
@@ -173,6 +181,7 @@ where
         counters,
         rest,
         clock,
+        has_panicked,
         task,
     }
 }
@@ -277,6 +286,24 @@ impl Watch {
         if counters.wait_for(|it| it.proposed >= passes).await.is_err() {
             std::future::pending::<()>().await;
         }
+    }
+
+    /// Waits until the loop has ended in a panic. A node calls this itself. Cancel safe.
+    #[doc(hidden)]
+    pub async fn panicked(&self) {
+        let mut has_panicked = self.has_panicked.clone();
+        if has_panicked.wait_for(|it| *it).await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+/// Reports whether it is dropped by a panic.
+struct PanicAlarm(cell::Sender<bool>);
+
+impl Drop for PanicAlarm {
+    fn drop(&mut self) {
+        self.0.send_replace(std::thread::panicking());
     }
 }
 

@@ -127,18 +127,9 @@ impl Disk {
             return pending().await;
         };
         let ended = writing.await;
-        if ended.as_ref().is_err_and(JoinError::is_panic) {
-            let error = WriteFault::Panicked.at(DataFile::Keys.name().as_ref());
-            // The log is lost with the write, so every later round has failed too.
-            self.outcome.send_replace(Outcome {
-                round: u64::MAX,
-                failure: Some(error.to_string()),
-            });
-        }
-        let Ok((log, result)) = ended else {
-            // No round follows a panic, or the shutdown of the runtime.
-            self.state = State::Writing(tokio::spawn(pending()));
-            return false;
+        let (log, result) = match ended {
+            Ok(written) => written,
+            Err(ended) => return self.on_log_lost(ended),
         };
         self.state = State::Idle(log);
         if result.is_err() {
@@ -146,6 +137,21 @@ impl Disk {
         }
         self.finish(result.err().map(|error| error.to_string()));
         !self.is_failing()
+    }
+
+    /// The log is lost with its write, so no round can follow. A panic is passed on, which ends the node.
+    fn on_log_lost(&mut self, ended: JoinError) -> bool {
+        if let Ok(panic) = ended.try_into_panic() {
+            let error = WriteFault::Panicked.at(DataFile::Keys.name().as_ref());
+            self.outcome.send_replace(Outcome {
+                round: u64::MAX,
+                failure: Some(error.to_string()),
+            });
+            std::panic::resume_unwind(panic);
+        }
+        // The runtime is ending.
+        self.state = State::Writing(tokio::spawn(pending()));
+        false
     }
 
     fn finish(&mut self, failure: Option<String>) {

@@ -2,8 +2,10 @@
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use std::{fs, io};
 
+use convoke::discovery::{Static, WatchOptions};
 use convoke::{ForceLeaveError, Health, MemberState, StoreError};
 use tracing::subscriber::DefaultGuard;
 
@@ -85,6 +87,30 @@ async fn a_panic_of_the_services_ends_the_node() {
     within(secs(1), nodes[1].closed()).await;
     assert_eq!(nodes[1].health(), Health::Panicked);
     assert!(!nodes[1].ready().await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_panic_of_the_discovery_loop_ends_the_node() {
+    let (_cluster, nodes) = apart(1, |_| {}).await;
+    let _guard = panic_on("discovery found no seeds");
+    nodes[0].discover(Static::new(Vec::new()));
+    within(secs(1), nodes[0].closed()).await;
+    assert_eq!(nodes[0].health(), Health::Panicked);
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_an_endless_interval_nor_the_end_of_discovery_ends_the_node() {
+    let (_cluster, nodes) = apart(1, |_| {}).await;
+    let options = WatchOptions {
+        interval: Duration::MAX,
+        ..WatchOptions::default()
+    };
+    let discovery = nodes[0].discover_with(Arc::new(Static::new(Vec::new())), options);
+    tokio::time::sleep(secs(60)).await;
+    discovery.watch().run_once().await.unwrap();
+    discovery.watch().shutdown().await;
+    tokio::time::sleep(secs(60)).await;
+    assert_eq!(nodes[0].health(), Health::Running);
 }
 
 #[tokio::test(start_paused = true)]

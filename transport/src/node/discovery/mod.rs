@@ -25,6 +25,7 @@ use super::{Node, WeakNode};
 use crate::error::StartError;
 use crate::options::Options;
 use crate::peer::{Peer, ResolveError};
+use crate::runtime::tasks::Failure;
 use crate::seeds::Target;
 use crate::seeds::probes::can_probe;
 use crate::seeds::status::SeedTable;
@@ -370,6 +371,7 @@ impl Discovery {
             node.set_discovery(true).await;
         }
         let published = node.0.started.published.clone();
+        let tasks = node.0.started.shared.tasks.clone();
         drop(node);
         let _stop = StopOnDrop(&self.watch);
         loop {
@@ -388,7 +390,13 @@ impl Discovery {
                 (false, true) => self.watch.disable(),
                 _ => {}
             }
-            changed.await;
+            tokio::select! {
+                biased;
+                () = changed => {}
+                () = self.watch.panicked() => {
+                    return tasks.fail(Failure { task: "discovery", has_panicked: true });
+                }
+            }
         }
     }
 }
