@@ -398,6 +398,10 @@ impl Demo<'_> {
                 .await
                 .with_context(|| self.screen.step())?;
         }
+        // A node publishes its view just before the events that led to it. Once it has answered a
+        // command, they are all queued, and none is left for the next step.
+        let participants = self.cluster.participants.iter();
+        futures_util::future::join_all(participants.map(|it| it.node.flush())).await;
         for participant in &mut self.cluster.participants {
             let wrong = failures(participant)
                 .into_iter()
