@@ -184,12 +184,7 @@ async fn history(seed: u64) {
 
 #[tokio::test(start_paused = true)]
 async fn the_absent_members_are_named_exactly_in_random_histories() {
-    let count = if std::env::var_os("TESTS_LONG").is_some() {
-        24
-    } else {
-        4
-    };
-    for seed in history_seeds(count) {
+    for seed in history_seeds(if is_long() { 24 } else { 4 }) {
         history(seed).await;
     }
 }

@@ -9,7 +9,7 @@ use convoke_core::voting::Bootstrap;
 use super::busy_host::{have_quorum, on_shared_host, run_until, set_other_processes};
 use super::formation::{keep_listing, start_new};
 use super::limits::{With, Without, assert_means, limit};
-use super::{World, group, ms, s, seeded, settled};
+use super::{World, group, ms, s, scaled, seeded, settled};
 
 /// Starts a fleet beside `others` processes, and returns when node 0 has admitted all nodes.
 fn burst_boot(seed: u64, size: usize, slowness: u32, others: usize) -> World {
@@ -90,7 +90,7 @@ fn a_joiners_first_change_of_tags_does_not_wait_for_its_list_to_be_stable() {
 /// Every host answers its checks, and the partition begins before the joiners have their seats.
 #[test]
 fn a_partition_during_a_burst_boot_leaves_at_most_one_side_with_quorum() {
-    for seed in 0..48 {
+    for seed in 0..scaled(16, 48) {
         let mut rng = seeded::rng(seed);
         let size = rng.usize(13..=40);
         let (slowness, others) = (rng.u32(1..=2), rng.usize(40..=120));

@@ -9,7 +9,7 @@ use convoke_core::sim::{Burden, Health, Machine};
 use convoke_core::voting::NoQuorum;
 use convoke_core::{Config, Event, Uncertainty, observers};
 
-use super::{World, ms, s, seeded};
+use super::{World, ms, s, scaled, seeded};
 
 /// The time within which a side of at most 3% stops, with the LAN profile.
 const RACK_STOPS_WITHIN: Duration = Duration::from_secs(10);
@@ -178,6 +178,7 @@ fn check_all(cases: impl IntoIterator<Item = Case>, seeds: u64) {
 }
 
 #[test]
+#[ignore = "smaller racks stand in for it; tests/run --long runs it"]
 fn a_rack_among_two_thousand_stops_within_ten_seconds() {
     let last = Case::new(2000, 60).cut(seeded::shift(0)).watch(s(13));
     assert!(
@@ -226,7 +227,7 @@ fn a_rack_says_why_it_stops_and_then_answers_for_itself() {
 #[test]
 fn a_healed_rack_serves_within_three_seconds_and_the_majority_fails_nobody() {
     for (seed, length) in seeded::first(3).zip([7, 12, 20]) {
-        let mut parted = Case::new(400, 12).cut(seed);
+        let mut parted = scaled(Case::new(200, 6), Case::new(400, 12)).cut(seed);
         let since = parted.world.now;
         parted.watch(s(length));
         let took = parted.heal();
@@ -338,16 +339,17 @@ fn the_bound_holds_with_three_and_five_voters_among_1000() {
 }
 
 #[test]
-fn five_voters_keep_quorum_and_their_leader_when_990_workers_die() {
+fn five_voters_keep_quorum_and_their_leader_when_all_but_five_workers_die() {
+    let size = scaled(300, 1000);
     for stop in [World::kill, World::crash] {
-        let mut world = fleet(1, 1000, Net::Lan, |node| node < 5);
+        let mut world = fleet(1, size, Net::Lan, |node| node < 5);
         let election = "job".parse().expect("a name");
         // The leader is a worker that survives.
         world.campaign(7, &election, s(15)).expect("a campaign");
         let is_elected = |world: &World| world.current_term(&election).is_some();
         world.run_until(s(30), is_elected).expect("a leader");
         let (since, terms) = (world.now, world.terms.len());
-        (10..1000).for_each(|worker| stop(&mut world, worker));
+        (10..size).for_each(|worker| stop(&mut world, worker));
         for _ in 0..900 {
             world.run_for(ms(100));
             assert!(is_elected(&world) && world.terms.len() == terms);

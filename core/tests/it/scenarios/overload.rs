@@ -8,7 +8,7 @@ use convoke_core::{Class, Config, Instant, Packet};
 
 use super::limits::{With, Without, assert_means, limit};
 use super::voting::with_quorum;
-use super::{World, group, ms, reset_packet_counters, s, seeded, settled, sum};
+use super::{World, group, ms, reset_packet_counters, s, scaled, seeded, settled, sum};
 
 pub(super) fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
     Setup {
@@ -22,14 +22,15 @@ pub(super) fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
     }
 }
 
-fn expect_recovery(starved: Resource) {
-    for (nodes, seconds, seed) in [
+fn expect_recovery(starved: Resource, nodes_max: usize) {
+    let cases = [
         (5, 60, 1),
         (16, 60, 2),
         (64, 60, 3),
         (128, 300, 4),
         (256, 60, 5),
-    ] {
+    ];
+    for (nodes, seconds, seed) in cases.into_iter().filter(|case| case.0 <= nodes_max) {
         let params = Params {
             duration: Some(s(seconds)),
             checks: nodes <= 64,
@@ -48,12 +49,12 @@ fn expect_recovery(starved: Resource) {
 
 #[test]
 fn a_fleet_returns_to_idle_after_cpu_starvation() {
-    expect_recovery(Resource::Cpu);
+    expect_recovery(Resource::Cpu, 256);
 }
 
 #[test]
 fn a_fleet_returns_to_idle_after_bandwidth_starvation() {
-    expect_recovery(Resource::Bandwidth);
+    expect_recovery(Resource::Bandwidth, scaled(64, 256));
 }
 
 /// Such a link drops packets instead of delaying them, so it may slow nobody.
@@ -85,7 +86,7 @@ fn hosts_with_heavy_loss_fail_no_other_member() {
         cut: Some(Cut::Lossy),
         ..Params::default()
     };
-    for seed in 1..=6 {
+    for seed in 1..=scaled(2, 6) {
         let run = sim::run(
             &setup(Scenario::Partition, 37, params.clone()),
             seeded::shift(seed),

@@ -193,8 +193,13 @@ fn two_isolated_nodes_that_meet_list_all_unreachable_members() {
 }
 
 #[test]
+#[ignore = "thousand::halves stands in for it; tests/run --long runs it"]
 fn halves_of_256_agree_too() {
     splits_and_heals(3, &[group(0, 128), group(128, 256)]);
+}
+
+#[test]
+fn a_tenth_of_256_agrees_with_the_rest() {
     splits_and_heals(4, &[group(0, 231), group(231, 256)]);
 }
 

@@ -8,11 +8,10 @@ use convoke_core::sim::Health;
 use convoke_core::{Config, Event};
 
 use super::partition_kinds::{agrees, none_failed_by_its_own, splits_and_heals, splits_for};
-use super::{World, group, s, settled};
+use super::{World, group, s, scaled, settled};
 
 fn size() -> usize {
-    let long = std::env::var_os("TESTS_LONG").is_some_and(|value| value == "1");
-    if long { 1000 } else { 128 }
+    scaled(128, 1000)
 }
 
 fn large(seed: u64) -> World {
@@ -146,7 +145,7 @@ fn halves_that_come_and_go_every_five_seconds() {
     let mut world = large(8);
     let (since, half) = (world.now, size() / 2);
     let sides = [group(0, half), group(half, size())];
-    for _ in 0..12 {
+    for _ in 0..scaled(4, 12) {
         world.network.cut_into(&sides);
         world.run_for(s(5));
         world.network.mend();

@@ -6,10 +6,12 @@ use convoke_core::Config;
 use convoke_core::config::Tuning;
 use convoke_core::sim::Health;
 
-use super::{World, ms, s, seeded};
+use super::{World, ms, s, scaled, seeded};
 
 /// Cluster sizes, each with its number of seeds.
-const SIZES: [(usize, u64); 4] = [(3, 12), (8, 12), (32, 8), (128, 3)];
+fn sizes() -> [(usize, u64); 4] {
+    [(3, 12), (8, 12), (32, scaled(2, 8)), (128, scaled(1, 3))]
+}
 
 /// The LAN preset with several tunings: its own, faster ones, the fastest possible, and slower
 /// ones.
@@ -45,7 +47,7 @@ fn at_rest(config: &Config, size: usize, seed: u64) -> World {
 fn each_world(mut look: impl FnMut(&Config, World, usize, &str)) {
     for config in settings() {
         let (within, pause) = (config.detect_within(), config.tolerate_pause());
-        for (size, seeds) in SIZES {
+        for (size, seeds) in sizes() {
             for seed in 0..seeds {
                 let subject = (seed as usize * 7 + 1) % size;
                 let case = format!("{within:?} {pause:?}, n{subject} of {size}, seed {seed}");

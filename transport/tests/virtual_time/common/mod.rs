@@ -41,6 +41,11 @@ pub(crate) fn history_seeds(count: u64) -> Range<u64> {
     seed * count..(seed + 1) * count
 }
 
+/// Whether this is `tests/run --long`.
+pub(crate) fn is_long() -> bool {
+    std::env::var_os("TESTS_LONG").is_some_and(|value| value == "1")
+}
+
 /// Hosts without discovery, on which no node runs yet.
 pub(crate) fn hosts(size: usize) -> Cluster {
     let cluster = Cluster::new(size);

@@ -146,7 +146,7 @@ async fn tokens_rise_through_a_quick_restore_or_rebuild_whatever_came_before() {
         }
         join_all(cluster.hosts().iter().map(Host::kill)).await;
         sleep(secs(2)).await;
-        let restores = seed < 8;
+        let restores = seed % 16 < 8;
         match restores {
             true => (backup.iter()).for_each(|(path, bytes)| fs::write(path, bytes).unwrap()),
             false => cluster.hosts().iter().for_each(Host::erase),

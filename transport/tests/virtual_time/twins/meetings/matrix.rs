@@ -10,6 +10,9 @@
 //!
 //! The files in `outcomes` record how each cell ends, so that a change of the rules shows what it moves.
 //! `UPDATE_EXAMPLES=1` rewrites them. `MEETINGS=CELL` runs one cell.
+//!
+//! `--long` plays every cell. The default run plays the first cell with each combination of a link and an
+//! outcome, and a fifth of the others. Five consecutive values of `TESTS_SEED` cover them all.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -19,10 +22,10 @@ use tokio::time::sleep;
 
 use super::pasts::HOSTS;
 use super::promises::{Party, broken_between, broken_for};
-use super::{Outcome, Past, Side, Testbed, compare_with_record, prepare, watch};
-use crate::common::secs;
+use super::{Outcome, Past, Side, Testbed, compare_with_record, prepare, record_path, watch};
+use crate::common::{history_seeds, is_long, secs};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Link {
     Lists,
     Mutual,
@@ -156,14 +159,38 @@ fn describe(has_merged: bool, outcomes: &[Outcome]) -> String {
     )
 }
 
-async fn check(rule: QuorumRule, file: &str) {
-    let only = std::env::var("MEETINGS").ok();
-    let (mut found, mut wrong) = (String::new(), String::new());
-    for cell in cells() {
-        let label = cell.label();
-        if only.as_ref().is_some_and(|only| *only != label) {
-            continue;
+/// The cells that this run plays.
+fn select(file: &str) -> Vec<Cell> {
+    let mut all = cells();
+    if let Ok(only) = std::env::var("MEETINGS") {
+        all.retain(|cell| cell.label() == only);
+        return all;
+    }
+    if is_long() || std::env::var_os("UPDATE_EXAMPLES").is_some() {
+        return all;
+    }
+    let recorded = std::fs::read_to_string(record_path(file)).unwrap();
+    assert_eq!(
+        recorded.lines().count(),
+        all.len(),
+        "{file} has other cells"
+    );
+    let (mut kinds, mut selected) = (BTreeSet::new(), Vec::new());
+    for (index, (cell, line)) in all.into_iter().zip(recorded.lines()).enumerate() {
+        let outcome = line.strip_prefix(&cell.label()).expect(line).trim();
+        if kinds.insert((cell.link, outcome)) || index as u64 % 5 == history_seeds(1).start % 5 {
+            selected.push(cell);
         }
+    }
+    selected
+}
+
+async fn check(rule: QuorumRule, file: &str) {
+    let selected = select(file);
+    let is_complete = selected.len() == cells().len();
+    let (mut found, mut wrong) = (String::new(), String::new());
+    for cell in selected {
+        let label = cell.label();
         let (outcome, broken) = cell.play(rule).await;
         let mut line = format!("{label:26} {outcome}").trim_end().to_owned();
         if !broken.is_empty() {
@@ -173,7 +200,7 @@ async fn check(rule: QuorumRule, file: &str) {
         writeln!(found, "{line}").unwrap();
     }
     assert!(wrong.is_empty(), "these break a promise:\n{wrong}");
-    compare_with_record(file, &found, only.is_none());
+    compare_with_record(file, &found, is_complete);
 }
 
 #[tokio::test(start_paused = true)]

@@ -155,13 +155,14 @@ async fn conclude(
     }
 }
 
+fn record_path(file: &str) -> String {
+    let root = env!("CARGO_MANIFEST_DIR");
+    format!("{root}/tests/virtual_time/twins/meetings/outcomes/{file}.txt")
+}
+
 /// Asserts that a file in `outcomes` has the lines that were `found`, and no others if those are complete.
 fn compare_with_record(file: &str, found: &str, is_complete: bool) {
-    let folder = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/virtual_time/twins/meetings"
-    );
-    let path = format!("{folder}/outcomes/{file}.txt");
+    let path = record_path(file);
     if is_complete && std::env::var_os("UPDATE_EXAMPLES").is_some() {
         std::fs::write(&path, found).unwrap();
     }
