@@ -14,8 +14,8 @@ usage() { sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$script"; }
 declare -A packages=(
     [cc]=build-essential [ip]=iproute2 [nft]=nftables [dnsmasq]=dnsmasq-base [epmd]=erlang-base
     [etcd]=etcd-server [etcdctl]=etcd-client [systemd-analyze]=systemd [libfaketime]=libfaketime
-    [chromium]=chromium [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux [dpkg-shlibdeps]=dpkg-dev
-    [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
+    [chromium]=chromium-headless-shell [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux
+    [dpkg-shlibdeps]=dpkg-dev [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
     [gunicorn]=gunicorn [kill]=procps [dbus]=dbus [memberlist]=golang-github-hashicorp-memberlist-dev
     [aarch64-linux-gnu-gcc]=gcc-aarch64-linux-gnu [arm64-libc]=libc6-dev-arm64-cross [qemu-aarch64]=qemu-user
@@ -32,6 +32,7 @@ probe() {
         systemd) [ -x /lib/systemd/systemd ] && [ -x /bin/kill ] && unshare --mount --cgroup sh -ec \
             'mount -t cgroup2 none "$0"; rmdir "$(mktemp -d -p "$0")"' "$scratch" ;;
         dbus) [ -e /lib/systemd/system/dbus.service ] && command -v dbus-daemon ;;
+        chromium) command -v chromium-headless-shell || command -v chromium ;;
         docker) tests/tools/docker-engine true ;;
         bindfs) command -v bindfs && [ -w /dev/fuse ] ;;
         rclone) command -v rclone && command -v fusermount3 && [ -w /dev/fuse ] ;;

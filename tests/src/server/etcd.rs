@@ -322,6 +322,7 @@ impl Etcd {
         let mut command = Command::new("etcd");
         command
             .env_clear()
+            .envs(super::GO_SETTINGS)
             .args([
                 "--name",
                 &format!("m{n}"),
@@ -395,6 +396,7 @@ impl Etcd {
         let mut command = Command::new("etcdctl");
         command
             .env_clear()
+            .envs(super::GO_SETTINGS)
             .env("ETCDCTL_API", "3")
             .args(["--endpoints", &urls.join(",")]);
         if let Some(user) = &self.user {

@@ -318,6 +318,7 @@ impl Kubernetes {
             .args(args.split_whitespace())
             .current_dir(self.folder.path())
             .env_clear()
+            .envs(super::GO_SETTINGS)
             .env("HOME", self.folder.path())
             .env("PATH", std::env::var_os("PATH").unwrap_or_default());
         match &self.host {

@@ -18,3 +18,7 @@ pub use kubernetes::{Kubernetes, Pod};
 pub use nginx::Nginx;
 pub use process::Process;
 pub use relay::Relay;
+
+/// The environment of programs in Go. With the default settings, they spend up to a third of their time
+/// collecting garbage.
+pub const GO_SETTINGS: [(&str, &str); 2] = [("GOGC", "400"), ("GOMAXPROCS", "1")];

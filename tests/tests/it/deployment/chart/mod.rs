@@ -66,6 +66,7 @@ fn helm(args: &[&str], values: &Value) -> Run {
         .args(["--namespace=fleet", "--values=values.json"])
         .current_dir(home.path())
         .env_clear()
+        .envs(convoke_tests::server::GO_SETTINGS)
         .env("HOME", home.path())
         .env("PATH", std::env::var_os("PATH").unwrap_or_default()))
 }

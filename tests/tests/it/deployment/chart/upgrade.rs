@@ -4,12 +4,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use convoke_tests::server::Kubernetes;
-use convoke_tests::{Fleet, require, run};
+use convoke_tests::{Fleet, require, rounds, run};
 use serde_json::{Value, json};
 
 use super::{config_file, file};
 
-/// The releases whose pods share their configuration in a ConfigMap.
+/// The releases whose pods share their configuration in a ConfigMap. Only `--long` tries more than the first.
 const RELEASES: [(&str, &str); 3] = [
     ("0.1.2", "4130340"),
     ("0.1.3", "801713c"),
@@ -24,7 +24,7 @@ const SETS: &str = "/apis/apps/v1/namespaces/fleet/statefulsets";
 fn a_wrong_key_in_an_upgrade_does_not_reach_the_pods_of_a_released_chart() {
     let fleet = Fleet::new();
     let api = Kubernetes::start(fleet.address(251), None);
-    for (version, commit) in RELEASES {
+    for (version, commit) in RELEASES.into_iter().take(rounds(1, RELEASES.len())) {
         require(&format!("release-{version}"));
         let release = format!("convoke-{commit}");
         let helm = |chart: &str, flags: &str| install(&api, &release, chart, flags);
