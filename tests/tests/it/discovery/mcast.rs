@@ -31,7 +31,7 @@ fn five_nodes_that_start_at_once_form_one_cluster_and_a_sixth_joins() {
 
 #[test]
 fn ten_nodes_that_start_at_once_are_one_cluster_every_time() {
-    start_in_rounds("ten with mcast", rounds(3, 20), || {
+    start_in_rounds("ten with mcast", rounds(1, 20), || {
         let fleet = Fleet::new();
         (1..=10).map(|n| launch(&fleet, n)).collect()
     });

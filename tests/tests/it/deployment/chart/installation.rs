@@ -1,17 +1,21 @@
 //! The chart on a real API server. The definitions of custom resources are stand-ins without a schema.
 
-use convoke_tests::Fleet;
 use convoke_tests::server::Kubernetes;
+use convoke_tests::{Fleet, long};
 use serde_json::{Value, json};
 
 use super::{find, list, modes, render};
+
+/// These modes have no kind of object that the others lack.
+const ONLY_LONG: [&str; 3] = ["existing", "issuer", "migrating"];
 
 #[test]
 fn every_mode_installs_and_a_generated_secret_never_changes() {
     let fleet = Fleet::new();
     let api = Kubernetes::start(fleet.address(251), None);
     define_custom_resources(&api);
-    for (release, values) in modes() {
+    let is_tried = |release| long() || !ONLY_LONG.contains(&release);
+    for (release, values) in modes().into_iter().filter(|mode| is_tried(mode.0)) {
         let objects = render(release, &values);
         api.create(&objects, "--dry-run=server");
         upgrade(&api, release, &values);

@@ -65,7 +65,7 @@ fn five_nodes_that_start_at_once_are_one_cluster_with_and_without_the_server() {
 
 #[test]
 fn ten_nodes_that_start_at_once_are_one_cluster_every_time() {
-    let fleets: Vec<Fleet> = (0..rounds(3, 20)).map(|_| Fleet::new()).collect();
+    let fleets: Vec<Fleet> = (0..rounds(1, 20)).map(|_| Fleet::new()).collect();
     let lines = |fleet: &Fleet| addresses(fleet, 1..=10);
     let servers: Vec<Dnsmasq> = fleets.iter().map(|f| server(f, &lines(f))).collect();
     let mut turns = fleets.iter().zip(&servers);

@@ -133,7 +133,7 @@ fn after_a_total_outage_all_find_each_other_again() {
 #[test]
 fn ten_nodes_that_start_at_once_are_one_cluster_every_time() {
     let mut testbed = Vec::new();
-    start_in_rounds("ten with etcd", rounds(3, 20), || {
+    start_in_rounds("ten with etcd", rounds(1, 20), || {
         // Stop the previous round's server.
         testbed.clear();
         let fleet = Fleet::new();

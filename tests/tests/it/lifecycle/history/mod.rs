@@ -32,7 +32,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use convoke_tests::{Cut, Disk, Feed, Network, Node, eventually, rounds};
+use convoke_tests::{Cut, Disk, Feed, Network, Node, eventually, long, rounds};
 
 use self::client::{Client, PREFIX};
 use self::schedule::{ADDED_MAX, NODES, Restart, Schedule, Step};
@@ -55,7 +55,8 @@ fn seeded_histories_lose_nothing() {
             .ok()
             .map(|text| text.parse().expect(name))
     };
-    let first = number("HISTORY_FIRST_SEED").unwrap_or(0);
+    // Every fifth seed has a full state, which takes most of the time. `services::memory` has one too.
+    let first = number("HISTORY_FIRST_SEED").unwrap_or(u64::from(!long()));
     let end = first + number("HISTORY_SEEDS").unwrap_or(rounds(3, 12) as u64);
     let (next, failed) = (AtomicU64::new(first), Mutex::new(Vec::new()));
     let work = || {
