@@ -20,6 +20,8 @@ use crate::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
 use crate::security::{Limits, NameBinding, Security};
 
+const LOOPBACK: Host = Host::Ip(IpAddr::V4(Ipv4Addr::LOCALHOST));
+
 /// The settings for [`Node::start_discovering`](crate::Node::start_discovering) and
 /// [`Node::start`](crate::Node::start).
 ///
@@ -159,8 +161,14 @@ impl Options {
             Bootstrap::Seeds(seeds) => &seeds[..],
             _ => &[],
         };
+        // Any other seed is sure to mean its host, so the words must not compete with it.
+        let has_only_words = seeds.iter().all(|seed| match seed {
+            Seed::Name(name) => name.host() == LOOPBACK || *name == self.name,
+            _ => false,
+        });
         let hosts = seeds.iter().filter_map(|seed| match seed {
-            Seed::Name(name) => Some(self.host_of_seed(name)),
+            Seed::Name(name) if has_only_words => Some(self.host_of_seed(name)),
+            Seed::Name(name) => Some(name.host()),
             Seed::Address(address) => Some(Host::Ip(address.ip())),
             _ => None,
         });
@@ -177,12 +185,11 @@ impl Options {
     /// A seed of one word appears as `word@127.0.0.1` until it is looked up. Loopback leads to no link,
     /// but the host `word` may.
     fn host_of_seed(&self, seed: &NodeName) -> Host {
-        let loopback = Host::Ip(Ipv4Addr::LOCALHOST.into());
-        if seed.host() != loopback || self.name.host() == loopback {
+        if seed.host() != LOOPBACK || self.name.host() == LOOPBACK {
             return seed.host();
         }
         let on_host = format!("node@{}", seed.local_part()).parse::<NodeName>();
-        on_host.map_or(loopback, |name| name.host())
+        on_host.map_or(LOOPBACK, |name| name.host())
     }
 }
 

@@ -80,11 +80,17 @@ fn a_seed_of_one_word_helps_to_choose_the_address() {
         ));
     }
     host.ip("route add 10.20.0.0/24 dev eth0\nroute add 10.9.0.0/24 dev eth1\n");
-    for (seed, chosen) in [("web1", "10.7.0.3"), ("unknown", "10.8.0.3")] {
+    for (seed, chosen) in [
+        ("web1", "10.7.0.3"),
+        ("convoke@box,web1", "10.7.0.3"),
+        ("unknown", "10.8.0.3"),
+        // A word does not compete with a seed of another form.
+        ("far,10.9.0.1", "10.7.0.3"),
+    ] {
         let fleet = Fleet::new();
         let launch = fleet.launch_named("convoke@box").on(&host);
         let node = launch
-            .hosts("127.0.1.1 box\n10.9.0.1 web1\n")
+            .hosts("127.0.1.1 box\n10.9.0.1 web1\n10.20.0.1 far\n")
             .args(&["--interface", "10.0.0.0/8", "--seed", seed])
             .start();
         let address = node.view().members.remove(0).address;

@@ -76,7 +76,8 @@ fn a_word_means_the_running_node_on_loopback_first() {
     Node::wait_until_voters(&nodes);
     eventually("the failed lookup is forgotten", || {
         let status = nodes[1].convoke(&["cluster", "status"]).stdout;
-        let is_clear = !status.contains("cannot resolve") && !status.contains("members_missing");
+        assert!(!status.contains("members_missing"), "{status}");
+        let is_clear = !status.contains("cannot resolve");
         is_clear.then_some(()).ok_or(status)
     });
 

@@ -170,10 +170,15 @@ impl SeedList {
 
     /// What the targets stand for. A host that no pass has looked up is left out.
     fn counted(&self) -> Vec<BootstrapSeed> {
-        let state = lock(&self.state);
-        let seeds = |target: &Target| match target.endpoint() {
-            None => vec![target.bootstrap_seed()],
-            Some(_) => state.resolved.get(target).cloned().unwrap_or_default(),
+        let (view, state) = (self.published.view.load(), lock(&self.state));
+        let seeds = |target: &Target| {
+            // A pass may still be waiting for the lookup of such a word.
+            let is_local =
+                matches!(target, Target::Word(word) if view.running_member(word).is_some());
+            if is_local || target.endpoint().is_none() {
+                return vec![target.bootstrap_seed()];
+            }
+            state.resolved.get(target).cloned().unwrap_or_default()
         };
         state.targets.iter().flat_map(seeds).collect()
     }
