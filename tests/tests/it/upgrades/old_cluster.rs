@@ -10,7 +10,9 @@ use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
 use super::rolling::services::{put, wait_for_keys};
-use super::rolling::{assert_no_failure, released_binary, start_joined, wait_until_healthy};
+use super::rolling::{
+    assert_no_failure, is_at_least, released_binary, start_joined, wait_until_healthy,
+};
 
 /// A few more than the default `writers_max`.
 const PAST_WRITERS: u64 = 8300;
@@ -28,7 +30,12 @@ fn an_upgrade_and_a_rollback_lose_no_key_and_no_member() {
     remove_a_member(&fleet, 4, &nodes);
     let mut keys = BTreeMap::new();
     put(&nodes[1], &mut keys, "oldest");
-    disagree_on_a_key(&mut nodes, &keys);
+    delete_in_a_forgotten_run(&mut nodes, &keys);
+    if is_at_least(&released, [0, 1, 10]) {
+        nodes.iter().for_each(|node| wait_for_keys(node, &keys));
+    } else {
+        assert_deletion_is_ignored(&nodes);
+    }
 
     for n in 0..3 {
         assert_no_failure(&nodes[n]);
@@ -65,8 +72,8 @@ fn a_node_that_passes_the_limit_of_removals_warns_once() {
     assert_warnings_stay(&nodes[0], 1);
 }
 
-/// The first node deletes a key in a run that the release has forgotten, so the others keep the key.
-fn disagree_on_a_key(nodes: &mut [Node], keys: &BTreeMap<String, String>) {
+/// The first node deletes the key `lock` in a run that is older than all those that the cluster remembers.
+fn delete_in_a_forgotten_run(nodes: &mut [Node], keys: &BTreeMap<String, String>) {
     let mut with_lock = keys.clone();
     put(&nodes[0], &mut with_lock, "lock");
     wait_for_keys(&nodes[2], &with_lock);
@@ -87,6 +94,10 @@ fn disagree_on_a_key(nodes: &mut [Node], keys: &BTreeMap<String, String>) {
             .ok_or(smallest.to_string())
     });
     nodes[0].convoke(&["kv", "delete", "lock"]).expect_code(0);
+}
+
+/// Before 0.1.10 the other nodes keep the key, which the upgrade must repair.
+fn assert_deletion_is_ignored(nodes: &[Node]) {
     throughout("the nodes disagree", Duration::from_secs(3), || {
         let has_lock = |n: usize| nodes[n].convoke(&["kv", "get", "lock"]).code == Some(0);
         (has_lock(0) != has_lock(1))
@@ -116,10 +127,13 @@ fn remove_a_member(fleet: &Fleet, n: u8, nodes: &[Node]) {
     wait_until_healthy(nodes);
 }
 
+/// Counts only the warnings of the running process: since 0.1.10, the release has warned before it.
 fn has_warned(node: &Node, times: usize) -> Result<(), String> {
     let log = node.log();
     let is_warning = |line: &&str| line.contains("WARN") && line.contains(LIMIT_KEY);
-    let count = log.lines().filter(is_warning).count();
+    let lines = log.lines().rev();
+    let latest = lines.take_while(|line| !line.ends_with(" is started."));
+    let count = latest.filter(is_warning).count();
     (count == times).then_some(()).ok_or(log)
 }
 
