@@ -8,7 +8,8 @@
 //! 1. No acknowledged write or deletion is lost, and none that a draining node refused takes effect.
 //! 2. An event that a gracefully stopped process acknowledged is delivered once, or reported as
 //!    missed, on each member that listened from before it was sent until after that stop.
-//! 3. No process holds more memory than the Kubernetes manifest allows, even with a full state.
+//! 3. No process holds more memory than the Kubernetes manifest allows, even with the full state that
+//!    every fifth seed has. The default run has none of those seeds.
 //! 4. No query runs twice on a member.
 //! 5. A node that has not reached the cluster is not ready and names no owner, a ready one has the
 //!    keys, and no node meets a second cluster.
@@ -55,7 +56,7 @@ fn seeded_histories_lose_nothing() {
             .ok()
             .map(|text| text.parse().expect(name))
     };
-    // Every fifth seed has a full state, which takes most of the time. `services::memory` has one too.
+    // Seed 0 has a full state, which is slow to fill and to compare.
     let first = number("HISTORY_FIRST_SEED").unwrap_or(u64::from(!long()));
     let end = first + number("HISTORY_SEEDS").unwrap_or(rounds(3, 12) as u64);
     let (next, failed) = (AtomicU64::new(first), Mutex::new(Vec::new()));
