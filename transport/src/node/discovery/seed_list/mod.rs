@@ -170,7 +170,8 @@ impl SeedList {
 
     /// What the targets stand for. A host that no pass has looked up is left out.
     fn counted(&self) -> Vec<BootstrapSeed> {
-        let (view, state) = (self.published.view.load(), lock(&self.state));
+        let view = self.published.view.load();
+        let state = lock(&self.state);
         let seeds = |target: &Target| {
             // A pass may still be waiting for the lookup of such a word.
             let is_local =

@@ -175,7 +175,8 @@ fn select(file: &str) -> Vec<Cell> {
         all.len(),
         "{file} has other cells"
     );
-    let (mut kinds, mut selected) = (BTreeSet::new(), Vec::new());
+    let mut kinds = BTreeSet::new();
+    let mut selected = Vec::new();
     for (index, (cell, line)) in all.into_iter().zip(recorded.lines()).enumerate() {
         let outcome = line.strip_prefix(&cell.label()).expect(line).trim();
         if kinds.insert((cell.link, outcome)) || index as u64 % 5 == history_seeds(1).start % 5 {
