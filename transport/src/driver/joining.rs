@@ -2,14 +2,20 @@
 //!
 //! A host that was removed while it was off hears of that from the first member that it reaches, often
 //! during the join that should bring it back. The news aborts that join, which is therefore retried once.
+//!
+//! Shortly after a removal or a leave, nodes close their connections to each other. If a join request or its
+//! answer is in transit then, the engine is told, so that it asks again.
 
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
+use convoke_core::message::{Intent, Message};
 use convoke_core::output::JoinError;
-use convoke_core::{Instant, Target};
+use convoke_core::{Class, Instant, Packet, Target, codec};
 
 use super::Driver;
 use crate::driver::replies::answer;
+use crate::quic::link::Link;
 use crate::shared::command::Reply;
 
 /// What it takes to repeat the join in progress.
@@ -19,6 +25,17 @@ pub(super) struct JoinRetry {
     deadline: Instant,
     /// Whether the node has heard of its removal since the join began.
     pub(super) is_removed: bool,
+}
+
+/// Where the latest request of the join in progress went.
+pub(super) struct JoinRoute {
+    target: Target,
+    /// The connection that carries the request. `None` while the target is being dialed.
+    link: Option<Weak<Link>>,
+}
+
+pub(super) fn is_request_of_join(packet: &Packet) -> bool {
+    matches!(packet.messages.first(), Some(Message::JoinRequest(request)) if request.intent == Intent::Explicit)
 }
 
 impl Driver {
@@ -42,6 +59,31 @@ impl Driver {
             deadline: now + self.engine.config().join_timeout,
             is_removed: false,
         });
+    }
+
+    pub(super) fn ask_to_join(&mut self, now: Instant, target: Target, request: &Packet) {
+        self.join_route = Some(JoinRoute {
+            target: target.clone(),
+            link: None,
+        });
+        self.transmit(now, target, Class::Reliable, codec::encode(request));
+    }
+
+    /// Records that `link` carries the join request, if that is addressed to `target`.
+    pub(super) fn route_join(&mut self, target: &Target, link: &Arc<Link>) {
+        if let Some(route) = &mut self.join_route
+            && route.target == *target
+        {
+            route.link.get_or_insert_with(|| Arc::downgrade(link));
+        }
+    }
+
+    pub(super) fn on_severed(&mut self, now: Instant, link: &Weak<Link>, cause: &str) {
+        let is_route =
+            |route: &mut JoinRoute| route.link.as_ref().is_some_and(|it| it.ptr_eq(link));
+        if let Some(route) = self.join_route.take_if(is_route) {
+            self.engine.handle_unreachable(now, &route.target, cause);
+        }
     }
 
     /// Call when a join ends. Returns its retry, if one is due.

@@ -33,7 +33,7 @@ use tokio::sync::mpsc;
 
 use crate::crash_hints::Observer;
 use crate::driver::callbacks::CallbackRunner;
-use crate::driver::joining::JoinRetry;
+use crate::driver::joining::{JoinRetry, JoinRoute};
 use crate::driver::lateness::Lateness;
 use crate::driver::pauses::PauseLog;
 use crate::driver::reaped::ReapedRecord;
@@ -92,6 +92,8 @@ pub(crate) struct Driver {
     replies: Replies,
     /// Present during the first attempt of the application's join.
     join_retry: Option<JoinRetry>,
+    /// Present from the first request of the application's join until its end.
+    join_route: Option<JoinRoute>,
     beat: Beat,
     lateness: Lateness,
     pauses: PauseLog,
@@ -139,6 +141,7 @@ impl Driver {
             absent,
             deadline: None,
             join_retry: None,
+            join_route: None,
             beat,
             lateness: Lateness::default(),
             queried: removals::RecentQueries::default(),
@@ -323,6 +326,7 @@ impl Driver {
             Input::Unreachable { target, cause } => {
                 self.on_unreachable(now, &target, &cause);
             }
+            Input::Severed { link, cause } => self.on_severed(now, &link, &cause),
             Input::PortClosed(contact) => self.engine.handle_refused(now, &contact),
             Input::CrashHint(contact) => self.engine.handle_crash_hint(now, &contact),
             Input::HostChecked(at, answered) => self.engine.handle_host_check(now, &at, answered),

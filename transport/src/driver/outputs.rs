@@ -9,7 +9,7 @@ use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transm
 use super::Driver;
 use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
-use crate::driver::joining::JoinRetry;
+use crate::driver::joining::{JoinRetry, is_request_of_join};
 use crate::quic::link::Close;
 use crate::seeds::dials::is_request_of_discovery;
 use crate::shared::input::Input;
@@ -36,6 +36,9 @@ impl Driver {
                     if is_request_of_discovery(&packet) =>
                 {
                     self.ask_seed(now, to, packet);
+                }
+                Output::Transmit(Transmit { to, packet, .. }) if is_request_of_join(&packet) => {
+                    self.ask_to_join(now, to, &packet);
                 }
                 Output::Transmit(Transmit { to, class, packet }) => {
                     self.transmit(now, to, class, codec::encode(&packet));
@@ -172,6 +175,7 @@ impl Driver {
             Signal::Resume(change, done) => self.caller.call(Call::Resume(change, done)),
             Signal::Down(down) => self.caller.call(Call::Down(down)),
             Signal::JoinEnded(result) => {
+                self.join_route = None;
                 if let Some(retry) = self.take_join_retry() {
                     return ended.push(Outcome::InterruptedJoin(retry));
                 }

@@ -43,6 +43,7 @@ impl Driver {
         {
             self.dials.send(to.clone(), class, bytes.clone());
         }
+        self.route_join(&to, &link);
         link.send(&self.shared, class, bytes);
     }
 
@@ -96,6 +97,7 @@ impl Driver {
                 self.on_same_name(now, target);
             }
             Ok(link) => {
+                self.route_join(target, &link);
                 self.seed_dials.on_connected(now);
                 self.report_detour(target, link.contact());
                 self.on_seed_answered(now, target, &link.contact().name);

@@ -119,7 +119,7 @@ impl Drop for Pooled {
 /// Tells the engine if a connection ended because the peer refused this node, declared it failed, or
 /// restarted. The dialing side learns only here that its certificate was refused, because its handshake
 /// completes before the server checks that certificate.
-async fn report(shared: &Shared, link: &Link, ended: &ConnectionError) {
+async fn report(shared: &Shared, link: &Arc<Link>, ended: &ConnectionError) {
     if errors::is_refusal(ended) {
         shared.log_limited(link.contact().address, || errors::describe(ended));
     }
@@ -137,5 +137,14 @@ async fn report(shared: &Shared, link: &Link, ended: &ConnectionError) {
                 cause: link.describe(ended),
             })
             .await;
+    }
+    if link.is_severed(ended) {
+        // This input comes last, so that a join which has been answered or repeated ignores it.
+        link.finish_streams().await;
+        let severed = Input::Severed {
+            link: Arc::downgrade(link),
+            cause: link.describe(ended),
+        };
+        shared.submit(severed).await;
     }
 }

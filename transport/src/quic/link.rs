@@ -68,6 +68,8 @@ pub(crate) struct Link {
     /// The cluster tag of the last gossip packet received, or `u64::MAX` before the first packet.
     cluster: AtomicU64,
     closed: AtomicBool,
+    /// Why this node has closed the connection, if it has.
+    closed_as: OnceLock<Close>,
     liveness: Liveness,
     /// The value of [`Self::arrivals`] when the first unanswered packet was sent.
     datagrams_seen: AtomicU64,
@@ -94,6 +96,7 @@ impl Link {
             replaces: OnceLock::new(),
             cluster: AtomicU64::new(u64::MAX),
             closed: AtomicBool::new(false),
+            closed_as: OnceLock::new(),
             liveness: Liveness::new(initiator, now),
             datagrams_seen: AtomicU64::new(0),
         }
@@ -169,8 +172,22 @@ impl Link {
 
     pub(crate) fn close(&self, why: Close, reason: &str) {
         self.closed.store(true, Ordering::Relaxed);
+        self.closed_as.get_or_init(|| why);
         self.connection
             .close(VarInt::from_u32(why as u32), reason.as_bytes());
+    }
+
+    /// Whether either node has closed all its connections to the other, so that an answer in transit
+    /// is lost.
+    pub(crate) fn is_severed(&self, ended: &ConnectionError) -> bool {
+        [Close::Gone, Close::Failed]
+            .iter()
+            .any(|why| why.ended(ended) || self.closed_as.get() == Some(why))
+    }
+
+    /// Waits until the streams of a closed connection have reported their packets and errors.
+    pub(crate) async fn finish_streams(&self) {
+        self.connection.finish_work().await;
     }
 
     /// Sends a packet without waiting. One that is too large for a datagram is sent on a stream.
@@ -205,8 +222,9 @@ impl Link {
         };
         shared.counters.streams_sent.add();
         let (link, task_shared) = (self.clone(), shared.clone());
+        let work = self.connection.work();
         shared.tasks.spawn(async move {
-            let _held = (permit, link.connection.work());
+            let _held = (permit, work);
             let cause =
                 match timeout(STREAM_TIMEOUT * task_shared.slowdown(), link.write(&bytes)).await {
                     Ok(Ok(())) => return,
@@ -280,8 +298,9 @@ impl Link {
 
     fn receive_stream(self: Arc<Self>, shared: &Arc<Shared>, mut stream: RecvStream) {
         let task_shared = shared.clone();
+        let work = self.connection.work();
         shared.tasks.spawn(async move {
-            let (shared, _work) = (task_shared, self.connection.work());
+            let (shared, _work) = (task_shared, work);
             let whole = stream.read_to_end(codec::PACKET_BYTES_MAX);
             let Ok(Ok(bytes)) = timeout(STREAM_TIMEOUT * shared.slowdown(), whole).await else {
                 return;

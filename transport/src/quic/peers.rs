@@ -212,6 +212,11 @@ impl Admitted {
         self.0.drain.begun().await;
     }
 
+    /// Waits for the exchanges in progress, for as long as a drain would.
+    pub(crate) async fn finish_work(&self) {
+        self.0.drain.run(self.0.port, None).await;
+    }
+
     async fn drain(self, expires: Option<u64>) {
         tokio::select! {
             () = self.0.drain.run(self.0.port, expires) => self.close(

@@ -1,6 +1,6 @@
 //! The bounded queue through which other tasks reach the driver.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use convoke_core::marker::MarkerPacket;
 use convoke_core::voting::VotePacket;
@@ -38,6 +38,8 @@ pub(crate) enum Input {
     },
     /// A packet could not be sent, or a connection was refused or reset after its handshake.
     Unreachable { target: Target, cause: String },
+    /// A connection was closed because one of its two nodes considers the other gone or failed.
+    Severed { link: Weak<Link>, cause: String },
     /// A port check found the port closed.
     PortClosed(Contact),
     /// A member's TCP connection was closed, and a new one was refused.

@@ -18,6 +18,7 @@ mod outcomes;
 mod port_check;
 mod port_map;
 mod refusal;
+mod rejoining;
 mod removing;
 mod replay;
 mod restart;
