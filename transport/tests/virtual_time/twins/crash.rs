@@ -4,7 +4,7 @@ use convoke::{Event, View};
 
 use super::events::is_about_partition;
 use super::testbed::{HOSTS, Testbed};
-use super::views::lists;
+use super::views::{lists, serves};
 use crate::common::secs;
 
 #[tokio::test(start_paused = true)]
@@ -16,7 +16,22 @@ async fn four_killed_at_once_are_a_crash_and_no_partition() {
     testbed.wait(secs(5), 0..8, knows).await;
     testbed.keep(secs(5), 0..8, knows).await;
     testbed.start(8..12).await;
-    testbed.wait_until_whole(secs(2), 0..HOSTS).await;
+    let has_seated_all = |&n: &usize| {
+        let view = testbed.node(n).view();
+        view.quorum_status().voters().count() == HOSTS
+    };
+    let has_recovered = |_, view: &View| {
+        testbed.is_one(0..HOSTS, view)
+            && serves(view)
+            && view.partition().is_none()
+            && view.stopped().next().is_none()
+            && view.quorum_status().unreachable().is_empty()
+            && (0..HOSTS).filter(has_seated_all).count() >= HOSTS / 2
+    };
+    testbed.wait(secs(2), 0..HOSTS, has_recovered).await;
+    // One of the four has yielded its seat. If a restarted node proposes the next set, it tells only the
+    // voters that it has met. The others learn the set from their neighbors, which takes up to 1 s per hop.
+    testbed.wait_until_whole(secs(3), 0..HOSTS).await;
 
     let events = testbed.take_events();
     events.expect_none(0..8, is_about_partition);
