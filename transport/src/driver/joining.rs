@@ -78,6 +78,11 @@ impl Driver {
         }
     }
 
+    /// Call when `target` is reported as unreachable, so that one close costs the join only one attempt.
+    pub(super) fn forget_join_route(&mut self, target: &Target) {
+        self.join_route.take_if(|route| route.target == *target);
+    }
+
     pub(super) fn on_severed(&mut self, now: Instant, link: &Weak<Link>, cause: &str) {
         let is_route =
             |route: &mut JoinRoute| route.link.as_ref().is_some_and(|it| it.ptr_eq(link));

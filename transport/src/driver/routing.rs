@@ -137,6 +137,7 @@ impl Driver {
 
     pub(super) fn on_unreachable(&mut self, now: Instant, target: &Target, cause: &str) {
         self.on_seed_failed(address_of(target), cause);
+        self.forget_join_route(target);
         self.engine.handle_unreachable(now, target, cause);
     }
 

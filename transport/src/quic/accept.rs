@@ -139,7 +139,7 @@ async fn report(shared: &Shared, link: &Arc<Link>, ended: &ConnectionError) {
             .await;
     }
     if link.is_severed(ended) {
-        // This input comes last, so that a join which has been answered or repeated ignores it.
+        // This input must follow any answer that has arrived, and any other report of this close.
         link.finish_streams().await;
         let severed = Input::Severed {
             link: Arc::downgrade(link),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use convoke::testing::Cluster;
 use convoke::{Node, Peer};
-use tokio::time::sleep;
+use tokio::time::{advance, sleep};
 
 use crate::common::*;
 
@@ -55,4 +55,27 @@ async fn a_node_that_has_left_joins_while_its_target_closes_their_connection() {
 async fn a_node_joins_one_that_has_left_while_it_closes_their_connection() {
     let leave = async |nodes: &[Node]| nodes[1].leave().await.unwrap();
     join_around(ms(2400), 2, (0, 1), leave).await;
+}
+
+/// The close of a new connection is reported both as a failed dial and as a lost request. A node that has
+/// stalled handles the two reports at once.
+#[tokio::test(start_paused = true)]
+async fn one_close_costs_a_join_only_one_of_its_two_attempts() {
+    let (cluster, nodes) = stored_fleet(3).await;
+    cluster.faults().set_delay(DELAY);
+    nodes[0].remove_member(nodes[2].name()).await.unwrap();
+    sleep(ms(300)).await;
+    let lose_the_grant = async {
+        // The handshake takes two delays, and the request a third.
+        sleep(DELAY * 5 / 2).await;
+        (cluster.faults()).cut_one_way(cluster[0].address(), cluster[2].address());
+        sleep(DELAY).await;
+        cluster.heal();
+        cluster.faults().set_delay(Duration::ZERO);
+        advance(secs(2)).await;
+    };
+    let peer = address(&nodes[0]);
+    let (joined, ()) = tokio::join!(nodes[2].join(&peer), lose_the_grant);
+    joined.unwrap();
+    converged(secs(5), &nodes).await;
 }
