@@ -16,9 +16,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use convoke::JoinError;
 use convoke::engine::config::QuorumRule;
 use convoke::engine::output::JoinError::Refused;
+use convoke::{JoinError, Received, Subscription};
+use futures_util::FutureExt;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -93,8 +94,11 @@ impl Cell {
         let asker = scene.testbed.node(ASKER);
         let id = asker.view().cluster_id();
         let action = async {
+            let events = asker.subscribe();
             let results = join_all(joins.iter().map(|&(from, to)| scene.join(from, to))).await;
-            let has_strayed = asker.discovery_enabled() && asker.view().cluster_id() != id;
+            // Discovery may bring the asker back even before the join has returned.
+            let has_moved = asker.view().cluster_id() != id || count_moves(events) > 1;
+            let has_strayed = asker.discovery_enabled() && has_moved;
             (results, has_strayed, final_clusters(&scene).await)
         };
         let ((results, has_strayed, clusters), terms) = scene.with_job(action).await;
@@ -115,6 +119,14 @@ impl Cell {
         };
         format!("{results:7} | {clusters:16} | {leaders}")
     }
+}
+
+/// How often the node has changed its cluster. Each change is announced as a gap of no events.
+fn count_moves(mut events: Subscription) -> usize {
+    let received = std::iter::from_fn(|| events.next().now_or_never().flatten());
+    received
+        .filter(|it| matches!(it, Received::Missed(0)))
+        .count()
 }
 
 fn describe(result: &Result<(), JoinError>) -> String {
