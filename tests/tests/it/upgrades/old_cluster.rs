@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use super::rolling::services::{put, wait_for_keys};
 use super::rolling::{
-    assert_no_failure, is_at_least, released_binary, start_joined, wait_until_healthy,
+    assert_no_failure, assert_no_failure_after, is_at_least, released_binary, start_joined,
+    wait_until_healthy,
 };
 
 /// A few more than the default `writers_max`.
@@ -27,6 +28,9 @@ fn an_upgrade_and_a_rollback_lose_no_key_and_no_member() {
     let mut nodes = start_joined((1..=3).map(|n| fleet.launch(n).binary(Some(&released))));
     // All at once: fetching that many removals would stall an unoptimized release until it is declared failed.
     restart_after(&mut nodes, 0..3, add_removals);
+    // The first node to start reports a partition if the others take long to load their state.
+    let last_event = |node: &Node| node.events().last().map(|event| event.seq);
+    let set_up: Vec<_> = nodes.iter().map(last_event).collect();
     remove_a_member(&fleet, 4, &nodes);
     let mut keys = BTreeMap::new();
     put(&nodes[1], &mut keys, "oldest");
@@ -38,7 +42,7 @@ fn an_upgrade_and_a_rollback_lose_no_key_and_no_member() {
     }
 
     for n in 0..3 {
-        assert_no_failure(&nodes[n]);
+        assert_no_failure_after(&nodes[n], set_up[n]);
         assert_eq!(nodes[n].terminate().0, Some(0));
         nodes[n].restart_as(|launch| launch.binary(None));
         wait_until_healthy(&nodes);

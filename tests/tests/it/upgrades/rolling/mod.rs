@@ -234,10 +234,16 @@ pub(super) fn wait_until_healthy(nodes: &[Node]) {
 }
 
 pub(super) fn assert_no_failure(node: &Node) {
+    assert_no_failure_after(node, None);
+}
+
+/// Ignores the node's events up to the sequence number `seen`.
+pub(super) fn assert_no_failure_after(node: &Node, seen: Option<u64>) {
     let events = node.events();
     assert!(events.iter().any(|event| event.event == "member_joined"));
     let alarms = ["member_failed", "partition_detected", "downed", "missed"];
-    let alarm = events.iter().find(|event| alarms.contains(&&*event.event));
+    let mut later = events.iter().filter(|event| Some(event.seq) > seen);
+    let alarm = later.find(|event| alarms.contains(&&*event.event));
     assert!(alarm.is_none(), "{} reported {alarm:?}", node.name);
 }
 
