@@ -78,7 +78,7 @@ pub struct Start {
     pub rpc_port: u16,
     /// Identifies this process.
     pub instance: Instance,
-    /// The Convoke release that the node runs, such as `0.1.11`, in at most 64 bytes. Peers choose
+    /// The Convoke release that the node runs, such as `0.2.0`, in at most 64 bytes. Peers choose
     /// protocol features by it, and `0.1.0` suspends voting in the whole cluster, so do not pass
     /// the application's version.
     pub version: Arc<str>,
