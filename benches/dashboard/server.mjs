@@ -27,7 +27,7 @@ export function generateMembers(size) {
       incarnation: 1,
       since,
       rtt_ms: n > 0 && n <= CONNECTED_PEERS ? 0.2 + n / 50 : null,
-      version: "0.1.0",
+      version: "0.2.0",
       tags: { zone: "abcdef"[n % 6], rack: `r${n % 250}`, role: n % 5 ? "web" : "db" },
     };
   });
@@ -65,7 +65,7 @@ function apiDocuments(members) {
       members: [...members].sort((a, b) => (a.name < b.name ? -1 : 1)),
       conditions: [],
     },
-    node: { version: "0.1.0", discovery: { strategy: "manual", enabled: false, failing: null } },
+    node: { version: "0.2.0", discovery: { strategy: "manual", enabled: false, failing: null } },
     why: { asked: [], findings: [] },
   };
   return new Map(Object.entries(documents).map(([name, body]) => [name, JSON.stringify(body)]));

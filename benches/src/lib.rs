@@ -45,7 +45,7 @@ pub fn profile(n: u32) -> Arc<Profile> {
         instance: Instance::new(1_782_120_000_000, u64::from(n)),
         address: SocketAddr::from(([10, a, b, c], 4370)),
         rpc_port: 5370,
-        version: "0.1.0".into(),
+        version: env!("CARGO_PKG_VERSION").into(),
         side: None,
         tags: BTreeMap::new(),
     })

@@ -85,13 +85,13 @@ pub enum What {
     },
     /// The member answered this node's confirmation probe, or the probe after a crash hint.
     Answered,
-    /// The member answered a probe after its timeout, which cleared the suspicion. Since
-    /// release 0.1.2, only an overloaded node does this.
+    /// The member answered a probe after its timeout, which cleared the suspicion. Only
+    /// an overloaded node does this.
     AnsweredLate,
     /// The member refuted a suspicion. [`Finding::incarnation`] is its new incarnation.
     Refuted,
-    /// This node withdrew its suspicion, because it had received nothing from any other member
-    /// either. Only releases 0.1.0 and 0.1.1 record this.
+    /// Never recorded. It keeps the numbers of the following variants on the wire.
+    #[doc(hidden)]
     Withdrawn,
     /// The suspicion ended without a refutation, and this node declared the member failed.
     #[doc(alias = "failure declaration")]
@@ -166,8 +166,8 @@ pub enum What {
 impl What {
     /// This node received a crash hint and is probing the member.
     ///
-    /// No other entry has this value. It is a constant because a new variant would break exhaustive
-    /// matches and older readers.
+    /// No other entry has this value. It is a constant because peers skip a variant that they do not know.
+    #[doc(hidden)]
     pub const CRASH_HINT: Self = Self::Silent {
         way: Way::Knock,
         refused: false,
@@ -177,6 +177,7 @@ impl What {
     ///
     /// For the same reason as [`What::CRASH_HINT`], this is no variant of its own. It is a probe with
     /// the member as the only relay, which no other entry is.
+    #[doc(hidden)]
     pub fn host_check(member: &NodeName, answered: bool) -> Self {
         let host = |is_listed: bool| Vec::from_iter(is_listed.then(|| member.clone()));
         Self::Silent {
@@ -189,6 +190,7 @@ impl What {
     }
 
     /// If this entry about `member` is a [host check](What::host_check), whether the host answered.
+    #[doc(hidden)]
     pub fn host_answered(&self, member: &NodeName) -> Option<bool> {
         let is_it = |&answered: &bool| *self == Self::host_check(member, answered);
         [true, false].into_iter().find(is_it)

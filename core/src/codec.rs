@@ -25,6 +25,7 @@ use thiserror::Error;
 
 use crate::marker::MarkerPacket;
 use crate::member::{Fingerprint, Profile, Standing, State};
+#[doc(hidden)]
 pub use crate::message::limits::{ITEMS_MAX, RANGES_MAX, RECORDS_MAX, WANT_MAX};
 use crate::message::{
     ClusterTag, Compare, JoinGranted, JoinRequest, Message, Messages, Packet, Refusal, Refutation,
@@ -41,14 +42,19 @@ pub const HEADER_BYTES: usize = 1 + 4 + 8;
 /// [`Config::datagram_bytes_max`](crate::Config::datagram_bytes_max).
 pub const PACKET_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of messages in a packet, including those of unknown kinds.
+#[doc(hidden)]
 pub const MESSAGES_MAX: usize = 1024;
 /// Maximum number of failure declarations in a [`Message::Verdicts`].
+#[doc(hidden)]
 pub const VERDICTS_MAX: usize = 1024;
 /// Maximum number of refutations in a [`Message::Refutations`].
+#[doc(hidden)]
 pub const REFUTATIONS_MAX: usize = 1024;
 /// Maximum number of members in a [`JoinGranted`].
+#[doc(hidden)]
 pub const GRANTED_MEMBERS_MAX: usize = 1024;
 /// Maximum length of a cluster name, in bytes.
+#[doc(hidden)]
 pub const CLUSTER_NAME_BYTES_MAX: usize = 255;
 
 /// Why a packet could not be decoded. None of its messages is returned.

@@ -151,10 +151,12 @@ mod lifecycle;
 #[cfg(feature = "sim")]
 mod limit;
 mod local;
+#[doc(hidden)]
 pub mod marker;
 mod meeting;
 pub mod member;
 mod members;
+#[doc(hidden)]
 pub mod message;
 pub mod name;
 pub mod output;
@@ -168,6 +170,7 @@ pub mod release;
 pub mod remedy;
 mod retraction;
 mod roll_call;
+#[doc(hidden)]
 pub mod services;
 #[doc(hidden)]
 pub mod setting_names;
@@ -179,13 +182,17 @@ pub mod time;
 mod uncertainty;
 pub mod voting;
 
+#[doc(hidden)]
 pub use anti_entropy::reconcile;
 pub use config::Config;
 pub use engine::{Acquaintance, Departure, DiscoveryStep, Engine, SeedFault, Start};
 pub use hazard::Hazard;
+#[doc(hidden)]
 pub use id_map::IdHasher;
 pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State};
+#[doc(hidden)]
 pub use members::observers;
+#[doc(inline)]
 pub use message::{ClusterId, Contact, Packet};
 pub use name::{Host, NodeId, NodeName};
 pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::golden::{assert_golden, golden};
 use super::samples::{messages, packet};
 use crate::codec::{HEADER_BYTES, decode, decode_marker, encode, encode_marker};
-use crate::marker::{Marker, MarkerPacket, is_supported_by};
+use crate::marker::{Marker, MarkerPacket};
 use crate::message::ClusterTag;
 
 #[test]
@@ -56,6 +56,4 @@ fn a_marker_matches_release_0_1_3() {
     };
     assert_golden("marker", &encode_marker(&packet));
     assert_eq!(decode_marker(&golden("marker")), Ok(Some(packet)));
-    let versions = ["0.1.2", "0.1.2+keys", "0.1.3", "0.1.3+keys"];
-    assert_eq!(versions.map(is_supported_by), [false, false, true, true]);
 }

@@ -78,9 +78,8 @@ pub struct Start {
     pub rpc_port: u16,
     /// Identifies this process.
     pub instance: Instance,
-    /// The Convoke release that the node runs, such as `0.2.0`, in at most 64 bytes. Peers choose
-    /// protocol features by it, and `0.1.0` suspends voting in the whole cluster, so do not pass
-    /// the application's version.
+    /// The Convoke release that the node runs, such as `0.2.0`, in at most 64 bytes. Peers refuse
+    /// a release that is too old, so do not pass the application's version.
     pub version: Arc<str>,
     /// The node's tags. They must satisfy [`tags_fit`], or peers reject the node's profile.
     pub tags: BTreeMap<String, String>,

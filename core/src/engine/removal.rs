@@ -15,14 +15,6 @@ use crate::voting::{Removal, VotingState};
 const STREAMED_MAX: usize = 64;
 
 impl Engine {
-    /// Like [`Engine::remove`], but does not report whether the removal is complete.
-    ///
-    /// # Errors
-    /// If `name` is this node or is unknown.
-    pub fn force_leave(&mut self, now: Instant, name: &NodeName) -> Result<(), ForceLeaveError> {
-        self.remove(now, name).map(drop)
-    }
-
     /// Removes a member, running or not. The member cannot refute its removal. A stored member that
     /// has not been seen since this node started can be removed too.
     ///

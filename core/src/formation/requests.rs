@@ -265,7 +265,7 @@ impl Formation {
         self.requests.seeds.reopen(asked.address);
     }
 
-    /// Makes a seed whose side has `members` ask this node for admission. Earlier releases do so too.
+    /// Makes a seed whose side has `members` ask this node for admission.
     pub(crate) fn invite(
         &mut self,
         cx: &mut Context<'_>,

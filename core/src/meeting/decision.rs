@@ -183,17 +183,12 @@ fn sides(local: &Local, seed: &Seed, link: &Link, found: &Discovered) -> (Side, 
 
 /// What the seed has said about its side, or else what its grant suggests.
 fn introduction(seed: &Seed) -> Introduction {
-    let background = seed.background();
-    if let Some(stated) = background.and_then(|side| side.introduction) {
-        return stated;
+    if let Some(background) = seed.background() {
+        return background.introduction;
     }
-    let has_voted = background.map_or(seed.has_peers, |side| {
-        side.has_voted || (seed.has_peers && seed.has_quorum)
-    });
-    let is_confirmed = background.is_none_or(|side| side.is_confirmed);
-    let is_bound = has_voted && seed.has_peers && !seed.knows_local;
+    let is_bound = seed.has_peers && !seed.knows_local;
     Introduction {
-        standing: SideStanding::of(has_voted, seed.has_quorum, is_confirmed),
+        standing: SideStanding::of(seed.has_peers, seed.has_quorum, true),
         ties: if is_bound { Ties::Bound } else { Ties::Free },
     }
 }

@@ -63,7 +63,7 @@ pub(super) struct Seed {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Reply {
     NotAsked,
-    /// It cannot be asked, or has not answered in time.
+    /// It cannot be asked, because the local engine does not vote.
     Missing,
     Given(Background),
 }

@@ -46,24 +46,18 @@ fn locals() -> Vec<Local> {
     kinds.into_iter().flat_map(with_flags).collect()
 }
 
-/// Seeds that have replied truthfully, each with its standing. An earlier release states no ties.
+/// Seeds that have replied truthfully, each with its standing.
 fn seeds() -> Vec<(Seed, SideStanding)> {
     let mut seeds = Vec::new();
     for standing in STANDINGS {
-        let ties = [
-            None,
-            Some(Ties::Free),
-            Some(Ties::Founder),
-            Some(Ties::Bound),
-        ];
-        for ties in &ties[..if standing.has_voted() { 4 } else { 2 }] {
+        let ties = [Ties::Free, Ties::Founder, Ties::Bound];
+        for &ties in &ties[..if standing.has_voted() { 3 } else { 1 }] {
             for [is_foreign, has_peers, has_keys, knows_local] in flags() {
                 let reply = Reply::Given(Background {
                     cluster: ClusterTag(0),
                     history: history(1 + u64::from(is_foreign)).filter(|_| standing != New),
                     has_voted: standing.has_voted(),
-                    is_confirmed: standing > Stale,
-                    introduction: ties.map(|ties| Introduction { standing, ties }),
+                    introduction: Introduction { standing, ties },
                 });
                 let has_quorum = standing >= Lone;
                 if !(standing == Lone && has_peers) {

@@ -20,7 +20,7 @@ pub(crate) fn profile(name: &str, life: Life) -> Arc<Profile> {
         instance: Instance::new(1, 1),
         address: "10.0.0.1:4370".parse().unwrap(),
         rpc_port: 5370,
-        version: "0.1.0".into(),
+        version: env!("CARGO_PKG_VERSION").into(),
         side: None,
         tags: BTreeMap::new(),
     })

@@ -30,8 +30,6 @@ impl Claim {
 mod tests {
     use super::Claim::{self, *};
 
-    /// Release 0.1.5 invites a lone node with the weight 2, and new nodes of every release since 0.1.3
-    /// yield to it.
     #[test]
     fn claims_have_the_released_weights() {
         assert_eq!([New, Entered, Members(9)].map(Claim::weight), [0, 1, 9]);

@@ -23,8 +23,10 @@
 //! random fault schedules and checks invariants.
 
 mod arp;
+#[doc(hidden)]
 pub mod baseline;
 mod burden;
+#[doc(hidden)]
 pub mod chaos;
 mod check;
 mod connection;
@@ -40,8 +42,10 @@ mod ledger;
 mod network;
 mod node;
 mod port_check;
+#[doc(hidden)]
 pub mod protocol;
 mod queue;
+#[doc(hidden)]
 pub mod report;
 mod reset_probe;
 mod scenario;
@@ -58,6 +62,7 @@ pub use elections::{Backup, Term};
 pub use ledger::{Ledger, Watch, WrongFailure};
 pub use network::{Delay, Network};
 pub use node::{Dropped, Life, Node, Process, SOCKET_PACKETS_MAX, Sent};
+#[doc(inline)]
 pub use protocol::{Health, Protocol};
 pub use scenario::{run, run_by_side, run_operation, run_overload, run_script};
 pub use voting::Disk;

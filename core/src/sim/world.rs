@@ -44,8 +44,8 @@ use crate::time::Instant;
 pub struct World<P: Protocol> {
     /// The settings for processes that start from now on.
     pub config: P::Config,
-    /// Whether engines that start from now on use voting. Otherwise they count members, like
-    /// release 0.1.0. Default `true`.
+    /// Whether engines that start from now on use voting. Otherwise they count members.
+    /// Default `true`.
     pub voting: bool,
     /// Says for each new node, by its index, whether it may become a [voter](Node::voter). Default: all may.
     pub voters: fn(usize) -> bool,

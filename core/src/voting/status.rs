@@ -66,7 +66,7 @@ pub enum NoQuorum {
     /// unreachable.
     Unconfirmed(Vec<NodeName>),
     /// The node counts members instead of voters, and reaches too few. It counts members under a
-    /// static rule, or while a member runs version 0.1.0.
+    /// static rule, or while it has no voter set.
     TooFewMembers,
     /// Replies are so late that the node might not notice a partition in time.
     Overloaded,

@@ -109,7 +109,7 @@ impl Version {
     }
 
     /// The earliest version, starting at this one, whose tokens all exceed `floor`. The range is
-    /// raised by skipping epochs, so that release 0.1.2 derives the same tokens.
+    /// raised by skipping epochs, because every node derives it from the version.
     pub(super) fn above(self, floor: u64) -> Self {
         let missing = floor.saturating_sub(self.tokens().start - 1);
         Self {

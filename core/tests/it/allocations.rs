@@ -24,7 +24,7 @@ fn member(n: u32) -> Arc<Profile> {
         instance: Instance::new(1, u64::from(n)),
         address: "10.0.0.1:4370".parse().expect("a valid address"),
         rpc_port: 5370,
-        version: "0.1.0".into(),
+        version: env!("CARGO_PKG_VERSION").into(),
         side: None,
         tags: [].into(),
     })

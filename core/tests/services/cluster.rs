@@ -28,8 +28,6 @@ pub(crate) struct Node {
     /// Nodes reach each other only within one side.
     side: u8,
     pub(crate) skew_ms: i64,
-    /// Announces release 0.1.1, and uses only its messages.
-    pub(crate) is_old: bool,
     /// Bytes per second that the node can receive, if its bandwidth is limited.
     pub(crate) rate: Option<u64>,
     link_free_at: Instant,
@@ -83,7 +81,6 @@ impl Cluster {
             services: None,
             side: 0,
             skew_ms: 0,
-            is_old: false,
             rate: None,
             link_free_at: START,
             bytes_received: 0,
@@ -294,13 +291,9 @@ impl Cluster {
             Due::Detection => {
                 let reachable = |peer: &&Node| peer.services.is_some() && peer.side == side;
                 let members = self.nodes.iter().filter(reachable);
-                let ids: Vec<_> = members.clone().map(|it| (it.name.id(), false)).collect();
                 let peers: Vec<_> = members.map(Node::as_peer).collect();
                 let has_quorum = 2 * peers.len() > self.nodes.len();
-                match self.nodes[node].is_old {
-                    true => self.act(node, |it, now| it.set_members(now, ids)),
-                    false => self.act(node, |it, now| it.set_peers(now, peers, has_quorum)),
-                }
+                self.act(node, |it, now| it.set_peers(now, peers, has_quorum));
             }
             Due::Message { from, bytes } => {
                 let is_broken = |pair| self.broken.contains(&pair);
@@ -373,11 +366,8 @@ impl Cluster {
 }
 
 impl Node {
-    fn as_peer(&self) -> Peer {
-        let version = match self.is_old {
-            true => "0.1.1".into(),
-            false => announced_version("0.1.2", self.announces_keys),
-        };
+    pub(crate) fn as_peer(&self) -> Peer {
+        let version = announced_version(env!("CARGO_PKG_VERSION"), self.announces_keys);
         Peer::new(self.name.id(), self.instance, &version, false).unwrap()
     }
 }

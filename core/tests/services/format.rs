@@ -4,6 +4,8 @@ use convoke_core::services::{Message, Now, Output, QueryReply, Services, Service
 use convoke_core::{Instant, NodeName};
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::released::peers;
+
 const NOW: Now = Now {
     instant: Instant::from_micros(1 << 40),
     wall_ms: 1 << 40,
@@ -34,7 +36,7 @@ fn conversation() -> ([Services; 2], Vec<Vec<u8>>) {
         }
     }
     for node in &mut nodes {
-        node.set_members(NOW, names.iter().map(|name| (name.id(), false)));
+        node.set_peers(NOW, peers(), true);
     }
     let timeout = std::time::Duration::from_secs(1);
     let asked = nodes[0].query(NOW, "query", "?".into(), names.to_vec(), timeout);
@@ -69,7 +71,7 @@ fn the_formats_are_pinned() {
     assert_eq!(
         found,
         (9, 11_326_090_334_407_067_328, 7_131_152_284_013_030_262),
-        "older nodes must still read these bytes"
+        "release 0.1.11 writes these bytes"
     );
 }
 

@@ -125,30 +125,6 @@ fn nodes_are_ready_without_the_last_holder_and_synchronize_if_it_returns() {
 }
 
 #[test]
-fn members_of_the_previous_release_give_and_take_keys_and_cannot_block_readiness() {
-    let mut cluster = Cluster::new(3, 6, |_| ());
-    for node in 0..2 {
-        cluster.kill(node);
-        cluster.nodes[node].is_old = true;
-        cluster.start(node);
-    }
-    cluster.run(secs(4));
-    cluster.broken = vec![[0, 2], [1, 2]];
-    cluster.kill(2);
-    cluster.start(2);
-    assert!(cluster.await_ready(2, secs(15)), "the RPC port is blocked");
-    cluster.put(2, "key", "");
-    cluster.send_event(2, "");
-    cluster.broken.clear();
-    assert!(cluster.stop(2));
-    cluster.run(secs(10));
-    cluster.replace(2);
-    assert!(cluster.await_ready(2, secs(5)));
-    assert_eq!(cluster.services(2).usage().keys, 1);
-    assert!(cluster.nodes.iter().all(|node| node.events.len() == 1));
-}
-
-#[test]
 fn a_draining_node_refuses_new_work_and_finishes_its_queries() {
     let mut cluster = Cluster::new(2, 7, |_| ());
     let targets = vec![cluster.nodes[1].name.clone()];

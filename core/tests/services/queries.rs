@@ -37,18 +37,18 @@ fn every_member_runs_a_query_once_under_loss() {
 }
 
 #[test]
-fn the_summary_names_who_is_missing_slow_or_too_old() {
+fn the_summary_names_who_is_missing_slow_or_no_member() {
     let mut cluster = Cluster::new(12, 1, |_| ());
     cluster.paused.extend([3, 7]);
     cluster.nodes[4].reply = None;
     cluster.nodes[5].reply = Some(QueryReply::Failed("é".repeat(5000)));
     cluster.nodes[6].reply = Some(QueryReply::Answer(vec![0; 70_000].into()));
-    let old = ["old@10.0.0.9".parse().unwrap()];
-    let summary = query(&mut cluster, "work", &old);
+    let strangers = ["stranger@10.0.0.9".parse().unwrap()];
+    let summary = query(&mut cluster, "work", &strangers);
     let name = |node: usize| cluster.nodes[node].name.clone();
     assert_eq!(summary.missing, [name(3), name(7)]);
     assert_eq!(summary.unfinished, [name(4)]);
-    assert_eq!(summary.unsupported, old);
+    assert_eq!(summary.unsupported, strangers);
     assert_eq!((summary.answered, summary.failed), (0, 2));
 }
 

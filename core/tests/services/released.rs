@@ -1,12 +1,14 @@
-//! Pins every kind of services message of release 0.1.1 (commit 9ce2002).
+//! Pins every kind of services message of release 0.1.11.
 //!
-//! `released.txt` has one `name hex` pair per line, in that commit's encoding. A failure means that
+//! `released.txt` has one `name hex` pair per line, in that release's encoding. A failure means that
 //! this build and a released node would misread each other: fix the code and keep the fixture.
 
 use std::time::Duration;
 
-use convoke_core::services::{Key, Message, Now, Output, QueryReply, Services, ServicesConfig};
-use convoke_core::{Instant, NodeName};
+use convoke_core::services::{
+    Key, Message, Now, Output, Peer, QueryReply, Services, ServicesConfig,
+};
+use convoke_core::{Instance, Instant, NodeName};
 
 const SAMPLES: &str = include_str!("released.txt");
 const NOW: Now = Now {
@@ -26,13 +28,22 @@ fn sender() -> NodeName {
     "a@10.0.0.1".parse().unwrap()
 }
 
+/// The processes of [`sender`] and [`receiver`].
+pub(crate) fn peers() -> [Peer; 2] {
+    [("a@10.0.0.1", 1), ("b@10.0.0.2", 2)].map(|(name, random)| {
+        let name: NodeName = name.parse().unwrap();
+        let instance = Instance::new(NOW.wall_ms, random);
+        Peer::new(name.id(), instance, "0.1.11", false).unwrap()
+    })
+}
+
 /// A node that started a second ago, and whose only peer is [`sender`].
 fn receiver() -> Services {
     let name: NodeName = "b@10.0.0.2".parse().unwrap();
     let instant = Instant::from_micros((1 << 40) - 1_000_000);
     let started = Now { instant, ..NOW };
-    let mut node = Services::new(ServicesConfig::default(), name.clone(), [], 1, started);
-    node.set_members(started, [(name.id(), false), (sender().id(), false)]);
+    let mut node = Services::new(ServicesConfig::default(), name, [], 1, started);
+    node.set_peers(started, peers(), true);
     outputs(&mut node);
     node
 }
@@ -78,6 +89,19 @@ fn released_writes_keep_their_meaning_and_their_digest() {
 }
 
 #[test]
+fn a_released_request_for_the_inventory_gets_the_released_answer() {
+    let mut node = receiver();
+    receive(&mut node, "broadcast");
+    assert_sent(&receive(&mut node, "inventory.request"), "inventory");
+}
+
+#[test]
+fn a_released_fetch_is_not_resumed_by_a_node_that_lacks_its_writes() {
+    let outputs = receive(&mut receiver(), "sync.resume");
+    assert_sent(&outputs, "sync.cannot_resume");
+}
+
+#[test]
 fn released_events_and_gaps_keep_their_meaning() {
     let mut node = receiver();
     let all = ["broadcast", "repair.events"].map(|name| receive(&mut node, name));
@@ -98,22 +122,22 @@ fn released_events_and_gaps_keep_their_meaning() {
 #[test]
 fn a_released_query_gets_released_replies() {
     for (name, reply) in [
-        ("query.reply.none", QueryReply::None),
-        ("query.reply.answer", QueryReply::Answer("!".into())),
-        ("query.reply.failed", QueryReply::Failed("broken".into())),
+        ("routed.reply.none", QueryReply::None),
+        ("routed.reply.answer", QueryReply::Answer("!".into())),
+        ("routed.reply.failed", QueryReply::Failed("broken".into())),
     ] {
         let mut node = receiver();
-        let received = receive(&mut node, "query.request");
-        assert_sent(&received, "query.acknowledge");
+        let received = receive(&mut node, "routed.request");
+        assert_sent(&received, "routed.acknowledge");
         let query = received.iter().find_map(|output| match output {
             Output::Query(query) => Some(query),
             _ => None,
         });
         let query = query.unwrap();
         assert_eq!((&*query.name, query.payload.as_str()), ("load", Some("?")));
-        assert_eq!(query.timeout, Duration::new(5, 250));
+        assert_eq!(query.timeout, Duration::from_secs(5));
         node.reply(NOW, query, reply);
         assert_sent(&outputs(&mut node), name);
-        assert_sent(&receive(&mut node, "query.poll"), name);
+        assert_sent(&receive(&mut node, "routed.poll"), name);
     }
 }

@@ -33,7 +33,7 @@ fn run(seed: u64) {
         config.tombstones_max = [2, 1000][seed as usize / 4 % 2];
         config.drain_timeout = secs(600);
     });
-    let (mut history, has_old) = (History::default(), seed.is_multiple_of(5));
+    let mut history = History::default();
     for n in 0..40 {
         history.settled.push(format!("settled{n}").into());
         cluster.put(0, format!("settled{n}"), vec![7; 2000]);
@@ -41,16 +41,16 @@ fn run(seed: u64) {
     cluster.run(secs(10));
     cluster.loss = cluster.rng.f64() * 0.15;
     for step in 1..300 {
-        act(&mut cluster, &mut history, step, has_old);
+        act(&mut cluster, &mut history, step);
         let pause = Duration::from_millis(cluster.rng.u64(..15).pow(2));
         cluster.run(pause);
     }
     (cluster.loss, cluster.broken) = (0.0, Vec::new());
     cluster.run(secs(120));
-    check(&cluster, &history, has_old);
+    check(&cluster, &history);
 }
 
-fn act(cluster: &mut Cluster, history: &mut History, step: usize, has_old: bool) {
+fn act(cluster: &mut Cluster, history: &mut History, step: usize) {
     let size = cluster.nodes.len();
     let (node, value) = (cluster.rng.usize(..size), step.to_string().into_bytes());
     match cluster.rng.u32(..100) {
@@ -77,7 +77,7 @@ fn act(cluster: &mut Cluster, history: &mut History, step: usize, has_old: bool)
         }
         85..88 => cluster.broken = vec![[node, cluster.rng.usize(..size)]],
         88..91 => cluster.nodes[node].rate = [None, Some(20_000)][cluster.rng.usize(..2)],
-        choice @ 91..98 => restart(cluster, history, (node, step), choice, has_old),
+        choice @ 91..98 => restart(cluster, history, (node, step), choice),
         _ => {}
     }
 }
@@ -87,11 +87,8 @@ fn restart(
     history: &mut History,
     (node, step): (usize, usize),
     choice: u32,
-    has_old: bool,
 ) {
-    // The previous release neither hands off nor waits for keys, so such a node always keeps its
-    // disk when it restarts.
-    let is_graceful = choice < 96 && !cluster.nodes[node].is_old;
+    let is_graceful = choice < 96;
     if is_graceful {
         assert!(cluster.stop(node), "n{node} could not hand off");
     } else {
@@ -102,7 +99,6 @@ fn restart(
     let away = Duration::from_millis(cluster.rng.u64(..70).pow(2));
     cluster.run(away);
     let is_replaced = is_graceful && choice < 95;
-    cluster.nodes[node].is_old = has_old && node == 0 && !is_replaced;
     match is_replaced {
         true => cluster.replace(node),
         false => cluster.start(node),
@@ -117,9 +113,7 @@ fn restart(
     cluster.run(secs(3));
 }
 
-/// With `has_old`, a query may run twice, because the previous release does not name the process
-/// that a query is for.
-fn check(cluster: &Cluster, history: &History, has_old: bool) {
+fn check(cluster: &Cluster, history: &History) {
     let map = cluster.converged();
     for (key, (node, value)) in &history.writes {
         assert_eq!(map.get(key), value.as_ref(), "n{node} wrote {key}");
@@ -127,10 +121,7 @@ fn check(cluster: &Cluster, history: &History, has_old: bool) {
     assert!(history.settled.iter().all(|key| map.contains_key(key)));
     for (index, node) in cluster.nodes.iter().enumerate() {
         let distinct: BTreeSet<_> = node.asked.iter().map(|it| it.payload.to_vec()).collect();
-        assert!(
-            has_old || distinct.len() == node.asked.len(),
-            "a query ran twice"
-        );
+        assert!(distinct.len() == node.asked.len(), "a query ran twice");
         let started = history.started.get(&index).copied().unwrap_or(0);
         for &(sender, sequence, step) in history.events.iter().filter(|it| it.2 > started) {
             let payload = step.to_string().into_bytes();

@@ -20,8 +20,6 @@ const PACKETS_MAX: usize = 16;
 const STEP: Duration = Duration::from_millis(400);
 const LOCAL: &str = "alpha1@192.0.2.1";
 const PEERS: [&str; 3] = ["beta2@node.example.org", "c@192.0.2.3", "d@192.0.2.4"];
-/// The release of each peer. The engine sends markers only to the peer that runs 0.1.3.
-const PEER_VERSIONS: [&str; 3] = ["0.1.1", "0.1.2", "0.1.3"];
 
 /// Decodes `input` as one packet, then delivers its parts to an engine.
 pub fn run(input: &[u8]) {
@@ -64,8 +62,7 @@ impl Node {
         let now = Instant::ORIGIN;
         let mut engine = Engine::with_voting(Config::lan(), start, None, Bootstrap::Alone, 1, now);
         for (turn, name) in PEERS.into_iter().enumerate() {
-            let mut peer = profile(name, turn as u8 + 2);
-            Arc::make_mut(&mut peer).version = PEER_VERSIONS[turn].into();
+            let peer = profile(name, turn as u8 + 2);
             let alive = Rumor::Alive(peer);
             engine.handle_packet(now, &sender(turn), Class::Reliable, packet(alive));
         }
@@ -164,7 +161,7 @@ pub(super) fn profile(name: &str, number: u8) -> Arc<Profile> {
         instance: Instance::new(number.into(), 0),
         address: ([192, 0, 2, number], 4370).into(),
         rpc_port: 5370,
-        version: "0.1.1".into(),
+        version: "0.2.0".into(),
         side: None,
         tags: BTreeMap::new(),
     })

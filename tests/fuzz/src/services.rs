@@ -15,7 +15,6 @@ use convoke_core::{Instance, Instant, NodeName};
 use super::history::History;
 
 const NAMES: [&str; 3] = ["a@192.0.2.1", "b@192.0.2.2", "c@192.0.2.3"];
-const RELEASES: [&str; 3] = ["0.1.2", "0.1.2", "0.1.1"];
 const STEP: Duration = Duration::from_millis(700);
 /// Maximum number of rounds of replies within one step. More rounds indicate a message loop.
 const ROUNDS_MAX: usize = 1000;
@@ -48,7 +47,7 @@ pub(super) fn restore(index: usize, records: &[Record], seed: u64) -> Services {
     (config.tombstones_max, config.writers_max) = (2, 2);
     let mut services = Services::new(config, name(index), records.to_vec(), seed, START);
     let peers = (0..NAMES.len()).filter_map(|peer| {
-        let version = announced_version(RELEASES[peer], peer == 0);
+        let version = announced_version("0.2.0", peer == 0);
         let instance = Instance::new(peer as u64 + 1, 0);
         Peer::new(name(peer).id(), instance, &version, false)
     });

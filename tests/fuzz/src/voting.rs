@@ -146,9 +146,7 @@ fn boot(start: Start, stored: Option<VoteRecord>, now: Instant) -> Engine {
 }
 
 fn member(index: usize) -> Arc<Profile> {
-    let mut member = profile(NAMES[index], index as u8 + 1);
-    Arc::make_mut(&mut member).version = "0.1.2".into();
-    member
+    profile(NAMES[index], index as u8 + 1)
 }
 
 fn contact(index: usize) -> Contact {

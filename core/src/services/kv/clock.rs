@@ -11,9 +11,6 @@
 //! later eras  1 | era - 1 (17 bits) | milliseconds (42 bits) | counter (4 bits)
 //! ```
 //!
-//! Release 0.1.1 has no eras, but compares timestamps as numbers, so it picks the same winner for each
-//! key.
-//!
 //! Source: Kulkarni et al., "Logical Physical Clocks".
 
 use serde::{Deserialize, Serialize};

@@ -94,9 +94,7 @@ impl Runner {
 
     pub(super) fn force_leave(&mut self, node: usize, by: usize) {
         let (name, stay) = (self.world.nodes[node].name.clone(), self.admission_of(node));
-        let done = self
-            .world
-            .tell(by, |engine, now| engine.force_leave(now, &name));
+        let done = self.world.tell(by, |engine, now| engine.remove(now, &name));
         if let Err(error) = done {
             self.log(format!("failed: {error}"));
             return;

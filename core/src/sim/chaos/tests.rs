@@ -219,7 +219,7 @@ fn a_mistaken_removal_is_detected() {
     let name = runner.world.nodes[3].name.clone();
     let done = runner
         .world
-        .tell(0, |engine, now| engine.force_leave(now, &name));
+        .tell(0, |engine, now| engine.remove(now, &name));
     done.expect("it is a member");
     runner.pass(s(5));
     runner.check_node(3);

@@ -1,8 +1,8 @@
 //! How a node learns what a seed's side has to lose, before either joins the other.
 //!
 //! A join grant does not say whether the seed has voted, or in which history. The node therefore sends
-//! the seed a `Query` with a reserved nonce and no version of its own. Every release since 0.1.1 answers
-//! with a `Status`, and is not affected otherwise. Since 0.1.6, an [`Introduction`] follows that status.
+//! the seed a `Query` with a reserved nonce and no version of its own. The seed answers with a `Status`,
+//! which an [`Introduction`] follows.
 
 use serde::{Deserialize, Serialize};
 
@@ -51,10 +51,7 @@ pub(crate) struct Background {
     /// Identifies the history of its voter set, if it has one.
     pub(crate) history: Option<Instance>,
     pub(crate) has_voted: bool,
-    /// Whether a quorum of its voters is on its side.
-    pub(crate) is_confirmed: bool,
-    /// `None` from an earlier release.
-    pub(crate) introduction: Option<Introduction>,
+    pub(crate) introduction: Introduction,
 }
 
 impl SideStanding {
@@ -93,12 +90,12 @@ impl VotePacket {
 
     /// The answer to such a request, if this packet is one.
     pub(crate) fn background(&self) -> Option<Background> {
+        let introduction = self.introduction?;
         (self.vote.body == Body::Status(Some(Nonce::Introduction))).then(|| Background {
             cluster: self.cluster,
             history: self.vote.sender.version.founded,
             has_voted: self.is_from_voted_set(),
-            is_confirmed: self.vote.sender.confirmed,
-            introduction: self.introduction,
+            introduction,
         })
     }
 

@@ -220,7 +220,10 @@ fn fixture_name(body: &Body) -> &'static str {
         Body::Amended(_) => "amended",
         Body::Lease(message) => match **message {
             LeaseMessage::Request(_) => "lease-request",
-            LeaseMessage::Answer { .. } if message.is_extension() => "lease-floor",
+            LeaseMessage::Answer {
+                refusal: Some(Refusal::Floor(_)),
+                ..
+            } => "lease-floor",
             LeaseMessage::Answer { .. } => "lease-answer",
             LeaseMessage::Release(_) => "lease-release",
             LeaseMessage::Watch => "lease-watch",

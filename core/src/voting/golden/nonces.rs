@@ -7,6 +7,7 @@ use crate::voting::message::nonce::Nonce;
 use crate::voting::message::{Body, VotePacket};
 use crate::voting::reconfiguration::leaving::Leaving;
 use crate::voting::voters::Version;
+use crate::voting::{Introduction, SideStanding, Ties};
 
 #[test]
 fn the_highest_nonce_asks_for_an_introduction() {
@@ -16,7 +17,13 @@ fn the_highest_nonce_asks_for_an_introduction() {
     for (nonce, is_reserved) in [(u64::MAX, true), (u64::MAX - 1, false)] {
         let query = packet(confirmed(), Body::Query(nonce.into()));
         assert_eq!(query.is_introduction_request(), is_reserved);
-        let answer = packet(confirmed(), Body::Status(Some(nonce.into())));
+        let answer = VotePacket {
+            introduction: Some(Introduction {
+                standing: SideStanding::New,
+                ties: Ties::Free,
+            }),
+            ..packet(confirmed(), Body::Status(Some(nonce.into())))
+        };
         assert_eq!(answer.background().is_some(), is_reserved);
     }
 }

@@ -15,7 +15,7 @@ const NAMES_MAX: usize = 4 * ELECTIONS_MAX;
 /// claim does not.
 const FOREIGN_TOKEN: u64 = 1;
 
-/// Part of the [`VoteRecord`](crate::voting::VoteRecord). Version 0.1.2 drops the fields after the third.
+/// Part of the [`VoteRecord`](crate::voting::VoteRecord). Records of 0.1.2 have only the first three fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(in crate::voting) struct Ledger {
     /// The highest token consented to under the current voter set. `None` if that is unknown.
@@ -37,8 +37,8 @@ pub(in crate::voting) struct Ledger {
     /// The highest known tokens of the last history that was merged into this one.
     #[serde(default, skip_serializing_if = "is_default")]
     foreign: BTreeMap<ElectionName, u64>,
-    /// `None` if only the start of the set's range bounds the earlier tokens. Releases before 0.1.4,
-    /// which give tokens from there, drop this field.
+    /// `None` if only the start of the set's range bounds the earlier tokens, as in a record from
+    /// before 0.1.4.
     #[serde(default, skip_serializing_if = "is_default")]
     earlier: Option<Earlier>,
     /// Whether the node has had quorum in this voter set, so that `dated` is final.

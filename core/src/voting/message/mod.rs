@@ -1,4 +1,4 @@
-//! Voting messages. Each travels alone in a packet, as a message kind that version 0.1.0 skips.
+//! Voting messages. Each travels alone in a packet.
 
 pub(super) mod nonce;
 pub(super) mod outbox;
@@ -25,19 +25,18 @@ use crate::output::Class;
 pub struct VotePacket {
     pub(crate) cluster: ClusterTag,
     pub(crate) vote: Vote,
-    /// Encoded after the vote. Omitted if it is empty and no other field follows. Version 0.1.1
-    /// ignores it.
+    /// Encoded after the vote. Omitted if it is empty and no other field follows.
     pub(crate) disks: DiskReports,
-    /// Encoded after `disks`, in an `Accepted` or a `Chosen`. Version 0.1.1 ignores it.
+    /// Encoded after `disks`, in an `Accepted` or a `Chosen`.
     pub(crate) handover: Option<Handover>,
-    /// Encoded after `disks`, in a `Query` or a `Status`. Since 0.1.3.
+    /// Encoded after `disks`, in a `Query` or a `Status`.
     pub(crate) rules: Option<Rules>,
-    /// Encoded after `rules`: the sender's [`Instant`](crate::Instant) in microseconds. Since 0.1.4.
+    /// Encoded after `rules`: the sender's [`Instant`](crate::Instant) in microseconds.
     pub(crate) clock: Option<u64>,
-    /// Encoded after `clock`, in the answer to a request for it. Since 0.1.6.
+    /// Encoded after `clock`, in the answer to a request for it.
     pub(crate) introduction: Option<Introduction>,
     /// Encoded after `disks`, in a `Prepare` for a first set: the members that the proposer has heard
-    /// of, in order. Absent if there are more of them than fit in a voter set. Since 0.1.3.
+    /// of, in order. Absent if there are more of them than fit in a voter set.
     pub(crate) known: Option<Vec<NodeId>>,
 }
 
@@ -76,9 +75,7 @@ pub(super) enum Body {
     Accepted(Ballot),
     /// The sender has promised this higher ballot.
     Rejected(Ballot),
-    /// Only for members of 0.1.2 and later.
     Amended(Box<Amendment>),
-    /// Only for members of 0.1.2 and later.
     Lease(Box<LeaseMessage>),
 }
 

@@ -1,7 +1,6 @@
 //! The nonce of a query, which the answer echoes.
 //!
-//! It is a `u64` on the wire. Release 0.1.6 gave some values a meaning, and earlier releases answer those
-//! like any other.
+//! It is a `u64` on the wire, of which some values have a meaning.
 
 use serde::{Deserialize, Serialize};
 

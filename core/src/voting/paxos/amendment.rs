@@ -12,7 +12,7 @@ use super::record::{Ballot, Proposal};
 use crate::voting::message::Body;
 use crate::voting::voters::{VOTERS_MAX, Version, Voter, VoterSet};
 
-/// Stands for a [`Body::Accept`] or a [`Body::Chosen`]. Since 0.1.2.
+/// Stands for a [`Body::Accept`] or a [`Body::Chosen`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(in crate::voting) struct Amendment {
     /// `None` for a chosen set.

@@ -30,7 +30,7 @@ pub struct VoteRecord {
     origin: Origin,
 }
 
-/// How a node got its history. Since 0.1.3.
+/// How a node got its history.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(in crate::voting) enum Origin {

@@ -23,7 +23,7 @@ pub(crate) fn profile(name: &str, incarnation: u64) -> Arc<Profile> {
         instance: Instance::new(incarnation, 1),
         address: "10.0.0.1:4371".parse().expect("a valid address"),
         rpc_port: 5371,
-        version: "0.1.0".into(),
+        version: env!("CARGO_PKG_VERSION").into(),
         side: None,
         tags: [].into(),
     })

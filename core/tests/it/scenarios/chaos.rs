@@ -78,7 +78,7 @@ fn a_node_that_was_blocked_comes_to_rest() {
 
 fn force_leave(world: &mut World, by: usize, subject: usize) {
     let name = world.nodes[subject].name.clone();
-    let done = world.tell(by, |engine, now| engine.force_leave(now, &name));
+    let done = world.tell(by, |engine, now| engine.remove(now, &name));
     done.expect("it is a member");
 }
 

@@ -175,7 +175,7 @@ fn leaves_removals_and_returns_are_logged() {
     world.run_for(s(20));
     let name = world.nodes[2].name.clone();
     world
-        .tell(4, |engine, now| engine.force_leave(now, &name))
+        .tell(4, |engine, now| engine.remove(now, &name))
         .expect("it is a member");
     world
         .tell(6, |engine, now| {

@@ -79,7 +79,7 @@ fn the_remaining_node_does_not_follow_the_leaver_by_discovery() {
             _ => {
                 let name = world.nodes[1].name.clone();
                 world
-                    .tell(0, |engine, now| engine.force_leave(now, &name))
+                    .tell(0, |engine, now| engine.remove(now, &name))
                     .expect("it is a member");
             }
         }

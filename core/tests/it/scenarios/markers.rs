@@ -59,26 +59,20 @@ fn events_since(world: &World, since: Instant) -> impl Iterator<Item = &(Instant
 }
 
 #[test]
-fn a_marker_reaches_exactly_the_members_that_support_it_and_changes_nothing() {
+fn a_marker_reaches_every_member_and_changes_nothing() {
     for seed in 0..12 {
         let mut rng = seeded::rng(seed);
-        let (size, old_share) = (rng.usize(2..40), [0.0, 0.3, 0.8][seed as usize % 3]);
+        let size = rng.usize(2..40);
         let mut world = settled(seed, size, Config::lan());
-        let is_old: Vec<_> = (0..size).map(|n| n > 0 && rng.f64() < old_share).collect();
-        for (node, &is_old) in is_old.iter().enumerate() {
-            let version = if is_old { "0.1.2+keys" } else { "0.1.3" };
-            world.tell(node, |engine, now| engine.set_version(now, version));
-        }
         world.run_for(s(5));
         let (since, fingerprint) = (world.now, world.nodes[0].engine().fingerprint());
         // Nothing repairs the loss of all copies, so each member loses at most one.
         let mut losers = BTreeSet::new();
         let is_lost = |to| rng.f64() < 0.03 && losers.insert(to);
         let recipients = spread(&mut world, seed, ms(900), is_lost);
-        assert!(recipients.iter().all(|&to| !is_old[to]), "seed {seed}");
         assert!(recipients.len() <= size * 8, "seed {seed}");
-        for (node, is_old) in is_old.into_iter().enumerate() {
-            assert_eq!(has_seen(&world, node, seed), !is_old, "seed {seed}: {node}");
+        for node in 0..size {
+            assert!(has_seen(&world, node, seed), "seed {seed}: {node}");
             assert_eq!(world.nodes[node].engine().fingerprint(), fingerprint);
         }
         assert_eq!(events_since(&world, since).next(), None, "seed {seed}");

@@ -120,27 +120,6 @@ fn a_restart_with_the_other_setting_gives_or_takes_a_seat() {
 }
 
 #[test]
-fn workers_vote_while_an_earlier_release_is_a_member() {
-    let mut world = mixed(4);
-    let old = world.add_down();
-    world.nodes[old].voter = true;
-    world.start(old);
-    world.tell(old, |engine, now| engine.set_version(now, "0.1.5"));
-    world.join(old, 0).expect("a join");
-    world.run_for(s(10));
-    assert_eq!(voters(&world), group(0, 8));
-    let epoch = |world: &World| world.nodes[0].engine().quorum_status().epoch();
-    let settled = epoch(&world);
-    world.run_for(s(60));
-    assert_eq!(epoch(&world), settled);
-    restart(&mut world, old, true);
-    assert_eq!(
-        (voters(&world), with_quorum(&world)),
-        (vec![0, 1, 2, old], group(0, 8))
-    );
-}
-
-#[test]
 fn a_new_voter_takes_over_once_all_lost_voters_are_removed() {
     let mut world = mixed(5);
     (0..3).for_each(|voter| world.crash(voter));
@@ -153,7 +132,7 @@ fn a_new_voter_takes_over_once_all_lost_voters_are_removed() {
     world.run_for(s(5));
     for voter in 0..3 {
         let name = world.nodes[voter].name.clone();
-        (world.tell(3, |engine, now| engine.force_leave(now, &name))).expect("a member");
+        (world.tell(3, |engine, now| engine.remove(now, &name))).expect("a member");
     }
     world.run_for(s(15));
     assert_eq!(
@@ -172,7 +151,7 @@ fn workers_take_the_seats_once_every_voter_is_removed_and_give_them_to_a_new_one
         }
         for voter in 0..3 {
             let name = world.nodes[voter].name.clone();
-            (world.tell(3, |engine, now| engine.force_leave(now, &name))).expect("a member");
+            (world.tell(3, |engine, now| engine.remove(now, &name))).expect("a member");
             world.run_for(s(2));
         }
         if is_running {
@@ -240,7 +219,7 @@ fn workers_that_had_to_take_seats_get_successors() {
         world.run_for(s(30));
         for voter in 0..3 {
             let name = world.nodes[voter].name.clone();
-            (world.tell(3, |engine, now| engine.force_leave(now, &name))).expect("a member");
+            (world.tell(3, |engine, now| engine.remove(now, &name))).expect("a member");
         }
         world.run_for(s(15));
         for old in 3..7 {
@@ -252,18 +231,5 @@ fn workers_that_had_to_take_seats_get_successors() {
             assert_eq!(with_quorum(&world), world.running());
         }
         assert!(voters(&world).ends_with(&[7, 8, 9, 10]));
-    }
-}
-
-/// Such a voter would seat them again after every vote.
-#[test]
-fn workers_keep_their_seats_while_a_voter_of_0_1_6_lists_a_remembered_member() {
-    let mut world = mixed(11);
-    (0..7).for_each(|node| world.kill(node));
-    (0..6).for_each(|node| world.start(node));
-    for (version, seats) in [("0.1.6", 3), ("0.1.5", 6), ("0.1.6", 6), ("0.1.7", 3)] {
-        world.tell(2, |engine, now| engine.set_version(now, version));
-        world.run_for(s(30));
-        assert_eq!(voters(&world), group(0, seats), "{version}");
     }
 }

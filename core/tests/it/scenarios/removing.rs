@@ -9,7 +9,7 @@ use convoke_core::sim::Health;
 
 fn force_leave(world: &mut World, by: usize, subject: usize) -> Result<(), ForceLeaveError> {
     let name = world.nodes[subject].name.clone();
-    world.tell(by, |engine, now| engine.force_leave(now, &name))
+    world.tell(by, |engine, now| engine.remove(now, &name).map(drop))
 }
 
 fn was_removed(world: &World, number: usize) -> bool {

@@ -257,7 +257,7 @@ fn without_autoclean_a_failed_voter_keeps_its_seat() {
     assert_eq!(voters(&world), group(0, 4));
 }
 
-/// A node without autoclean chooses voters as the earlier releases do.
+/// A node without autoclean keeps failed voters in the sets that it proposes.
 #[test]
 fn the_set_settles_beside_a_proposer_that_keeps_failed_voters() {
     let mut world = cluster(1, 3);

@@ -371,7 +371,7 @@ fn force_leave_of_the_named_voters_restores_quorum() {
         );
         for name in status.unreachable() {
             world
-                .tell(0, |engine, now| engine.force_leave(now, &name))
+                .tell(0, |engine, now| engine.remove(now, &name))
                 .unwrap();
         }
         world.run_for(s(5));
@@ -400,9 +400,7 @@ fn force_leave_does_not_wait_for_the_votes_that_failed_before_it() {
         world.run_for(s(40) + ms(seed * 700));
         assert!(with_quorum(&world).is_empty());
         let name = world.nodes[2].name.clone();
-        let removed = world.tell(seed as usize % 2, |engine, now| {
-            engine.force_leave(now, &name)
-        });
+        let removed = world.tell(seed as usize % 2, |engine, now| engine.remove(now, &name));
         removed.unwrap();
         world.run_for(s(1));
         assert_eq!(with_quorum(&world), [0, 1], "seed {seed}");
@@ -451,25 +449,15 @@ fn members_replaced_at_their_addresses_are_no_partition() {
 }
 
 #[test]
-fn voting_starts_after_an_upgrade_and_is_suspended_by_a_rollback() {
+fn voting_starts_when_all_nodes_start_from_state_without_a_voting_record() {
     let mut world = seeded::new(11);
     world.voting = false;
     world.grow(5);
-    for voting in [true, false, true] {
-        world.voting = voting;
-        for node in 0..5 {
-            world.shut_down(node);
-            world.run_for(s(1));
-            world.start(node);
-            world.run_for(s(5));
-            assert_eq!(with_quorum(&world), group(0, 5));
-            assert!(
-                (0..5).all(|other| !ever_lost_quorum(&world, other)),
-                "after n{node}"
-            );
-            assert_eq!(voters(&world, 2), if voting && node == 4 { 5 } else { 0 });
-        }
-    }
+    (0..5).for_each(|node| world.kill(node));
+    world.voting = true;
+    (0..5).for_each(|node| world.start(node));
+    world.run_for(s(10));
+    assert_eq!((with_quorum(&world), voters(&world, 2)), (group(0, 5), 5));
 }
 
 #[test]

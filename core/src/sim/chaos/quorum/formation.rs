@@ -37,7 +37,7 @@ const SETTLING_TIME: Duration = Duration::from_secs(120);
 type Checked = Result<(), String>;
 type Episode = fn(&mut Run) -> Checked;
 
-/// A driver that behaves like release 0.1.2, to show that a checker rejects it.
+/// A driver that waits too little, to show that a checker rejects it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Haste {

@@ -46,8 +46,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 pub enum Rule {
     /// Nodes count quorum against a voter set: see [`crate::voting`].
     Voting,
-    /// Each node counts its own member list, as in version 0.1.0. The safety and availability
-    /// checkers reject this rule.
+    /// Each node counts its own member list. The safety and availability checkers reject this rule.
     MemberCount,
 }
 

@@ -136,9 +136,6 @@ fn a_restarted_node_releases_the_grant_of_its_earlier_run() {
             1 => single(seed, LEASE_DEFAULT),
             _ => led(seed, size, 1..size),
         };
-        (1..size)
-            .filter(|_| seed >= 8)
-            .for_each(|node| world.pose_as_0_1_2(node));
         let (token, key) = grant(&world);
         world.kill(0);
         world.run_for(ms(seed * 100));

@@ -90,26 +90,11 @@ fn the_election_campaign_passes() {
 
 #[test]
 fn the_checkers_reject_a_weakened_rule() {
-    for (weakness, expected) in [
-        (Weakness::NoClockMargin, &["two nodes led at once"][..]),
-        (Weakness::NothingStored, &["two nodes led at once"]),
-        (
-            Weakness::OldRules,
-            &[
-                "a token did not rise",
-                "a healthy holder lost its lease",
-                "denies that there is a leader",
-            ],
-        ),
-    ] {
-        let mut missing = expected.to_vec();
+    for weakness in [Weakness::NoClockMargin, Weakness::NothingStored] {
         let mut found =
             seeded::first(200).filter_map(|seed| elections(seed, Some(weakness)).violation);
-        let has_all = found.any(|violation| {
-            missing.retain(|text| !violation.contains(text));
-            missing.is_empty()
-        });
-        assert!(has_all, "{weakness:?}: {missing:?}");
+        let is_rejected = found.any(|violation| violation.contains("two nodes led at once"));
+        assert!(is_rejected, "{weakness:?}");
     }
 }
 
@@ -245,7 +230,7 @@ fn tokens_rise_through_a_forced_recovery_and_a_rebuild() {
     for lost in 0..2 {
         let name = world.nodes[lost].name.clone();
         world
-            .tell(2, |engine, now| engine.force_leave(now, &name))
+            .tell(2, |engine, now| engine.remove(now, &name))
             .unwrap();
     }
     await_term(&mut world, 2);
@@ -260,7 +245,7 @@ fn tokens_rise_through_a_forced_recovery_and_a_rebuild() {
 }
 
 #[test]
-fn settings_versions_and_limits_refuse_a_campaign() {
+fn settings_and_limits_refuse_a_campaign() {
     let mut world = led(1, 3, []);
     for lease in [ms(999), ms(60_001), Duration::MAX] {
         assert_eq!(
@@ -272,13 +257,6 @@ fn settings_versions_and_limits_refuse_a_campaign() {
         world.campaign(0, &job(), s(5)),
         Err(ElectionError::Duplicate)
     );
-    world.voting = false;
-    let old = world.add();
-    world.join(old, 0).unwrap();
-    world.run_for(s(10));
-    let refusal = ElectionError::OldMember(world.nodes[old].name.clone());
-    assert_eq!(world.campaign(1, &job(), s(5)), Err(refusal));
-    assert_eq!(world.current_term(&job()), None);
     let mut world = settled(
         1,
         3,

@@ -110,14 +110,13 @@ fn no_clock_uses_up_the_tokens() {
 }
 
 #[test]
-fn a_raised_floor_keeps_the_leader_and_survives_a_restore_and_a_rollback() {
+fn a_raised_floor_keeps_the_leader_and_survives_a_restore() {
     let mut world = led(1, 3, []);
     let too_high = TOKEN_FLOOR_MAX + 1;
     assert_eq!(
         raise(&mut world, 2, too_high),
         Err(ElectionError::Floor(too_high))
     );
-    world.pose_as_0_1_2(1);
     assert_eq!(raise(&mut world, 2, TOKEN_FLOOR_MAX), Ok(()));
     world.run_for(s(10));
     assert_orderly(&world, 1);
@@ -130,7 +129,6 @@ fn a_raised_floor_keeps_the_leader_and_survives_a_restore_and_a_rollback() {
     });
     next_token(&mut world);
     restart_all(&mut world, |_| {});
-    (0..3).for_each(|node| world.pose_as_0_1_2(node));
     assert!(next_token(&mut world) < 1 << 53);
     assert_orderly(&world, 5);
 }
@@ -151,7 +149,7 @@ fn a_survivor_that_heard_late_of_a_raised_floor_outruns_the_lost_voters() {
     campaign(&mut world, 2);
     world.run_for(s(20));
     for lost in [0, 1].map(|node| world.nodes[node].name.clone()) {
-        let removed = world.tell(2, |engine, now| engine.force_leave(now, &lost));
+        let removed = world.tell(2, |engine, now| engine.remove(now, &lost));
         removed.unwrap();
     }
     await_term(&mut world, 3);
@@ -174,7 +172,7 @@ fn a_node_without_quorum_or_without_a_cluster_cannot_raise_the_floor() {
 }
 
 #[test]
-fn a_candidate_of_0_1_2_gets_a_higher_token_from_restored_voters() {
+fn a_candidate_gets_a_higher_token_from_restored_voters() {
     let mut world = led(1, 3, []);
     let backups = [0, 1, 2].map(|node| (node, world.back_up(node)));
     for _ in 0..3 {
@@ -183,19 +181,15 @@ fn a_candidate_of_0_1_2_gets_a_higher_token_from_restored_voters() {
     restart_all(&mut world, |world| {
         (backups.into_iter()).for_each(|(node, backup)| world.restore(node, backup));
     });
-    world.pose_as_0_1_2(0);
     world.run_for(s(1));
     next_token(&mut world);
     assert_orderly(&world, 5);
 }
 
 /// Stops and starts a node, which takes two votes in a fraction of a second.
-fn restart_quickly(world: &mut World, node: usize, is_old: bool) {
+fn restart_quickly(world: &mut World, node: usize) {
     world.shut_down(node);
     world.start(node);
-    if is_old {
-        world.pose_as_0_1_2(node);
-    }
     world.run_for(ms(300));
 }
 
@@ -203,7 +197,7 @@ fn restart_quickly(world: &mut World, node: usize, is_old: bool) {
 fn a_burst_of_votes_leaves_the_tokens_at_the_clock() {
     let mut world = led(1, 5, []);
     for round in 0..40 {
-        restart_quickly(&mut world, 1 + round % 4, false);
+        restart_quickly(&mut world, 1 + round % 4);
         let token = next_token(&mut world);
         assert!(token < (world.now + s(2)).as_micros(), "{round}: {token}");
     }
@@ -211,21 +205,17 @@ fn a_burst_of_votes_leaves_the_tokens_at_the_clock() {
 }
 
 #[test]
-fn tokens_rise_while_voters_switch_releases_in_a_burst_of_votes() {
+fn tokens_rise_while_voters_restart_and_crash_in_a_burst_of_votes() {
     for seed in 0..16 {
         let (mut world, mut rng) = (led(seed, 3, []), seeded::rng(seed));
         for _ in 0..20 {
-            let (node, is_old) = (rng.usize(..3), rng.u8(..4) == 0);
+            let node = rng.usize(..3);
             world.resign(0, &job());
             match rng.bool() {
-                true => restart_quickly(&mut world, node, is_old),
-                // A crash changes the release without a vote.
+                true => restart_quickly(&mut world, node),
                 false => {
                     world.kill(node);
                     world.start(node);
-                    if is_old {
-                        world.pose_as_0_1_2(node);
-                    }
                 }
             }
             next_token(&mut world);
@@ -238,7 +228,7 @@ fn tokens_rise_while_voters_switch_releases_in_a_burst_of_votes() {
 fn a_voter_that_missed_the_last_grants_gives_higher_tokens_after_the_others_are_voted_out() {
     for seed in 0..8 {
         let mut world = led(seed, 3, []);
-        (0..10).for_each(|_| restart_quickly(&mut world, 1, false));
+        (0..10).for_each(|_| restart_quickly(&mut world, 1));
         world.network.cut_pair(0, 2);
         (0..3).for_each(|_| _ = next_token(&mut world));
         world.resign(0, &job());
