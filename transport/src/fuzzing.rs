@@ -47,7 +47,7 @@ pub fn tags(input: &[u8]) -> Option<BTreeMap<String, String>> {
     tags::fuzz(input)
 }
 
-/// Valid messages that release 0.1.0 does not have.
+/// Valid messages of the kinds that no recording has.
 pub fn rpc_seeds() -> Vec<Vec<u8>> {
     rpc::fuzz_seeds()
 }

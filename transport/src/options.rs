@@ -107,7 +107,7 @@ pub struct Options {
     pub bootstrap: Bootstrap,
     /// Whether the node may become a voter. Default `true`. Set `false` on workers that come and go, so
     /// that their loss costs no quorum. Such a node uses keys and elections like any other. With
-    /// [`Options::discovery`], it forms no cluster. The setting has no effect while a member runs 0.1.5 or earlier.
+    /// [`Options::discovery`], it forms no cluster.
     pub voter: bool,
     /// The application's callbacks for changes of cluster and for split-brain decisions. Default
     /// none.

@@ -31,6 +31,7 @@ pub fn declared<'a>(key: &'a str, value: &str) -> Option<(&'a str, u16)> {
 }
 
 /// The key that a tag `NAME_port` has as a further instance. `None` for any other tag.
+#[doc(hidden)]
 pub fn instance_key(key: &str, value: &str) -> Option<String> {
     first_instance(key, value).map(|_| format!("{key}.{value}"))
 }
@@ -45,6 +46,7 @@ pub fn instance_key(key: &str, value: &str) -> Option<String> {
 /// assert!(has_tag(&tags, ("http", 8080), "web"));
 /// assert!(!has_tag(&tags, ("http", 9000), "web"));
 /// ```
+#[doc(hidden)]
 pub fn has_tag(tags: &Tags, (service, port): (&str, u16), key: &str) -> bool {
     let is_scope = |it: &str| {
         let name = it
@@ -60,6 +62,7 @@ pub fn has_tag(tags: &Tags, (service, port): (&str, u16), key: &str) -> bool {
 /// The scopes of a node whose holders have these tags, and are active or not. The scopes are largest
 /// when all holders are active, and never grow when a holder is removed. A node publishes those that fit
 /// into the limit on tags, and [warns](crate::Warning::InstanceTagsLeftOut) about the others.
+#[doc(hidden)]
 pub fn scopes<'a>(holders: impl IntoIterator<Item = (&'a Tags, bool)>) -> Tags {
     let (mut services, mut published) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
     for (tags, is_active) in holders {

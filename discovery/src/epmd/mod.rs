@@ -15,6 +15,7 @@
 //! The protocol is specified in "Erlang Distribution Protocol", in Erlang's documentation.
 
 mod client;
+#[doc(hidden)]
 pub mod codec;
 mod error;
 mod place;

@@ -1,7 +1,7 @@
 //! The value of a node's key: a small JSON object.
 //!
 //! ```json
-//! {"address": "10.0.0.1:4370", "node": "convoke@10.0.0.1", "version": "0.1.0"}
+//! {"address": "10.0.0.1:4370", "node": "convoke@10.0.0.1", "version": "0.2.0"}
 //! ```
 //!
 //! Only `address`, the gossip address, is read. The other fields are for operators. A key that is

@@ -254,7 +254,6 @@ impl Diagnoser<'_> {
                 let found = words.strip_suffix(&rejection.fix()).unwrap_or(&words);
                 findings.bad(Check::Secret, found.trim_end_matches([':', ' ']), rejection.fix());
             }
-            Refused::Clock => findings.bad(Check::Tls, words, "the peer runs an older release whose certificate depends on its clock: correct that clock and restart the peer, or upgrade it"),
             Refused::Busy => findings.bad(Check::Tls, words, "try again; if the problem persists, check the load on the peer's host"),
             _ => findings.bad(Check::Tls, words, format!("check whether another program is using UDP port {} (`ss -ulpn` on that host), and compare `convoke --version` on both hosts", to.port())),
         }

@@ -23,7 +23,7 @@ pub(super) async fn describe(is_enabled: bool, local: IpAddr, to: SocketAddr) ->
     };
     format!(
         "no crash hints from TCP port {port} ({cause}), so detecting its crash takes longer: \
-         allow that port, and check the peer's log, {} and version (0.1.2 or later)",
+         allow that port, and check the peer's log and {}",
         Setting("detector.crash_hints")
     )
 }

@@ -57,7 +57,7 @@ pub enum Check {
     Return,
     /// The peer answers on its RPC port, which carries keys, events, queries and calls, and can
     /// reach this node's RPC port if this node is a member of its cluster. A node can join even if
-    /// this check fails. Tested only if the peer is a member or runs version 0.1.3 or later.
+    /// this check fails.
     Rpc,
 }
 

@@ -32,6 +32,7 @@ impl Options {
     ///
     /// # Errors
     /// If a node with these settings could not start on any host.
+    #[doc(hidden)]
     pub fn check_addresses(&self) -> Result<Option<String>, StartError> {
         let policy = self.address_policy();
         let choice = policy.configured().transpose()?;
@@ -59,6 +60,7 @@ impl Options {
     /// # Errors
     /// If the file is unreadable, belongs to another node, cluster or program, or was written by a
     /// newer release.
+    #[doc(hidden)]
     pub fn check_data_dir(&self) -> Result<Option<String>, StoreError> {
         let Some(dir) = &self.data_dir else {
             return Ok(None);

@@ -79,6 +79,7 @@ impl Node {
     ///
     /// # Errors
     /// If it does not.
+    #[doc(hidden)]
     pub fn check_force_leave(&self) -> Result<(), NotPermitted> {
         let settings = self.credential_store().settings();
         match settings.may_force_leave(self.name()) {
@@ -108,6 +109,7 @@ impl Node {
     }
 
     /// The problems of the certificate files in use, which the node also logs. Empty in secret mode.
+    #[doc(hidden)]
     pub fn credential_concerns(&self) -> Vec<Concern> {
         self.credential_store().concerns()
     }
@@ -122,6 +124,7 @@ impl Options {
     ///
     /// # Errors
     /// If they are unusable.
+    #[doc(hidden)]
     pub fn check_credentials(&self) -> Result<CredentialStatus, CredentialError> {
         Ok(CredentialStatus::clone(&open_store(self.clone())?.status()))
     }
@@ -131,6 +134,7 @@ impl Options {
     ///
     /// # Errors
     /// If a file is unusable, or the files do not fit each other.
+    #[doc(hidden)]
     pub fn credential_concerns(&self) -> Result<Vec<Concern>, CredentialError> {
         if !self.security.accepts(Mode::Pki) {
             return Ok(Vec::new());

@@ -164,6 +164,7 @@ impl Node {
     /// [`Node::elections`], now and after each change, until the node stops. A slow reader skips to the
     /// latest state. The stream sends no requests, so on a member that is not a voter, leaders may be
     /// missing from it. Prefer [`Node::observe_elections`], unless you follow only this node's campaigns.
+    #[doc(hidden)]
     pub fn election_changes(&self) -> impl Stream<Item = Arc<Elections>> + Send + use<> {
         self.follow_elections(None)
     }

@@ -20,6 +20,7 @@ use crate::why::{self, Witness};
 impl Node {
     /// Problems that did not prevent the start, such as a default port in use or a damaged file.
     /// Each is a message for an operator. The list never changes: see [`Node::current_warnings`].
+    #[doc(hidden)]
     pub fn warnings(&self) -> &[String] {
         &self.0.started.warnings
     }
@@ -75,6 +76,7 @@ impl Node {
     /// fingerprint](crate::View::fingerprint). If all are equal, the views have converged.
     ///
     /// Requests use the RPC port, and each times out after `limit`. Cancel safe.
+    #[doc(hidden)]
     pub async fn fingerprints(
         &self,
         limit: Duration,

@@ -13,6 +13,7 @@ impl Node {
     ///
     /// A wildcard IP address stands for this node's gossip IP address: `[::]` for an IPv4 or IPv6
     /// address, and `0.0.0.0` only for an IPv4 address.
+    #[doc(hidden)]
     pub fn advertise_service(&self, service: &str, address: Option<SocketAddr>) {
         let services = &self.0.started.published.services;
         if let Some(address) = address {
@@ -23,10 +24,11 @@ impl Node {
     }
 
     /// Asks a member, which may be this node, for the address of a service. Returns `None` if the
-    /// member advertises no such service, or runs release 0.1.0. Cancel safe.
+    /// member advertises no such service. Cancel safe.
     ///
     /// # Errors
     /// If the member does not answer within `limit`, or is in another cluster.
+    #[doc(hidden)]
     pub async fn service_address(
         &self,
         member: &MemberView,

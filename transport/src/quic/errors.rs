@@ -75,8 +75,6 @@ pub(crate) enum Refused {
     Secret,
     /// The certificate was rejected for a stated reason.
     Certificate(Rejection),
-    /// The certificate is expired or not yet valid.
-    Clock,
     /// The two sides share no ALPN protocol.
     Protocol,
     /// The peer is stopping or overloaded.
@@ -97,7 +95,6 @@ pub(crate) fn kind(error: &ConnectionError) -> Refused {
     };
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => Refused::Secret,
-        Some(CERTIFICATE_EXPIRED) => Refused::Clock,
         Some(NO_APPLICATION_PROTOCOL) => Refused::Protocol,
         _ if code == TransportErrorCode::CONNECTION_REFUSED => Refused::Busy,
         _ => Refused::Otherwise,

@@ -45,7 +45,7 @@ pub(crate) struct Hello {
     pub(crate) reached_back: bool,
 }
 
-/// Sent after the [`Hello`]. Since 0.1.3.
+/// Sent after the [`Hello`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RpcHello {
     /// The node's advertised RPC port.

@@ -21,21 +21,20 @@ pub(super) enum Request {
     Fingerprint,
     /// The node's decision log about this member.
     Why(NodeName),
-    /// The address of a named service. Since 0.1.1.
+    /// The address of a named service.
     Service(String),
-    /// The credentials that the node presents and accepts. Since 0.1.1.
+    /// The credentials that the node presents and accepts.
     Credentials,
-    /// A step of a secret rotation in this cluster. Since 0.1.1.
+    /// A step of a secret rotation in this cluster.
     Rotate { cluster: ClusterId, step: Step },
-    /// Whether the node still has connections with a former certificate. Since 0.1.2.
+    /// Whether the node still has connections with a former certificate.
     Draining,
     /// The members that are not running and whose id is greater than `after`. No members are sent
-    /// if the digest of the whole list equals `known`. Since 0.1.2.
+    /// if the digest of the whole list equals `known`.
     Absent { known: u64, after: Option<NodeId> },
-    /// Which markers of this run the node has seen. Since 0.1.3.
+    /// Which markers of this run the node has seen.
     Markers { run: u64 },
     /// Whether the node has heard of this version of the caller. If not, it waits briefly for the gossip.
-    /// Since 0.1.5.
     Knows(Life),
 }
 
@@ -124,7 +123,7 @@ pub(crate) fn fuzz(input: &[u8]) {
     }
 }
 
-/// Encoded messages for the fuzzer, of the kinds that are missing from the recordings of release 0.1.0.
+/// Encoded messages for the fuzzer, of the kinds that no recording has.
 pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
     let (cluster, text) = (ClusterId(7), || "0123456789abcdef".to_owned());
     let secret = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89".parse();

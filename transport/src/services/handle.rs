@@ -69,7 +69,7 @@ impl Handle {
         }
         let mut task = Task::new(machine, Disk::new(log), feeds.clone(), links.clone());
         // Drop keys that were stored for another cluster. This happens if the node changed cluster just
-        // before a crash, or while it ran release 0.1.0.
+        // before a crash, or if release 0.1.0 last wrote its state.
         if has_former_keys
             || stored_cluster.is_some_and(|cluster| cluster != links.view().cluster_id())
         {

@@ -232,8 +232,7 @@ struct Content<'a> {
     down: bool,
     address_book: Cow<'a, [Acquaintance]>,
     tombstones: Vec<(String, Admission)>,
-    /// Version 0.1.0 drops this field when it rewrites the file. That is intended, because the record
-    /// is out of date once that version has run.
+    /// Absent in a file that version 0.1.0 wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     votes: Option<VoteRecord>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -1,6 +1,6 @@
 //! Reads and writes `absent.json`: the record of reaped members.
 //!
-//! It is a file of its own because older releases erase unknown fields of `state.json`.
+//! It is a file of its own because a rollback erases the unknown fields of `state.json`.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 pub(crate) struct StoredAbsentees {
     cluster_id: String,
     absent: Absentees,
-    /// The members that may vote, in a cluster with workers. Releases before 0.1.7 ignore and erase it.
+    /// The members that may vote, in a cluster with workers. Absent in a file from before 0.1.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     voters: Option<Absentees>,
 }

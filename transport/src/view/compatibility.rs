@@ -1,7 +1,6 @@
 //! Pins the words in a profile's version to releases 0.1.5 and 0.1.6.
 
 use convoke_core::release::Announcement;
-use convoke_core::services::is_nonvoter;
 
 use super::serving::{KeyState, LocalState, NotServing};
 use crate::compatibility::golden::golden;
@@ -46,7 +45,7 @@ fn the_versions_of_workers_match_the_release() {
         ),
     ] {
         let released = String::from_utf8(golden(name)).unwrap();
-        assert!(is_nonvoter(&released), "{name}");
+        assert!(Announcement::parse(&released).words.is_worker, "{name}");
         assert_eq!(
             NotServing::of(Announcement::parse(&released)),
             withdrawal,

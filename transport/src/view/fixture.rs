@@ -75,7 +75,7 @@ impl History {
             instance: Instance::new(1, rng.u64(1..3)),
             address,
             rpc_port: address.port(),
-            version: "0.1.3".into(),
+            version: "0.2.0".into(),
             side: None,
             tags: tags.collect(),
         };

@@ -148,7 +148,7 @@ mod tests {
             instance: Instance::new(1, u64::from(n)),
             address: "10.0.0.1:4370".parse().unwrap(),
             rpc_port: 5370,
-            version: "0.1.0".into(),
+            version: "0.2.0".into(),
             side: None,
             tags: [].into(),
         };
@@ -196,7 +196,7 @@ mod tests {
     #[test]
     fn the_counts_follow_every_change_of_state_and_version() {
         let standings = [Standing::alive, Standing::failed];
-        let versions = ["0.1.5", "0.1.5+keys", "0.1.5+maintenance+keys"];
+        let versions = ["0.2.0", "0.2.0+keys", "0.2.0+maintenance+keys"];
         let (mut members, mut rng) = (Members::new(), fastrand::Rng::with_seed(1));
         for _ in 0..2000 {
             let mut member = member(rng.u32(..3), standings[rng.usize(..2)]);

@@ -110,11 +110,11 @@ mod tests {
                     is_worker: nonvoter,
                 }
                 .version();
-                assert_eq!(convoke_core::services::is_nonvoter(&version), nonvoter);
+                assert_eq!(Announcement::parse(&version).words.is_worker, nonvoter);
                 assert_eq!(NotServing::of(Announcement::parse(&version)), expected);
                 assert_eq!(release_of(&version), env!("CARGO_PKG_VERSION"));
                 assert_eq!(may_hold_keys(&version), holds_keys);
-                // This is how releases 0.1.2 to 0.1.4 read it.
+                // Peers find this word only at the end.
                 assert_eq!(version.ends_with("+keys"), holds_keys);
             }
         }

@@ -144,7 +144,7 @@ async fn history(seed: u64) {
         match (action, absent) {
             (0, Some(name)) => world.start(&name).await,
             (1, Some(name)) => {
-                world.running[index].force_leave(&name).await.unwrap();
+                world.running[index].remove_member(&name).await.unwrap();
                 world.absent.remove(&name);
                 world.settle().await;
             }
@@ -199,7 +199,7 @@ async fn the_record_outlives_every_node_that_saw_the_member() {
         world.settle().await;
         let witness = world.stop(0, true).await;
         world.reap(&witness).await;
-        world.running[0].force_leave(&witness).await.unwrap();
+        world.running[0].remove_member(&witness).await.unwrap();
         world.absent.remove(&witness);
         world.settle().await;
     }
@@ -263,7 +263,7 @@ async fn a_long_record_is_written_late_for_a_departure_but_soon_for_a_removal_or
         assert!(!is_stored(&gone), "before the {cause}");
         match cause {
             "time" => sleep(secs(170)).await,
-            "removal" => world.running[1].force_leave(&names[0]).await.unwrap(),
+            "removal" => _ = world.running[1].remove_member(&names[0]).await.unwrap(),
             _ => drop(world.stop(1, true).await),
         }
         sleep(ms(100)).await;

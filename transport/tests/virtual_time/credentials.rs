@@ -344,12 +344,12 @@ async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list()
     assert!(refusal.contains("n0@*"), "{refusal}");
     let forbidden = nodes[1].remove_member(nodes[2].name()).await;
     assert!(matches!(forbidden, Err(RemoveError::NotPermitted(_))));
-    let error = nodes[1].force_leave(nodes[2].name()).await.unwrap_err();
+    let error = nodes[1].remove_member(nodes[2].name()).await.unwrap_err();
     assert!(error.to_string().contains("may not remove"), "{error}");
     let myself = nodes[1].remove_member(nodes[1].name()).await;
     assert_eq!(myself, Err(RemoveError::Myself));
 
-    nodes[4].force_leave(nodes[2].name()).await.unwrap();
+    nodes[4].remove_member(nodes[2].name()).await.unwrap();
     until(ms(100), "the victim has ignored the removal", || {
         (nodes[2].stats().removals_unconfirmed == 0).then(String::new)
     })
@@ -362,7 +362,7 @@ async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list()
 
     nodes[4].abort();
     for removed in [4, 3] {
-        nodes[0].force_leave(nodes[removed].name()).await.unwrap();
+        nodes[0].remove_member(nodes[removed].name()).await.unwrap();
         all_hold(ms(100), &nodes[..3], nodes[removed].name(), None).await;
     }
     converged(ms(100), &nodes[..3]).await;

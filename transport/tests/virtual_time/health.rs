@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{fs, io};
 
 use convoke::discovery::{Static, WatchOptions};
-use convoke::{ForceLeaveError, Health, MemberState, StoreError};
+use convoke::{Health, MemberState, RemoveError, StoreError};
 use tracing::subscriber::DefaultGuard;
 
 use crate::common::*;
@@ -44,11 +44,11 @@ async fn a_panic_ends_the_node_and_its_pending_commands() {
     voted(ms(100), &nodes).await;
     let node = &nodes[0];
     node.fingerprints(TIMEOUT).await;
-    let remove = || node.force_leave(nodes[1].name());
+    let remove = || node.remove_member(nodes[1].name());
     let ended = async { tokio::join!(remove(), remove(), node.closed()) };
     let (running, queued, ()) = within(ms(100), ended).await;
-    assert_eq!(running, Err(ForceLeaveError::Stopped));
-    assert_eq!(queued, Err(ForceLeaveError::Stopped));
+    assert_eq!(running, Err(RemoveError::Stopped));
+    assert_eq!(queued, Err(RemoveError::Stopped));
     assert!(!node.view().quorum());
     bind(&cluster[0], node.gossip_address()).unwrap();
     bind(&cluster[0], node.rpc_address()).unwrap();

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use convoke::engine::output;
 use convoke::{
-    Callbacks, Event, ForceLeaveError, JoinError, MemberState, Node, Peer, Received, SplitBrain,
+    Callbacks, Event, JoinError, MemberState, Node, Peer, Received, RemoveError, SplitBrain,
 };
 
 use crate::common::*;
@@ -57,7 +56,7 @@ async fn a_crashed_node_is_failed_everywhere_and_rejoins_after_a_restart() {
 async fn a_removed_node_continues_alone_and_stays_out() {
     let (_cluster, nodes) = fleet(4, |_| {}).await;
     let removed = nodes[3].name().clone();
-    nodes[1].force_leave(&removed).await.unwrap();
+    nodes[1].remove_member(&removed).await.unwrap();
     all_hold(ms(100), &nodes[..3], &removed, None).await;
     until(ms(100), "the removed node is alone", || {
         let view = nodes[3].view();
@@ -66,10 +65,10 @@ async fn a_removed_node_continues_alone_and_stays_out() {
     .await;
     assert!(!nodes[3].discovery_enabled());
     converged(ms(100), &nodes[..3]).await;
-    let unknown = nodes[0].force_leave(&removed).await.unwrap_err();
-    assert_eq!(unknown, output::ForceLeaveError::NotInCluster.into());
-    let myself = nodes[0].force_leave(nodes[0].name()).await.unwrap_err();
-    assert!(matches!(myself, ForceLeaveError::Cluster(_)));
+    let unknown = nodes[0].remove_member(&removed).await.unwrap_err();
+    assert_eq!(unknown, RemoveError::Unknown(removed));
+    let myself = nodes[0].remove_member(nodes[0].name()).await.unwrap_err();
+    assert_eq!(myself, RemoveError::Myself);
 }
 
 #[tokio::test(start_paused = true)]

@@ -19,14 +19,12 @@ async fn only_another_member_can_be_removed() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unconfirmed_removal_is_not_an_unknown_name() {
-    let ((cluster, nodes), log) = (stored_fleet(3).await, Log::capture());
+    let (cluster, nodes) = stored_fleet(3).await;
     sleep(secs(5)).await;
     cluster.cut_off([0]);
     let (node, name) = (&nodes[0], nodes[2].name());
-    let (new, old) = tokio::join!(node.remove_member(name), node.force_leave(name));
-    assert_eq!(new, Err(RemoveError::Unconfirmed(name.clone())));
-    assert!(old.unwrap_err().to_string().contains("did not confirm"));
-    log.says(&["WARN", name.as_str(), "did not confirm"]).await;
+    let removal = node.remove_member(name).await;
+    assert_eq!(removal, Err(RemoveError::Unconfirmed(name.clone())));
     assert!(node.view().member(name).is_some());
 }
 

@@ -17,8 +17,7 @@ use crate::security::{CredentialError, Mode};
 
 /// The prefix of an entry that is appended to a CA-issued chain to identify the process. A cloned
 /// machine has the same certificate, and must still be told apart from the node itself. Random
-/// bytes follow the prefix. Since release 0.1.2 they are followed by the node's name, which is used
-/// only under a name binding.
+/// bytes follow the prefix, and then the node's name, which is used only under a name binding.
 const PROCESS_ID: &[u8] = b"convoke process ";
 const PROCESS_ID_BYTES: usize = 16;
 

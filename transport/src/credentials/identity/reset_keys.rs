@@ -79,7 +79,7 @@ impl Credentials {
         )
     }
 
-    /// A connection id that every new node since 0.1.5 answers, if it accepts these credentials.
+    /// A connection id that every new node answers, if it accepts these credentials.
     pub(crate) fn probe_anyone(&self) -> ConnectionId {
         self.probe(&anyone()).0
     }

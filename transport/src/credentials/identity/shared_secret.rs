@@ -65,8 +65,7 @@ pub(super) fn certificate(
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
-    // Version 0.1.0 checks these dates against its own clock, so the period is wide enough for any
-    // clock.
+    // The secret alone decides whom a node trusts, so the period covers any clock.
     params.not_before = OffsetDateTime::UNIX_EPOCH;
     params.not_after = rcgen::date_time_ymd(9999, 12, 31);
     let certificate = params.signed_by(&key, issuer)?;

@@ -118,7 +118,7 @@ impl Keyring {
             .retain(|secret| *secret == active || keep(secret));
     }
 
-    /// The content of the file. A single secret has the form that release 0.1.0 reads.
+    /// The content of the file.
     pub(crate) fn to_text(&self) -> Zeroizing<String> {
         let mut text = Zeroizing::new(String::with_capacity(SECRETS_MAX * 80));
         for secret in &self.secrets {

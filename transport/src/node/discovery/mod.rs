@@ -201,6 +201,7 @@ impl Node {
     ///
     /// # Errors
     /// If the peer's host or port cannot be resolved.
+    #[doc(hidden)]
     pub async fn propose(&self, peer: &Peer) -> Result<(), ResolveError> {
         let (target, shared) = (self.resolve(peer).await?, &self.0.started.shared);
         let propose = Command::Propose(target);
@@ -226,6 +227,7 @@ impl Node {
 
     /// Those of the [failed seeds](Node::seed_failures) that run, but do not match this node: they have
     /// other credentials, another cluster name, or not the expected node name.
+    #[doc(hidden)]
     pub fn mismatched_seeds(&self) -> Vec<SocketAddr> {
         let failed = self.seed_failures().into_iter().map(|(address, _)| address);
         Vec::from_iter(failed.filter(|it| self.0.started.seeds.is_mismatch(*it)))

@@ -133,6 +133,7 @@ impl Node {
     /// If a changed key is held, the tags would exceed 512 bytes, or the node has stopped.
     ///
     /// [`Options::tags`]: crate::Options::tags
+    #[doc(hidden)]
     pub async fn set_configured_tags(
         &self,
         tags: BTreeMap<String, String>,
@@ -155,6 +156,7 @@ impl Node {
     /// withdrawals from elsewhere, except those of a drain or of maintenance, so keep it short.
     ///
     /// [`Options::tags`]: crate::Options::tags
+    #[doc(hidden)]
     pub async fn batch_tag_changes<T>(&self, changes: impl Future<Output = T>) -> T {
         struct Batch<'a>(&'a Node);
         impl Drop for Batch<'_> {

@@ -51,8 +51,8 @@ pub enum CallError {
     /// No running member has this name.
     #[error("{0} is not a running member of this cluster")]
     NotRunning(NodeName),
-    /// The member runs a release without calls.
-    #[error("{0} does not support calls: upgrade it to release 0.1.1 or later")]
+    /// The member does not support calls. No release that can be a member causes this.
+    #[error("{0} does not support calls")]
     Unsupported(NodeName),
     /// No connection could be made to the member's RPC port.
     #[error("{0}: check that the member's RPC port is reachable over UDP")]
@@ -123,7 +123,6 @@ enum Response {
     Busy,
     Refused,
     Timeout,
-    /// Since 0.1.2. Older callers are told `Busy`.
     Draining,
 }
 

@@ -257,7 +257,7 @@ impl History {
         sleep(secs(15)).await;
         let survivor = self.cluster[0].node();
         for (host, _) in &lost {
-            survivor.force_leave(&host.name()).await.unwrap();
+            survivor.remove_member(&host.name()).await.unwrap();
         }
         self.expect_ready(true).await;
         sleep(secs(6)).await;
@@ -281,7 +281,7 @@ impl History {
             removed.power_off().await;
         }
         let name = removed.name();
-        self.cluster[0].node().force_leave(&name).await.unwrap();
+        self.cluster[0].node().remove_member(&name).await.unwrap();
         sleep(secs(1)).await;
         removed.kill().await;
         let node = removed.start().await.unwrap();

@@ -25,7 +25,7 @@ pub(super) fn is_withdrawn(view: &View) -> bool {
 
 /// Leaves every other member with a tombstone of the running `node`.
 pub(super) async fn remove_and_readmit(node: &Node, by: &Node) {
-    by.force_leave(node.name()).await.unwrap();
+    by.remove_member(node.name()).await.unwrap();
     within(PATIENCE, node.wait_for(is_withdrawn)).await;
     node.join(&address(by)).await.unwrap();
     // It gets its seat back.
@@ -37,7 +37,7 @@ async fn remove_and_return(cluster: &Cluster) {
     cluster[2].power_off().await;
     sleep(secs(10)).await;
     let removed = cluster[2].name();
-    cluster[0].node().force_leave(&removed).await.unwrap();
+    cluster[0].node().remove_member(&removed).await.unwrap();
     cluster[2].start().await.unwrap();
     sleep(secs(15)).await;
 }
@@ -67,7 +67,7 @@ async fn a_removed_node_refuses_writes_and_stops_at_once() {
     let node = cluster[2].node();
     node.kv().put("before", "v").await.unwrap();
     sleep(secs(10)).await;
-    cluster[0].node().force_leave(node.name()).await.unwrap();
+    cluster[0].node().remove_member(node.name()).await.unwrap();
     cluster.heal();
     sleep(secs(15)).await;
     assert_shut_out(&node);
@@ -98,7 +98,7 @@ async fn a_removed_node_runs_alone_once_it_has_no_discovery() {
 #[tokio::test(start_paused = true)]
 async fn without_discovery_a_node_that_left_or_was_removed_runs_alone() {
     let (cluster, nodes) = stored_fleet(3).await;
-    nodes[0].force_leave(nodes[2].name()).await.unwrap();
+    nodes[0].remove_member(nodes[2].name()).await.unwrap();
     nodes[1].leave().await.unwrap();
     let serves_alone = |node: &Node| is_ready(node) && node.view().size() == 1;
     cluster.wait_for(secs(2), serves_alone).await.unwrap();
@@ -115,7 +115,7 @@ async fn a_removed_node_learns_of_it_from_members_that_were_once_removed() {
             remove_and_readmit(peer, &nodes[0]).await;
         }
         cluster[0].stop().await;
-        nodes[1].force_leave(&cluster[0].name()).await.unwrap();
+        nodes[1].remove_member(&cluster[0].name()).await.unwrap();
         sleep(secs(15)).await;
         let node = cluster[0].start().await.unwrap();
         within(secs(5), node.wait_for(is_withdrawn)).await;
@@ -130,7 +130,7 @@ async fn sides_that_removed_each_other_stay_clusters() {
     cluster.wait_for(PATIENCE, has_lost).await.unwrap();
     for (by, removed) in [(0, 2), (0, 3), (2, 0), (2, 1)] {
         let removed = cluster[removed].name();
-        cluster[by].node().force_leave(&removed).await.unwrap();
+        cluster[by].node().remove_member(&removed).await.unwrap();
     }
     sleep(secs(3)).await;
     cluster.heal();
@@ -149,7 +149,7 @@ async fn empty_replacements_of_removed_nodes_join() {
         join_all(lost.iter().map(Host::power_off)).await;
         sleep(secs(15)).await;
         for host in lost {
-            cluster[0].node().force_leave(&host.name()).await.unwrap();
+            cluster[0].node().remove_member(&host.name()).await.unwrap();
             host.erase();
             host.set_discovery_delay(ms(rng.choice([0, 0, 40, 4900]).unwrap()));
         }
@@ -174,7 +174,7 @@ async fn a_new_node_that_is_removed_before_it_has_had_quorum_stays_out() {
         sleep(secs(15)).await;
         let node = cluster[4].start().await.unwrap();
         sleep(if has_formed { ms(200) } else { secs(4) }).await;
-        cluster[0].node().force_leave(node.name()).await.unwrap();
+        cluster[0].node().remove_member(node.name()).await.unwrap();
         join_all(cluster.hosts()[1..4].iter().map(Host::start)).await;
         sleep(secs(30)).await;
         assert_shut_out(&node);

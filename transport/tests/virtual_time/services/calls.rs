@@ -128,7 +128,7 @@ async fn a_restarted_or_removed_member_releases_all_its_connections() {
     })
     .await;
 
-    node.force_leave(member.name()).await.unwrap();
+    node.remove_member(member.name()).await.unwrap();
     for (connection, _) in &early {
         let closed = within(ms(100), connection.closed()).await;
         assert!(closed.to_string().contains("not a member"), "{closed}");

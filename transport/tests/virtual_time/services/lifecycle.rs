@@ -166,7 +166,7 @@ async fn a_node_has_the_only_copy_again_once_its_former_cluster_has_come_and_gon
     tokio::time::sleep(secs(5)).await;
     nodes[0].abort();
     tokio::time::sleep(secs(30)).await;
-    nodes[1].force_leave(nodes[0].name()).await.unwrap();
+    nodes[1].remove_member(nodes[0].name()).await.unwrap();
     tokio::time::sleep(secs(30)).await;
     assert!(nodes[1].drain().await.is_copy_unconfirmed);
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use convoke::engine::config::QuorumRule;
-use convoke::{Removal, SplitBrain, View};
+use convoke::{RemoveError, SplitBrain, View};
 
 use super::settings::{keep_majority, reaping, short_timers};
 use super::testbed::{MERGE, REJOIN, Testbed};
@@ -69,10 +69,11 @@ async fn restarting_the_oldest_node_does_not_down_the_side_that_won() {
 async fn force_leave_on_a_node_that_has_not_noticed_a_cut_is_not_confirmed() {
     let testbed = Testbed::formed(5, |options| options.engine.suspicion_min = secs(8)).await;
     testbed.cut(&[0..2, 2..5]);
-    let remove = async |n: usize| testbed.node(0).remove(&testbed[n].name()).await;
+    let remove = async |n: usize| testbed.node(0).remove_member(&testbed[n].name()).await;
     // A removal waits for `suspicion_max`, which is 12 s.
     let (one, other) = within(secs(13), async { tokio::join!(remove(3), remove(4)) }).await;
-    assert_eq!([one.unwrap(), other.unwrap()], [Removal::Unconfirmed; 2]);
+    let unconfirmed = [3, 4].map(|n| Err(RemoveError::Unconfirmed(testbed[n].name())));
+    assert_eq!([one, other], unconfirmed);
     // Only one side has quorum 24 s after the cut.
     testbed.wait(secs(12), 0..2, |_, view| !view.quorum()).await;
     let only_majority_serves = |n, view: &View| if n < 2 { !view.quorum() } else { serves(view) };

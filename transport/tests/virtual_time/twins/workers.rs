@@ -77,7 +77,7 @@ async fn a_lost_voter_is_told_from_lost_workers_after_autoclean_and_a_restart() 
     let node = testbed.node(0);
     assert_eq!(node.absent_members().await.len(), 4);
     assert_eq!(node.absent_voters().await, lost);
-    node.force_leave(&lost[0]).await.unwrap();
+    node.remove_member(&lost[0]).await.unwrap();
     assert_eq!(node.absent_voters().await, []);
 }
 

@@ -150,7 +150,7 @@ pub(super) async fn live(testbed: &Testbed, side: &Side) {
         }
     } else if past == Removed {
         let name = testbed[hosts[0]].name();
-        testbed.node(hosts[1]).force_leave(&name).await.unwrap();
+        testbed.node(hosts[1]).remove_member(&name).await.unwrap();
     }
     // The nodes store each other's addresses.
     sleep(secs(6)).await;

@@ -1,11 +1,10 @@
 //! Every outage of a cluster of one, two or three nodes.
 //!
-//! The files in `outcomes` record how each case ends, with this version and with earlier releases. A row
-//! gives the discovery, the order of the stops and the erased disks, and a column gives the order of the
+//! The files in `outcomes` record how each case ends. A row gives
+//! the discovery, the order of the stops and the erased disks, and a column gives the order of the
 //! boots. A cell has the [letters](Outcome::letter) of five runs, from best to worst.
 //!
-//! `UPDATE_EXAMPLES=1` rewrites `outcomes/current`. `OUTAGES=TEXT` runs only the rows whose labels contain the text.
-//! To record a release, copy this folder and `views.rs` into its checkout, and do the same there.
+//! `UPDATE_EXAMPLES=1` rewrites them. `OUTAGES=TEXT` runs only the rows whose labels contain the text.
 //! `UPDATE_EXAMPLES=quick` does not repeat a case whose first run meets the oracle. Its one letter stands for five.
 
 mod case;
@@ -18,19 +17,18 @@ use self::case::{Boot, Outage};
 use self::oracle::Outcome;
 
 const RUNS: usize = 5;
-const RELEASES: [&str; 2] = ["0.1.5", "0.1.6"];
 
 /// The outcomes of one case, from best to worst.
 type Cell = Vec<Outcome>;
 
-fn path(version: &str, size: usize) -> String {
+fn path(size: usize) -> String {
     let root = env!("CARGO_MANIFEST_DIR");
-    format!("{root}/tests/virtual_time/twins/outages/outcomes/{version}/{size}.txt")
+    format!("{root}/tests/virtual_time/twins/outages/outcomes/{size}.txt")
 }
 
 /// The recorded cells by the label of their row.
-fn read(version: &str, size: usize) -> BTreeMap<String, Vec<Cell>> {
-    let text = std::fs::read_to_string(path(version, size)).unwrap();
+fn read(size: usize) -> BTreeMap<String, Vec<Cell>> {
+    let text = std::fs::read_to_string(path(size)).unwrap();
     let row = |line: &str| {
         let mut words = line.split_whitespace();
         let label = words.next().unwrap().to_owned();
@@ -69,7 +67,7 @@ async fn record(size: usize, only: &str, is_quick: bool) {
         .map(|it| format!("{:RUNS$}", it.label()))
         .collect();
     let mut text = format!("{:30} {}\n", "boot", header.join(" ").trim_end());
-    let before = std::fs::read_to_string(path("current", size)).unwrap_or_default();
+    let before = std::fs::read_to_string(path(size)).unwrap_or_default();
     for outage in Outage::all(size) {
         let mut row = format!("{:30}", outage.label());
         match before.lines().find(|line| line.starts_with(&row)) {
@@ -83,7 +81,7 @@ async fn record(size: usize, only: &str, is_quick: bool) {
         }
         writeln!(text, "{}", row.trim_end()).unwrap();
     }
-    std::fs::write(path("current", size), text).unwrap();
+    std::fs::write(path(size), text).unwrap();
 }
 
 async fn check(size: usize) {
@@ -91,7 +89,7 @@ async fn check(size: usize) {
     if let Some(mode) = std::env::var_os("UPDATE_EXAMPLES") {
         return record(size, &only, mode == "quick").await;
     }
-    let (recorded, mut worse) = (read("current", size), String::new());
+    let (recorded, mut worse) = (read(size), String::new());
     let mut outages = Outage::all(size);
     outages.retain(|outage| outage.label().contains(&only));
     assert!(!outages.is_empty(), "no label contains {only}");
@@ -125,23 +123,4 @@ async fn of_two_nodes() {
 #[ignore = "long: twin is of_two_nodes"]
 async fn of_three_nodes() {
     check(3).await;
-}
-
-#[test]
-fn no_recorded_outcome_is_worse_than_with_a_release() {
-    for (size, cases) in [(1, 12), (2, 192), (3, 1792)] {
-        let current = read("current", size);
-        assert_eq!(current.values().flatten().count(), cases);
-        for release in RELEASES {
-            let released = read(release, size);
-            for (label, cells) in &current {
-                for (now, before) in cells.iter().zip(&released[label]) {
-                    assert!(
-                        !is_worse(now, before),
-                        "{label}: {now:?}, and {before:?} with {release}"
-                    );
-                }
-            }
-        }
-    }
 }

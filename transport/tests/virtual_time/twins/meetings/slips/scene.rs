@@ -191,7 +191,11 @@ impl Scene {
             self.join(target, member).await.unwrap();
             sleep(secs(1)).await;
             if cast.target == Target::Removed {
-                testbed.node(member).force_leave(node.name()).await.unwrap();
+                testbed
+                    .node(member)
+                    .remove_member(node.name())
+                    .await
+                    .unwrap();
             } else {
                 node.leave().await.unwrap();
             }
