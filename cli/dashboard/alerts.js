@@ -39,15 +39,11 @@ export function renderConnection({ connection, reason, status, updatedAt }) {
 
 /** @param {Status} status @param {Member[]} members In display order. */
 export function renderAlerts({ conditions, cluster: { partition } }, members) {
-  const banners =
-    conditions &&
-    conditionCards(
-      conditions,
-      (id) => id === "partition" && partition && sides(partition, members),
-    );
-  // A proxy may send the requests of this page to a member that runs an earlier release.
-  const unknown = "The node runs an earlier release, which reports no conditions. Upgrade it.";
-  render("alerts", ...(banners ?? [banner("Problems may be missing here", unknown)]));
+  const banners = conditionCards(
+    conditions,
+    (id) => id === "partition" && partition && sides(partition, members),
+  );
+  render("alerts", ...banners);
 }
 
 /** @param {string} title @param {string} text @param {Element} [extra] */

@@ -45,7 +45,7 @@
  * @property {{phase: string}} [lifecycle]
  * @property {Leader[]} [leaders]
  * @property {Check[]} [checks]
- * @property {Condition[]} [conditions]
+ * @property {Condition[]} conditions
  *
  * @typedef {object} NodeDetails
  * @property {string} version

@@ -14,8 +14,7 @@ const OF_CLUSTER = [...SHORTFALL, "partition", "members_unready", "still_voting"
 /** @param {Why} why @returns {Child[]} */
 export function memberReport({ report, report_error }) {
   if (report) return reported(report);
-  // A node of an earlier release sends neither field.
-  const reason = report_error ?? "This node's release cannot ask it.";
+  const reason = report_error ?? "";
   return [html("p", {}, icon("suspect"), html("b", {}, " No report: "), printable(reason))];
 }
 

@@ -6,7 +6,7 @@
 # was in maintenance at its last scrape may be down for 30 minutes.
 #
 # Every condition in convoke_condition fires one alert. Where a rule adds another metric with `or`, that
-# covers embedded nodes and earlier releases, which report no conditions.
+# covers embedded nodes, which report no conditions.
 groups:
   - name: convoke
     rules:

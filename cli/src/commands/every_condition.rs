@@ -15,7 +15,7 @@ use crate::model::{Details, Status};
 
 fn printed(status: &Status, warnings: &[&str]) -> String {
     let details = json!({
-        "name": "a@h", "version": "0.1.3", "pid": 1, "data_dir": "/", "warnings": warnings,
+        "name": "a@h", "version": "0.2.0", "pid": 1, "data_dir": "/", "warnings": warnings,
         "gossip": "192.0.2.1:4370", "rpc": "192.0.2.1:5370",
         "discovery": {"strategy": "manual", "enabled": false},
     });
@@ -37,7 +37,7 @@ fn every_condition_is_in_the_status_in_top_and_in_the_metric() {
         let conditions = list(&status, &facts);
         let ids = Vec::from_iter(conditions.iter().map(|it| it.id.as_str()));
         assert_eq!(ids, [kind.id()]);
-        status.conditions = Some(conditions.clone());
+        status.conditions = conditions.clone();
 
         let text = printed(&status, &[]);
         let [main, page] = top::tests::screens(status);
@@ -84,33 +84,10 @@ fn every_command_in_a_remedy_parses() {
 #[test]
 fn the_commands_derive_nothing_beside_the_agents_list() {
     for kind in Kind::all() {
-        let (mut status, _) = examples::cause(kind);
-        status.conditions = Some(Vec::new());
+        let (status, _) = examples::cause(kind);
         let text = printed(&status, &["a port is in use"]);
         assert!(text.ends_with("\nConditions:  none\n"), "{text}");
         let [main, _] = top::tests::screens(status);
         assert!(!main.contains(&format!("{}: ", kind.id())), "{main}");
     }
-}
-
-#[test]
-fn an_agent_without_a_list_is_never_shown_as_healthy() {
-    let text = printed(&examples::healthy(), &[]);
-    assert!(text.contains("Warning:     older_agent: "), "{text}");
-    let [main, _] = top::tests::screens(examples::healthy());
-    assert!(
-        main.contains("▲ older_agent: problems may be missing"),
-        "{main}"
-    );
-
-    let (status, _) = examples::cause(Kind::NoQuorum);
-    let text = printed(&status, &["a port is in use"]);
-    for line in [
-        "no_quorum: waiting for",
-        "startup_warning: a port is in use",
-    ] {
-        assert!(text.contains(line), "{text}");
-    }
-    let [main, _] = top::tests::screens(status);
-    assert!(main.contains("× no_quorum: waiting for"), "{main}");
 }

@@ -46,8 +46,6 @@ pub(super) async fn run(
     {
         let event = serde_json::from_str(&json)?;
         match &exec {
-            // Filtered here too, because a node of release 0.1.0 ignores the filter.
-            _ if !args.filter.matches(&event) => {}
             Some(exec) => exec.handle(event),
             None if args.json => writeln!(out, "{}", escape::json(&json))?,
             None => writeln!(out, "{}", escape::line(&human(&event)))?,

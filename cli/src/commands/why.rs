@@ -210,7 +210,7 @@ mod tests {
             incarnation: 7,
             since: "T0".into(),
             rtt_ms: None,
-            version: "0.1.0".into(),
+            version: "0.2.0".into(),
             tags: Default::default(),
             not_serving: None,
             role: None,

@@ -39,10 +39,10 @@ pub(crate) struct Details {
     /// The epmd registration; null unless the node is in epmd mode.
     pub(crate) epmd: Option<EpmdState>,
     pub(crate) warnings: Vec<String>,
-    /// The setting `kv.total_bytes_max`. Absent before release 0.1.2.
+    /// The setting `kv.total_bytes_max`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kv_total_bytes_max: Option<usize>,
-    /// The setting `kv.value_bytes_max`. Absent before release 0.1.2.
+    /// The setting `kv.value_bytes_max`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) kv_value_bytes_max: Option<usize>,
 }

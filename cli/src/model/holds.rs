@@ -40,7 +40,7 @@ pub(crate) struct HoldUpdate {
     #[serde(default)]
     pub(crate) checks: Option<Vec<CheckReport>>,
     /// The client's service has ended with an error. After three of those for the same tags, at most 30 s
-    /// apart, the node's check `restarts` fails. Releases up to 0.1.5 refuse this field.
+    /// apart, the node's check `restarts` fails.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) crashed: bool,
 }
@@ -53,7 +53,7 @@ pub(crate) enum HoldEvent {
     Opened {
         /// Known only to this client, which passes it with updates.
         id: String,
-        /// Whether the node accepts `probe_failed` in a check. Release 0.1.4 refuses that field.
+        /// Always true. The `convoke run` of 0.1.11 sends `probe_failed` in a check only if it is.
         #[serde(default)]
         accepts_probe_failed: bool,
     },

@@ -32,6 +32,14 @@ fn status_keeps_its_keys_and_their_order() {
       "present": 2,
       "all": 3,
       "since": "2026-11-22T17:02:31.120Z"
+    },
+    "voting": {
+      "epoch": 1,
+      "voters": 3,
+      "unreachable": [],
+      "margin": 1,
+      "reason": null,
+      "seed_failures": []
     }
   },
   "local": "convoke2@10.0.0.2",
@@ -53,7 +61,18 @@ fn status_keeps_its_keys_and_their_order() {
       "version": "0.1.0",
       "tags": {}
     }
-  ]
+  ],
+  "health": {
+    "engine": "running",
+    "log_lines_dropped": 0,
+    "timer_lateness_ms": 0
+  },
+  "lifecycle": {
+    "phase": "ready",
+    "keys_received": 0,
+    "bytes_received": 0
+  },
+  "conditions": []
 }"#;
     let status: Status = serde_json::from_str(text).unwrap();
     assert_eq!(serde_json::to_string_pretty(&status).unwrap(), text);

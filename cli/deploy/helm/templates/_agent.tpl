@@ -31,7 +31,6 @@
     # IPv4 or IPv6, with the default ports.
     - name: CONVOKE_NODE_ADVERTISE
       value: $(POD_IP)
-    {{- if include "convoke.imageIsRecent" . }}
     {{- if not (dig "cluster" "founder" "" .Values.config) }}
     # Only the first pod may form a cluster, so no scale-up forms a second one.
     - name: CONVOKE_CLUSTER_FOUNDER
@@ -41,7 +40,6 @@
     # A service mesh forwards other pods' requests over loopback.
     - name: CONVOKE_HTTP_TRUST_LOOPBACK
       value: "false"
-    {{- end }}
     {{- end }}
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}

@@ -55,14 +55,6 @@
 {{- if and (include "convoke.configInPod" .) (not (dig "cluster" "expect" "" .Values.config)) }}true{{ end }}
 {{- end }}
 
-{{/*
-Whether the image knows the settings of 0.1.3. The chart passes those as variables, because the pods of the
-previous revision may read the same ConfigMap, and an earlier image refuses them.
-*/}}
-{{- define "convoke.imageIsRecent" -}}
-{{- if not (regexMatch "^v?0\\.1\\.[0-2]([^0-9].*)?$" (toString .Values.image.tag)) }}true{{ end }}
-{{- end }}
-
 {{- define "convoke.scheme" -}}
 {{ dig "http" "cert" "" .Values.config | empty | ternary "http" "https" }}
 {{- end }}

@@ -17,14 +17,14 @@ use crate::model::voting::{self, SeedFailure};
 
 const SINCE: &str = "2026-01-01T00:00:00.000Z";
 
-/// One of five members, without a list of conditions.
+/// One of five members.
 pub(crate) fn healthy() -> Status {
     parse(json!({
         "cluster": {
             "name": "prod", "id": "", "size": 5, "fingerprint": "", "quorum": true,
             "voting": {"epoch": 1, "voters": 5, "unreachable": [], "margin": 2, "seed_failures": []},
         },
-        "local": "a@h", "running_nodes": [], "stopped_nodes": [], "members": [],
+        "local": "a@h", "running_nodes": [], "stopped_nodes": [], "members": [], "conditions": [],
         "health": {"engine": "running", "log_lines_dropped": 0, "timer_lateness_ms": 9},
         "lifecycle": {"phase": "ready", "keys_received": 0, "bytes_received": 0},
     }))
@@ -33,8 +33,8 @@ pub(crate) fn healthy() -> Status {
 /// A node that differs from a healthy one by the cause of this condition alone.
 pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
     let (mut status, mut facts) = (healthy(), Facts::default());
-    let health = status.health.as_mut().unwrap();
-    let voting = status.cluster.voting.as_mut().unwrap();
+    let health = &mut status.health;
+    let voting = &mut status.cluster.voting;
     let mut hazard = |it| {
         status.cluster.hazards.push(voting::Hazard::of(&it));
         facts.hazards.push(it);
@@ -93,7 +93,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         }
         Kind::MembersMissing => facts.expected = Expected::Stated(6),
         Kind::StillVoting => {
-            (facts.workers, facts.old_member) = (1, "c@h".parse().ok());
+            facts.workers = 1;
             facts.still_voting.push(peer);
         }
         Kind::MembersFailed => status.stopped_nodes.push(peer),
@@ -182,9 +182,9 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
             status.maintenance = parse(json!({"reason": "new disk", "since": SINCE}));
         }
         Kind::Synchronizing => {
-            status.lifecycle = Some(phase("synchronizing", "fetching the cluster's keys"));
+            status.lifecycle = phase("synchronizing", "fetching the cluster's keys");
         }
-        Kind::Stopping => status.lifecycle = Some(phase("draining", "the node is stopping")),
+        Kind::Stopping => status.lifecycle = phase("draining", "the node is stopping"),
         Kind::PemBlockUnused => concern(
             ConcernKind::UnusedBlock,
             Fault::observed("the second key has no effect"),
@@ -215,7 +215,7 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
     ];
     let waiting = waits.iter().map(|wait| {
         let (mut status, mut facts) = cause(Kind::NoQuorum);
-        status.cluster.voting.as_mut().unwrap().reason = Some(wait.to_string());
+        status.cluster.voting.reason = Some(wait.to_string());
         facts.wait = Some(wait.clone());
         (status, facts)
     });

@@ -283,7 +283,7 @@ impl Kind {
             Self::Synchronizing => "Wait: the node is ready once it has the keys",
             Self::Stopping => "Wait: the process exits when its work is done",
             Self::PemBlockUnused => "Remove the block from the file",
-            // Only an agent of an earlier release gives a hazard as a text, which ends with its remedy.
+            // A hazard's remedy depends on its circumstances, and replaces this one.
             Self::TwoHistories
             | Self::Withdrawn
             | Self::ForeignSeed

@@ -30,9 +30,8 @@ pub(super) fn partition<'a>(status: &'a Status, facts: &Facts) -> Option<&'a Par
 
 /// Puts voters first and workers last, because a message names only the first few.
 pub(super) fn voters_first(lost: &[NodeName], status: &Status, facts: &Facts) -> Vec<NodeName> {
-    let voting = status.cluster.voting.as_ref();
-    let is_voter =
-        |name: &NodeName| voting.is_some_and(|it| it.unreachable.binary_search(name).is_ok());
+    let unreachable = &status.cluster.voting.unreachable;
+    let is_voter = |name: &NodeName| unreachable.binary_search(name).is_ok();
     let mut lost = lost.to_vec();
     lost.sort_by_cached_key(|name| (!is_voter(name), is_worker(name, facts)));
     lost

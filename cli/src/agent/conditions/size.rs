@@ -43,7 +43,7 @@ impl Expected {
 pub(crate) fn needs_absent_members(cluster: &Cluster, facts: &Facts) -> bool {
     let is_short =
         counted(cluster, facts) < facts.expected.count() || !facts.missing_seeds.is_empty();
-    let margin = cluster.voting.as_ref().and_then(|voting| voting.margin);
+    let margin = cluster.voting.margin;
     cluster.quorum
         && may_vote(cluster, facts) <= SIZE_WITH_NAMES_MAX
         && (margin == Some(0) || is_short)
@@ -76,11 +76,10 @@ pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     // A node that is not part of a working cluster cannot judge its size, and has a condition that
     // says why.
     let is_withdrawn = (cluster.hazards.iter()).any(|it| it.kind == Kind::Withdrawn.id());
-    let voting = cluster.voting.as_ref();
-    let Some(voting) = voting.filter(|it| cluster.quorum && it.reason.is_none() && !is_withdrawn)
-    else {
+    let voting = &cluster.voting;
+    if !cluster.quorum || voting.reason.is_some() || is_withdrawn {
         return Vec::new();
-    };
+    }
     let running = counted(cluster, facts);
     let weighed = if workers_add_margin(facts.quorum_rule) {
         cluster.size

@@ -102,7 +102,7 @@ fn the_size_is_judged_against_what_the_cluster_is_meant_to_be() {
         (Stated(2), 2, 2, 1, none),
     ] {
         let mut status = healthy();
-        let voting = status.cluster.voting.as_mut().unwrap();
+        let voting = &mut status.cluster.voting;
         (status.cluster.size, voting.voters) = (running, voters);
         voting.margin = Some(running - (voters / 2 + 1));
         let mut facts = Facts {
@@ -268,7 +268,7 @@ fn an_ipv6_target_is_quoted_for_the_shell() {
 fn lost_voters_are_named_before_other_members() {
     convoke::setting_names::use_agent_keys();
     let (mut status, facts) = cut_off(20, &["c@h", "d@h"]);
-    status.cluster.voting.as_mut().unwrap().unreachable = vec!["d@h".parse().unwrap()];
+    status.cluster.voting.unreachable = vec!["d@h".parse().unwrap()];
     let conditions = list(&status, &facts);
     for condition in &conditions {
         assert!(
@@ -284,7 +284,7 @@ fn a_lost_quorum_names_the_voters_to_start_and_the_members_that_cannot_help() {
     convoke::setting_names::use_agent_keys();
     let (mut status, mut facts) = cause(Kind::NoQuorum);
     status.stopped_nodes = ["b@h", "c@h"].map(|name| name.parse().unwrap()).into();
-    status.cluster.voting.as_mut().unwrap().unreachable = status.stopped_nodes[1..].to_vec();
+    status.cluster.voting.unreachable = status.stopped_nodes[1..].to_vec();
     facts.standbys.push(status.local.clone());
     let conditions = list(&status, &facts);
     assert!(conditions[0].details[0].ends_with("cannot restore quorum: a@h"));

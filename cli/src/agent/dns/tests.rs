@@ -17,7 +17,7 @@ fn member(name: &str, ip: &str, tags: &[(&str, &str)]) -> Arc<Profile> {
         instance: Instance::new(1, 1),
         address: SocketAddr::new(ip.parse().unwrap(), 4370),
         rpc_port: 5370,
-        version: "0.1.2".into(),
+        version: "0.2.0".into(),
         side: None,
         tags: (tags.iter().map(|&(key, value)| (key.into(), value.into()))).collect(),
     })

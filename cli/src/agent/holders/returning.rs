@@ -1,7 +1,7 @@
 //! The holds that a restarted agent waits for before it reports that its tags are back.
 //!
 //! A stopping agent records which tags its clients hold, and the next one waits until each of them has
-//! returned. The record never sets a tag. A crash and the releases up to 0.1.3 write none, so all
+//! returned. The record never sets a tag. A crash writes none, so all
 //! clients also get a fixed time.
 
 use std::path::{Path, PathBuf};

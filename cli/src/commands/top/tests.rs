@@ -15,16 +15,16 @@ fn status(count: usize, failed: usize) -> Status {
     let member = |n| {
         json!({
             "name": format!("n{n}@h"), "address": "10.0.0.1:4370", "incarnation": 1,
-            "state": if n == failed { "failed" } else { "alive" }, "version": "0.1.0",
+            "state": if n == failed { "failed" } else { "alive" }, "version": "0.2.0",
             "since": "2026-01-01T00:00:00.000Z", "rtt_ms": n, "tags": {"zone": format!("Z{}", n % 3)},
         })
     };
-    let status = json!({
-        "cluster": {"name": "prod", "id": "", "size": count, "fingerprint": "", "quorum": true},
-        "local": "n1@h", "running_nodes": [], "stopped_nodes": [], "conditions": [],
-        "members": (1..=count).map(member).collect::<Vec<_>>(),
-    });
-    serde_json::from_value(status).unwrap()
+    let mut status = crate::agent::conditions::examples::healthy();
+    status.cluster.size = count;
+    status.cluster.voting.voters = 0;
+    status.local = "n1@h".parse().unwrap();
+    status.members = serde_json::from_value((1..=count).map(member).collect()).unwrap();
+    status
 }
 
 fn render(state: &mut State, width: u16, height: u16) -> String {
