@@ -36,8 +36,7 @@ pub struct Cluster {
     pub partition: Option<Partition>,
     /// Why the node is down, if it is.
     pub down: Option<Down>,
-    /// The voter set; empty on version 0.1.0.
-    #[serde(default)]
+    /// The voter set.
     pub voting: Voting,
 }
 

@@ -41,7 +41,7 @@ probe() {
         std-*) probe "target-${1#std-}" || command -v micromamba ;;
         musl-unwinder) probe target-x86_64-unknown-linux-musl || compgen -G '/usr/lib/llvm-*/lib/libunwind.a' ;;
         kill) [ -x /bin/kill ] ;;
-        release-*) tests/released-binary --check "${1#release-}" ;;
+        release) tests/released-binary --check ;;
         libfaketime) compgen -G '/usr/lib/*/faketime/libfaketime.so.1' ;;
         npm-packages) [ tests/browser/node_modules/.package-lock.json -nt tests/browser/package-lock.json ] ;;
         memberlist) [ -d /usr/share/gocode/src/github.com/hashicorp/memberlist ] ;;
@@ -94,7 +94,7 @@ can_run() {
             npm-packages) needed="'npm ci' to succeed in tests/browser" ;;
             std-*) needed="micromamba, or rustup target add ${requirement#std-}" ;;
             git) needed="a Git clone" ;;
-            release-*) needed="a Git clone with the commit of ${requirement/-/ }: git fetch --unshallow" ;;
+            release) needed="a Git clone with the commit of the previous release: git fetch --unshallow" ;;
             kube-apiserver) needed="micromamba, or kube-apiserver and kubectl on PATH" ;;
             kube-controller-manager | helm | vault) needed="micromamba, or $requirement on PATH" ;;
             systemd-resolved) needed="apt-get, or systemd-resolved on PATH" ;;

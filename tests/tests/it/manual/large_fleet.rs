@@ -1,15 +1,14 @@
 //! The page "Large fleets", with 48 processes and a real etcd. `production::fleet` runs its commands.
 
 use std::fs;
-use std::net::TcpStream;
 
 use convoke_tests::cluster::wait_until_not_overloaded;
 use convoke_tests::discovering::{LOOKOUTS, wait_until_resting};
-use convoke_tests::server::{Etcd, Haproxy};
-use convoke_tests::{Fleet, Node, curl, eventually, run};
+use convoke_tests::server::Etcd;
+use convoke_tests::{Fleet, Node, curl, eventually};
 
 use super::{read, repository};
-use crate::upgrades::rolling::{is_at_least, released_binary};
+use crate::upgrades::rolling::released_binary;
 
 /// Starts these hosts with one of the page's two files.
 fn start(fleet: &Fleet, etcd: &Etcd, block: usize, hosts: impl Iterator<Item = u8>) -> Vec<Node> {
@@ -187,59 +186,21 @@ fn one_command_removes_several_members_through_a_released_agent() {
 }
 
 #[test]
-fn several_members_are_removed_through_a_proxy_that_passes_only_released_routes() {
-    let fleet = Fleet::new();
-    let nodes = fleet.start_cluster(3);
-    wait_until_ready(&nodes);
-    let (agent, proxy) = (
-        nodes[0].http_address(),
-        format!("{}:8080", fleet.address(9)),
-    );
-    let _proxy = Haproxy::start(&format!(
-        "listen api\n mode http\n bind {proxy}\n server agent {agent}\n \
-         http-request deny if {{ path /v1/cluster/removals }}\n"
-    ));
-    eventually("the proxy listens", || {
-        TcpStream::connect(&proxy).map_err(|error| error.to_string())
-    });
-    let mut removal = fleet.command(&[
-        "--url",
-        &format!("http://{proxy}"),
-        "cluster",
-        "force-leave",
-    ]);
-    removal.args([&nodes[1].name, &nodes[2].name]);
-    run(removal.env("CONVOKE_TOKEN", nodes[0].http_token())).expect_code(0);
-    assert_eq!(nodes[0].view().members.len(), 1);
-}
-
-#[test]
-fn workers_vote_only_while_a_voter_runs_a_release_without_workers() {
+fn workers_get_no_vote_through_a_rollback_and_an_upgrade() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let etcd = Etcd::start(&fleet);
     let mut nodes = start(&fleet, &etcd, 0, 1..=3);
     nodes.extend(start(&fleet, &etcd, 1, 4..=5));
     wait_until_ready(&nodes);
-    // A release without workers refuses their file, so only a voter returns to it.
-    let knows_workers = is_at_least(&released, [0, 1, 6]);
-    let (changed, seats) = if knows_workers {
-        (&[0, 3][..], 3)
-    } else {
-        (&[0][..], 5)
-    };
-    for (binary, voters) in [(Some(&*released), seats), (None, 3)] {
-        for &n in changed {
+    for binary in [Some(&*released), None] {
+        for n in [0, 3] {
             nodes[n].terminate();
             nodes[n].restart_as(|launch| launch.binary(binary));
         }
         Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
         for node in &nodes {
-            node.wait_for_metric("convoke_voters", voters..=voters);
+            node.wait_for_metric("convoke_voters", 3..=3);
         }
         wait_until_ready(&nodes);
-        if voters == 5 {
-            let cause = format!("{} runs 0.1.5", nodes[0].name);
-            nodes[4].wait_for_status_line(&["still_voting", &cause]);
-        }
     }
 }

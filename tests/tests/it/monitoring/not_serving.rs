@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::conditions::wait_for_warnings;
 use crate::services::elections::Process;
-use crate::upgrades::rolling::{is_at_least, released_binary};
+use crate::upgrades::rolling::released_binary;
 
 const OUTPUT: &str = "the pool is empty";
 
@@ -136,14 +136,7 @@ fn a_released_member_relays_the_word_and_still_fetches_that_members_keys() {
     let observer = fleet.start(3);
     observer.join(&released.name);
     wait_for_word(&observer, &resting, Some("maintenance"));
-    if is_at_least(&binary, [0, 1, 5]) {
-        wait_for_word(&released, &resting, Some("maintenance"));
-    } else {
-        eventually("`why` names the release as the reason", || {
-            let told = observer.convoke(&["why", &released.name]).stdout;
-            told.contains("0.1.5 or later").then_some(()).ok_or(told)
-        });
-    }
+    wait_for_word(&released, &resting, Some("maintenance"));
 }
 
 #[test]

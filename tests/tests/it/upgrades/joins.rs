@@ -7,7 +7,7 @@ use std::time::Duration;
 use convoke_tests::discovering::start_at_once;
 use convoke_tests::{Fleet, Network, Node, run};
 
-use super::rolling::{is_at_least, released_binary};
+use super::rolling::released_binary;
 use crate::services::{output, wait_for_output};
 
 /// Long enough for the requests of two commands to cross.
@@ -62,9 +62,10 @@ fn a_list_of_targets_ends_at_the_same_refusals_with_the_other_release() {
         for node in [&members[0], &tried] {
             output(node, &["kv", "put", "db", &node.name]);
         }
-        let mut refusals = vec![(&members[1], "already in the cluster")];
-        // Earlier releases do not have this refusal.
-        refusals.extend(is_at_least(&released, [0, 1, 8]).then_some((&tried, "keys at risk")));
+        let refusals = [
+            (&members[1], "already in the cluster"),
+            (&tried, "keys at risk"),
+        ];
         for (first, reason) in refusals {
             let args = [
                 "--node",

@@ -1,4 +1,4 @@
-//! What the releases have promised, comparisons with them, and rolling upgrades from them.
+//! What the previous release has promised, comparisons with it, and rolling upgrades from it.
 
 pub(crate) mod compatibility;
 mod generated;

@@ -11,8 +11,7 @@ use serde_json::{Value, json};
 
 use super::rolling::services::{put, wait_for_keys};
 use super::rolling::{
-    assert_no_failure, assert_no_failure_after, is_at_least, released_binary, start_joined,
-    wait_until_healthy,
+    assert_no_failure, assert_no_failure_after, released_binary, start_joined, wait_until_healthy,
 };
 
 /// A few more than the default `writers_max`.
@@ -35,11 +34,7 @@ fn an_upgrade_and_a_rollback_lose_no_key_and_no_member() {
     let mut keys = BTreeMap::new();
     put(&nodes[1], &mut keys, "oldest");
     delete_in_a_forgotten_run(&mut nodes, &keys);
-    if is_at_least(&released, [0, 1, 10]) {
-        nodes.iter().for_each(|node| wait_for_keys(node, &keys));
-    } else {
-        assert_deletion_is_ignored(&nodes);
-    }
+    nodes.iter().for_each(|node| wait_for_keys(node, &keys));
 
     for n in 0..3 {
         assert_no_failure_after(&nodes[n], set_up[n]);
@@ -98,16 +93,6 @@ fn delete_in_a_forgotten_run(nodes: &mut [Node], keys: &BTreeMap<String, String>
             .ok_or(smallest.to_string())
     });
     nodes[0].convoke(&["kv", "delete", "lock"]).expect_code(0);
-}
-
-/// Before 0.1.10 the other nodes keep the key, which the upgrade must repair.
-fn assert_deletion_is_ignored(nodes: &[Node]) {
-    throughout("the nodes disagree", Duration::from_secs(3), || {
-        let has_lock = |n: usize| nodes[n].convoke(&["kv", "get", "lock"]).code == Some(0);
-        (has_lock(0) != has_lock(1))
-            .then_some(())
-            .ok_or("they agree".to_owned())
-    });
 }
 
 fn restart_after(nodes: &mut [Node], stopped: Range<usize>, edit: fn(&Node)) {

@@ -1,4 +1,4 @@
-//! What members of release 0.1.5 or later and of the current build tell each other about their service.
+//! What members of the previous release and of the current build tell each other about their service.
 
 use std::fs;
 

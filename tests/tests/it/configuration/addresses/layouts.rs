@@ -1,8 +1,8 @@
-//! The address that a node takes on hosts with several, in this version and in the releases since 0.1.4.
+//! The address that a node takes on hosts with several, in this version and in the previous release.
 
 use convoke_tests::{Fleet, Host, Launch};
 
-use crate::upgrades::rolling::{is_at_least, released_binary};
+use crate::upgrades::rolling::released_binary;
 
 /// A host with the links eth0, eth1 and wg0, in this order, and vip0 before them.
 struct Layout {
@@ -14,8 +14,8 @@ struct Layout {
     /// The address of the host's name.
     named: &'static str,
     seed: Option<&'static str>,
-    /// The choice of 0.1.4, that of 0.1.5, and the right one, which 0.1.6 makes.
-    choices: [&'static str; 3],
+    /// The address that the node must take.
+    choice: &'static str,
 }
 
 /// What most rows have. Debian gives a host's name this address.
@@ -25,13 +25,11 @@ const PLAIN: Layout = Layout {
     interface: "10.0.0.0/8",
     named: "127.0.1.1",
     seed: None,
-    choices: [OWN; 3],
+    choice: OWN,
 };
 const OWN: &str = "10.9.0.3";
 const SHARED: &str = "10.9.0.100";
-const VPN: &str = "10.8.0.1";
 const OWN_V6: &str = "fd09::3";
-const SHARED_V6: &str = "fd09::100";
 
 const LEASED_SINGLE_AND_VPN: &str = "a add 10.9.0.3/32 dev eth1 valid_lft 999 preferred_lft 999, \
     r add 10.9.0.0/16 via 10.9.0.254 dev eth1 onlink, a add 10.8.0.1/24 dev wg0";
@@ -41,14 +39,12 @@ const LAYOUTS: &[Layout] = &[
         name: "a leased /32 beside a VPN",
         network: LEASED_SINGLE_AND_VPN,
         named: OWN,
-        choices: [OWN, VPN, OWN],
         ..PLAIN
     },
     Layout {
         name: "the same, known only from the seed",
         network: LEASED_SINGLE_AND_VPN,
         seed: Some("10.9.0.1"),
-        choices: [OWN, VPN, OWN],
         ..PLAIN
     },
     Layout {
@@ -58,7 +54,7 @@ const LAYOUTS: &[Layout] = &[
         interface: "eth1",
         named: OWN,
         seed: Some("10.9.0.1"),
-        choices: [OWN, SHARED, OWN],
+        choice: OWN,
     },
     Layout {
         name: "keepalived on the host's subnet, where the seed is its address",
@@ -70,27 +66,23 @@ const LAYOUTS: &[Layout] = &[
         name: "keepalived before the lease",
         network: "a add 10.9.0.100/32 dev eth0, a add 10.9.0.3/24 dev eth0, \
             r add default via 10.9.0.254",
-        choices: [SHARED, OWN, OWN],
         ..PLAIN
     },
     Layout {
         name: "a floating address on the public link",
         network: "a add 192.0.2.3/24 dev eth0, a add 10.9.0.100/32 dev eth0, r add default dev eth0, \
             a add 10.9.0.3/24 dev eth1",
-        choices: [SHARED, OWN, OWN],
         ..PLAIN
     },
     Layout {
         name: "direct server return on lo",
         network: "a add 10.9.0.100/32 dev lo, a add 10.9.0.3/24 dev eth0",
         seed: Some("10.9.0.1"),
-        choices: [SHARED, OWN, OWN],
         ..PLAIN
     },
     Layout {
         name: "an anycast address on a device of its own",
         network: "a add 10.9.0.100/32 dev vip0, a add 10.9.0.3/24 dev eth0",
-        choices: [SHARED, OWN, OWN],
         ..PLAIN
     },
     Layout {
@@ -105,7 +97,6 @@ const LAYOUTS: &[Layout] = &[
         network: "a add 10.9.0.3/32 dev lo, a add 10.8.0.1/31 dev eth0, r add default via 10.8.0.0",
         named: OWN,
         seed: Some("10.9.0.1"),
-        choices: [OWN, "10.8.0.1", OWN],
         ..PLAIN
     },
     Layout {
@@ -127,7 +118,6 @@ const LAYOUTS: &[Layout] = &[
         network: "a add 10.9.0.3/24 dev eth0, a add 10.8.0.1/24 dev wg0, r add default dev wg0",
         named: OWN,
         seed: Some("10.9.0.1"),
-        choices: [OWN, VPN, OWN],
         ..PLAIN
     },
     Layout {
@@ -136,7 +126,6 @@ const LAYOUTS: &[Layout] = &[
             r add default via 10.9.0.254",
         named: "10.8.0.1",
         seed: Some("10.9.0.1"),
-        choices: ["10.8.0.1", OWN, OWN],
         ..PLAIN
     },
     Layout {
@@ -144,7 +133,7 @@ const LAYOUTS: &[Layout] = &[
         network: "a add fd09::3/64 dev eth0 nodad, a add fd09::100/128 dev eth0 nodad, \
             r add ::/0 dev eth0",
         interface: "::/0",
-        choices: [SHARED_V6, SHARED_V6, OWN_V6],
+        choice: OWN_V6,
         ..PLAIN
     },
     Layout {
@@ -153,7 +142,7 @@ const LAYOUTS: &[Layout] = &[
             r add ::/0 dev eth0",
         interface: "eth0",
         named: OWN_V6,
-        choices: [SHARED_V6, SHARED_V6, OWN_V6],
+        choice: OWN_V6,
         ..PLAIN
     },
     Layout {
@@ -161,7 +150,7 @@ const LAYOUTS: &[Layout] = &[
         network: "a add fd09::a:b/64 dev eth0 nodad valid_lft 999 preferred_lft 999, \
             a add fd09::3/128 dev eth0 nodad valid_lft 999 preferred_lft 999, r add ::/0 dev eth0",
         interface: "::/0",
-        choices: [OWN_V6; 3],
+        choice: OWN_V6,
         ..PLAIN
     },
 ];
@@ -202,8 +191,6 @@ fn advertised(launch: Launch) -> String {
 #[test]
 fn a_host_takes_its_own_address_at_a_first_start_and_after_an_upgrade() {
     let released = released_binary();
-    let since = |version| usize::from(is_at_least(&released, version));
-    let column = since([0, 1, 5]) + since([0, 1, 6]);
     let mut wrong = Vec::new();
     for layout in LAYOUTS {
         let (host, new, upgraded) = (layout.host(), Fleet::new(), Fleet::new());
@@ -212,7 +199,7 @@ fn a_host_takes_its_own_address_at_a_first_start_and_after_an_upgrade() {
             advertised(layout.launch(&upgraded, &host)),
             advertised(layout.launch(&new, &host)),
         ];
-        let expected = [column, 2, 2].map(|column| layout.choices[column]);
+        let expected = [layout.choice; 3];
         if found != expected {
             wrong.push(format!("{}: {found:?}, not {expected:?}", layout.name));
         }

@@ -237,9 +237,6 @@ fn the_pods_settings_follow_the_values() {
     assert!(first_pod.contains("@shop-convoke-0."), "{first_pod}");
     let named = json!({"config": {"cluster": {"founder": "a@h"}}});
     assert_eq!(founder(named), None);
-    let released = json!({"image": {"tag": "0.1.2"}});
-    assert!(!distrusts(released.clone()));
-    assert_eq!(founder(released), None);
 
     for (values, seconds) in [
         (json!({}), 10),

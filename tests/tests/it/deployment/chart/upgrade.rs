@@ -1,22 +1,14 @@
-//! `helm upgrade` from the released charts, which are in the Git history, on a real API server.
+//! `helm upgrade` from the chart of the previous release, which is in the Git history, on a real API server.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use convoke_tests::server::Kubernetes;
-use convoke_tests::{Fleet, require, rounds, run};
+use convoke_tests::{Fleet, require, run};
 use serde_json::{Value, json};
 
 use super::{config_file, file};
 
-/// The releases whose pods share their configuration in a ConfigMap. Only `--long` tries more than the first.
-const RELEASES: [(&str, &str); 3] = [
-    ("0.1.2", "4130340"),
-    ("0.1.3", "801713c"),
-    ("0.1.4", "9f0187f9"),
-];
-/// The releases that have `configInPod`. The charts of 0.1.5 to 0.1.9 have the templates and values of 0.1.10.
-const RELEASES_WITH_CHOICE: [(&str, &str); 1] = [("0.1.10", "3dce3d4a")];
 const MAPS: &str = "/api/v1/namespaces/fleet/configmaps";
 const SETS: &str = "/apis/apps/v1/namespaces/fleet/statefulsets";
 
@@ -24,50 +16,49 @@ const SETS: &str = "/apis/apps/v1/namespaces/fleet/statefulsets";
 fn a_wrong_key_in_an_upgrade_does_not_reach_the_pods_of_a_released_chart() {
     let fleet = Fleet::new();
     let api = Kubernetes::start(fleet.address(251), None);
-    for (version, commit) in RELEASES.into_iter().take(rounds(1, RELEASES.len())) {
-        require(&format!("release-{version}"));
-        let release = format!("convoke-{commit}");
-        let helm = |chart: &str, flags: &str| install(&api, &release, chart, flags);
-        let get = |path: &str| object(&api, &release, path);
-        let shared = || get(MAPS)["data"]["convoke.toml"].take();
-        let set_revisions = |current: &str, update: &str| {
-            let status = json!({"status": {"currentRevision": current, "updateRevision": update}});
-            let patched = api.request("PATCH", &format!("{SETS}/{release}/status"), &status);
-            patched.expect("the status is writable");
-        };
-        let chart = unpack(commit, fleet.folder());
-        helm(chart.to_str().unwrap(), "--set=config.cluster.name=shop");
-        let released = shared();
+    let release = "convoke-shared";
+    let helm = |chart: &str, flags: &str| install(&api, release, chart, flags);
+    let get = |path: &str| object(&api, release, path);
+    let shared = || get(MAPS)["data"]["convoke.toml"].take();
+    let set_revisions = |current: &str, update: &str| {
+        let status = json!({"status": {"currentRevision": current, "updateRevision": update}});
+        let patched = api.request("PATCH", &format!("{SETS}/{release}/status"), &status);
+        patched.expect("the status is writable");
+    };
+    let chart = unpack(fleet.folder());
+    helm(
+        chart.to_str().unwrap(),
+        "--set=config.cluster.name=shop --set=configInPod=false",
+    );
+    let released = shared();
 
-        helm("./chart", "--reuse-values --set=config.log.levle=debug");
-        let pod = get(SETS)["spec"]["template"].take();
-        let updated = config_file(&pod);
-        assert!(updated.contains("levle") && updated.contains("shop"));
-        let probe = &pod["spec"]["containers"][0]["livenessProbe"];
-        assert_eq!(probe["terminationGracePeriodSeconds"], 2, "{version}");
-        assert_eq!(shared(), released, "{version}");
+    helm(
+        "./chart",
+        "--reuse-values --set=configInPod=true --set=config.log.levle=debug",
+    );
+    let pod = get(SETS)["spec"]["template"].take();
+    let updated = config_file(&pod);
+    assert!(updated.contains("levle") && updated.contains("shop"));
+    let probe = &pod["spec"]["containers"][0]["livenessProbe"];
+    assert_eq!(probe["terminationGracePeriodSeconds"], 2);
+    assert_eq!(shared(), released);
 
-        // The update has paused at its first pod, and the next attempt is wrong too.
-        set_revisions("old", "new");
-        helm("./chart", "--set=config.log.leval=debug");
-        assert_eq!(shared(), released, "{version}");
+    // The update has paused at its first pod, and the next attempt is wrong too.
+    set_revisions("old", "new");
+    helm("./chart", "--set=config.log.leval=debug");
+    assert_eq!(shared(), released);
 
-        set_revisions("new", "new");
-        helm("./chart", "--set=config.log.level=debug");
-        assert!(shared().as_str().unwrap().contains("level = "), "{version}");
+    set_revisions("new", "new");
+    helm("./chart", "--set=config.log.level=debug");
+    assert!(shared().as_str().unwrap().contains("level = "));
 
-        api.helm(&format!("rollback {release} 1"));
-        assert_eq!(shared(), released, "{version}");
-        let volume = get(SETS)["spec"]["template"]["spec"]["volumes"][0].take();
-        assert_eq!(volume["configMap"]["name"], release, "{version}");
-    }
-    for (version, commit) in RELEASES_WITH_CHOICE {
-        require(&format!("release-{version}"));
-        let chart = unpack(commit, fleet.folder());
-        for is_in_pod in [true, false] {
-            let release = format!("convoke-{commit}-{is_in_pod}");
-            assert_choice_is_kept(&api, &chart, &release, is_in_pod);
-        }
+    api.helm(&format!("rollback {release} 1"));
+    assert_eq!(shared(), released);
+    let volume = get(SETS)["spec"]["template"]["spec"]["volumes"][0].take();
+    assert_eq!(volume["configMap"]["name"], release);
+
+    for is_in_pod in [true, false] {
+        assert_choice_is_kept(&api, &chart, &format!("convoke-{is_in_pod}"), is_in_pod);
     }
 }
 
@@ -112,11 +103,12 @@ fn assert_choice_is_kept(api: &Kubernetes, chart: &Path, release: &str, is_in_po
     assert_eq!((file(), sources()), released, "{release}");
 }
 
-/// Returns the directory of the chart of this commit.
-fn unpack(commit: &str, folder: &Path) -> PathBuf {
-    let script = r#"git archive --prefix="$0/" "$0" cli/deploy | tar -xC "$1""#;
+/// Returns the directory of the previous release's chart.
+fn unpack(folder: &Path) -> PathBuf {
+    require("release");
+    let script = r#"git archive "$(tests/released-binary --commit)" cli/deploy | tar -xC "$0""#;
     let mut unpack = Command::new("bash");
-    unpack.args(["-o", "pipefail", "-c", script, commit]);
+    unpack.args(["-o", "pipefail", "-c", script]);
     run(unpack.arg(folder).current_dir(file("../.."))).expect_code(0);
-    folder.join(commit).join("cli/deploy/helm")
+    folder.join("cli/deploy/helm")
 }

@@ -6,7 +6,7 @@ use convoke_tests::{Network, Node, eventually};
 
 use super::{form, launch, short_timers, wait_for_value};
 use crate::partitions::voting::support::{expect_no_lapse, wait_until_settled};
-use crate::upgrades::rolling::{is_at_least, released_binary};
+use crate::upgrades::rolling::released_binary;
 
 /// Removes one of two nodes again and again, because a random cluster ID breaks the tie between them.
 /// The binaries are those of the survivor and of the host that returns.
@@ -30,12 +30,10 @@ fn remove_and_enable_discovery(binaries: [Option<&Path>; 2]) {
             .convoke(&["cluster", "force-leave", &host.name])
             .expect_code(0);
         host.wait_for_status_line(&["was removed"]);
-        if binaries[1].is_none_or(|binary| is_at_least(binary, [0, 1, 5])) {
-            let refused = host.convoke(&["kv", "put", "k", "lost"]);
-            refused
-                .expect_code(1)
-                .expect_complaint(&["was removed", "convoke cluster join"]);
-        }
+        let refused = host.convoke(&["kv", "put", "k", "lost"]);
+        refused
+            .expect_code(1)
+            .expect_complaint(&["was removed", "convoke cluster join"]);
         host.convoke(&["cluster", "discovery", "enable"])
             .expect_code(0);
         wait_until_settled(&nodes);

@@ -253,19 +253,3 @@ fn handlers_inherit_no_socket() {
         "{open}"
     );
 }
-
-#[test]
-#[ignore = "needs TESTS_RELEASED_BINARY=$(tests/released-binary 0.1.1)"]
-fn in_a_mixed_cluster_only_new_members_are_watched_and_all_learn_of_a_crash() {
-    let (fleet, released) = (Fleet::new(), crate::upgrades::rolling::released_binary());
-    let unused = TcpListener::bind(gossip(&fleet, 1)).unwrap();
-    let binary = |n| [1, 4].contains(&n).then_some(&*released);
-    let mut nodes = cluster((1..=5).map(|n| fleet.launch(n).binary(binary(n))));
-    wait_for_metric(&nodes[1..3], CONNECTIONS, 2);
-    for _ in ["a new member", "an old member"] {
-        kill_last(&mut nodes);
-        wait_for_metric(&nodes[1..3], HINTS, 1);
-    }
-    unused.set_nonblocking(true).unwrap();
-    assert!(unused.accept().is_err(), "nobody dials an old member");
-}

@@ -6,12 +6,12 @@ use rustix::process::Signal;
 use super::{SERVICE, run, wait_for_tags};
 use crate::monitoring::conditions::wait_for_warnings;
 use crate::services::dns_interface::{server, wait_for_records};
-use crate::upgrades::rolling::{is_at_least, released_binary};
+use crate::upgrades::rolling::released_binary;
 
 const CONDITIONS: &[&str] = &["instance_tags_left_out", "hold_refused"];
 
 #[test]
-fn srv_lists_each_port_and_a_member_of_0_1_3_lists_one_that_works() {
+fn srv_lists_each_port_before_and_after_an_upgrade() {
     let (fleet, released) = (Fleet::new(), released_binary());
     let old = server(&fleet).binary(Some(&released));
     let mut nodes = [old.start(), fleet.start(2)];
@@ -34,10 +34,7 @@ fn srv_lists_each_port_and_a_member_of_0_1_3_lists_one_that_works() {
         &nodes[1],
         "http_port=80 http_port.81=81 role=web",
     );
-    match is_at_least(&released, [0, 1, 4]) {
-        true => wait_for_ports(&[80, 81]),
-        false => wait_for_ports(&[80]),
-    }
+    wait_for_ports(&[80, 81]);
     blue.signal(Signal::TERM);
     wait_for_ports(&[81]);
 

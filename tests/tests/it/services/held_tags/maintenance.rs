@@ -170,20 +170,3 @@ fn after_disable_a_tag_returns_only_if_its_latest_probe_passed() {
         wait_for_tags(&node, &node, "a=1 b=1");
     }
 }
-
-/// An agent refuses a report with a field that it does not know, as 0.1.4 does `probe_failed`.
-#[test]
-fn beside_a_released_agent_run_keeps_its_tags_through_a_failed_probe() {
-    let fleet = Fleet::new();
-    let node = fleet.launch(1).binary(Some(&released_binary())).start();
-    let file = fleet.folder().join("healthy");
-    fs::write(&file, "").unwrap();
-    let flags = "run --tag a=1 --check-interval 500ms --check-failures 100 --check-command";
-    let mut command = fleet.command(&Vec::from_iter(flags.split(' ')));
-    let probe = format!("cat {}", file.display());
-    let web = Process::start(command.args([&probe, "--", "sleep", "600"]));
-    wait_for_tags(&node, &node, "a=1");
-    fs::remove_file(&file).unwrap();
-    wait_for_check(&node, "sleep-command", "passing", "No such file");
-    assert!(!web.output().contains("cannot hold"), "{}", web.output());
-}

@@ -103,7 +103,7 @@ fn the_stop_signal_replaces_sigterm_and_sigquit_withdraws_the_tags_first() {
 }
 
 /// HAProxy keeps the agent's side of a stream open after the client has closed it. `run` ends the hold
-/// with `DELETE`, or deactivates it on an agent of 0.1.3, which lacks that route.
+/// with `DELETE`.
 #[test]
 fn behind_a_proxy_the_tags_go_before_the_command_also_with_a_released_agent() {
     let (fleet, released) = (Fleet::new(), released_binary());

@@ -28,9 +28,7 @@ pub(super) struct Comparison {
 pub(super) struct Exception {
     /// Whole lines, as a failure prints them.
     pub(super) lines: &'static [&'static str],
-    /// The first release that has the correction.
-    pub(super) since: [u32; 3],
-    /// The wrong result that earlier releases give.
+    /// The wrong result that the previous release gives.
     pub(super) corrects: &'static str,
 }
 
@@ -132,7 +130,6 @@ fn with_overrides(lines: &'static [&'static str]) -> Comparison {
     let current = fleet.launch(1).env("CONVOKE_CLUSTER_NAME", "convoke");
     let exception = Exception {
         lines,
-        since: [0, 0, 0],
         corrects: "the example",
     };
     Comparison {

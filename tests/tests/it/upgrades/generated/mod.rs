@@ -1,10 +1,9 @@
-//! Compares `config check` and `config show` with those of a release, on generated files.
+//! Compares `config check` and `config show` with those of the previous release, on generated files.
 //!
 //! Whatever the release accepts, the current build must accept, with the same effective values. No node
 //! runs, and nothing binds, resolves or contacts the addresses in the files.
 //!
-//! The first seed is `TESTS_SEED`, or else `SEED_OFFSET`, or else 0. These tests work with release 0.1.4
-//! and later ones.
+//! The first seed is `TESTS_SEED`, or else `SEED_OFFSET`, or else 0.
 
 mod comparison;
 mod file;
@@ -15,7 +14,7 @@ use std::ops::Range;
 use convoke_tests::{Fleet, rounds};
 use fastrand::Rng;
 
-use super::rolling::{is_at_least, released_binary};
+use super::rolling::released_binary;
 use comparison::{Comparison, Exception};
 use file::{File, Services};
 use limits::Limit;
@@ -83,11 +82,10 @@ fn every_exception_is_needed_in_full() {
 
 fn with_the_release() -> Comparison {
     let (fleet, released) = (Fleet::new(), released_binary());
-    let applies = |exception: &&Exception| !is_at_least(&released, exception.since);
     Comparison {
         released: fleet.launch(1).binary(Some(&released)),
         current: fleet.launch(1),
-        exceptions: EXCEPTIONS.iter().filter(applies).copied().collect(),
+        exceptions: EXCEPTIONS.to_vec(),
         path: fleet.folder().join("drawn.toml"),
     }
 }

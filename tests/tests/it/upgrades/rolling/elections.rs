@@ -1,10 +1,10 @@
-//! Elections and crash hints between release 0.1.2 or later and the current build.
+//! Elections and crash hints between the previous release and the current build.
 
 use std::path::Path;
 
 use convoke_tests::{Fleet, Node, eventually};
 
-use super::{is_at_least, json, launch, released_binary, start_joined, wait_until_healthy};
+use super::{json, launch, released_binary, start_joined, wait_until_healthy};
 use crate::services::elections::Process;
 
 /// A job that takes a file lock and appends its fencing token to a file. If another leader's job
@@ -15,7 +15,7 @@ const JOB: &str = r#"exec 9>>lock; flock -n 9 || echo overlap >>tokens; echo "$C
 const FLOORS: [u64; 2] = [6_000_000_000_000_000, 7_000_000_000_000_000];
 
 #[test]
-fn tokens_rise_and_terms_do_not_overlap_through_an_upgrade_and_a_rollback() {
+fn keys_stay_tokens_rise_and_terms_do_not_overlap_through_an_upgrade_and_a_rollback() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let mut nodes = start_joined((1..=3).map(|n| launch(&fleet, n, Some(&released))));
     Node::wait_until_voters(&nodes);
@@ -37,12 +37,8 @@ fn tokens_rise_and_terms_do_not_overlap_through_an_upgrade_and_a_rollback() {
         });
         process
     };
-    // Release 0.1.3 added the floor, and the step-down through another member.
-    let is_recent = is_at_least(&released, [0, 1, 3]);
-    let mut floor = match is_recent {
-        true => raise_floor(&nodes[1], FLOORS[0]),
-        false => 0,
-    };
+    let mut floor = raise_floor(&nodes[1], FLOORS[0]);
+    let mut last_writer = put_own_name(&nodes[0]);
     let mut leader = wait_for_term(lead(&nodes[0]));
     assert!(tokens()[0] > floor, "{:?}", tokens());
     for binary in [None, Some(&*released)] {
@@ -58,8 +54,11 @@ fn tokens_rise_and_terms_do_not_overlap_through_an_upgrade_and_a_rollback() {
             wait_until_healthy(&nodes);
             Node::wait_until_voters(&nodes);
             wait_until_all_name(&nodes, *tokens().last().unwrap());
+            let read = nodes[n].convoke(&["kv", "get", "writer"]);
+            assert_eq!(read.expect_code(0).stdout, last_writer);
+            last_writer = put_own_name(&nodes[(n + 1) % 3]);
             assert!(*tokens().last().unwrap() > floor, "{:?}", tokens());
-            if is_recent && n == 0 {
+            if n == 0 {
                 // The leader's node runs the other version.
                 let terms = tokens().len();
                 let step_down = ["leader", "job", "--step-down"];
@@ -82,10 +81,7 @@ fn a_lone_node_continues_the_tokens_of_the_other_version() {
     let launch = launch(&fleet, 1, Some(&released));
     let mut node = launch.env("CONVOKE_CLUSTER_EXPECT", "1").start();
     wait_until_healthy(std::slice::from_ref(&node));
-    let floor = match is_at_least(&released, [0, 1, 3]) {
-        true => raise_floor(&node, FLOORS[0]),
-        false => 0,
-    };
+    let floor = raise_floor(&node, FLOORS[0]);
     let binaries: [Option<&Path>; 3] = [None, Some(&released), None];
     let tokens = binaries.map(|binary| {
         let run = node.convoke(&[
@@ -125,6 +121,13 @@ fn each_version_takes_crash_hints_from_the_other() {
             1,
         );
     }
+}
+
+/// Writes a key, which the node has to hand over when it stops. Returns the value.
+fn put_own_name(node: &Node) -> String {
+    node.convoke(&["kv", "put", "writer", &node.name])
+        .expect_code(0);
+    node.name.clone()
 }
 
 /// Returns the floor that the node reports, which later tokens must exceed.

@@ -1,12 +1,8 @@
-//! Rolling upgrades and rollbacks between a release and the current build.
-//!
-//! `TESTS_RELEASED_BINARY` is the path that `tests/released-binary` prints for a release. Without
-//! it, the tests use 0.1.10. The tests in this file work with any release.
+//! Rolling upgrades and rollbacks between the previous release and the current build.
 
 mod elections;
 pub(super) mod services;
 mod voting;
-mod without_services;
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -86,18 +82,14 @@ fn with_short_timers_an_upgrade_and_a_rollback_cost_no_quorum() {
 }
 
 #[test]
-fn measure_times_the_members_that_support_markers_and_names_the_others() {
+fn measure_times_the_members_of_both_versions() {
     let released = released_binary();
     let (old, new) = (Some(&*released), None);
     let nodes = start_cluster(&Fleet::new(), &[new, old, old, new, old, new]);
-    let (origins, too_old) = match is_at_least(&released, [0, 1, 3]) {
-        true => (&nodes[..2], Vec::new()),
-        false => (&nodes[..1], [1, 2, 4].map(|n| &nodes[n].name).into()),
-    };
-    for origin in origins {
+    for origin in &nodes[..2] {
         let report = json(&origin.convoke(&["measure", "--markers", "3", "--json"]));
-        assert_eq!(report["too_old"], serde_json::json!(too_old));
-        let reached = nodes.len() - 1 - too_old.len();
+        assert_eq!(report["too_old"], serde_json::json!([]));
+        let reached = nodes.len() - 1;
         assert_eq!(report["all"]["time_ms"]["samples"], 3 * reached);
     }
     wait_until_healthy(&nodes);
@@ -135,21 +127,14 @@ fn each_command_line_operates_a_node_of_the_other_version() {
         let nodes = start_cluster(&fleet, &[server, client, client]);
         let peer = nodes[1].name.as_str();
         let command = |binary| launch(&fleet, 1, binary).command(&["--node", &nodes[0].name]);
-        if is_at_least(&released, [0, 1, 3]) {
-            assert_held_tag_spreads(command(client), &nodes);
-            let diagnosis = json(&run(command(client).args(["diagnose", peer, "--json"])));
-            let steps = diagnosis["steps"].as_array().unwrap();
-            let rpc = steps.iter().find(|step| step["step"] == "rpc").unwrap();
-            assert_eq!(rpc["outcome"], "ok", "{diagnosis}");
-        } else if server.is_none() {
-            // The release cannot hold tags, but follows those of other members.
-            assert_held_tag_spreads(command(server), &nodes);
-        }
-        if is_at_least(&released, [0, 1, 4]) {
-            for (action, expected) in [("enable", 1), ("disable", 0)] {
-                run(command(client).args(["maintenance", action])).expect_code(0);
-                assert_eq!(nodes[0].metric("convoke_maintenance"), Ok(expected));
-            }
+        assert_held_tag_spreads(command(client), &nodes);
+        let diagnosis = json(&run(command(client).args(["diagnose", peer, "--json"])));
+        let steps = diagnosis["steps"].as_array().unwrap();
+        let rpc = steps.iter().find(|step| step["step"] == "rpc").unwrap();
+        assert_eq!(rpc["outcome"], "ok", "{diagnosis}");
+        for (action, expected) in [("enable", 1), ("disable", 0)] {
+            run(command(client).args(["maintenance", action])).expect_code(0);
+            assert_eq!(nodes[0].metric("convoke_maintenance"), Ok(expected));
         }
         for args in [
             &["cluster", "status", "--wait-converged"][..],
@@ -180,22 +165,9 @@ fn the_versions_discover_each_other_by_multicast() {
 }
 
 pub(crate) fn released_binary() -> PathBuf {
-    if let Some(path) = std::env::var_os("TESTS_RELEASED_BINARY") {
-        return path.into();
-    }
     let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/released-binary"));
     let built = run_within(without_package_variables(&mut script), BUILD_LIMIT);
     built.expect_code(0).stdout.trim_end().into()
-}
-
-/// Whether `binary` has this version or a later one.
-pub(crate) fn is_at_least(binary: &Path, version: [u32; 3]) -> bool {
-    let printed = run(Command::new(binary).arg("--version")).stdout;
-    let numbers = printed.split_whitespace().nth(1).expect("a version");
-    let numbers = numbers
-        .split('.')
-        .map(|it| it.parse::<u32>().expect("a number"));
-    numbers.ge(version)
 }
 
 fn launch(fleet: &Fleet, n: u8, binary: Option<&Path>) -> Launch {

@@ -1,4 +1,4 @@
-//! Keys, events, queries, calls, votes and rotation between release 0.1.1 or later and the current build.
+//! Keys, events, queries, calls, votes and rotation between the previous release and the current build.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use convoke_tests::{Fleet, Node, eventually, throughout};
 use serde_json::Value;
 
-use super::{is_at_least, json, launch, released_binary, start_joined, wait_until_healthy};
+use super::{json, launch, released_binary, start_joined, wait_until_healthy};
 
 const HANDLER: &str = r#"user:log,query:log,call:log=sh -c 'echo "$CONVOKE_EVENT $(cat) on $CONVOKE_NODE_NAME" | tee -a runs'"#;
 
@@ -86,10 +86,6 @@ fn each_version_leads_a_secret_rotation_of_a_mixed_cluster() {
     for leader in &nodes {
         wait_until_healthy(&nodes);
         let rotated = json(&leader.convoke(&["secret", "rotate", "--json"]));
-        let is_old = !is_at_least(&released, [0, 1, 2]);
-        if leader.name == nodes[0].name && is_old {
-            assert!(rotated["warnings"][0].as_str().unwrap().contains("0.1.1"));
-        }
         for node in &nodes {
             crate::security::wait_for_credentials(node, |credentials| {
                 credentials["secrets"] == serde_json::json!([rotated["fingerprint"]])

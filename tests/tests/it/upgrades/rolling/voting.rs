@@ -1,31 +1,15 @@
-//! Quorum with voters of release 0.1.1 or later.
+//! Quorum with voters of the previous release.
 
 use std::path::Path;
 use std::time::Duration;
 
 use convoke_tests::{Cut, Disk, Fleet, Network, Node};
 
-use super::{is_at_least, launch, released_binary, start_joined};
+use super::{launch, released_binary, start_joined};
 use crate::partitions::voting::support::{
     all, expect_no_lapse, keep_majority, lacks_quorum, observe, serves, wait, wait_until_settled,
     with_seeds,
 };
-
-#[test]
-#[ignore = "needs TESTS_RELEASED_BINARY=$(tests/released-binary 0.1.1)"]
-fn a_campaign_is_refused_and_names_a_member_that_is_too_old() {
-    let (released, fleet) = (released_binary(), Fleet::new());
-    let nodes =
-        start_joined([launch(&fleet, 1, None), launch(&fleet, 2, Some(&released))].into_iter());
-    wait_until_settled(&nodes);
-    let lead = |node: &Node| fleet.convoke(&["--node", &node.name, "lead", "job", "--", "true"]);
-    lead(&nodes[0])
-        .expect_code(1)
-        .expect_complaint(&["upgrade", &nodes[1].name]);
-    lead(&nodes[1])
-        .expect_code(1)
-        .expect_complaint(&["a version without this command"]);
-}
 
 #[test]
 fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
@@ -64,12 +48,9 @@ fn a_stale_host_of_the_release_joins_a_rebuilt_cluster() {
     }
     let mut nodes = start(&[4, 5, 6], None);
     let mut stale = old.remove(0);
-    stale.restart_as(|with_old_seeds| {
-        // Since 0.1.3, a node that still has seeds in its old cluster stays in that cluster.
-        let launch = match is_at_least(&released, [0, 1, 3]) {
-            true => keep_majority(launch(&fleet, 1, Some(&released))),
-            false => with_old_seeds,
-        };
+    stale.restart_as(|_| {
+        // A node that still has seeds in its old cluster stays in that cluster.
+        let launch = keep_majority(launch(&fleet, 1, Some(&released)));
         with_seeds(launch, &fleet, &[4])
     });
     nodes.push(stale);
