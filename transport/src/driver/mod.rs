@@ -266,8 +266,8 @@ impl Driver {
     }
 
     fn follow_credentials(&mut self) {
-        let status = self.shared.credential_store.status();
-        self.checkpointer.on_credentials(&mut self.engine, &status);
+        let store = &self.shared.credential_store;
+        self.checkpointer.on_credentials(&mut self.engine, store);
     }
 
     /// Handles the packets that arrived during a pause, until a step passes without input.

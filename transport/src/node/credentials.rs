@@ -1,6 +1,7 @@
 //! The API for a running node's credentials, and the task that keeps them current.
 
 use std::collections::HashMap;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -185,12 +186,12 @@ pub(super) async fn open(
 }
 
 /// Reloads changed files, closes connections that are no longer valid, and logs concerns.
-pub(super) async fn maintain(shared: Arc<Shared>) {
+pub(super) async fn maintain(shared: Arc<Shared>, data_dir: Option<PathBuf>) {
     let mut current = shared.identity.initial();
     let (mut warned, tasks) = (HashMap::new(), &shared.tasks);
     tasks.spawn_lasting(
         "credential reload",
-        watch_files(shared.credential_store.clone(), tasks.clone()),
+        watch_files(shared.credential_store.clone(), data_dir, tasks.clone()),
     );
     loop {
         log_concerns(&shared, &mut warned);

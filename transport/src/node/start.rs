@@ -159,7 +159,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, local_state);
     engine.restore_separation(separation);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
-    checkpointer.on_credentials(&mut engine, &shared.credential_store.status());
+    checkpointer.on_credentials(&mut engine, &shared.credential_store);
     if let Some(store) = store {
         let store = first_write(store, checkpointer.compose(&engine), &shared.tasks).await?;
         checkpointer.keep(StateWriter::start(
@@ -226,7 +226,8 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     );
     let probes = probes::probe(shared.clone(), published.clone(), seeds.clone());
     tasks.spawn_lasting("seed probe", probes);
-    tasks.spawn_lasting("credential", credentials::maintain(shared.clone()));
+    let credentials = credentials::maintain(shared.clone(), options.data_dir.clone());
+    tasks.spawn_lasting("credential", credentials);
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
     let address_warning = Monitor::spawn(&shared, &published, &ports, hints.clone());
     shared.tasks.spawn(Box::new(driver).run(inputs));

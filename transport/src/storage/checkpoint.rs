@@ -4,10 +4,14 @@
 //! `RESERVE` above the current incarnation. The ceiling is raised when half of that reserve is used. A
 //! restart begins above the ceiling.
 
+use std::path::PathBuf;
+use std::sync::Arc;
+
 use convoke_core::{Engine, Incarnation, Instant, Membership, NodeName};
 
+use crate::credentials::store::CredentialStore;
 use crate::options::Options;
-use crate::security::{CredentialStatus, Mode};
+use crate::security::Mode;
 use crate::storage::cadence;
 use crate::storage::file::StoredState;
 use crate::storage::writer::StateWriter;
@@ -29,6 +33,7 @@ pub(crate) struct Checkpointer {
     discovery_stopped: bool,
     /// See [`StoredState::secrets`].
     secrets: Vec<String>,
+    secret_file: Option<Arc<PathBuf>>,
     /// The [move](Engine::moves) after which the stored keys were written. `None` if they are even older.
     keys_after: Option<u32>,
     written: Option<Membership>,
@@ -56,6 +61,7 @@ impl Checkpointer {
             secrets: stored
                 .map(|state| state.secrets.clone())
                 .unwrap_or_default(),
+            secret_file: None,
             keys_after: stored
                 .is_none_or(|state| !state.has_former_keys)
                 .then_some(0),
@@ -111,15 +117,17 @@ impl Checkpointer {
     }
 
     /// Follows the node's secrets, and tells the engine if none of the previous ones is left.
-    pub(crate) fn on_credentials(&mut self, engine: &mut Engine, status: &CredentialStatus) {
+    pub(crate) fn on_credentials(&mut self, engine: &mut Engine, store: &CredentialStore) {
+        let (status, file) = (store.status(), store.rotatable_file());
         let secrets = if status.mode == Mode::Secret {
             &status.secrets[..]
         } else {
             &[]
         };
-        if self.secrets == secrets {
+        if self.secrets == secrets && self.secret_file == file {
             return;
         }
+        self.secret_file = file;
         let previous = std::mem::replace(&mut self.secrets, secrets.to_vec());
         let is_kept = |secret| secrets.contains(secret);
         if !previous.is_empty() && !secrets.is_empty() && !previous.iter().any(is_kept) {
@@ -211,6 +219,7 @@ impl Checkpointer {
             tombstones: engine.tombstones(),
             votes: engine.vote_record().cloned(),
             secrets: self.secrets.clone(),
+            secret_file: (self.secret_file.as_ref()).map(|it| it.to_string_lossy().into()),
             separation: engine.separation(),
             has_former_keys: self.keys_after != Some(engine.moves()),
         }

@@ -109,6 +109,12 @@ pub(crate) fn has_lock(dir: &Path) -> bool {
     dir.join(LOCK).is_file()
 }
 
+/// Whether a node is running on the directory.
+pub(super) fn is_locked(dir: &Path) -> bool {
+    File::open(dir.join(LOCK))
+        .is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
+}
+
 /// Fails if the directory of a running node has neither its lock file nor its state file. It may then be
 /// the empty mount point of a volume, and new files would hide that.
 pub(crate) fn require_claimed(dir: &Path) -> Result<(), StoreError> {

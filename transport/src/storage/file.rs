@@ -52,6 +52,8 @@ pub(crate) struct StoredState {
     pub(crate) votes: Option<VoteRecord>,
     /// The fingerprints of the node's secrets. Empty in PKI mode, and in a file from before version 0.1.7.
     pub(crate) secrets: Vec<String>,
+    /// The canonical path of their file, if a rotation can rewrite it.
+    pub(crate) secret_file: Option<String>,
     pub(crate) separation: Separation,
     /// The node has moved, and `kv.log` may still have its former keys. That file names only the cluster
     /// id, which a move need not change.
@@ -149,6 +151,14 @@ impl Store {
         }
     }
 
+    /// The state in another node's directory, if it can be read. Takes no lock and changes nothing.
+    pub(super) fn peek(dir: &Path) -> Option<StoredState> {
+        match Self::read(dir).ok()? {
+            Found::State(state) => Some(*state),
+            Found::Nothing | Found::Damaged { .. } => None,
+        }
+    }
+
     /// Fails if the state file is invalid and no node has used the directory, because the file may then
     /// belong to another program.
     fn refuse_foreign(dir: &Path) -> Result<(), StoreError> {
@@ -237,6 +247,8 @@ struct Content<'a> {
     votes: Option<VoteRecord>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     secret_fingerprints: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    secret_file: Option<String>,
     #[serde(default, skip_serializing_if = "Separation::is_empty")]
     separation: Separation,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -259,6 +271,7 @@ fn to_text(remembered: &StoredState) -> String {
         tombstones,
         votes,
         secrets,
+        secret_file,
         separation,
         has_former_keys,
     } = remembered;
@@ -281,6 +294,7 @@ fn to_text(remembered: &StoredState) -> String {
             .collect(),
         votes: votes.clone(),
         secret_fingerprints: secrets.clone(),
+        secret_file: secret_file.clone(),
         separation: separation.clone(),
         has_former_keys: *has_former_keys,
     };
@@ -327,6 +341,7 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
         tombstones: tombstones.map_err(|error| damaged(&error))?,
         votes: content.votes,
         secrets: content.secret_fingerprints,
+        secret_file: content.secret_file,
         separation: content.separation,
         has_former_keys: content.has_former_keys,
     })
@@ -396,6 +411,7 @@ mod tests {
             tombstones: vec![(NodeId(u64::MAX - 1), Admission(7))],
             votes: None,
             secrets: Vec::new(),
+            secret_file: None,
             separation: Default::default(),
             has_former_keys: false,
         }

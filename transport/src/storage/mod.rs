@@ -13,6 +13,7 @@ pub(crate) mod health;
 pub(crate) mod kv_backup;
 pub(crate) mod kv_log;
 pub(crate) mod maintenance;
+pub(crate) mod neighbors;
 pub(crate) mod reaped;
 mod renaming;
 pub(crate) mod tags;

@@ -226,6 +226,7 @@ mod tests {
             tombstones: Vec::new(),
             votes: None,
             secrets: Vec::new(),
+            secret_file: None,
             separation: Default::default(),
             has_former_keys: false,
         }

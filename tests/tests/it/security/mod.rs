@@ -35,9 +35,7 @@ pub(crate) fn wait_for_credentials(node: &Node, holds: impl Fn(&Value) -> bool) 
 }
 
 fn metric(node: &Node, name: &str) -> f64 {
-    let page = convoke_tests::http::Request::get("/metrics")
-        .send(node.http_address())
-        .body;
+    let page = node.api().get("/metrics").expect("the node answers");
     let value = page
         .lines()
         .find_map(|line| line.strip_prefix(&format!("convoke_{name} ")));

@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 
 use super::{convoke, credentials, read, replace, wait_for_credentials};
 
+const SECRET_FILE: &str = "CONVOKE_SECURITY_SECRET_FILE";
+
 /// Starts a cluster in which each node has its own copy of the secret. Returns the nodes and the
 /// paths of the copies.
 fn cluster<const N: usize>(fleet: &Fleet, autoclean: &str) -> ([Node; N], [PathBuf; N]) {
@@ -18,7 +20,7 @@ fn cluster<const N: usize>(fleet: &Fleet, autoclean: &str) -> ([Node; N], [PathB
             .launch(n as u8 + 1)
             .args(&["--log-level", "trace,quinn=info,quinn_proto=info"]);
         launch
-            .env("CONVOKE_SECURITY_SECRET_FILE", format!("secret{n}"))
+            .env(SECRET_FILE, format!("secret{n}"))
             .env("CONVOKE_CLUSTER_AUTOCLEAN", autoclean)
             .start()
     });
@@ -217,4 +219,93 @@ fn three_edits_of_the_file_rotate_the_secret_while_nodes_lag_behind() {
         assert_eq!(credentials(node)["secrets"], json!([fingerprint.trim()]));
         assert!(node.events_of("member_failed", &peer.name).is_empty());
     }
+}
+
+/// The other cluster has a second host, whose node has a copy of the shared file.
+#[test]
+fn a_rotation_spares_another_cluster_that_shares_the_secret_file() {
+    let fleet = Fleet::new();
+    let path = |file: &str| fleet.folder().join(file);
+    let old = convoke(&fleet, "secret generate");
+    for file in ["shared", "own", "far", "copy"] {
+        replace(&path(file), &old);
+    }
+    let start = |n, cluster, file| {
+        let launch = fleet.launch(n).args(&["--cluster-name", cluster]);
+        launch.env(SECRET_FILE, file).start()
+    };
+    let staging = [(1, "shared"), (2, "shared"), (3, "own")];
+    let staging = staging.map(|(n, file)| start(n, "staging", file));
+    Node::form_cluster(&staging);
+    Node::wait_until_voters(&staging);
+    let mut near = start(4, "shop", "shared");
+    let expect_refusal = |near: &Node| {
+        // The last leader's file is not shared, so the refusal comes from another member.
+        for leader in [&staging[0], &staging[2]] {
+            let refused = leader.convoke(&["secret", "rotate", "--force"]);
+            (refused.expect_code(1)).expect_complaint(&[&near.name, "security.secret_file"]);
+            assert_eq!(read(path("shared")), old);
+        }
+    };
+    expect_refusal(&near);
+
+    let far = start(5, "shop", "far");
+    far.join(&near.name);
+    Node::wait_until_one(&[&near, &far]);
+    near.terminate();
+    expect_refusal(&near);
+
+    near.restart_as(|launch| launch.env(SECRET_FILE, "copy"));
+    // A node without peers loses nothing, and is no obstacle once it has stopped.
+    start(6, "trial", "shared").terminate();
+    staging[0].convoke(&["secret", "rotate"]).expect_code(0);
+    assert_ne!(read(path("shared")), old);
+    assert_eq!(read(path("copy")), old);
+    Node::wait_until_one(&[&near, &far]);
+}
+
+#[test]
+fn a_rotation_spares_another_cluster_of_the_same_name() {
+    let fleet = Fleet::new();
+    let (mut nodes, files) = cluster::<2>(&fleet, "5m");
+    let old = read(&files[0]);
+    nodes[0].terminate();
+    let other = fleet.launch(3).env(SECRET_FILE, "secret0").start();
+    other.convoke(&["health", "--wait", "1m"]).expect_code(0);
+    let refused = other.convoke(&["secret", "rotate"]);
+    (refused.expect_code(1)).expect_complaint(&["another cluster", &nodes[0].name]);
+    assert_eq!(read(&files[0]), old);
+}
+
+#[test]
+fn a_node_whose_file_goes_back_to_the_retired_secret_stays_and_says_so() {
+    let fleet = Fleet::new();
+    let (nodes, files) = cluster::<2>(&fleet, "5m");
+    let old = read(&files[0]);
+    nodes[0].convoke(&["secret", "rotate"]).expect_code(0);
+    let restore = |n: usize| {
+        replace(&files[n], &old);
+        nodes[n].wait_for_status_line(&["gone back to a retired secret"])
+    };
+    let expect_repaired = || {
+        for node in &nodes {
+            wait_for_credentials(node, |found| found["reload_error"].is_null());
+            assert!(!node.log().contains("was refused"), "{}", node.log());
+        }
+        Node::wait_until_one(&nodes.each_ref());
+    };
+    restore(1);
+    assert_eq!(credentials(&nodes[0])["reload_error"], Value::Null);
+    replace(&files[1], read(&files[0]));
+    expect_repaired();
+
+    // No file has the current secret any more.
+    restore(0);
+    let line = restore(1);
+    let remedy = line.split('`').nth(1).expect(&line);
+    let words: Vec<_> = remedy.split(' ').skip(1).collect();
+    nodes[1].convoke(&words).expect_code(0);
+    expect_repaired();
+    let new = read(&files[0]);
+    assert!(new == read(&files[1]) && !new.contains(old.trim()));
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use convoke_core::NodeName;
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, TrustAnchor, UnixTime};
 use rustls::sign::CertifiedKey;
 use zeroize::Zeroizing;
 
@@ -29,6 +29,8 @@ pub(crate) struct Credentials {
     /// The key of a derived certificate, as PKCS#8. Empty in PKI mode.
     pub(super) derived_key: Zeroizing<Vec<u8>>,
     pub(super) trust: Arc<Trust>,
+    /// The authorities of the secrets that this process has authenticated with, the latest first.
+    presented: Vec<TrustAnchor<'static>>,
     /// One for each accepted secret, the active one first.
     pub(super) secrets: Vec<DerivedKeys>,
     pub(crate) pki: Option<Pki>,
@@ -46,13 +48,8 @@ impl Credentials {
         previous: Option<&Self>,
     ) -> Result<Self, CredentialError> {
         let failed = |error: &dyn std::fmt::Display| CredentialError::Generate(error.to_string());
+        let anchors = anchors(secrets).map_err(|error| failed(&error))?;
         let secrets: Vec<_> = secrets.iter().map(DerivedKeys::from).collect();
-        let mut anchors = Vec::new();
-        for secret in &secrets {
-            let (_, root) = shared_secret::authority(secret).map_err(|error| failed(&error))?;
-            let anchor = webpki::anchor_from_trusted_cert(&root).map_err(|error| failed(&error))?;
-            anchors.push(anchor.to_owned());
-        }
         let unchanged = previous.filter(|previous| match (mode, &pki) {
             _ if previous.mode != mode => false,
             (Mode::Pki, Some(pki)) => without_process_id(&previous.own.cert) == pki.chain(),
@@ -64,12 +61,12 @@ impl Credentials {
             (None, Mode::Pki, None) => return Err(CredentialError::NoPkiFiles),
             (None, Mode::Secret, _) => derive(name, &secrets[0]).map_err(|error| failed(&error))?,
         };
-        let earlier = previous
-            .iter()
-            .flat_map(|it| it.trust.secrets.iter().chain(&it.trust.retired));
-        let retired = earlier.filter(|anchor| !anchors.contains(anchor));
+        let earlier = previous.iter().flat_map(|it| &it.presented);
+        let earlier = earlier.filter(|anchor| anchors.first() != Some(anchor));
+        let presented = anchors.first().into_iter().chain(earlier);
+        let presented = presented.take(SECRETS_MAX).cloned().collect();
         let trust = Trust {
-            retired: retired.take(SECRETS_MAX).cloned().collect(),
+            retired: previous.map_or_else(Vec::new, |it| it.retired_after(&anchors)),
             secrets: anchors,
             authorities: pki.as_ref().map(|pki| pki.authorities.clone()),
             algorithms: provider().signature_verification_algorithms,
@@ -80,9 +77,39 @@ impl Credentials {
             own,
             derived_key,
             trust: Arc::new(trust),
+            presented,
             secrets,
             pki,
         })
+    }
+
+    /// The secrets that are retired once the node accepts only `next`.
+    ///
+    /// A rotation retires a secret that the node has authenticated with, after it has accepted the
+    /// successor beside it. A swap in one step or a return to a former secret retires nothing, because
+    /// the dropped secret may still be the cluster's.
+    fn retired_after(&self, next: &[TrustAnchor<'static>]) -> Vec<TrustAnchor<'static>> {
+        let accepted = &self.trust.secrets;
+        let is_rotation = next.first().is_some_and(|active| {
+            accepted.first() == Some(active)
+                || (accepted.contains(active) && !self.presented.contains(active))
+        });
+        let replaced = accepted.iter();
+        let replaced = replaced.filter(|anchor| is_rotation && self.presented.contains(anchor));
+        let retired = replaced.chain(&self.trust.retired);
+        let retired = retired.filter(|anchor| !next.contains(anchor));
+        retired.take(SECRETS_MAX).cloned().collect()
+    }
+
+    /// Whether `secrets` would take the node back to a retired secret, and drop all that it accepts.
+    pub(crate) fn is_undone_by(&self, secrets: &[Secret]) -> bool {
+        let (accepted, retired) = (&self.trust.secrets, &self.trust.retired);
+        !accepted.is_empty()
+            && !retired.is_empty()
+            && anchors(secrets).is_ok_and(|next| {
+                next.first().is_some_and(|active| retired.contains(active))
+                    && !next.iter().any(|anchor| accepted.contains(anchor))
+            })
     }
 
     /// Verifies a peer's chain. Returns its expiry time in seconds since 1970, or `None` if it
@@ -123,6 +150,14 @@ impl Credentials {
     }
 }
 
+fn anchors(secrets: &[Secret]) -> Result<Vec<TrustAnchor<'static>>, Box<dyn std::error::Error>> {
+    let anchor = |secret| {
+        let (_, root) = shared_secret::authority(&DerivedKeys::from(secret))?;
+        Ok(webpki::anchor_from_trusted_cert(&root)?.to_owned())
+    };
+    secrets.iter().map(anchor).collect()
+}
+
 type Derived = (Arc<CertifiedKey>, Zeroizing<Vec<u8>>);
 
 fn derive(name: &NodeName, secret: &DerivedKeys) -> Result<Derived, Box<dyn std::error::Error>> {
@@ -157,5 +192,39 @@ pub(super) fn without_process_id<'a, 'b>(
     match chain {
         [rest @ .., last] if last.starts_with(PROCESS_ID) => rest,
         _ => chain,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_rotation_retires_a_secret() {
+        let name = "a@h".parse().unwrap();
+        let secrets = [(); 3].map(|()| Secret::generate());
+        // Each word is the content of the secret file, and each digit a secret.
+        for (files, retired) in [
+            ("0 01 10 1", "0"),
+            ("0 01 1", "0"),
+            ("0 01 10 1 12 21 2", "01"),
+            ("0 01 10 1 2", "0"),
+            ("0 01 10 1 10 01 0", "1"),
+            ("0 1", ""),
+            ("0 01 0", ""),
+            ("0 01 10 0", ""),
+        ] {
+            let mut credentials = None;
+            for file in files.split(' ') {
+                let held = file.bytes().map(|n| secrets[usize::from(n - b'0')].clone());
+                let held: Vec<_> = held.collect();
+                let next = Credentials::new(&name, Mode::Secret, &held, None, credentials.as_ref());
+                credentials = Some(next.unwrap());
+            }
+            let credentials = credentials.unwrap();
+            let found = (0..3).filter(|&n| credentials.is_undone_by(&secrets[n..=n]));
+            let found: String = found.map(|n| n.to_string()).collect();
+            assert_eq!(found, retired, "{files}");
+        }
     }
 }

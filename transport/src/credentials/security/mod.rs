@@ -73,7 +73,8 @@ pub enum Secrets {
     /// These secrets.
     Fixed(Keyring),
     /// A regular file in the format of [`Keyring::load`]. The node follows changes to it, and
-    /// [`Node::rotate_secret`](crate::Node::rotate_secret) rewrites it.
+    /// [`Node::rotate_secret`](crate::Node::rotate_secret) rewrites it. A node with a data directory
+    /// lists that in the hidden file `.NAME.nodes` beside it, so that another cluster's rotation finds it.
     File(PathBuf),
 }
 
@@ -153,7 +154,7 @@ pub enum CredentialError {
     /// The secret file is unusable.
     #[error(transparent)]
     Secret(#[from] KeyringError),
-    /// A PEM file is unusable.
+    /// A PEM file is unusable, or the secret file has gone back to a secret that a rotation retired.
     #[error("cannot use {} as {}: {}", path.display(), renamed(.purpose), renamed(.problem))]
     File {
         /// What the file is for, with its configuration key.

@@ -2,14 +2,15 @@
 //!
 //! A change takes effect completely or not at all. The methods that access files are blocking.
 
+mod followers;
 mod stamp;
 mod step;
 mod watcher;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use convoke_core::NodeName;
 use tokio::sync::Notify;
 
@@ -20,6 +21,8 @@ use crate::secret::{Keyring, KeyringError, Secret, SecretError, file};
 use crate::security::{
     Concern, CredentialError, CredentialStatus, Mode, NameBinding, Secrets, Security,
 };
+use crate::setting_names::either;
+pub(crate) use followers::followers;
 pub(crate) use stamp::Stamps;
 pub(crate) use step::{Step, StepError};
 pub(crate) use watcher::watch_files;
@@ -32,6 +35,9 @@ pub(crate) struct CredentialStore {
     bindings: Vec<NameBinding>,
     settings: ArcSwap<Security>,
     status: ArcSwap<CredentialStatus>,
+    keyring: ArcSwapOption<Keyring>,
+    /// See [`Self::rotatable_file`].
+    rotatable_file: ArcSwapOption<PathBuf>,
     /// The files as they were last loaded. The lock orders changes; readers do not take it.
     loaded: Mutex<Stamps>,
     /// Signalled after every change.
@@ -48,11 +54,13 @@ impl CredentialStore {
         settings: Security,
     ) -> Result<Self, CredentialError> {
         let stamps = Stamps::of(&settings);
-        let (credentials, status) = load(name, &given, &bindings, &settings, None)?;
+        let (credentials, status, keyring) = load(name, &given, &bindings, &settings, None)?;
         Ok(Self {
             identity: Identity::with(name, credentials),
             given,
             bindings,
+            keyring: ArcSwapOption::from_pointee(keyring),
+            rotatable_file: ArcSwapOption::from_pointee(rotatable_file(&settings, &status)),
             settings: ArcSwap::from_pointee(settings),
             status: ArcSwap::from_pointee(status),
             loaded: Mutex::new(stamps),
@@ -71,6 +79,11 @@ impl CredentialStore {
 
     pub(crate) fn status(&self) -> Arc<CredentialStatus> {
         self.status.load_full()
+    }
+
+    /// The canonical path of the secret file, if a rotation can rewrite it.
+    pub(crate) fn rotatable_file(&self) -> Option<Arc<PathBuf>> {
+        self.rotatable_file.load_full()
     }
 
     /// What needs attention in the loaded certificate files.
@@ -120,7 +133,10 @@ impl CredentialStore {
         // Lock the directory, because nodes on one host may share the file.
         let _exclusive = file::lock_directory(path).map_err(unwritten)?;
         let before = load_regular(path).map_err(|error| failed(&error))?;
-        let after = step.apply(before.clone())?;
+        // A rotation also repairs a file that has gone back to a retired secret.
+        let is_undone = self.identity.credentials().is_undone_by(before.secrets());
+        let held = self.keyring.load_full().filter(|_| is_undone);
+        let after = step.apply(held.as_deref().unwrap_or(&before).clone())?;
         if after != before {
             file::replace(path, after.to_text().as_bytes(), 0o600).map_err(unwritten)?;
         }
@@ -131,7 +147,7 @@ impl CredentialStore {
     fn apply(&self, loaded: &mut Stamps, settings: Arc<Security>) -> Result<(), CredentialError> {
         let (name, previous) = (self.identity.name(), self.identity.credentials());
         let stamps = Stamps::of(&settings);
-        let (credentials, status) = load(
+        let (credentials, status, keyring) = load(
             name,
             &self.given,
             &self.bindings,
@@ -146,6 +162,9 @@ impl CredentialStore {
             );
         }
         self.identity.replace(credentials);
+        self.keyring.store(keyring.map(Arc::new));
+        let file = rotatable_file(&settings, &status);
+        self.rotatable_file.store(file.map(Arc::new));
         self.status.store(Arc::new(status));
         self.settings.store(settings);
         *loaded = stamps;
@@ -166,18 +185,23 @@ fn secret_file(settings: &Security) -> Option<&Path> {
     }
 }
 
+fn rotatable_file(settings: &Security, status: &CredentialStatus) -> Option<PathBuf> {
+    let file = secret_file(settings).filter(|_| status.secret_writable)?;
+    file.canonicalize().ok()
+}
+
 fn load(
     name: &NodeName,
     given: &Secret,
     bindings: &[NameBinding],
     settings: &Security,
     previous: Option<&Credentials>,
-) -> Result<(Credentials, CredentialStatus), CredentialError> {
+) -> Result<(Credentials, CredentialStatus, Option<Keyring>), CredentialError> {
     let keyring = match &settings.secrets {
         _ if !settings.accepts(Mode::Secret) => None,
         Secrets::FromOptions => Some(Keyring::from(given.clone())),
         Secrets::Fixed(keyring) => Some(keyring.clone()),
-        Secrets::File(path) => Some(load_regular(path)?),
+        Secrets::File(path) => Some(load_keyring(path, previous)?),
     };
     let pki = settings
         .accepts(Mode::Pki)
@@ -195,10 +219,25 @@ fn load(
         revoked,
         reload_error: None,
     };
-    Ok((
-        Credentials::new(name, settings.mode, secrets, pki, previous)?,
-        status,
-    ))
+    let credentials = Credentials::new(name, settings.mode, secrets, pki, previous)?;
+    Ok((credentials, status, keyring))
+}
+
+/// Loads the secret file. Fails if a running node would return to a secret that its peers have retired.
+fn load_keyring(path: &Path, previous: Option<&Credentials>) -> Result<Keyring, CredentialError> {
+    let keyring = load_regular(path)?;
+    if !previous.is_some_and(|it| it.is_undone_by(keyring.secrets())) {
+        return Ok(keyring);
+    }
+    Err(CredentialError::File {
+        purpose: "the secret file",
+        path: path.into(),
+        problem: format!(
+            "it has gone back to a retired secret (fingerprint {}): update whatever restored it, and copy another member's file to this host, or {}",
+            fingerprint(keyring.active()),
+            either("run `convoke secret rotate`", "call Node::rotate_secret")
+        ),
+    })
 }
 
 /// Loads the PKI files. Fails if a running node would change to a certificate that peers would reject.
