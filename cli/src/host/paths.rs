@@ -1,6 +1,5 @@
 //! The default locations of data, secrets and sockets on this host.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use convoke_core::NodeName;
@@ -52,36 +51,23 @@ impl Places {
         }
     }
 
-    /// Where systemd keeps the state of the unit's dynamic user, with [`Places::data_root`] as a link
-    /// to it. `None` unless this is root with the system's directories.
-    pub(crate) fn private_data_root(&self) -> Option<&'static Path> {
-        let is_system = self.root && self.data_root() == Path::new(SYSTEM_DATA_ROOT);
-        is_system.then_some(Path::new("/var/lib/private/convoke"))
+    /// Whether this is root with the system's directories.
+    pub(crate) fn is_system(&self) -> bool {
+        self.root && self.data_root() == Path::new(SYSTEM_DATA_ROOT)
     }
 
-    /// Whether the service's next start or reload makes it the owner of `path`. The units of earlier
-    /// releases do not do that, and none follows a link out of the state directory.
+    /// Whether the service's next start or reload makes it the owner of `path`. Neither follows a link
+    /// out of the state directory.
     pub(crate) fn awaits_handover(&self, path: &Path) -> bool {
-        let contains = |root: &Path| {
-            Some(
-                path.canonicalize()
-                    .ok()?
-                    .starts_with(root.canonicalize().ok()?),
-            )
-        };
-        let unit = || UNIT_FILES.iter().find_map(|it| fs::read_to_string(it).ok());
-        self.private_data_root().and_then(contains) == Some(true)
-            && unit().is_some_and(|it| it.contains("\nExecStartPre=-+/bin/chown "))
+        let resolved = (path.canonicalize(), self.data_root().canonicalize());
+        self.has_service() && matches!(resolved, (Ok(path), Ok(root)) if path.starts_with(&root))
     }
 
     /// Whether this is root on a host that has the supplied unit.
     pub(crate) fn has_service(&self) -> bool {
-        let is_installed = || {
-            UNIT_FILES.iter().any(|it| Path::new(it).exists())
-                && Path::new("/run/systemd/system").exists()
-        };
-        self.private_data_root()
-            .is_some_and(|it| it.exists() || is_installed())
+        self.is_system()
+            && UNIT_FILES.iter().any(|it| Path::new(it).exists())
+            && Path::new("/run/systemd/system").exists()
     }
 
     /// The default data directory of a node.

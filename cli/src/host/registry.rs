@@ -3,7 +3,7 @@
 //! A running node keeps a locked entry in the run directory with the path of its control socket. An
 //! entry is stale if its socket refuses connections, or if its socket is missing and the entry is
 //! not locked. Whoever finds a stale entry removes it. The lock alone cannot decide, because
-//! release 0.1.0 does not lock its entry.
+//! some file systems have no locks.
 
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};

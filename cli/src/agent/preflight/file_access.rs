@@ -2,9 +2,6 @@
 //!
 //! The agent's user is the owner of its data directory. Root can read everything, so it judges by modes,
 //! and reports only what is certain.
-//!
-//! From version 257, systemd leaves a dynamic user's directory to `nobody`, and maps that owner for the
-//! service. A file of `nobody` elsewhere is then not the agent's.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
@@ -16,13 +13,12 @@ use rustix::process::geteuid;
 use super::is_readable;
 use crate::config::http::Listen;
 use crate::config::{Discovery, Effective, SYSTEM_FILE};
-use crate::host::paths::{Places, SYSTEM_RUN_DIR};
+use crate::host::paths::Places;
 
 /// The bits of a mode for other users. Those for the group and the owner are shifted by 3 and 6.
 const READ: u32 = 4;
 const WRITE: u32 = 2;
 const SEARCH: u32 = 1;
-const NOBODY: u32 = 65534;
 const DATA_FILES: [&str; 6] = [
     "lock",
     "state.json",
@@ -32,7 +28,7 @@ const DATA_FILES: [&str; 6] = [
     "maintenance.json",
 ];
 
-/// The directory whose owner is the agent's user. `None` if the node has never run here, or runs as root.
+/// The directory whose owner is the agent's user. `None` if the node has never run here, or is root's.
 fn agent(effective: &Effective, data_dir: &Path) -> Option<Metadata> {
     let root = Places::of_process().data_root();
     let is_installed = effective.hidden_file.is_some()
@@ -42,18 +38,9 @@ fn agent(effective: &Effective, data_dir: &Path) -> Option<Metadata> {
     if let Some(unit) = owned(&root).filter(|_| is_installed) {
         return Some(unit);
     }
-    // Each start writes that file again.
-    let ran_as_root = (data_dir.join("state.json").metadata()).is_ok_and(|it| it.uid() == 0);
-    owned(data_dir).filter(|_| !ran_as_root)
-}
-
-/// Whether the directory's owner stands for a dynamic user.
-fn is_mapped(agent: &Metadata, places: &Places) -> bool {
-    let runs_as_another = || match Path::new(SYSTEM_RUN_DIR).metadata() {
-        Ok(runtime) => ![0, NOBODY].contains(&runtime.uid()),
-        Err(_) => places.data_root().is_symlink(),
-    };
-    agent.uid() == NOBODY && places.private_data_root().is_some() && runs_as_another()
+    // The first start creates that file. Its owner stays, whereas one run as root replaces the others.
+    let is_roots = (data_dir.join("lock").metadata()).is_ok_and(|it| it.uid() == 0);
+    owned(data_dir).filter(|it| !is_roots || it.uid() == geteuid().as_raw())
 }
 
 /// Whether this process runs as the unprivileged user of this host's agent.
@@ -71,22 +58,7 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
         return Vec::new();
     }
     let places = Places::of_process();
-    let (is_mapped, root) = (is_mapped(&agent, &places), places.data_root());
-    let user = match is_mapped {
-        true => "a dynamic user".to_owned(),
-        false => format!("user {}", agent.uid()),
-    };
-    // A file keeps its group, which may share it with another user. A mapped mount knows only one group.
-    let owner = if is_mapped {
-        format!("{}:{}", agent.uid(), agent.gid())
-    } else {
-        agent.uid().to_string()
-    };
-    let may_own = |path: &Path| {
-        !is_mapped
-            || path.starts_with(&root)
-            || (places.private_data_root()).is_some_and(|it| path.starts_with(it))
-    };
+    let user = agent.uid();
     let denial = |file: &PathBuf| {
         // The agent reaches its data directory, perhaps by a mount of its own.
         let directories = file
@@ -96,18 +68,16 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
         let mut needs = directories
             .map(|it| (it, SEARCH))
             .chain([(file.as_path(), READ)]);
-        let (path, bit) = needs.find(|(path, bit)| is_denied(&agent, path, *bit, may_own(path)))?;
+        let (path, bit) = needs.find(|(path, bit)| is_denied(&agent, path, *bit))?;
         let shown = path.display();
         let fix = match bit {
             SEARCH => format!("run `chmod o+x {shown}`"),
-            _ if may_own(path) => format!("run `chown {owner} {shown}`"),
-            _ if path == Path::new(SYSTEM_FILE) => format!("run `chmod o+r {shown}`"),
-            _ => format!("move it into {}, and name it there", root.display()),
+            _ => format!("run `chown {user} {shown}`"),
         };
         // The agent itself may have a capability or a group that the modes do not show.
         (!is_agent || !is_readable(file)).then(|| {
             format!(
-                "the agent runs as {user}, who cannot read {}: {fix}",
+                "the agent runs as user {user}, who cannot read {}: {fix}",
                 file.display()
             )
         })
@@ -115,10 +85,12 @@ pub(super) fn denials(effective: &Effective, data_dir: &Path) -> Vec<String> {
     let mut files = files(effective, data_dir, is_agent);
     files.retain(|it| !places.awaits_handover(it));
     let is_closed =
-        !is_agent && !places.awaits_handover(data_dir) && is_denied(&agent, data_dir, WRITE, true);
+        !is_agent && !places.awaits_handover(data_dir) && is_denied(&agent, data_dir, WRITE);
     let closed = is_closed.then(|| {
         let dir = data_dir.display();
-        format!("the agent runs as {user}, who cannot write to {dir}: run `chown -R {owner} {dir}`")
+        format!(
+            "the agent runs as user {user}, who cannot write to {dir}: run `chown -R {user} {dir}`"
+        )
     });
     closed
         .into_iter()
@@ -160,15 +132,16 @@ fn files(effective: &Effective, data_dir: &Path, is_agent: bool) -> Vec<PathBuf>
 }
 
 /// The agent's further groups are unknown, so any group but root's may be one of them.
-fn is_denied(agent: &Metadata, path: &Path, bit: u32, may_own: bool) -> bool {
+fn is_denied(agent: &Metadata, path: &Path, bit: u32) -> bool {
     let Ok(file) = path.metadata() else {
         return false;
     };
     let allows = |shift: u32| file.mode() & (bit << shift) != 0;
     let has_acl = || getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
     let may_be_in_group = || file.gid() != 0 || agent.gid() == 0 || has_acl();
-    match may_own && file.uid() == agent.uid() {
-        true => !allows(6),
-        false => !(allows(0) || (allows(3) && may_be_in_group())),
+    if file.uid() == agent.uid() {
+        !allows(6)
+    } else {
+        !(allows(0) || (allows(3) && may_be_in_group()))
     }
 }

@@ -5,9 +5,7 @@
 //! read here is only a warning, unless this host's agent cannot read it either. If the configuration does not set `node.name`, a certificate or
 //! data directory that does not match the default name is also only a warning.
 
-mod dbus;
 mod file_access;
-mod leftovers;
 mod renaming;
 pub(super) mod second_secret;
 pub(super) mod unnamed;
@@ -24,7 +22,7 @@ use super::credentials::is_pipe;
 use crate::agent::api::tls::{FileError, Tls};
 use crate::agent::{api, discovery};
 use crate::config::http::Listen;
-use crate::config::{Discovery, Effective, Origin, Problem, SYSTEM_FILE, pitfalls};
+use crate::config::{Discovery, Effective, Origin, Problem, pitfalls};
 use crate::host::paths::Places;
 use crate::text::escape;
 
@@ -103,13 +101,7 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
             paths.into_iter().flatten().all(|it| is_readable(it)),
         );
     }
-    let places = Places::of_process();
-    let of_host = [
-        leftovers::left_behind(&places),
-        dbus::check_without_bus(&places, effective),
-        renaming::warning(effective, &data_dir),
-    ];
-    for warning in of_host.into_iter().flatten() {
+    if let Some(warning) = renaming::warning(effective, &data_dir) {
         findings.add(warning, false);
     }
     findings.is_agent = file_access::is_agent(effective, &data_dir);
@@ -203,8 +195,4 @@ impl Findings {
 
 pub(super) fn is_readable(path: &Path) -> bool {
     access(path, Access::READ_OK).is_ok()
-}
-
-fn is_for_service(places: &Places, effective: &Effective) -> bool {
-    places.has_service() && effective.file.as_deref() == Some(SYSTEM_FILE.as_ref())
 }

@@ -6,8 +6,7 @@ use std::path::Path;
 
 use tracing::warn;
 
-use super::is_for_service;
-use crate::config::{Effective, Origin};
+use crate::config::{Effective, Origin, SYSTEM_FILE};
 use crate::exit::{Code, Exit};
 use crate::host::paths::Places;
 
@@ -27,15 +26,16 @@ pub(crate) fn refuse_second_secret(
     let takes_defaults = security.secret_file.is_none()
         && !security.uses_pki()
         && !matches!(effective.origin("node.data_dir"), Origin::Flag(_));
-    let is_beside_service =
-        places.private_data_root().is_some() && data_dir.starts_with(&root) && secret.exists();
+    let is_beside_service = places.is_system() && data_dir.starts_with(&root) && secret.exists();
     if !(takes_defaults && is_beside_service) {
         return Ok(());
     }
     let is_owned = data_dir.metadata().is_ok_and(|it| it.uid() != 0);
     if !is_owned || !matches!(own.try_exists(), Ok(false)) {
         let read = |it: &Path| it.is_file().then(|| fs::read(it).ok());
-        if is_for_service(places, effective) && read(&own) != read(&secret) {
+        let is_for_service =
+            places.has_service() && effective.file.as_deref() == Some(SYSTEM_FILE.as_ref());
+        if is_for_service && read(&own) != read(&secret) {
             let (own, secret) = (own.display(), secret.display());
             warn!(
                 "this node uses the secret {own}, and the service uses {secret}: to join the \

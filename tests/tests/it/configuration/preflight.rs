@@ -2,8 +2,12 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 
-use convoke_tests::{Fleet, Launch, Run, run};
+use convoke_tests::{Fleet, Launch, Run, eventually, run};
+
+use crate::services::elections::{Process, wrapped};
+use crate::services::held_tags::users::{NOBODY, as_nobody};
 
 fn check(fleet: &Fleet, name: &str, settings: &str) -> (Run, Launch) {
     let text = format!("node.name = {name:?}\n{settings}");
@@ -108,4 +112,52 @@ fn what_a_start_warns_of_is_reported() {
         checked.expect_code(code).expect_complaint(&[cause]);
         launch.start().wait_for_log(&[cause]);
     }
+}
+
+#[test]
+fn state_that_root_has_rewritten_fails_the_check_until_its_remedy() {
+    let fleet = Fleet::new();
+    let (launch, home) = (fleet.launch(1), fleet.folder().display());
+    let shell = |script: &str| {
+        run(Command::new("sh").args(["-ec", script])).expect_code(0);
+    };
+    // The folder of the fleet may be in one that only root can enter.
+    let parent = fleet.folder().parent().unwrap().display();
+    let prepare = format!(
+        "mount -t tmpfs none /run && mkdir /run/home && mount --bind {home} /run/home && \
+         mount -t tmpfs none {parent} && mkdir {home} && mount --bind /run/home {home}"
+    );
+    let start = || as_nobody(&prepare, &launch.start_command());
+    let run_as_service = || {
+        let _agent = Process::start(&mut start());
+        eventually("the agent stores a key", || {
+            let put = run(&mut launch.command(&["kv", "put", "a", "b"]));
+            (put.code == Some(0)).then_some(()).ok_or(put.stderr)
+        });
+        run(&mut launch.command(&["stop"])).expect_code(0);
+    };
+    let check = || {
+        let mut check = launch.command(&["config", "check"]);
+        check.env("CONVOKE_NODE_NAME", launch.name());
+        let script = format!("{prepare} && exec \"$0\" \"$@\"");
+        run(&mut wrapped(
+            &["unshare", "--mount", "sh", "-c", &script],
+            &check,
+        ))
+    };
+    let mut first = start();
+    shell(&format!(
+        "mkdir -p {home}/run; chown -R {NOBODY}:{NOBODY} {home}"
+    ));
+    run_as_service();
+    check().expect_code(0);
+
+    launch.clone().start().terminate();
+    run(&mut first).expect_code(78);
+    let refused = check();
+    refused.expect_code(78).expect_complaint(&["state.json"]);
+    let quoted = refused.stderr.split('`').skip(1).step_by(2);
+    quoted.for_each(shell);
+    check().expect_code(0);
+    run_as_service();
 }

@@ -290,6 +290,7 @@ fn the_unit_matches_the_programs_behavior() {
     for (key, value) in [
         ("Type", "notify"),
         ("ExecStart", "/usr/local/bin/convoke start"),
+        ("User", "convoke"),
         ("WatchdogSec", "30s"),
         ("Restart", "on-failure"),
         ("RestartPreventExitStatus", "78"),

@@ -10,6 +10,7 @@ use convoke_tests::{Fleet, Run, artifact, run, run_within};
 use crate::manual::links::assert_links_resolve;
 
 const PATIENCE: Duration = Duration::from_secs(240);
+const RELEASE_HEADING: &str = concat!("\n## ", env!("CARGO_PKG_VERSION"), "\n");
 
 fn build(binary: &Path, out: &Path) -> Run {
     convoke_tests::require("dpkg-shlibdeps");
@@ -60,6 +61,8 @@ fn the_release_is_complete_and_its_program_runs_the_demo() {
         ),
         ("usr/share/zsh/vendor-completions/_convoke", "force-leave"),
         ("usr/share/convoke/alerts.yml", "ConvokePartition"),
+        ("usr/lib/sysusers.d/convoke.conf", "u convoke "),
+        ("usr/share/doc/convoke/CHANGELOG.md", RELEASE_HEADING),
         ("usr/share/doc/convoke/README.md", "](cli/docs/commands.md)"),
         (
             "usr/share/doc/convoke/copyright",
@@ -112,6 +115,8 @@ fn expect_same_in_archive(archive: &str, root: &Path, folder: &Path) {
         ),
         ("share/convoke/convoke.toml", "[cluster]"),
         ("share/zsh/site-functions/_convoke", "force-leave"),
+        ("lib/sysusers.d/convoke.conf", "u convoke "),
+        ("share/doc/convoke/CHANGELOG.md", RELEASE_HEADING),
         ("share/doc/convoke/LICENSE", "Apache License"),
     ] {
         let text = fs::read_to_string(prefix.join(path)).expect(path);
@@ -174,6 +179,53 @@ fn an_upgrade_keeps_the_operators_configuration_without_a_prompt() {
         }
         dpkg("--purge", "convoke");
         assert!(!config.exists(), "a purge deletes it, after {first}");
+    }
+}
+
+/// Fills the state directory `$1` and the configuration's with credentials and data.
+const USED_HOST: &str = r#"mkdir -p etc/convoke "$1/convoke@h"
+[ "$1" = var/lib/convoke ] || ln -s private/convoke var/lib/convoke
+"$0" secret generate | tee "$1/secret" "$1/renamed" >etc/convoke/cluster.key
+echo ours >etc/convoke/firewall.nft
+cd "$1"
+for file in convoke-read.token http.key convoke@h/http.token convoke@h/http.read-token convoke@h/http.service-token; do
+    echo 0123456789abcdef >$file
+done
+cp secret convoke@h/kv.log
+echo {} >convoke@h/state.json"#;
+
+#[test]
+fn a_purge_deletes_the_credentials_and_names_the_keys() {
+    for state in ["var/lib/convoke", "var/lib/private/convoke"] {
+        let root = tempfile::tempdir().unwrap();
+        let shell = |script: &str| {
+            let mut shell = Command::new("sh");
+            shell.args(["-ec", script]).arg(artifact("convoke"));
+            shell.arg(state).env("DPKG_ROOT", root.path());
+            let done = run(shell.current_dir(&root));
+            done.expect_code(0);
+            done
+        };
+        let postrm = super::file("debian/postrm");
+        let postrm = |action| shell(&format!("sh '{}' {action}", postrm.display()));
+        let files = || shell("find etc var -type f | sort").stdout;
+        shell(USED_HOST);
+        let before = files();
+        postrm("remove");
+        assert_eq!(files(), before);
+
+        let purged = postrm("purge");
+        let (keys, state) = (
+            format!("{state}/convoke@h/kv.log"),
+            format!("{state}/convoke@h/state.json"),
+        );
+        assert_eq!(
+            files(),
+            format!("etc/convoke/firewall.nft\n{keys}\n{state}\n")
+        );
+        purged.expect_complaint(&[&keys]);
+        shell(purged.stderr.split('\'').nth(1).expect("a command"));
+        assert_eq!(shell("find var -name 'convoke*'").stdout, "");
     }
 }
 

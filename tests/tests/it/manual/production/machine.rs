@@ -60,6 +60,11 @@ impl Machine {
         }
         machine.write("etc/passwd", USERS);
         machine.write("etc/group", GROUPS);
+        // As on most distributions, dynamic users can be looked up, if libnss-systemd is installed.
+        machine.write(
+            "etc/nsswitch.conf",
+            "passwd: files systemd\ngroup: files systemd\n",
+        );
         fs::write(
             machine.path("etc/stock_buffers.so"),
             convoke_tests::STOCK_BUFFERS,

@@ -17,14 +17,14 @@ chmod 644 /etc/hosts
 hostname web"#;
 const GENERATE: &str = "convoke secret generate --out secret
 convoke secret generate --token --out convoke-read.token";
-const COPY: &str = "cp secret convoke-read.token /var/lib/convoke/";
-const START: &str = "systemctl start convoke && convoke health --wait 1m";
+pub(super) const COPY: &str = "cp secret convoke-read.token /var/lib/convoke/";
+pub(super) const START: &str = "systemctl start convoke && convoke health --wait 1m";
 /// A container image forbids packages to restart services.
-const ALLOW_RESTARTS: &str =
+pub(super) const ALLOW_RESTARTS: &str =
     "test ! -e /usr/sbin/policy-rc.d || mount --bind /bin/true /usr/sbin/policy-rc.d";
 
 /// A host with the release, a configuration and, in root's home directory, the credentials.
-fn site() -> Site {
+pub(super) fn site() -> Site {
     let mut site = Site::of(Program::Linked, &[]);
     site.install(1);
     site.host(1).start_journal();
@@ -34,7 +34,7 @@ fn site() -> Site {
 }
 
 #[track_caller]
-fn expect_complaint(host: &Machine, script: &str, code: i32, words: &[&str]) {
+pub(super) fn expect_complaint(host: &Machine, script: &str, code: i32, words: &[&str]) {
     host.shell(script).expect_code(code).expect_complaint(words);
 }
 
@@ -80,10 +80,10 @@ fn the_service_survives_late_credentials_and_roots_own_start() {
 fn a_token_stays_shared_through_a_reload_a_restart_and_a_package_upgrade() {
     let site = site();
     let host = site.host(1);
-    let drop_in = "[Service]\nDynamicUser=no\nUser=convoke\nStateDirectoryMode=0711\n";
+    let drop_in = "[Service]\nStateDirectoryMode=0711\n";
     host.write("etc/systemd/system/convoke.service.d/user.conf", drop_in);
     host.write("root/postinst", POSTINST);
-    host.expect("systemd-sysusers --inline 'u convoke' 'u monitor'; systemctl daemon-reload");
+    host.expect("systemd-sysusers --inline 'u monitor'; systemctl daemon-reload");
     host.expect(&format!("{ALLOW_RESTARTS}\n{COPY}\n{START}"));
     let token = "/var/lib/convoke/convoke-read.token";
     for (given, kept) in [
@@ -95,7 +95,7 @@ fn a_token_stays_shared_through_a_reload_a_restart_and_a_package_upgrade() {
         for step in [
             "systemctl reload convoke",
             "systemctl restart convoke",
-            "sh postinst configure 0.1.6",
+            "sh postinst configure 0.2.0",
         ] {
             let found = host.expect(&format!(
                 "chown {given} {token}; chmod 640 {token}; {step} >&2; stat -c %U:%G {token}"
@@ -110,26 +110,6 @@ fn a_token_stays_shared_through_a_reload_a_restart_and_a_package_upgrade() {
     assert_eq!(
         host.expect("stat -Lc %U:%G /var/lib/convoke/link"),
         "root:root\n"
-    );
-}
-
-#[test]
-fn in_an_id_mapped_directory_the_unit_leaves_no_other_owner_or_group() {
-    let site = site();
-    let host = site.host(1);
-    host.expect(&format!(
-        "{COPY}\ncd /var/lib/convoke; chown 65534:65534 .; chown 1000:1000 secret"
-    ));
-    let unit = include_str!("../../../../../cli/deploy/convoke.service");
-    for command in unit
-        .lines()
-        .filter_map(|it| it.strip_prefix("ExecStartPre=-+"))
-    {
-        host.expect(&command.replace("$$", "$").replace("%%", "%"));
-    }
-    assert_eq!(
-        host.expect("stat -c %u:%g /var/lib/convoke/* | sort -u"),
-        "65534:65534\n"
     );
 }
 
@@ -174,7 +154,7 @@ fn a_stopped_host_is_told_of_its_new_name_and_root_can_read_the_keys_of_the_old_
 }
 
 #[test]
-fn a_check_that_runs_systemctl_passes_after_the_printed_remedy() {
+fn a_check_that_runs_systemctl_passes() {
     require("dbus");
     let site = site();
     let host = site.host(1);
@@ -183,14 +163,7 @@ fn a_check_that_runs_systemctl_passes_after_the_printed_remedy() {
     host.expect(&format!(
         "echo \"{line}\" >>/etc/convoke/convoke.toml\n{COPY}\n{START}"
     ));
-    host.expect(
-        "convoke kv put a b; until convoke cluster status | grep check_failing; do sleep 0.2; done",
-    );
-    let warning = host.shell("convoke config check").stderr;
-    let remedy = warning.split('`').nth(1).expect(&warning);
-    assert!(include_str!("../../../../../cli/docs/install.md").contains(remedy));
-    host.expect(&format!("systemctl stop convoke\n{remedy}\n{START}"));
-    host.expect("convoke health --serving --wait 1m; convoke kv get a");
+    host.expect("convoke health --serving --wait 1m");
     assert_eq!(host.shell("convoke config check").stderr, "");
 }
 
@@ -225,7 +198,7 @@ fn the_journal_selects_the_problems_of_the_agent_and_of_run() {
 }
 
 #[test]
-fn a_half_erased_host_and_a_renamed_one_are_reported_before_their_start() {
+fn a_renamed_host_is_reported_before_its_start_and_an_erased_one_has_no_secret() {
     let site = site();
     let host = site.host(1);
     host.expect(&format!("{COPY}\n{START}\nhostname web.example.test"));
@@ -234,31 +207,26 @@ fn a_half_erased_host_and_a_renamed_one_are_reported_before_their_start() {
     host.expect("sed -i 's/{hostname}/web/' /etc/convoke/convoke.toml; systemctl reload convoke");
     host.expect("while convoke cluster status | grep host_renamed; do sleep 0.1; done");
 
-    host.expect("systemctl stop convoke; rm -rf /var/lib/convoke");
-    let check = "convoke config check /etc/convoke/convoke.toml";
-    expect_complaint(host, check, 0, &["would start with them"]);
-    host.write("root/postinst", POSTINST);
-    expect_complaint(host, "sh postinst configure", 0, &["earlier installation"]);
+    host.expect("convoke kv put a b; systemctl stop convoke; rm -rf /var/lib/convoke");
+    // The home directories of all machines are in /var/lib/machines.
+    let search =
+        "grep -rlFf secret /etc/convoke /var/lib --exclude-dir machines --exclude-dir shared";
+    host.shell(search).expect_code(1);
     let install = site.production.blocks("Install").remove(0).script;
-    host.expect(&format!("{install}{COPY}"));
-    let remedy = "rm -r /var/lib/private/convoke";
-    expect_complaint(host, check, 0, &["cannot start", remedy]);
-    host.expect(&format!("{remedy}\n{START}"));
+    host.expect(&format!("{install}{COPY}\n{START}"));
+    assert_eq!(host.expect("convoke kv list --json").trim(), "[]");
 }
 
-/// From version 257, systemd leaves the state directory to `nobody`.
 #[test]
-fn the_remedy_for_an_unreadable_file_does_not_take_nobody_for_the_agent() {
+fn the_service_starts_after_the_remedy_for_an_unreadable_file() {
     let site = site();
     let host = site.host(1);
     host.expect(&format!("{COPY}\n{START}\nsystemctl stop convoke"));
-    let file = "/etc/convoke/convoke.toml";
-    host.expect(&format!(
-        "chown -R 65534:65534 /var/lib/convoke/ {file}; chmod 600 {file}"
-    ));
-    let (check, remedy) = ("convoke config check", format!("chmod o+r {file}"));
-    expect_complaint(host, check, 78, &["a dynamic user", &remedy]);
-    host.expect(&format!("{remedy}\n{check}\n{START}"));
+    host.expect("chmod 600 /etc/convoke/convoke.toml");
+    let refused = host.shell("convoke config check");
+    let remedy = refused.expect_code(78).stderr.split('`').nth(1);
+    let remedy = remedy.expect("a command");
+    host.expect(&format!("{remedy}\nconvoke config check\n{START}"));
 }
 
 /// `dpkg` needs more of a system than these machines have, so the test runs the package's script.
@@ -272,7 +240,7 @@ fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
         "rmdir /var/lib/convoke; sh postinst configure\n{COPY}\n{START}"
     ));
     let run = || host.expect("systemctl show -p InvocationID convoke");
-    let (first, upgrade) = (run(), "sh postinst configure 0.1.5");
+    let (first, upgrade) = (run(), "sh postinst configure 0.2.0");
     host.expect("echo 'bogus = 1' >>/etc/convoke/convoke.toml");
     expect_complaint(host, upgrade, 0, &["bogus", "previous version"]);
     assert_eq!(run(), first);

@@ -10,6 +10,7 @@ mod page;
 mod procedures;
 mod shortages;
 mod site;
+mod upgrade;
 mod workload;
 
 use convoke_tests::{Network, eventually, require};

@@ -4,9 +4,7 @@ use super::site::{Program, Site};
 
 const START: &str = "echo 'cluster.expect = 1' >/etc/convoke/convoke.toml
 chmod 644 /etc/convoke/convoke.toml
-rmdir /var/lib/convoke
-mkdir -p /var/lib/private
-mount -t tmpfs -o size=1m,mode=700 none /var/lib/private
+mount -t tmpfs -o size=1m,mode=700 none /var/lib/convoke
 systemctl start convoke
 convoke health --wait 1m
 convoke kv put before 1";
@@ -28,14 +26,14 @@ convoke health
 test $pid = $(systemctl show --value -p MainPID convoke)"#;
 
 /// At the end, systemd cannot create the unit's private `/var/tmp` either.
-const FILL_DISK: &str = "cat /dev/zero >/var/lib/private/filler || true
+const FILL_DISK: &str = "cat /dev/zero >/var/lib/convoke/filler || true
 if systemctl restart convoke; then exit 1; fi
 sleep 60
 cat /var/lib/convoke.failures
 mount -t tmpfs -o nr_inodes=1 none /var/tmp
 sleep 5
 umount --lazy /var/tmp
-rm /var/lib/private/filler
+rm /var/lib/convoke/filler
 convoke health --wait 1m >&2";
 
 #[test]

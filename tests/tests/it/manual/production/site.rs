@@ -25,6 +25,7 @@ case $2 in
     Linked) ln -s /var/lib/shared/convoke top/bin/ ;;
 esac
 install -Dm644 -t top/lib/systemd/system "$1/convoke.service"
+install -Dm644 "$1/sysusers.conf" top/lib/sysusers.d/convoke.conf
 install -Dm644 -t top/share/convoke "$1"/monitoring/*
 tar -cf convoke-0.tar.gz --remove-files top
 sha256sum convoke-0.tar.gz >convoke-0.sha256"#;
