@@ -282,6 +282,7 @@ fn released_documents_are_read_and_written() {
         "name": "prod", "id": "5f0c", "size": 2, "fingerprint": "9b1d", "quorum": false,
         "partition": {"kind": "cut", "unreachable": ["a@h"], "share": 0.6, "since": AT},
         "down": {"policy": "keep-majority", "present": 2, "all": 5, "since": AT},
+        "voting": {"epoch": 1, "voters": 5, "unreachable": ["a@h"], "seed_failures": []},
     }));
     assert_round_trip::<DiscoveryState>(&json!({
         "strategy": "etcd", "source": "a", "enabled": true, "found": 3, "remark": "b",

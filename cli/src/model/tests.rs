@@ -37,6 +37,7 @@ fn status_keeps_its_keys_and_their_order() {
       "epoch": 1,
       "voters": 3,
       "unreachable": [],
+      "unwritable": [],
       "margin": 1,
       "reason": null,
       "seed_failures": []
@@ -64,13 +65,19 @@ fn status_keeps_its_keys_and_their_order() {
   ],
   "health": {
     "engine": "running",
+    "reason": null,
+    "storage": null,
+    "keys": null,
     "log_lines_dropped": 0,
     "timer_lateness_ms": 0
   },
   "lifecycle": {
     "phase": "ready",
+    "reason": null,
+    "uncertainty": null,
     "keys_received": 0,
-    "bytes_received": 0
+    "bytes_received": 0,
+    "keys_expected": null
   },
   "conditions": []
 }"#;

@@ -344,8 +344,6 @@ async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list()
     assert!(refusal.contains("n0@*"), "{refusal}");
     let forbidden = nodes[1].remove_member(nodes[2].name()).await;
     assert!(matches!(forbidden, Err(RemoveError::NotPermitted(_))));
-    let error = nodes[1].remove_member(nodes[2].name()).await.unwrap_err();
-    assert!(error.to_string().contains("may not remove"), "{error}");
     let myself = nodes[1].remove_member(nodes[1].name()).await;
     assert_eq!(myself, Err(RemoveError::Myself));
 

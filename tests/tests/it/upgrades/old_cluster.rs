@@ -116,7 +116,7 @@ fn remove_a_member(fleet: &Fleet, n: u8, nodes: &[Node]) {
     wait_until_healthy(nodes);
 }
 
-/// Counts only the warnings of the running process: since 0.1.10, the release has warned before it.
+/// Counts only the warnings of the running process: the release has warned before it.
 fn has_warned(node: &Node, times: usize) -> Result<(), String> {
     let log = node.log();
     let is_warning = |line: &&str| line.contains("WARN") && line.contains(LIMIT_KEY);

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{find, render};
 
 /// The default values of each release, and what its chart rendered from them. The chart of 0.1.4
-/// differs from that of 0.1.3 only in its version and its alert rules, and so do those of 0.1.6 to 0.1.10
+/// differs from that of 0.1.3 only in its version and its alert rules, and so do those of 0.1.6 to 0.1.11
 /// from 0.1.5.
 const RELEASES: [(&str, &str); 3] = [
     (

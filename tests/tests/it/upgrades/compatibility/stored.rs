@@ -12,6 +12,8 @@
 //! while two clients held different tags for one service.
 //! `0.1.6/stored` has that of a sole voter that had led an election, and had reaped a killed worker.
 //! `0.1.7/stored` has that of a node that had moved alone to a cluster with a worker, and was its last voter.
+//! From `0.1.8/stored` on, each has that of a sole voter with a tag and keys of every kind, which had led an
+//! election, had reaped a killed worker, and was stopped in maintenance.
 
 use std::fs;
 use std::process::Command;
@@ -300,8 +302,46 @@ fn the_released_move_secret_fingerprints_and_voters_are_kept_and_tokens_rise() {
     assert_eq!(added(), released);
 }
 
+#[test]
+fn the_data_of_the_releases_since_0_1_8_opens_whole() {
+    for release in ["0.1.8", "0.1.9", "0.1.10", "0.1.11"] {
+        let fleet = Fleet::new();
+        let launch = launch(&fleet, release).env("CONVOKE_CLUSTER_EXPECT", "1");
+        let node = launch.args(&["--secret-file", "secret"]).start();
+        let keys = json!([
+            {"key": "binary", "value_base64": "/wA="},
+            {"key": "from/peer", "value": "3", "writer": PEER},
+            {"key": "k", "value": "v"},
+            {"key": "load", "value": "0.7", "owner": NAME},
+        ]);
+        wait_for_keys(&node, "", &keys);
+        let stored = |file: &str| read(format!("{}/{file}", files(release)));
+        let state: Value = stored("data/state.json").parse().unwrap();
+        assert_eq!(
+            node.view().cluster.id,
+            state["state"]["cluster_id"],
+            "{release}"
+        );
+        for (path, expected) in [
+            ("/v1/tags", json!({"role": "db"})),
+            ("/v1/status", json!({"maintenance": {"reason": "new disk"}})),
+            ("/v1/members?forgotten=true", json!([{"name": PEER}])),
+        ] {
+            eventually(&format!("{path} is as in {release}"), || {
+                shape::check(&node.api().json(path)?, &expected)
+            });
+        }
+        node.convoke(&["maintenance", "disable"]).expect_code(0);
+        assert_token_exceeds(&node, stored("fencing-token").trim().parse().unwrap());
+    }
+}
+
 fn assert_key_is_kept_and_token_exceeds(node: &Node, released: u64) {
     wait_for_keys(node, "", &json!([{"key": "k", "value": "v"}]));
+    assert_token_exceeds(node, released);
+}
+
+fn assert_token_exceeds(node: &Node, released: u64) {
     let led = node.convoke(&["lead", "job", "--", "printenv", "CONVOKE_FENCING_TOKEN"]);
     let token: u64 = led.expect_code(0).stdout.trim().parse().expect("a token");
     assert!(token > released, "{token}");
