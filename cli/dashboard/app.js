@@ -101,7 +101,7 @@ function writeUrl() {
   history.replaceState(null, "", url);
 }
 
-/** Also moves the token of a demo link from the address bar to the tab's storage. */
+/** Also moves the token of a link from the address bar to the tab's storage. */
 function openUrl() {
   const fragment = new URLSearchParams(location.hash.slice(1));
   /** @param {string} key */

@@ -59,7 +59,7 @@ export const COMMANDS = {
   "run-discovery": (name) => discovery("Run", `${name} will look for seeds now and join them.`),
   unlock: () => ({
     title: "Enter a token",
-    text: "The read-only token, http.read-token, is enough to view the cluster.",
+    text: "Run convoke dashboard on the node for a link with its token. The read-only token, http.read-token, is enough to view the cluster.",
     verb: "Unlock",
     done: "Token accepted.",
     send: (token) => get("v1/node", token),

@@ -183,9 +183,6 @@ spec:
             # Only the first pod may form a cluster, so no scale-up forms a second one.
             - name: CONVOKE_CLUSTER_FOUNDER
               value: convoke@convoke-0.convoke.$(POD_NAMESPACE).svc.cluster.local
-            # A service mesh forwards other pods' requests over loopback.
-            - name: CONVOKE_HTTP_TRUST_LOOPBACK
-              value: "false"
           ports:
             - name: gossip
               protocol: UDP

@@ -50,7 +50,6 @@ spec:
             - {name: CONVOKE_SECURITY_SECRET_FILE, value: /etc/convoke-secret/secret}
             - {name: CONVOKE_HTTP_LISTEN, value: "[::]:18083"}
             - {name: CONVOKE_HTTP_READ_TOKEN_FILE, value: /etc/convoke-secret/read-token}
-            - {name: CONVOKE_HTTP_TRUST_LOOPBACK, value: "false"}
             - {name: CONVOKE_LOG_FORMAT, value: json}
           ports:
             - {name: gossip, protocol: UDP, containerPort: 4370}

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """A sharded service with one coordinator, built on the HTTP API of the local agent.
 
-    worker.py http://127.0.0.1:18083 DATA_DIR/http.token
+    worker.py http://127.0.0.1:18083 DATA_DIR/http.service-token
 
 Each worker owns some of 16 shards, and one of them leads. SIGTERM hands both over. The
 shards of a worker that crashes or freezes move too, because its tag is held by a connection.

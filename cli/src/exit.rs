@@ -24,7 +24,8 @@ pub(crate) enum Code {
     Timeout = 4,
     /// Ctrl-C stopped the command before it finished.
     Interrupted = 130,
-    /// The node has no address yet, or the host is short of a resource: starting again may help.
+    /// The node has no address yet, or the host is short of a resource: starting again may help. Also a lookup
+    /// that cannot tell whether its subject exists.
     Temporary = 75,
     /// The configuration or the environment is invalid: starting again will not help.
     Configuration = 78,
@@ -85,6 +86,19 @@ pub(crate) fn blame_shortage(
     }
 }
 
+/// Keeps [`Code::Refused`] for the problem type `absence`, and gives other failures [`Code::Temporary`].
+/// A script then cannot take "cannot tell" for "there is none".
+pub(crate) fn reserve_refusal(absence: &str, error: anyhow::Error) -> anyhow::Error {
+    if code(&error) != Code::Refused || problem(&error) == Some(absence) || is_closed_pipe(&error) {
+        return error;
+    }
+    let exit = Exit {
+        problem: problem(&error).map(Into::into),
+        ..Exit::new(Code::Temporary, message(&error))
+    };
+    exit.into()
+}
+
 /// The [`Exit::problem`] of an error.
 pub(crate) fn problem(error: &anyhow::Error) -> Option<&str> {
     error.downcast_ref::<Exit>()?.problem.as_deref()
@@ -132,12 +146,16 @@ pub(crate) fn report(result: anyhow::Result<()>) -> ExitCode {
     if is_closed_pipe(&error) {
         return ExitCode::SUCCESS;
     }
-    let of_stdout = match is_of_stdout(&error) {
-        true => "cannot write to stdout: ",
-        false => "",
-    };
-    logging::print_failure(&format!("convoke: {of_stdout}{}\n", describe(&error)));
+    logging::print_failure(&format!("convoke: {}\n", message(&error)));
     ExitCode::from(code(&error) as u8)
+}
+
+fn message(error: &anyhow::Error) -> String {
+    if is_of_stdout(error) {
+        format!("cannot write to stdout: {}", describe(error))
+    } else {
+        describe(error)
+    }
 }
 
 /// Formats an error with its causes. Line breaks are kept only in a root cause that this program wrote.

@@ -34,7 +34,7 @@ use self::commands::job;
 use self::host::{logging, supervision};
 
 /// Runs the command line of this process. The exit codes are: 0 success, 1 refused or failed, 2
-/// usage, 3 no node, 4 timed out, 75 a temporary failure at start, 78 a configuration error at
+/// usage, 3 no node, 4 timed out, 75 a temporary failure, 78 a configuration error at
 /// start, 79 downed by `cluster.split_brain`, 130 interrupted.
 pub fn run() -> ExitCode {
     let _flush = logging::FlushOnExit;
@@ -48,7 +48,9 @@ pub fn run() -> ExitCode {
         Some(job::supervisor::ARGUMENT) => return exit::report(job::supervisor::main()),
         _ => {}
     }
-    match args::Cli::try_parse().map_err(args::with_grouped_help) {
+    let parsed = args::Cli::try_parse()
+        .map_err(|error| args::refuse_value_as_flag(error, std::env::args_os()));
+    match parsed.map_err(args::with_grouped_help) {
         Ok(cli) => exit::report(commands::run(&cli)),
         Err(help) if !help.use_stderr() => exit::report(help.print().map_err(Into::into)),
         Err(error) => {

@@ -53,6 +53,20 @@ impl Node {
         self.token("http.read-token")
     }
 
+    /// Its generated service token.
+    pub fn http_service_token(&self) -> String {
+        self.token("http.service-token")
+    }
+
+    /// The link to its dashboard, with the read-only token.
+    pub fn dashboard_link(&self) -> String {
+        format!(
+            "http://{}/#token={}",
+            self.http_address(),
+            self.http_read_token()
+        )
+    }
+
     fn token(&self, file: &str) -> String {
         let text = std::fs::read_to_string(self.data_dir().join(file));
         text.expect("the token was generated").trim().to_owned()

@@ -48,7 +48,11 @@ pub fn main() -> ExitCode {
             })
         };
         let quiet = &["--log-level=error"];
-        let local = &["--log-level=error", "--set=detector.profile=local"];
+        let local = &[
+            "--log-level=error",
+            "--set=detector.profile=local",
+            "--set=http.trust_loopback=true",
+        ];
         let span = Duration::from_secs(seconds);
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         runtime.enable_all().build()?.block_on(async {

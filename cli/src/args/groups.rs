@@ -10,7 +10,7 @@ use super::Cli;
 #[rustfmt::skip]
 pub(super) const GROUPS: [(&str, &[&str]); 7] = [
     ("Membership", &["start", "stop", "cluster", "members", "maintenance"]),
-    ("Monitoring and diagnosis", &["health", "top", "monitor", "why", "diagnose", "measure"]),
+    ("Monitoring and diagnosis", &["health", "top", "dashboard", "monitor", "why", "diagnose", "measure"]),
     ("Services and leaders", &["run", "tags", "owner", "lead", "leader"]),
     ("Keys and messages", &["kv", "event", "query", "call"]),
     ("Configuration and security", &["config", "secret", "ca", "credentials"]),

@@ -1,5 +1,6 @@
 //! The command-line syntax.
 
+mod dashes;
 mod demo;
 mod elections;
 mod groups;
@@ -24,6 +25,7 @@ use clap::{ArgGroup, Args, Parser, Subcommand, ValueEnum};
 use crate::config::{Flag, Parse as _, Tag, cli_duration};
 use crate::member_filter::NamePattern;
 use crate::text::target::{Target, seed_lines};
+pub(crate) use dashes::refuse_value_as_flag;
 pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use groups::with_grouped_help;
@@ -50,7 +52,7 @@ pub(crate) use simulate::{NetArg, ProtocolArg, ScenarioArg, SimulateArgs, share,
 )]
 #[command(
     after_help = "Exit codes: 0 success; 1 refused or failed; 2 usage error; 3 node not running on this \
-     host; 4 timed out while waiting; 75 temporary failure, such as no usable address yet; 78 configuration error; \
+     host; 4 timed out while waiting; 75 temporary failure, such as no usable address yet, or a lookup that cannot tell; 78 configuration error; \
      79 downed by cluster.split_brain; 130 interrupted by Ctrl-C (start and monitor shut down cleanly and \
      exit 0)."
 )]
@@ -118,10 +120,14 @@ pub(crate) enum Command {
     /// again. When the command exits by itself, resigns and exits with its code. With checks, campaigns
     /// only while all of them pass, and hands over when one fails.
     Lead(Box<LeadArgs>),
-    /// Print the holder and fencing token of an election; exits 1 if it has no leader
+    /// Print the holder and fencing token of an election; exits 1 if it has no leader, and 75 if the node cannot tell
     Leader(LeaderArgs),
     /// Show members and events live in the terminal
     Top,
+    /// Print the link to the node's web dashboard
+    ///
+    /// The link contains the operator token, or with --url the token that you have passed. Keep it private.
+    Dashboard,
     /// Explain the state of NODE: its own conditions and checks, who suspected it, and when
     ///
     /// Asks NODE for its conditions and checks. Their output needs the control socket or the operator

@@ -71,14 +71,14 @@ pub(crate) enum KvCommand {
         /// The key
         #[arg(value_parser = key)]
         key: String,
-        /// The value, or - to read it from standard input
+        /// The value, or - to read it from standard input; put -- before a value that may begin with a dash
         #[arg(allow_negative_numbers = true)]
         value: OsString,
         /// Write a key that belongs to this node and is visible only while the node runs
         #[arg(long)]
         owned: bool,
     },
-    /// Print the value of a key; exits 1 if it has none
+    /// Print the value of a key; exits 1 if it has none, and 75 if the node cannot tell
     ///
     /// A pipe or file gets the exact bytes. A terminal gets escaped text and a line feed.
     Get {

@@ -48,7 +48,7 @@ fn may_advise(error: &anyhow::Error, command: &Command) -> bool {
 }
 
 /// Whether a message has a step that acts on one host: a command, a setting, a restart, or the fix of a
-/// diagnosis. Agents of all releases send their remedies as text.
+/// diagnosis. Agents send their remedies as text.
 fn has_remedy(message: &str) -> bool {
     let message = message.to_lowercase();
     ["`", "restart ", "check failed:"]

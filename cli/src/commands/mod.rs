@@ -4,6 +4,7 @@ mod ca;
 mod cluster;
 mod config;
 mod credentials;
+mod dashboard;
 mod demo;
 mod diagnose;
 mod documents;
@@ -48,9 +49,9 @@ use std::io::{self, Write};
 use anyhow::Context as _;
 
 use self::runtimes::{many_threads, one_thread};
-use crate::args::{Cli, Command, RemoteArgs};
+use crate::args::{Cli, Command, KvCommand, RemoteArgs};
 use crate::client::{self, Channel, Client};
-use crate::exit::{Code, Exit, problem};
+use crate::exit::{self, Code, Exit, problem};
 use crate::text::escape;
 
 /// Runs a parsed command line.
@@ -63,8 +64,20 @@ pub(crate) fn run(cli: &Cli) -> anyhow::Result<()> {
         node: cli.local.node.clone(),
         remote: cli.remote.clone(),
     };
-    let result = dispatch(cli.command.clone(), &wanted);
+    let mut result = dispatch(cli.command.clone(), &wanted);
+    if let Some(absence) = absence(&cli.command) {
+        result = result.map_err(|error| exit::reserve_refusal(absence, error));
+    }
     result.map_err(|error| footer::append(short_names::explain(error, cli, &wanted), cli))
+}
+
+/// The problem type that exit code 1 stands for, if the command tests whether something exists.
+fn absence(command: &Command) -> Option<&'static str> {
+    match command {
+        Command::Kv(KvCommand::Get { .. }) => Some("no-such-key"),
+        Command::Leader(args) if args.raise_floor.is_none() => Some("no-leader"),
+        _ => None,
+    }
 }
 
 fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {
@@ -87,6 +100,7 @@ fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {
         Command::Stop(args) => block_on(stop::run(&args, wanted, out)),
         Command::Health(args) => block_on(health::run(&args, wanted, out)),
         Command::Top => block_on(top::run(wanted)),
+        Command::Dashboard => block_on(dashboard::run(wanted, out)),
         Command::Cluster(command) => block_on(cluster::run(&command, wanted, out)),
         Command::Members(args) => block_on(members::run(&args, wanted, out)),
         Command::Monitor(args) => block_on(monitor::run(&args, wanted, out)),

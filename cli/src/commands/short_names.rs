@@ -48,8 +48,7 @@ impl Names {
         };
         Ok(Self {
             current: list("/v1/members").await?,
-            // An agent of an early release has no such list.
-            reaped: list("/v1/members?forgotten=true").await.unwrap_or_default(),
+            reaped: list("/v1/members?forgotten=true").await?,
         })
     }
 

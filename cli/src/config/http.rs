@@ -7,7 +7,7 @@ use super::key::{Key, key};
 use super::value::{Parse, Raw};
 
 /// Settings of the TCP listener. They hold only the paths of token files, never a token.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Http {
     pub(crate) listen: Option<Listen>,
     pub(crate) advertise: Option<Advertise>,
@@ -18,22 +18,6 @@ pub(crate) struct Http {
     pub(crate) service_token_file: Option<PathBuf>,
     pub(crate) trust_loopback: bool,
     pub(crate) allowed_hosts: Vec<HostName>,
-}
-
-impl Default for Http {
-    fn default() -> Self {
-        Self {
-            listen: None,
-            advertise: None,
-            cert: None,
-            key: None,
-            token_file: None,
-            read_token_file: None,
-            service_token_file: None,
-            trust_loopback: true,
-            allowed_hosts: Vec::new(),
-        }
-    }
 }
 
 pub(super) fn keys() -> Vec<Key> {
@@ -50,9 +34,9 @@ pub(super) fn keys() -> Vec<Key> {
             .example("\"/etc/convoke/http.token\""),
         key("http.read_token_file", |s| &mut s.http.read_token_file, "Existing file with the read-only bearer token. Use the same token on all nodes to scrape them with one job. Default: http.read-token in the data directory, generated on the first start.")
             .example("\"/etc/convoke/http.read-token\""),
-        key("http.service_token_file", |s| &mut s.http.service_token_file, "Existing file with the bearer token for services. It allows only what `convoke run` and `convoke lead` need: holding tags and campaigning. Default: http.service-token in the data directory, generated on the first start.")
+        key("http.service_token_file", |s| &mut s.http.service_token_file, "Existing file with the bearer token for services. It allows reading, and what `convoke run` and `convoke lead` need: holding tags and campaigning. Default: http.service-token in the data directory, generated on the first start.")
             .example("\"/etc/convoke/http.service-token\""),
-        key("http.trust_loopback", |s| &mut s.http.trust_loopback, "Let clients that connect over loopback read without a token. Turn it off if a proxy or sidecar on this host forwards requests from elsewhere."),
+        key("http.trust_loopback", |s| &mut s.http.trust_loopback, "Let clients that connect over loopback read without a token. Every local user can then read all keys and events, and so can the clients of a proxy or sidecar on this host."),
         key("http.allowed_hosts", |s| &mut s.http.allowed_hosts, "Additional names to trust in the Host and Origin headers, such as that of a reverse proxy.")
             .example("[\"convoke.example.org\"]"),
     ]

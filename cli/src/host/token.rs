@@ -47,6 +47,11 @@ impl Token {
         read().with_context(|| format!("cannot read a token from {}", path.display()))
     }
 
+    /// For a command whose purpose is to print it.
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// The value of an `Authorization` header.
     pub(crate) fn header(&self) -> HeaderValue {
         let mut value = HeaderValue::try_from(format!("Bearer {}", self.0))

@@ -31,6 +31,10 @@ pub(crate) struct Details {
     /// Whether that address serves HTTPS.
     #[serde(default)]
     pub(crate) https: bool,
+    /// The file with the operator token; absent if that listener is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub(crate) http_token_file: Option<PathBuf>,
     /// The address of the DNS interface; absent if that is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]

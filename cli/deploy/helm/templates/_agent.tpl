@@ -36,11 +36,6 @@
     - name: CONVOKE_CLUSTER_FOUNDER
       value: {{ include "convoke.nodeName" (dict "root" . "pod" (printf "%s-0" (include "convoke.fullname" .)) "namespace" "$(POD_NAMESPACE)") }}
     {{- end }}
-    {{- if not (hasKey (.Values.config.http | default dict) "trust_loopback") }}
-    # A service mesh forwards other pods' requests over loopback.
-    - name: CONVOKE_HTTP_TRUST_LOOPBACK
-      value: "false"
-    {{- end }}
     {{- with .Values.extraEnv }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

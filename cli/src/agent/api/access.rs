@@ -1,7 +1,7 @@
 //! Decides which TCP requests are allowed.
 //!
-//! Local clients may read without a token, unless `http.trust_loopback` is off. That setting exists
-//! because a proxy that connects over loopback and adds no header looks like a local client.
+//! Cluster data needs a token, because every user of the host can connect over loopback, and so can a
+//! proxy. Only `http.trust_loopback` lets local clients read without one.
 //!
 //! Any web page open in a local browser is a local client. The `Origin` check stops cross-site
 //! requests, and the `Host` check stops DNS rebinding. A rebinding page has no token, so a request
@@ -15,8 +15,11 @@ use std::sync::Arc;
 use anyhow::{anyhow, ensure};
 use axum::Extension;
 use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse as _, Response};
 use convoke::Warning;
 use convoke::shortage::Shortage;
 
@@ -113,6 +116,11 @@ impl Role {
         Self::Operator,
         Self::Owner,
     ];
+
+    /// Whether it may make every request, and read the output of checks.
+    pub(super) fn is_operator(self) -> bool {
+        matches!(self, Self::Operator | Self::Owner)
+    }
 }
 
 /// The tokens and trusted host names of a TCP listener.
@@ -154,6 +162,48 @@ impl Policy {
 
     pub(super) fn token_file(&self) -> &Path {
         self.operator.path()
+    }
+
+    /// The authenticated caller, if it may make this request.
+    async fn admit(&self, connection: Caller, request: &Parts) -> Result<Caller, Problem> {
+        let (headers, is_read) = (&request.headers, request.method.is_safe());
+        self.check_origin(headers)?;
+        let role = self.authenticate(headers).await?;
+        let is_proxied = PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
+        let is_local = connection.is_local && !is_proxied;
+        match role {
+            Role::Anonymous if is_read && is_local && self.trusts_loopback => {
+                self.check_host(headers)?;
+            }
+            Role::Anonymous => {
+                let detail = "this request needs a bearer token: the node keeps it in http.token_file, \
+                              by default http.token in its data directory. For reading, that of \
+                              http.read_token_file is enough";
+                return Err(Problem::new(
+                    StatusCode::UNAUTHORIZED,
+                    "missing-token",
+                    detail,
+                ));
+            }
+            Role::Reader if !is_read => {
+                let detail = "this token is read-only: use the one in http.token_file";
+                return Err(Problem::new(
+                    StatusCode::FORBIDDEN,
+                    "read-only-token",
+                    detail,
+                ));
+            }
+            Role::Service if !is_read && !is_for_services(&request.method, request.uri.path()) => {
+                let detail = "this token only reads, holds tags and campaigns: use the one in http.token_file";
+                return Err(Problem::new(StatusCode::FORBIDDEN, "service-token", detail));
+            }
+            Role::Reader | Role::Service | Role::Operator | Role::Owner => {}
+        }
+        Ok(Caller {
+            role,
+            is_local,
+            ..connection
+        })
     }
 
     async fn authenticate(&self, headers: &HeaderMap) -> Result<Role, Problem> {
@@ -244,61 +294,47 @@ fn ensure_different(mut files: [Option<&mut TokenFile>; 3]) -> anyhow::Result<()
 pub(super) async fn authorize(
     State(policy): State<Arc<Policy>>,
     Extension(connection): Extension<Caller>,
-    mut request: Request,
+    request: Request,
 ) -> Result<Request, Problem> {
-    let (headers, is_read) = (request.headers(), request.method().is_safe());
-    policy.check_origin(headers)?;
-    let role = policy.authenticate(headers).await?;
-    let is_proxied = PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));
-    let is_local = policy.trusts_loopback && connection.is_local && !is_proxied;
-    match role {
-        Role::Anonymous if is_read && is_local => policy.check_host(headers)?,
-        Role::Anonymous => {
-            let detail = "this request needs a bearer token: the node keeps it in http.token_file, \
-                          by default http.token in its data directory. For reading, that of \
-                          http.read_token_file is enough";
-            return Err(Problem::new(
-                StatusCode::UNAUTHORIZED,
-                "missing-token",
-                detail,
-            ));
-        }
-        Role::Reader if !is_read => {
-            let detail = "this token is read-only: use the one in http.token_file";
-            return Err(Problem::new(
-                StatusCode::FORBIDDEN,
-                "read-only-token",
-                detail,
-            ));
-        }
-        Role::Service if !is_for_services(request.method(), request.uri().path()) => {
-            let detail = "this token only holds tags and campaigns: use the one in http.token_file, \
-                          or in http.read_token_file for reading";
-            return Err(Problem::new(StatusCode::FORBIDDEN, "service-token", detail));
-        }
-        Role::Reader | Role::Service | Role::Operator | Role::Owner => {}
-    }
-    request.extensions_mut().insert(Caller {
-        role,
-        is_local,
-        ..connection
-    });
-    Ok(request)
+    let (mut head, body) = request.into_parts();
+    let caller = policy.admit(connection, &head).await?;
+    head.extensions.insert(caller);
+    Ok(Request::from_parts(head, body))
 }
 
-/// Whether `run` or `lead` needs this request.
+/// Middleware for the probes, which anyone may call. The reason of a failure can name members, so only a
+/// caller who may read gets it. A probe that passes reads no token file.
+pub(super) async fn withhold_reason(
+    State(policy): State<Arc<Policy>>,
+    Extension(connection): Extension<Caller>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (head, body) = request.into_parts();
+    let response = next.run(Request::from_parts(head.clone(), body)).await;
+    if !response.status().is_server_error() || policy.admit(connection, &head).await.is_ok() {
+        return response;
+    }
+    let kind = if head.uri.path() == "/livez" {
+        "stopped"
+    } else {
+        "not-ready"
+    };
+    let detail = "the reason needs a token: send one, or run `convoke health` on the node's host";
+    Problem::new(response.status(), kind, detail).into_response()
+}
+
+/// Whether `run` or `lead` needs this change.
 fn is_for_services(method: &Method, path: &str) -> bool {
     matches!(
         (method.as_str(), &Vec::from_iter(path.split('/'))[..]),
-        ("GET", ["", "v1", "node"])
-            | (
-                "POST" | "DELETE",
-                ["", "v1", "holds"] | ["", "v1", "holds", _]
-            )
-            | (
-                "POST",
-                ["", "v1", "elections", _, "campaign" | "renew" | "resign"]
-            )
+        (
+            "POST" | "DELETE",
+            ["", "v1", "holds"] | ["", "v1", "holds", _]
+        ) | (
+            "POST",
+            ["", "v1", "elections", _, "campaign" | "renew" | "resign"]
+        )
     )
 }
 

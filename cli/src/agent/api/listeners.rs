@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use axum::Router;
-use convoke::Warning;
 use tokio::sync::watch;
 
 use super::connections::Server;
@@ -26,20 +25,21 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// `warnings` are those of the start so far.
-    ///
     /// # Errors
     /// If the control socket, or a configured HTTP address or file, is unusable.
     pub(crate) fn start(
         mut service: Service,
         http: &Http,
         places: &Places,
-        mut warnings: Vec<Warning>,
     ) -> anyhow::Result<Self> {
+        let mut warnings = Vec::new();
         let details = Arc::make_mut(&mut service.details);
         let tcp = Endpoint::open(http, &details.name, &details.data_dir, &mut warnings)?;
         service.warnings = Warnings::follow(&service.node, warnings);
         details.http = tcp.as_ref().map(Endpoint::address);
+        details.http_token_file = tcp
+            .as_ref()
+            .and_then(|tcp| std::path::absolute(tcp.token_file()).ok());
         service.tls = tcp.as_ref().and_then(Endpoint::tls);
         details.https = service.tls.is_some();
         let scheme = if details.https { "https" } else { "http" };

@@ -23,6 +23,7 @@ mod routes;
 mod service;
 pub(crate) mod tcp;
 pub(crate) mod tls;
+mod unsupported;
 mod write_timeout;
 
 pub(crate) use listeners::Api;

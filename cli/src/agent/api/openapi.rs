@@ -12,9 +12,10 @@ use super::handlers::{
 };
 use crate::model::problem::{self, Problem};
 
+const MALFORMED: &str =
+    "A parameter, a condition or the body is malformed, or the route does not take it";
 /// Errors that middleware can return on every route that needs authorisation.
-const COMMON_ERRORS: [(&str, &str); 5] = [
-    ("400", "A parameter or the body is malformed"),
+const COMMON_ERRORS: [(&str, &str); 4] = [
     ("401", "The token is missing or wrong"),
     (
         "403",
@@ -28,7 +29,7 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
 #[openapi(
     info(
         title = "Convoke",
-        description = "The HTTP API of a Convoke node. Requests on the control socket need no token. Nor do GET requests from loopback, unless http.trust_loopback is false."
+        description = "The HTTP API of a Convoke node. Over TCP, every route but the probes needs a bearer token. Requests on the control socket need none."
     ),
     paths(
         cluster::diagnose,
@@ -86,12 +87,17 @@ const COMMON_ERRORS: [(&str, &str); 5] = [
 )]
 struct Annotations;
 
+/// The routes as their handlers describe them.
+pub(super) fn annotations() -> utoipa::openapi::OpenApi {
+    Annotations::openapi()
+}
+
 /// Get this document
 #[utoipa::path(get, path = "/v1/openapi.json", tag = "node", responses(
     (status = 200, description = "An OpenAPI 3.1 document", body = Object),
 ))]
 pub(super) async fn openapi() -> Json<utoipa::openapi::OpenApi> {
-    let mut document = Annotations::openapi();
+    let mut document = annotations();
     let bearer = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
     document
         .components
@@ -111,6 +117,7 @@ pub(super) async fn openapi() -> Json<utoipa::openapi::OpenApi> {
 /// Adds the common errors, and gives every error a [`Problem`] body.
 fn describe_errors(operation: &mut Operation) {
     let responses = &mut operation.responses.responses;
+    responses.insert("400".into(), Response::new(MALFORMED).into());
     // Only open routes override the document's security requirement.
     if operation.security.is_none() {
         responses.extend(

@@ -11,13 +11,13 @@ use axum::middleware::{
 use axum::response::Response;
 use axum::routing::{get, post};
 
-use super::access::{PROXY_HEADERS, Policy, authorize};
+use super::access::{PROXY_HEADERS, Policy, authorize, withhold_reason};
 use super::handlers::{
     cluster, credentials, elections, events, holds, kv, maintenance, measure, members, messaging,
     monitoring, node, probes, removals, tags,
 };
 use super::service::Service;
-use super::{command_log, limits, openapi};
+use super::{command_log, limits, openapi, unsupported};
 use crate::model::problem::Problem;
 
 /// The routes of the control socket, which needs no token.
@@ -28,12 +28,14 @@ pub(super) fn control(service: Service) -> Router {
 
 /// The routes of the TCP listener.
 pub(super) fn tcp(service: Service, extra: Router, policy: Policy) -> Router {
-    let guard = map_request_with_state(Arc::new(policy), authorize);
-    let guarded = guarded_routes(service.clone(), extra)
-        .layer(guard)
+    let policy = Arc::new(policy);
+    let probes =
+        open_routes(service.clone()).layer(from_fn_with_state(policy.clone(), withhold_reason));
+    let guarded = guarded_routes(service, extra)
+        .layer(map_request_with_state(policy, authorize))
         .layer(from_fn(relative_links));
     let page = crate::agent::dashboard::routes().method_not_allowed_fallback(wrong_method);
-    open_routes(service).merge(page).merge(guarded)
+    probes.merge(page).merge(guarded)
 }
 
 /// Routes that anyone who can connect may call.
@@ -41,6 +43,7 @@ fn open_routes(service: Service) -> Router {
     Router::new()
         .route("/livez", get(probes::live))
         .route("/readyz", get(probes::ready))
+        .route_layer(map_request(unsupported::refuse))
         .with_state(service)
         .method_not_allowed_fallback(wrong_method)
 }
@@ -104,6 +107,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route_layer(from_fn_with_state(service.clone(), command_log::record))
         .with_state(service)
         .merge(extra)
+        .route_layer(map_request(unsupported::refuse))
         .fallback(unknown_path)
         .method_not_allowed_fallback(wrong_method)
         .layer(from_fn_with_state(

@@ -1,7 +1,7 @@
 //! `convoke demo --serve`: a cluster that keeps running behind its first node's dashboard.
 
 use std::io::Write;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -19,9 +19,11 @@ use crate::agent::api::tcp::Endpoint;
 use crate::agent::discovery::Discovery;
 use crate::agent::events::journal::Journal;
 use crate::args::DemoArgs;
+use crate::commands::dashboard;
 use crate::config::Settings;
 use crate::config::http::Listen;
 use crate::host::signals::Signals;
+use crate::host::token::Token;
 use crate::model::Details;
 use crate::model::problem::Problem;
 use crate::text::shell::quoted;
@@ -94,18 +96,14 @@ fn open_api(
     Ok((endpoint, service))
 }
 
-/// How to reach the node. The link has the token in its fragment, which browsers do not send.
+/// How to reach the node.
 fn directions(endpoint: &Endpoint) -> anyhow::Result<String> {
-    let token = std::fs::read_to_string(endpoint.token_file()).context("cannot read the token")?;
-    let mut address = endpoint.address();
-    if address.ip().is_unspecified() {
-        address.set_ip(Ipv4Addr::LOCALHOST.into());
-    }
-    let url = format!("http://{address}");
+    let token = Token::read(endpoint.token_file())?;
+    let url = dashboard::local_url(endpoint.address(), false);
     Ok(format!(
-        "Open the dashboard:\n\n  {url}/#token={}\n\n\
+        "Open the dashboard:\n\n  {}\n\n\
          Or run commands in another terminal:\n\n  convoke --url {} --token-file {} members",
-        token.trim(),
+        dashboard::link(&url, Some(token.as_str())),
         quoted(&url),
         quoted(&endpoint.token_file().to_string_lossy())
     ))

@@ -65,6 +65,12 @@ fn a_node_that_cannot_fetch_the_keys_says_so_and_denies_none() {
     let network = Network::new(2);
     let (nodes, keys) = beside_an_unreachable_holder(&network, 2);
     thread::scope(|scope| {
+        scope.spawn(|| {
+            nodes[1]
+                .convoke(&["kv", "get", "fill/0"])
+                .expect_code(75)
+                .clone()
+        });
         for request in ["GET /v1/kv/fill/0", "GET /v1/kv"] {
             let api = nodes[1].api();
             scope.spawn(move || {

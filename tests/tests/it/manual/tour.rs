@@ -71,9 +71,12 @@ impl Shell {
             ["convoke", args @ ..] => {
                 let result = run(&mut self.host.wrap(&self.fleet.command(args)));
                 assert_eq!(result.code, Some(0), "$ {line}\n{result:#?}");
-                // Compare only the output of `join`, because the other commands print times.
+                // The other commands print times.
                 if args.contains(&"join") {
                     assert_eq!(result.stdout, printed, "$ {line}");
+                } else if args.contains(&"dashboard") {
+                    let link = printed.replace('…', &self.jobs[0].http_token());
+                    assert_eq!(result.stdout, link, "$ {line}");
                 }
             }
             ["kill", "-9", job] => self.crash(job),

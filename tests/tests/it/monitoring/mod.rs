@@ -259,10 +259,8 @@ fn the_token_file_of_the_helm_guide_works_byte_for_byte() {
         .convoke(&Vec::from_iter(recipe.split(' ').skip(2)))
         .expect_code(0);
     let file = fleet.folder().join("read-token");
-    let launch = network
+    let _node = network
         .launch(1)
-        .env("CONVOKE_HTTP_TRUST_LOOPBACK", "false");
-    let _node = launch
         .env("CONVOKE_HTTP_READ_TOKEN_FILE", file.to_string_lossy())
         .start();
     let config = json!({"scrape_configs": [{

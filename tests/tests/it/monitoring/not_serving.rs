@@ -86,20 +86,25 @@ fn a_peer_shows_a_failing_check_and_maintenance_and_only_an_operator_gets_the_ou
         "check_failing: db is failing",
         OUTPUT,
     ]);
-    let path = format!("/v1/members/{}/why", member.name);
-    for (request, has_output) in [
-        (Request::get(&path), false),
-        (Request::get(&path).token(&peer.http_read_token()), false),
-        (Request::get(&path).token(&peer.http_token()), true),
+    let report = format!("/v1/members/{}/why", member.name);
+    for (asked, path) in [
+        (&peer, &*report),
+        (&member, &report),
+        (&member, "/v1/status"),
     ] {
-        let account = eventually("the member answers", || {
-            let account = request.send(peer.http_address()).json();
-            let is_named = account["report"]["checks"][0]["name"] == "db";
-            is_named
-                .then(|| account.to_string())
-                .ok_or(account.to_string())
-        });
-        assert_eq!(account.contains(OUTPUT), has_output, "{account}");
+        for (token, has_output) in [
+            (asked.http_read_token(), false),
+            (asked.http_service_token(), false),
+            (asked.http_token(), true),
+        ] {
+            let request = Request::get(path).token(&token);
+            let body = eventually("the check is listed", || {
+                let body = request.send(asked.http_address()).body;
+                let is_listed = body.contains(r#""checks":[{"name":"db""#);
+                is_listed.then(|| body.clone()).ok_or(body)
+            });
+            assert_eq!(body.contains(OUTPUT), has_output, "{path}: {body}");
+        }
     }
 
     let enable = ["maintenance", "enable", "--reason", "new disk"];

@@ -115,7 +115,7 @@ pub(in crate::agent::api) async fn campaign(
     Segments(name): Segments<String>,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let (name, parameters) = (election(&name)?, Parameters::only(&uri, &["lease"])?);
+    let (name, parameters) = (election(&name)?, Parameters::parse(&uri)?);
     let lease = parameters.one("lease", cli_lease)?.unwrap_or(LEASE_DEFAULT);
     let permit = service.streams.acquire(caller.role)?;
     let mut updates = service.campaigns.start(service.node.clone(), name, lease);
@@ -244,7 +244,7 @@ pub(in crate::agent::api) async fn raise_floor(
 
 /// The token in a request to [`raise_floor`].
 pub(in crate::agent::api) fn requested_floor(uri: &Uri) -> Result<u64, Problem> {
-    let token = Parameters::only(uri, &["token"])?.one("token", str::parse)?;
+    let token = Parameters::parse(uri)?.one("token", str::parse)?;
     let missing = "the parameter token is missing: pass the highest that a store has seen";
     token.ok_or_else(|| Problem::malformed(missing))
 }
@@ -275,7 +275,7 @@ async fn pass_on(node: &Node, grant @ (name, token): &GrantId) -> Result<StatusC
 }
 
 fn is_stale(uri: &Uri) -> Result<bool, Problem> {
-    Ok(Parameters::only(uri, &["stale"])?.one("stale", str::parse)? == Some(true))
+    Ok(Parameters::parse(uri)?.one("stale", str::parse)? == Some(true))
 }
 
 fn election(name: &str) -> Result<ElectionName, Problem> {
@@ -284,7 +284,7 @@ fn election(name: &str) -> Result<ElectionName, Problem> {
 
 /// The election and the token, and the id if there is one.
 fn grant(name: &str, uri: &Uri) -> Result<(GrantId, Option<String>), Problem> {
-    let parameters = Parameters::only(uri, &["token", "id"])?;
+    let parameters = Parameters::parse(uri)?;
     let token = parameters.one("token", str::parse)?;
     let grant = (election(name)?, token.ok_or_else(|| missing("token"))?);
     Ok((grant, parameters.one("id", str::parse)?))

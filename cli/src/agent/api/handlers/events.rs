@@ -12,7 +12,7 @@ use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::parameters::Parameters;
-use crate::agent::api::access::{Caller, Role};
+use crate::agent::api::access::Caller;
 use crate::agent::api::service::Service;
 use crate::agent::events::feed::{self, Item, Queries};
 use crate::model::EventFilter;
@@ -41,13 +41,12 @@ pub(in crate::agent::api) async fn events(
     headers: HeaderMap,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    // Unknown parameters are ignored, as in release 0.1.0.
     let parameters = Parameters::parse(&uri)?;
     let filter = parameters.one("filter", EventFilter::for_stream)?;
     let replies = parameters
         .one("reply", str::parse::<bool>)?
         .unwrap_or(false);
-    if replies && !matches!(caller.role, Role::Operator | Role::Owner) {
+    if replies && !caller.role.is_operator() {
         let detail = "replying to queries needs the token in http.token_file";
         return Err(Problem::new(
             StatusCode::FORBIDDEN,

@@ -23,8 +23,7 @@ use crate::model::services::KvEntry;
 use crate::text::target::local_name;
 
 pub(super) async fn respond(node: Node, uri: &Uri) -> Result<Response, Problem> {
-    let known = ["prefix", "owner", "limit", "after", "after_owner", "stale"];
-    let parameters = Parameters::only(uri, &known)?;
+    let parameters = Parameters::parse(uri)?;
     let limit = parameters.one("limit", |text| {
         text.parse().or(Err("expected a positive integer"))
     })?;

@@ -64,7 +64,7 @@ pub(in crate::agent::api) async fn measure(
 }
 
 fn options(uri: &Uri) -> Result<MeasureOptions, Problem> {
-    let parameters = Parameters::only(uri, &["markers", "sample", "timeout"])?;
+    let parameters = Parameters::parse(uri)?;
     let mut options = MeasureOptions::default();
     options.markers = (parameters.one("markers", str::parse)?).unwrap_or(options.markers);
     options.sample = (parameters.one("sample", str::parse)?).unwrap_or(options.sample);

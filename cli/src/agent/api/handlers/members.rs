@@ -12,7 +12,7 @@ use utoipa::ToSchema;
 use super::extract::{Name, Segments};
 use super::query::MembersQuery;
 use super::{Answer, RPC_TIMEOUT};
-use crate::agent::api::access::{Caller, Role};
+use crate::agent::api::access::Caller;
 use crate::agent::api::peer_reports;
 use crate::agent::api::service::Service;
 use crate::model::problem::Problem;
@@ -106,10 +106,9 @@ pub(in crate::agent::api) async fn why(
 ) -> Answer<Account> {
     let name = subject(&service, &word)?;
     let node = &service.node;
-    let is_operator = matches!(caller.role, Role::Operator | Role::Owner);
     let (witnesses, report) = tokio::join!(
         node.why(&name, RPC_TIMEOUT),
-        peer_reports::fetch(&service, &name, is_operator)
+        peer_reports::fetch(&service, &name, caller.role.is_operator())
     );
     let account = Account::of(name.clone(), find(node, &name), witnesses);
     let mut account = account.ok_or_else(|| not_a_member(node, &name))?;

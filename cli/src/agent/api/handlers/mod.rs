@@ -16,7 +16,7 @@ pub(super) mod members;
 pub(super) mod messaging;
 pub(super) mod monitoring;
 pub(super) mod node;
-mod parameters;
+pub(super) mod parameters;
 pub(super) mod probes;
 mod query;
 pub(super) mod removals;

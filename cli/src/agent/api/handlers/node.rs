@@ -1,9 +1,10 @@
 //! The local node: its view of the cluster, its details, and stopping it.
 
-use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
+use axum::{Extension, Json};
 
+use crate::agent::api::access::Caller;
 use crate::agent::api::report;
 use crate::agent::api::service::Service;
 use crate::model::{Details, Done, Status};
@@ -12,8 +13,15 @@ use crate::model::{Details, Done, Status};
 #[utoipa::path(get, path = "/v1/status", responses(
     (status = 200, description = "Members, quorum, partition, health and conditions", body = Status),
 ))]
-pub(in crate::agent::api) async fn status(State(service): State<Service>) -> Json<Status> {
-    Json(report::status(&service, true).await)
+pub(in crate::agent::api) async fn status(
+    State(service): State<Service>,
+    Extension(caller): Extension<Caller>,
+) -> Json<Status> {
+    let mut status = report::status(&service, true).await;
+    if !caller.role.is_operator() {
+        status.withhold_output();
+    }
+    Json(status)
 }
 
 /// Get the details of this node

@@ -11,10 +11,10 @@ use crate::model::problem::Problem;
 
 const PARAMETERS_MAX: usize = 32;
 
-pub(super) struct Parameters(pub(super) Vec<(String, String)>);
+pub(in crate::agent::api) struct Parameters(pub(in crate::agent::api) Vec<(String, String)>);
 
 impl Parameters {
-    pub(super) fn parse(uri: &Uri) -> Result<Self, Problem> {
+    pub(in crate::agent::api) fn parse(uri: &Uri) -> Result<Self, Problem> {
         let Query(pairs) = Query::<Vec<_>>::try_from_uri(uri).map_err(Problem::malformed)?;
         if pairs.len() > PARAMETERS_MAX {
             return Err(Problem::malformed(format!(
@@ -24,25 +24,19 @@ impl Parameters {
         Ok(Self(pairs))
     }
 
-    /// Refuses other names, so that a misspelt filter cannot widen a request.
-    pub(super) fn only(uri: &Uri, names: &[&str]) -> Result<Self, Problem> {
-        let parameters = Self::parse(uri)?;
-        match (parameters.0.iter()).find(|(name, _)| !names.contains(&name.as_str())) {
-            Some((name, _)) => Err(Problem::malformed(format!(
-                "unknown query parameter {name:?}: this route takes [{}]",
-                names.join(", ")
-            ))),
-            None => Ok(parameters),
-        }
-    }
-
-    /// The last value of a parameter.
+    /// The value of a parameter that may not be repeated.
     pub(super) fn one<T, E: Display>(
         &self,
         name: &str,
         parse: impl Fn(&str) -> Result<T, E>,
     ) -> Result<Option<T>, Problem> {
-        Ok(self.all(name, parse)?.pop())
+        let mut values = self.all(name, parse)?;
+        if values.len() > 1 {
+            return Err(Problem::malformed(format!(
+                "the parameter {name} is repeated: give it once"
+            )));
+        }
+        Ok(values.pop())
     }
 
     /// Every `tag=key=value`.
@@ -59,7 +53,8 @@ impl Parameters {
         Ok(tags)
     }
 
-    fn all<T, E: Display>(
+    /// Every value of a parameter.
+    pub(super) fn all<T, E: Display>(
         &self,
         name: &str,
         parse: impl Fn(&str) -> Result<T, E>,

@@ -11,7 +11,6 @@ use crate::member_filter::Filter;
 use crate::model::problem::Problem;
 use crate::text::target::local_name;
 
-#[derive(Default)]
 pub(super) struct MembersQuery {
     pub(super) filter: Filter,
     pub(super) forgotten: bool,
@@ -21,33 +20,26 @@ pub(super) struct MembersQuery {
 
 impl MembersQuery {
     pub(super) fn parse(uri: &Uri) -> Result<Self, Problem> {
-        let Parameters(pairs) = Parameters::parse(uri)?;
-        let mut query = Self::default();
-        for (key, value) in pairs {
-            query
-                .set(&key, &value)
-                .map_err(|reason| Problem::malformed(format!("{key}={value:?}: {reason}")))?;
-        }
+        let parameters = Parameters::parse(uri)?;
+        let forgotten = |text: &str| text.parse().or(Err("expected true or false"));
+        let query = Self {
+            filter: Filter {
+                names: parameters.all("name", str::parse)?,
+                states: parameters.all("state", state)?,
+                tags: parameters.all("tag", str::parse)?,
+            },
+            forgotten: parameters.one("forgotten", forgotten)?.unwrap_or(false),
+            limit: parameters.one("limit", |text| {
+                text.parse().or(Err("expected a positive integer"))
+            })?,
+            after: parameters.one("after", local_name)?,
+        };
         if query.forgotten && !(query.filter.states.is_empty() && query.filter.tags.is_empty()) {
             return Err(Problem::malformed(
                 "forgotten members have no state or tags to filter by",
             ));
         }
         Ok(query)
-    }
-
-    fn set(&mut self, key: &str, value: &str) -> Result<(), String> {
-        match key {
-            "name" => self.filter.names.push(value.parse()?),
-            "state" => self.filter.states.push(state(value)?),
-            "tag" => self.filter.tags.push(value.parse()?),
-            "forgotten" => self.forgotten = value.parse().or(Err("expected true or false"))?,
-            "limit" => self.limit = Some(value.parse().or(Err("expected a positive integer"))?),
-            "after" => self.after = Some(local_name(value).map_err(|error| error.to_string())?),
-            // Unknown parameters, such as cache busters, are ignored, as in release 0.1.0.
-            _ => {}
-        }
-        Ok(())
     }
 
     /// Reduces `items`, which are sorted by name, to the requested page, and returns its headers.

@@ -61,7 +61,7 @@ pub(in crate::agent::api) async fn owners(
     Segments(key): Segments<String>,
     uri: Uri,
 ) -> Answer<Vec<Owner>> {
-    let parameters = Parameters::only(&uri, &["count", "tag", "prefer_local_zone", "stale"])?;
+    let parameters = Parameters::parse(&uri)?;
     let count = parameters
         .one("count", str::parse)?
         .map_or(1, NonZeroUsize::get);

@@ -221,12 +221,6 @@ fn the_pods_settings_follow_the_values() {
     let pod =
         |values| find(&render("shop", &values), "StatefulSet")["spec"]["template"]["spec"].clone();
     let agent = |values| pod(values)["containers"][0].take();
-    let distrust = json!({"name": "CONVOKE_HTTP_TRUST_LOOPBACK", "value": "false"});
-    let distrusts = |values| list(&agent(values)["env"]).any(|it| *it == distrust);
-    assert!(distrusts(json!({})));
-    assert!(!distrusts(
-        json!({"config": {"http": {"trust_loopback": true}}})
-    ));
     let founder = |values| {
         let agent = agent(values);
         let mut variables = list(&agent["env"]);

@@ -16,7 +16,7 @@ fn the_page_shows_join_partition_heal_and_kill() {
             .env("CONVOKE_NODE_TAGS", format!("zone={zone}"))
     }));
     let url = format!("http://{}/", nodes[0].http_address());
-    let page = &mut Browser::open(network.host(1), &url);
+    let page = &mut Browser::open(network.host(1), &nodes[0].dashboard_link());
     page.sees("#counts", "alive 1");
 
     for node in &nodes[1..] {
@@ -46,7 +46,7 @@ fn the_page_shows_join_partition_heal_and_kill() {
 fn the_page_shows_a_failing_disk_until_it_recovers() {
     let (network, disk) = (Network::new(1), Disk::new());
     let node = network.launch(1).on_disk(&disk).start();
-    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    let page = &mut Browser::open(network.host(1), &node.dashboard_link());
     page.sees("#counts", "alive 1");
     disk.fail();
     node.convoke(&["kv", "put", "key", "value"]).expect_code(1);
@@ -59,7 +59,7 @@ fn the_page_shows_a_failing_disk_until_it_recovers() {
 fn the_page_shows_a_leader_while_it_leads() {
     let network = Network::new(1);
     let node = network.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1").start();
-    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    let page = &mut Browser::open(network.host(1), &node.dashboard_link());
     page.sees("#counts", "alive 1");
     page.lacks("#leaders");
     // The command ends when its input is closed.
@@ -78,7 +78,9 @@ fn the_page_shows_a_check_and_a_maintenance_as_text() {
     let network = Network::new(1);
     let checks = "{web = {command = 'echo <s>fine</s>', timeout = '1m', tags = ['role=web']}}";
     let node = network.launch(1).env("CONVOKE_NODE_CHECKS", checks).start();
-    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    // The output of a check needs the operator token, which this link has.
+    let link = node.convoke(&["dashboard"]);
+    let page = &mut Browser::open(network.host(1), link.expect_code(0).stdout.trim());
     page.sees("#alerts ~ #checks", "web passing");
     page.sees("#checks", "[role=web] <s>fine</s>");
     let enabled = node.convoke(&["maintenance", "enable", "--reason", "<s>disk</s>"]);
@@ -100,7 +102,7 @@ fn tiles_show_similar_names_in_full_at_every_width() {
     };
     let nodes = Node::start_all((1..=2).map(launch));
     Node::form_cluster(&nodes);
-    let page = &mut Browser::open(&host, &format!("http://{}/", nodes[0].http_address()));
+    let page = &mut Browser::open(&host, &nodes[0].dashboard_link());
     for width in [390, 1024, 1280, 1920] {
         page.resize(width);
         for node in &nodes {

@@ -71,10 +71,7 @@ fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal()
     Node::form_cluster(&nodes);
     Node::wait_until_voters(&nodes);
     network.cut(&Cut::sides(&[1..=1, 2..=3]));
-    let page = &mut Browser::open(
-        network.host(1),
-        &format!("http://{}/", nodes[0].http_address()),
-    );
+    let page = &mut Browser::open(network.host(1), &nodes[0].dashboard_link());
     page.sees("[aria-label=Unreachable] p > :nth-child(2)", "n10@");
     page.sees("#quorum strong", "No");
     page.click(&tile(&nodes[2].name));

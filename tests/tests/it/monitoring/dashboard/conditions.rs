@@ -10,7 +10,7 @@ use crate::monitoring::conditions::{examples, text};
 fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
     let network = Network::new(1);
     let node = network.launch(1).start();
-    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    let page = &mut Browser::open(network.host(1), &node.dashboard_link());
     page.sees("#counts", "alive 1");
     page.lacks(BANNERS);
 
@@ -30,9 +30,6 @@ fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
     }
     page.lacks("main s");
     page.audit();
-
-    page.receives_conditions(&Value::Null);
-    page.sees("#alerts", "Problems may be missing");
 }
 
 #[test]
@@ -78,7 +75,7 @@ fn watch_a_host_die(network: &Network, autoclean: &str) -> (Browser, Vec<Node>) 
         launch.env("CONVOKE_CLUSTER_AUTOCLEAN", autoclean)
     }));
     Node::form_cluster(&nodes);
-    let url = format!("http://{}/", nodes[0].http_address());
+    let url = nodes[0].dashboard_link();
     let mut page = Browser::open(network.host(1), &url);
     page.sees("#quorum:has(.icon.alive)", "Yes 3 of 3");
     nodes[2].kill();

@@ -31,7 +31,7 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
     let [peer, paused, failing] = &nodes[..] else {
         unreachable!()
     };
-    let page = &mut Browser::open(network.host(1), &format!("http://{}/", peer.http_address()));
+    let page = &mut Browser::open(network.host(1), &peer.dashboard_link());
     page.receives_members(100, &json!({}));
     page.receives_every_report();
     page.sees("#matches", "100");
@@ -71,7 +71,7 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
 fn the_details_say_that_a_member_did_not_answer() {
     let network = Network::new(2);
     let nodes = network.start_cluster_as(Launch::tolerating_silence);
-    let url = format!("http://{}/", nodes[0].http_address());
+    let url = nodes[0].dashboard_link();
     let page = &mut Browser::open(network.host(1), &url);
     let enable = ["maintenance", "enable", "--reason", REASON];
     nodes[1].convoke(&enable).expect_code(0);
@@ -90,7 +90,7 @@ fn the_details_say_that_a_member_did_not_answer() {
 fn a_large_map_marks_members_with_an_unknown_reason_and_shows_it_as_text() {
     let network = Network::new(1);
     let node = network.launch(1).start();
-    let page = &mut Browser::open(network.host(1), &format!("http://{}/", node.http_address()));
+    let page = &mut Browser::open(network.host(1), &node.dashboard_link());
     page.sees("#counts", "not serving 0");
     page.lacks(LIST);
     page.receives_members(2001, &json!({"state": "alive", "not_serving": REASON}));

@@ -9,7 +9,7 @@ use super::browser::{Browser, tile};
 fn voters_are_marked_only_beside_workers_on_a_map_of_any_size() {
     let network = Network::new(2);
     let voter = network.launch(1).start();
-    let url = format!("http://{}/", voter.http_address());
+    let url = voter.dashboard_link();
     let page = &mut Browser::open(network.host(1), &url);
     page.sees(&tile(&voter.name), "this node");
     page.lacks("#map .voter");

@@ -70,7 +70,7 @@ fn workers_share_the_shards_and_hand_over_shards_and_leadership() {
         worker
             .arg(example("worker.py"))
             .arg(format!("http://{}", node.http_address()));
-        Process::start(worker.arg(node.data_dir().join("http.token")))
+        Process::start(worker.arg(node.data_dir().join("http.service-token")))
     };
     let mut workers = vec![start(&nodes[0])];
     let token = workers[0].number("coordinating with token", 0);

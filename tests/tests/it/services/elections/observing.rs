@@ -90,10 +90,10 @@ fn a_member_without_quorum_does_not_claim_that_there_is_no_leader() {
     watch.wait_for("unknown\n");
     nodes[0]
         .convoke(&["leader", "job"])
-        .expect_code(1)
+        .expect_code(75)
         .expect_complaint(&["unknown", "no quorum", "--stale"]);
     for (line, code, expected) in [
-        ("leader job --json", 1, "\"unknown\"\n"),
+        ("leader job --json", 75, "\"unknown\"\n"),
         ("leader job --json --stale", 1, "null\n"),
         ("leader --json --stale", 0, "[]\n"),
     ] {

@@ -80,8 +80,7 @@ fn the_manuals_unit_starts_without_the_agent_and_has_no_operator_rights() {
         "POST /v1/elections-floor",
         "POST /v1/elections/job/resign?token=1",
         "PUT /v1/kv/v1/holds",
-        "GET /v1/kv",
-        "GET /v1/events",
+        "GET /v1/events?reply=true",
     ] {
         let request = Request::new(line, "").token(token.trim());
         assert_eq!(request.send(node.http_address()).status, 403, "{line}");
@@ -176,7 +175,7 @@ fn an_agent_that_the_user_may_not_reach_is_reported_as_such() {
     }
 }
 
-/// The supplied unit has a dynamic user and `ProtectProc=invisible`.
+/// The supplied unit has its own user and `ProtectProc=invisible`.
 #[test]
 fn an_agent_of_another_user_takes_maintenance_from_root_and_counts_one_signal() {
     let fleet = Fleet::new();

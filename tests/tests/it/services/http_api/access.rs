@@ -7,7 +7,7 @@ use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Network, curl, run};
 
 use super::contract::Api;
-use super::wait_for;
+use super::{trusting, wait_for};
 
 const FIRST: &str = "first-0123456789abcdef";
 const SECOND: &str = "second-0123456789abcdef";
@@ -44,8 +44,86 @@ fn every_post_needs_the_operator_token() {
 }
 
 #[test]
-fn every_get_but_the_probes_is_guarded() {
+fn by_default_every_get_but_the_probes_needs_a_token_and_any_will_do() {
     let node = Fleet::new().start(1);
+    let api = Api::of(&node);
+    for path in api.paths("get") {
+        let request = Request::get(&path.replace("{name}", &node.name));
+        if path == "/livez" || path == "/readyz" {
+            wait_for(&200, || api.send(&request).status);
+            continue;
+        }
+        api.expect_problem(401, "missing-token", &request);
+        for token in [
+            node.http_read_token(),
+            node.http_service_token(),
+            node.http_token(),
+        ] {
+            let (response, _) = request.clone().token(&token).open(api.address);
+            assert!(
+                ![401, 403].contains(&response.status),
+                "{path}: {response:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_failed_probe_gives_its_reason_only_to_a_reader() {
+    let fleet = Fleet::new();
+    let (own, absent) = (fleet.name(1), fleet.name(2));
+    let node = fleet
+        .launch(1)
+        .args(&["--seed", &own, "--seed", &absent])
+        .start();
+    let (api, address) = (Api::of(&node), fleet.address(2).to_string());
+    let names_the_seed = |request: &Request| {
+        let refusal = api.expect_problem(503, "not-ready", request);
+        refusal.body.contains(&address)
+    };
+    wait_for(&true, || names_the_seed(&api.get("/readyz")));
+    assert!(!names_the_seed(&Request::get("/readyz")));
+    assert!(!names_the_seed(&Request::get("/readyz").token(FIRST)));
+    node.convoke(&["health"])
+        .expect_code(1)
+        .expect_complaint(&[&address]);
+}
+
+#[test]
+fn the_dashboards_link_has_a_token_that_works() {
+    let fleet = Fleet::new();
+    let (file, token) = (fleet.folder().join("token"), "0123456789+&#%=abcdef");
+    fs::write(&file, token).unwrap();
+    let launch = fleet
+        .launch(1)
+        .env("CONVOKE_HTTP_TOKEN_FILE", file.to_str().unwrap());
+    let node = launch.start();
+    let url = format!("http://{}", node.http_address());
+    let link = node.convoke(&["dashboard"]).expect_code(0).stdout.clone();
+    assert_eq!(
+        link,
+        format!("{url}/#token=0123456789%2B%26%23%25%3Dabcdef\n")
+    );
+
+    let remote = |token| {
+        run(fleet
+            .command(&["dashboard", "--url", &url])
+            .env("CONVOKE_TOKEN", token))
+    };
+    let link = remote(node.http_read_token()).expect_code(0).stdout.clone();
+    assert_eq!(link.trim_end(), node.dashboard_link());
+    assert_eq!(remote(FIRST.into()).expect_code(1).stdout, "");
+
+    let without = fleet.launch(2).args(&["--http-listen", "off"]).start();
+    without
+        .convoke(&["dashboard"])
+        .expect_code(1)
+        .expect_complaint(&["http.listen"]);
+}
+
+#[test]
+fn every_get_but_the_probes_is_guarded_although_loopback_is_trusted() {
+    let node = trusting(Fleet::new().launch(1)).start();
     let api = Api::of(&node);
     for path in api.paths("get") {
         for (name, value, status, kind) in [
@@ -69,8 +147,7 @@ fn every_get_but_the_probes_is_guarded() {
 #[test]
 fn a_sidecar_does_not_make_a_remote_request_local() {
     let (network, pod) = (Network::new(1), Network::address(1).to_string());
-    let mut node = network
-        .launch(1)
+    let mut node = trusting(network.launch(1))
         .env("CONVOKE_HTTP_LISTEN", "[::]:18083")
         .start();
     let reads = |source: &str, destination: &str, more: &[&str]| {
@@ -112,8 +189,7 @@ fn a_sidecar_does_not_make_a_remote_request_local() {
 
 #[test]
 fn only_trusted_hosts_and_origins_are_accepted() {
-    let launch = Fleet::new().launch(1);
-    let node = launch
+    let node = trusting(Fleet::new().launch(1))
         .env("CONVOKE_HTTP_ALLOWED_HOSTS", "proxy.example")
         .start();
     let (api, token) = (Api::of(&node), node.http_read_token());
@@ -186,7 +262,7 @@ fn a_mounted_token_is_rotated_and_revoked_without_a_restart() {
     assert!(shown.contains(link) && !shown.contains(FIRST), "{shown}");
 
     let node = launch.start();
-    let api = Api::of(&node);
+    let api = Api::with_reader(&node, FIRST.into());
     let statuses =
         || [FIRST, SECOND].map(|token| api.send(&Request::get("/metrics").token(token)).status);
     assert_eq!(statuses(), [200, 401]);

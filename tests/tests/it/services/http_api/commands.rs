@@ -24,6 +24,29 @@ fn health_tells_ready_from_live_and_from_not_running() {
 }
 
 #[test]
+fn a_lookup_exits_with_1_only_if_there_is_nothing_to_find() {
+    let fleet = Fleet::new();
+    let node = fleet.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1").start();
+    node.convoke(&["health", "--wait", "3m"]).expect_code(0);
+    let (url, closed) = (
+        node.http_address().to_string(),
+        format!("{}:1", fleet.address(9)),
+    );
+    for lookup in [&["kv", "get", "k"][..], &["leader", "job"]] {
+        for (url, token, code) in [
+            (&url, &*node.http_service_token(), 1),
+            (&url, "", 75),
+            (&url, "wrong-0123456789abcdef", 75),
+            (&closed, "", 75),
+        ] {
+            let mut command = fleet.command(lookup);
+            command.args(["--url", url]).env("CONVOKE_TOKEN", token);
+            convoke_tests::run(&mut command).expect_code(code);
+        }
+    }
+}
+
+#[test]
 fn stop_leaves_gracefully_and_the_node_rejoins_at_its_next_start() {
     let mut nodes = Fleet::new().start_cluster(2);
     Node::wait_until_voters(&nodes);

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 
 pub(super) struct Api {
     pub(super) address: SocketAddr,
+    reader: String,
     document: Value,
     /// The documented paths that have returned a 2xx status.
     pub(super) covered: RefCell<BTreeSet<String>>,
@@ -20,12 +21,25 @@ pub(super) struct Api {
 
 impl Api {
     pub(super) fn of(node: &Node) -> Self {
+        Self::with_reader(node, node.http_read_token())
+    }
+
+    pub(super) fn with_reader(node: &Node, reader: String) -> Self {
         let address = node.http_address();
         Self {
             address,
-            document: Request::get("/v1/openapi.json").send(address).json(),
+            document: Request::get("/v1/openapi.json")
+                .token(&reader)
+                .send(address)
+                .json(),
+            reader,
             covered: RefCell::default(),
         }
+    }
+
+    /// A `GET` request with the read-only token.
+    pub(super) fn get(&self, path: &str) -> Request {
+        Request::get(path).token(&self.reader)
     }
 
     /// The documented paths that support `method`, which must be in lower case.
@@ -205,7 +219,8 @@ fn has_type(value: &Value, name: &Value) -> bool {
 #[test]
 fn a_response_that_differs_from_the_document_is_noticed() {
     let node = convoke_tests::Fleet::new().start(1);
-    let (api, request) = (Api::of(&node), Request::get("/v1/status"));
+    let api = Api::of(&node);
+    let request = api.get("/v1/status");
     let genuine = api.expect(200, &request);
     for (from, to) in [
         (r#""size":1,"#, ""),

@@ -2,7 +2,6 @@
 
 use std::io::BufRead as _;
 
-use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
 use serde_json::Value;
 
@@ -28,7 +27,7 @@ pub(super) fn exercise(api: &Api, node: &Node) {
     );
     api.expect(204, &post("held/resign?token=1&id=0"));
     assert_eq!(
-        api.expect(200, &Request::get("/v1/elections/held")).json()["token"],
+        api.expect(200, &api.get("/v1/elections/held")).json()["token"],
         token
     );
 }

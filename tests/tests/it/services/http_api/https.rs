@@ -31,8 +31,9 @@ fn url(node: &Node) -> String {
     format!("https://{}", node.http_address())
 }
 
-fn members(fleet: &Fleet, url: &str, ca: &Path) -> Run {
-    fleet.convoke(&["members", "--url", url, "--ca-file", text(ca)])
+fn members(fleet: &Fleet, node: &Node, url: &str, ca: &Path) -> Run {
+    let mut command = fleet.command(&["members", "--url", url, "--ca-file", text(ca)]);
+    run(command.env("CONVOKE_TOKEN", node.http_read_token()))
 }
 
 #[test]
@@ -46,8 +47,11 @@ fn curl_and_the_commands_use_the_api_over_tls() {
         let target = format!("{url}{path}");
         curl(None, &[&[&target, "--cacert", text(&ca)], more].concat()).unwrap()
     };
+    let bearer = ["--oauth2-bearer", &token];
     for version in [&["--tls-max", "1.2"][..], &["--tlsv1.3"], &["--http1.0"]] {
-        let details: Value = get("/v1/node", version).parse().unwrap();
+        let details: Value = get("/v1/node", &[version, &bearer].concat())
+            .parse()
+            .unwrap();
         assert_eq!(details["https"], true);
     }
     assert!(get("/", &[]).contains("dashboard/app.js"));
@@ -67,11 +71,12 @@ fn curl_and_the_commands_use_the_api_over_tls() {
         "/v1/kv/large",
         &["--oauth2-bearer", &token, "-T", text(&file)],
     );
-    assert!(get("/v1/kv/large", &[]) == value);
+    assert!(get("/v1/kv/large", &bearer) == value);
 
     let expected = json!([[node.http_address(), "https"], [plain.http_address(), null]]);
     wait_for(&expected, || {
         let groups = Request::get("/v1/targets")
+            .token(&plain.http_read_token())
             .send(plain.http_address())
             .json();
         let target = |it: &Value| json!([it["targets"][0], it["labels"]["__scheme__"]]);
@@ -93,7 +98,7 @@ fn a_wrong_scheme_ca_or_name_is_refused_with_the_cause() {
         (by_name, ca.clone(), "not valid for name"),
         (url(&plain), ca.clone(), "does not speak TLS"),
     ] {
-        let refused = members(&fleet, &url, &ca);
+        let refused = members(&fleet, &node, &url, &ca);
         refused.expect_code(1).expect_complaint(&[complaint]);
     }
     let unencrypted = fleet.convoke(&["members", "--url", &address.to_string()]);
@@ -106,6 +111,7 @@ fn a_wrong_scheme_ca_or_name_is_refused_with_the_cause() {
     // Without --ca-file, the system's CAs apply.
     for (system, code) in [(ca, 0), (other.certificate(), 1)] {
         let mut command = fleet.command(&["members", "--url", &url(&node)]);
+        command.env("CONVOKE_TOKEN", node.http_read_token());
         run(command.env("SSL_CERT_FILE", system)).expect_code(code);
     }
 }
@@ -123,13 +129,13 @@ fn a_self_signed_certificate_from_openssl_is_trusted_by_naming_it() {
         Issued { certificate, key }
     });
     let node = fleet.launch(1).with_https(&own).start();
-    members(&fleet, &url(&node), &own.certificate).expect_code(0);
+    members(&fleet, &node, &url(&node), &own.certificate).expect_code(0);
     let by_name = format!("https://localhost:{}", node.http_address().port());
     for (url, ca, complaint) in [
         (url(&node), other.certificate, "no trusted CA"),
         (by_name, own.certificate, "not valid for name"),
     ] {
-        let refused = members(&fleet, &url, &ca);
+        let refused = members(&fleet, &node, &url, &ca);
         refused.expect_code(1).expect_complaint(&[complaint]);
     }
 }
@@ -139,7 +145,8 @@ fn a_renewed_certificate_is_served_and_unusable_files_are_not() {
     let (fleet, [first, second]) = (Fleet::new(), [(); 2].map(|()| Authority::new()));
     let served = issue(&first, "served");
     let node = fleet.launch(1).with_https(&served).start();
-    let trusts = |ca: &Authority| members(&fleet, &url(&node), &ca.certificate()).code == Some(0);
+    let trusts =
+        |ca: &Authority| members(&fleet, &node, &url(&node), &ca.certificate()).code == Some(0);
     let renewed = second.issue_with("renewed", Some(Ipv4Addr::LOCALHOST.into()), |params| {
         params.not_after = rcgen::date_time_ymd(2100, 1, 1);
     });
@@ -185,7 +192,7 @@ fn stalled_handshakes_block_nobody_count_as_connections_and_end() {
     };
     let stalled = beginnings.iter().cycle().take(CONNECTIONS_MAX + 44);
     let stalled: Vec<_> = stalled.map(stall).collect();
-    members(&fleet, &url(&node), &authority.certificate()).expect_code(0);
+    members(&fleet, &node, &url(&node), &authority.certificate()).expect_code(0);
     assert!(stalled.iter().filter(|it| is_open(it)).count() <= CONNECTIONS_MAX);
     for mut stream in &stalled[stalled.len() - beginnings.len()..] {
         stream.set_nonblocking(false).unwrap();

@@ -9,7 +9,7 @@ use convoke_tests::{Fleet, TIMEOUT};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::contract::Api;
-use super::wait_for;
+use super::{trusting, wait_for};
 
 const BODY_BYTES_MAX: usize = 65_536;
 pub(super) const CONNECTIONS_MAX: usize = 256;
@@ -47,7 +47,7 @@ fn oversize_requests_are_refused_with_the_limit() {
 
 #[test]
 fn the_request_line_and_headers_may_take_32_kib_and_100_fields() {
-    let node = Fleet::new().start(1);
+    let node = trusting(Fleet::new().launch(1)).start();
     let status = |head: &str| exchange(node.http_address(), head).0.status;
     for (bytes, expected) in [(32_768, 200), (32_769, 431), (40_000, 431), (60_000, 431)] {
         for template in [
@@ -55,6 +55,9 @@ fn the_request_line_and_headers_may_take_32_kib_and_100_fields() {
             "GET /v1/node?* HTTP/1.0\r\nHost: localhost\r\n\r\n",
         ] {
             let head = template.replace('*', &"x".repeat(bytes + 1 - template.len()));
+            // A query string within the limit is read, and refused as unknown.
+            let is_unknown = expected == 200 && template.contains('?');
+            let expected = if is_unknown { 400 } else { expected };
             assert_eq!(status(&head), expected, "{bytes} bytes in {template}");
         }
     }
@@ -67,7 +70,7 @@ fn the_request_line_and_headers_may_take_32_kib_and_100_fields() {
 
 #[test]
 fn slow_clients_are_disconnected() {
-    let node = Fleet::new().start(1);
+    let node = trusting(Fleet::new().launch(1)).start();
     let (address, unfinished) = (
         node.http_address(),
         "GET /v1/node HTTP/1.1\r\nHost: localhost\r\n",
@@ -81,7 +84,7 @@ fn slow_clients_are_disconnected() {
 
 #[test]
 fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
-    let node = Fleet::new().start(1);
+    let node = trusting(Fleet::new().launch(1)).start();
     let (api, token) = (Api::of(&node), node.http_token());
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
@@ -127,7 +130,7 @@ fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
 
 #[test]
 fn clients_cannot_use_up_a_low_limit_on_open_files() {
-    let launch = Fleet::new().launch(1);
+    let launch = trusting(Fleet::new().launch(1));
     let node = launch.args(&["--handler", "call:echo=echo hi"]).start();
     let (api, socket) = (Api::of(&node), node.data_dir().join("control.sock"));
     node.limit_descriptors(128);

@@ -3,7 +3,6 @@
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 
-use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node};
 use socket2::{Domain, Socket, Type};
 
@@ -28,7 +27,7 @@ fn a_taken_default_port_gives_way_to_a_free_one() {
     assert_eq!(nodes[0].http_address().to_string(), "127.0.0.1:18956");
     let api = Api::of(&nodes[1]);
     assert_eq!(
-        api.expect(200, &Request::get("/v1/node")).json()["name"],
+        api.expect(200, &api.get("/v1/node")).json()["name"],
         nodes[1].name
     );
     assert!(status(&nodes[1]).contains(&format!("serving HTTP on {}", api.address)));
@@ -81,7 +80,8 @@ fn the_default_listener_never_prevents_a_start() {
     let mut node = launch
         .args(&["--listen", "127.0.0.1:0", "--rpc-listen", "127.0.0.1:0"])
         .start();
-    Api::of(&node).expect(200, &Request::get("/v1/node"));
+    let api = Api::of(&node);
+    api.expect(200, &api.get("/v1/node"));
     node.kill();
     let token = node.data_dir().join("http.token");
     fs::remove_file(&token).unwrap();

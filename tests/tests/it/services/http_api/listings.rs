@@ -3,7 +3,6 @@
 use std::io::{Read as _, Write as _, read_to_string};
 use std::os::unix::net::UnixStream;
 
-use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Node, eventually};
 use serde_json::{Value, json};
 
@@ -35,7 +34,7 @@ fn pages_cover_every_entry_once() {
     ] {
         api.expect(200, &request("PUT", &format!("/v1/kv/{key}"), "v", &node));
     }
-    let get = |path: &str| api.expect(200, &Request::get(path));
+    let get = |path: &str| api.expect(200, &api.get(path));
     let all = get("/v1/kv");
     assert_eq!(
         all.header("content-length"),
@@ -67,7 +66,7 @@ fn pages_cover_every_entry_once() {
         "after_owner=",
         "after=a&after_owner=@",
     ] {
-        api.expect_problem(400, "malformed", &Request::get(&format!("/v1/kv?{query}")));
+        api.expect_problem(400, "malformed", &api.get(&format!("/v1/kv?{query}")));
     }
 }
 
@@ -78,8 +77,12 @@ fn a_listing_continues_in_the_current_state_when_its_entries_are_overwritten() {
     let mut socket = UnixStream::connect(node.data_dir().join("control.sock")).unwrap();
     write!(socket, "GET /v1/kv?limit={} HTTP/1.0\r\n\r\n", KEYS - 1).unwrap();
     socket.read_exact(&mut [0]).unwrap();
-    for (method, key) in [("PUT", "k000"), ("DELETE", "k100"), ("PUT", "k200")] {
-        let write = request(method, &format!("/v1/kv/{key}"), "new", &node);
+    for (method, key, body) in [
+        ("PUT", "k000", "new"),
+        ("DELETE", "k100", ""),
+        ("PUT", "k200", "new"),
+    ] {
+        let write = request(method, &format!("/v1/kv/{key}"), body, &node);
         assert_eq!(write.send(node.http_address()).status, 200);
     }
     let response = read_to_string(socket).unwrap();
@@ -98,11 +101,12 @@ fn a_listing_continues_in_the_current_state_when_its_entries_are_overwritten() {
 fn unread_listings_hold_little_memory_and_are_closed() {
     let node = Fleet::new().start(1);
     fill(&node);
-    let (address, before) = (node.http_address(), node.resident());
+    let api = Api::of(&node);
+    let (address, before) = (api.address, node.resident());
     let mut local = UnixStream::connect(node.data_dir().join("control.sock")).unwrap();
     write!(local, "GET /v1/kv HTTP/1.0\r\n\r\n").unwrap();
     let paths = ["/v1/kv", "/v1/kv-watch"].repeat(24);
-    let mut unread = Vec::from_iter(paths.iter().map(|path| Request::get(path).open(address)));
+    let mut unread = Vec::from_iter(paths.iter().map(|path| api.get(path).open(address)));
     assert!(unread.iter().all(|(response, _)| response.status == 200));
     let grown = node.resident().saturating_sub(before);
     assert!(grown < 32 << 20, "{grown} bytes");
@@ -135,20 +139,20 @@ fn too_many_unread_responses_are_refused_for_their_role_only() {
             &request("PUT", &format!("/v1/kv/{key}"), &value, &node),
         );
     }
-    let unread = (0..32).map(|_| Request::get("/v1/kv").open(api.address));
+    let unread = (0..32).map(|_| api.get("/v1/kv").open(api.address));
     let unread: Vec<_> = unread
         .take_while(|(response, _)| response.status == 200)
         .collect();
-    let refusal = api.expect_problem(429, "too-many-responses", &Request::get("/v1/kv"));
+    let refusal = api.expect_problem(429, "too-many-responses", &api.get("/v1/kv"));
     assert!(refusal.body.contains("32 MiB"), "{refusal:?}");
-    api.expect(200, &Request::get("/v1/status"));
+    api.expect(200, &api.get("/v1/status"));
     api.expect(200, &request("GET", "/v1/kv?limit=2", "", &node));
     drop(unread);
-    super::wait_for(&200, || Request::get("/v1/kv").open(api.address).0.status);
+    super::wait_for(&200, || api.get("/v1/kv").open(api.address).0.status);
     // Each response returns its share of the budget.
     for _ in 0..40 {
         assert_eq!(
-            Request::get("/v1/kv/0").send(api.address).body.len(),
+            api.get("/v1/kv/0").send(api.address).body.len(),
             value.len()
         );
     }

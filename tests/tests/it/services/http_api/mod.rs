@@ -17,7 +17,12 @@ mod stalled;
 
 use std::fmt::Debug;
 
-use convoke_tests::eventually;
+use convoke_tests::{Launch, eventually};
+
+/// Lets local clients read without a token.
+fn trusting(launch: Launch) -> Launch {
+    launch.env("CONVOKE_HTTP_TRUST_LOOPBACK", "true")
+}
 
 #[track_caller]
 fn wait_for<T: Debug + PartialEq>(expected: &T, mut observe: impl FnMut() -> T) {

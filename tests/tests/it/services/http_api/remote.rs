@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use convoke_tests::{Network, run};
+use convoke_tests::{Network, Node, run};
 use serde_json::{Value, json};
 
 use super::contract::list;
@@ -44,7 +44,10 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
     call(&operator, &["cluster", "join", &private.name]).expect_code(0);
 
     let from_first = |url: &str| {
-        let command = network.launch(1).command(&["members", "--url", url]);
+        let command = network
+            .launch(1)
+            .env("CONVOKE_TOKEN", &reader)
+            .command(&["members", "--url", url]);
         run(&mut network.host(1).wrap(&command))
     };
     from_first("127.0.0.1:8080").expect_code(0);
@@ -54,9 +57,9 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
         .expect_complaint(&["refused", "http.listen"]);
 
     // `/v1/targets` lists a loopback listener only on that listener's own host.
-    assert_eq!(targets(&network, 1, 8080), json!([url]));
+    assert_eq!(targets(&network, 1, &exposed), json!([url]));
     let own = private.http_address();
-    wait_for(&json!([url, own]), || targets(&network, 2, own.port()));
+    wait_for(&json!([url, own]), || targets(&network, 2, &private));
 
     let file = exposed.data_dir().join("http.token");
     call("", &["stop", "--token-file", file.to_str().unwrap()]).expect_code(0);
@@ -64,10 +67,11 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
 }
 
 /// `/v1/targets` as a loopback client on `host` sees it.
-fn targets(network: &Network, host: u8, port: u16) -> Value {
+fn targets(network: &Network, host: u8, node: &Node) -> Value {
+    let (port, token) = (node.http_address().port(), node.http_read_token());
     let script = format!(
         r"exec 3<>/dev/tcp/127.0.0.1/{port}
-          printf 'GET /v1/targets HTTP/1.0\r\nHost: localhost\r\n\r\n' >&3
+          printf 'GET /v1/targets HTTP/1.0\r\nAuthorization: Bearer {token}\r\n\r\n' >&3
           tail -n 1 <&3"
     );
     let mut bash = Command::new("bash");

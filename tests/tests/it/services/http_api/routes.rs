@@ -32,7 +32,7 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     api.expect(200, &measure);
     api.expect(202, &post("/v1/secret/rotate", &json!({})));
     wait_for(&false, || {
-        api.send(&Request::get("/v1/secret/rotation")).json()["state"] == "running"
+        api.send(&api.get("/v1/secret/rotation")).json()["state"] == "running"
     });
     super::services::exercise(&api, &node);
     super::elections::exercise(&api, &node);
@@ -52,7 +52,7 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
         200,
         &maintenance(json!({"enabled": true, "reason": "disk"})),
     );
-    let status = api.expect(200, &Request::get("/v1/status"));
+    let status = api.expect(200, &api.get("/v1/status"));
     assert_eq!(status.json()["maintenance"]["reason"], "disk");
     api.expect(
         400,
@@ -62,7 +62,7 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     for path in api.paths("get") {
         let path = path.replace("{name}", &other.name).replace("{key}", "key");
         let path = path.replace("{election}", "held");
-        let request = Request::get(&path).header("Last-Event-ID", "0");
+        let request = api.get(&path).header("Last-Event-ID", "0");
         wait_for(&200, || api.send(&request).status);
     }
     api.expect(200, &post("/v1/cluster/leave", &Value::Null));
@@ -71,12 +71,9 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
     wait_for(&2, || node.view().cluster.voting.voters);
     other.kill();
     node.wait_for_state(&other.name, "failed");
-    wait_for(&503, || api.send(&Request::get("/readyz")).status);
-    api.expect(200, &Request::get("/v1/status"));
-    api.expect(
-        200,
-        &Request::get(&format!("/v1/members/{}/why", other.name)),
-    );
+    wait_for(&503, || api.send(&api.get("/readyz")).status);
+    api.expect(200, &api.get("/v1/status"));
+    api.expect(200, &api.get(&format!("/v1/members/{}/why", other.name)));
     api.expect(200, &post("/v1/cluster/force-leave", &target));
     let names = json!({"nodes": [node.name, "nobody@h"]});
     api.expect(200, &post("/v1/cluster/removals", &names));
@@ -93,10 +90,7 @@ fn every_documented_operation_succeeds_and_matches_its_schema() {
             event
         };
         let last = (event.seq - 1).to_string();
-        let next = api.expect(
-            200,
-            &Request::get("/v1/events").header("Last-Event-ID", &last),
-        );
+        let next = api.expect(200, &api.get("/v1/events").header("Last-Event-ID", &last));
         assert_eq!(next.json()["event"], expected.event);
     }
     api.expect(202, &post("/v1/stop", &Value::Null));
@@ -118,13 +112,11 @@ fn bad_requests_get_problem_details() {
         "after=a@b@c",
         "forgotten=1",
         "forgotten=true&state=left",
+        "status=failed",
+        "limit=1&limit=2",
         &many,
     ] {
-        api.expect_problem(
-            400,
-            "malformed",
-            &Request::get(&format!("/v1/members?{query}")),
-        );
+        api.expect_problem(400, "malformed", &api.get(&format!("/v1/members?{query}")));
     }
     for (path, status) in [
         ("/v1/members/%ff", 400),
@@ -132,12 +124,44 @@ fn bad_requests_get_problem_details() {
         ("/v1/none", 404),
         ("/v1/stop", 405),
     ] {
-        api.expect(status, &Request::get(path));
+        api.expect(status, &api.get(path));
     }
     for body in ["", "{", r#"{"node":1}"#, r#"{"node":"a@b@c"}"#] {
         let join = Request::post("/v1/cluster/join", body).token(&node.http_token());
         api.expect_problem(400, "malformed", &join);
     }
+}
+
+#[test]
+fn every_route_refuses_what_it_would_ignore() {
+    let node = Fleet::new().start(1);
+    let (api, token) = (Api::of(&node), node.http_token());
+    node.convoke(&["kv", "put", "key", "first"]).expect_code(0);
+    let refuses = |request: Request, named: &str| {
+        let refusal = api.expect_problem(400, "malformed", &request.token(&token));
+        assert!(refusal.body.contains(named), "{refusal:?}");
+    };
+    for method in ["get", "post", "put", "delete"] {
+        for path in api.paths(method) {
+            let line = format!("{} {}", method.to_uppercase(), path.replace("{key}", "key"));
+            refuses(Request::new(&format!("{line}?unheard=1"), ""), "unheard");
+            let mut conditions = vec!["if-match", "if-unmodified-since"];
+            conditions.extend((method != "get").then_some("if-none-match"));
+            for condition in conditions {
+                refuses(Request::new(&line, "").header(condition, "*"), condition);
+            }
+        }
+    }
+    for line in [
+        "GET /v1/members",
+        "POST /v1/stop",
+        "POST /v1/cluster/leave",
+        "DELETE /v1/kv/key",
+    ] {
+        refuses(Request::new(line, json!({"node": "other@h"})), "no body");
+    }
+    let cached = api.get("/v1/kv/key").header("If-None-Match", "\"1\"");
+    assert_eq!(api.expect(200, &cached).body, "first");
 }
 
 #[test]
@@ -149,7 +173,7 @@ fn members_are_filtered_and_paged() {
     nodes[2].terminate();
     nodes[0].wait_for_state(&nodes[2].name, "left");
     let api = Api::of(&nodes[0]);
-    let get = |path: &str| api.expect(200, &Request::get(path));
+    let get = |path: &str| api.expect(200, &api.get(path));
     let numbers = |members: Value| -> Vec<u8> {
         let number = |member: &Value| (1..=3).find(|&n| member["name"] == fleet.name(n)).unwrap();
         list(&members).iter().map(number).collect()
@@ -204,7 +228,7 @@ fn targets_follow_each_members_real_address() {
     });
     join(&nodes);
     let api = Api::of(&nodes[0]);
-    let groups = || api.expect(200, &Request::get("/v1/targets")).json();
+    let groups = || api.expect(200, &api.get("/v1/targets")).json();
     let targets = || {
         list(&groups())
             .iter()
@@ -215,7 +239,7 @@ fn targets_follow_each_members_real_address() {
     wait_for(&both, targets);
     assert_eq!(groups()[1]["labels"]["__meta_convoke_node"], nodes[1].name);
     assert_eq!(groups()[1]["labels"]["__meta_convoke_tag_rack_id"], "7");
-    let members = api.expect(200, &Request::get("/v1/members")).json();
+    let members = api.expect(200, &api.get("/v1/members")).json();
     assert_eq!(members[1]["tags"], json!({"rack.id": "7"}));
 
     nodes[1].kill();

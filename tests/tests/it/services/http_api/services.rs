@@ -30,7 +30,7 @@ pub(super) fn exercise(api: &Api, node: &Node) {
         send(200, "DELETE", "/v1/kv/a/b?owned=true", "").json()["existed"],
         true
     );
-    let entry = Request::get("/v1/kv/key").header("Accept", "application/json");
+    let entry = api.get("/v1/kv/key").header("Accept", "application/json");
     assert_eq!(api.expect(200, &entry).json()["value"], "value");
     assert_eq!(
         send(200, "POST", "/v1/user-events/deploy", "v2").json()["sequence"],
@@ -98,9 +98,5 @@ fn bad_requests_and_weak_tokens_are_refused() {
             &write.token(&node.http_read_token()),
         );
     }
-    api.expect_problem(
-        403,
-        "read-only-token",
-        &Request::get("/v1/events?reply=true"),
-    );
+    api.expect_problem(403, "read-only-token", &api.get("/v1/events?reply=true"));
 }

@@ -20,7 +20,10 @@ fn released_metrics_keep_their_names_types_and_labels() {
     // Only a member that is not serving has a series in `convoke_member_not_serving`.
     node.convoke(&["maintenance", "enable"]).expect_code(0);
     let page = eventually("the node says that it is not serving", || {
-        let page = Request::get("/metrics").send(node.http_address()).body;
+        let page = Request::get("/metrics")
+            .token(&node.http_read_token())
+            .send(node.http_address())
+            .body;
         let is_named = page.contains("\nconvoke_member_not_serving{");
         is_named.then(|| page.clone()).ok_or(page)
     });

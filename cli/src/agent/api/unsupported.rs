@@ -1,0 +1,105 @@
+//! Refuses the parts of a request that its handler would ignore.
+//!
+//! An ignored filter widens a listing, and an ignored condition overwrites a key. A route takes what
+//! the OpenAPI document says, so the two cannot disagree.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
+
+use axum::body::{Body, HttpBody as _, to_bytes};
+use axum::extract::{MatchedPath, Request};
+use axum::http::{Method, header};
+use utoipa::openapi::path::{Operation, ParameterIn};
+
+use super::handlers::parameters::Parameters;
+use super::openapi;
+use crate::model::problem::Problem;
+
+/// What clients send in place of no body.
+const EMPTY_BODIES: [&[u8]; 3] = [b"", b"{}", b"null"];
+
+/// What each method and route takes. Requests without a query string or a body do not need it.
+static INPUTS: LazyLock<HashMap<(Method, String), Inputs>> = LazyLock::new(|| {
+    let mut inputs = HashMap::new();
+    for (route, item) in openapi::annotations().paths.paths {
+        for (method, operation) in [
+            (Method::HEAD, &item.get),
+            (Method::GET, &item.get),
+            (Method::POST, &item.post),
+            (Method::PUT, &item.put),
+            (Method::DELETE, &item.delete),
+        ] {
+            inputs.extend(
+                operation
+                    .iter()
+                    .map(|it| ((method.clone(), route.clone()), Inputs::of(it))),
+            );
+        }
+    }
+    inputs
+});
+
+struct Inputs {
+    parameters: Vec<String>,
+    has_body: bool,
+}
+
+impl Inputs {
+    fn of(operation: &Operation) -> Self {
+        let parameters = operation.parameters.iter().flatten();
+        let in_query = parameters.filter(|it| it.parameter_in == ParameterIn::Query);
+        Self {
+            parameters: in_query.map(|it| it.name.clone()).collect(),
+            has_body: operation.request_body.is_some(),
+        }
+    }
+}
+
+/// Middleware for requests whose body, if the route has a use for one, has been buffered.
+pub(super) async fn refuse(route: MatchedPath, mut request: Request) -> Result<Request, Problem> {
+    refuse_conditions(&request)?;
+    let has_body = request.body().size_hint().exact().is_some_and(|it| it > 0);
+    if request.uri().query().is_none() && !has_body {
+        return Ok(request);
+    }
+    // The document has no wildcards.
+    let route = route.as_str().replace("{*", "{");
+    let inputs = INPUTS.get(&(request.method().clone(), route));
+    let known = inputs.map_or(&[][..], |it| &it.parameters);
+    let Parameters(given) = Parameters::parse(request.uri())?;
+    if let Some((name, _)) = given.iter().find(|(name, _)| !known.contains(name)) {
+        return Err(Problem::malformed(format!(
+            "unknown query parameter {name:?}: this route takes [{}]",
+            known.join(", ")
+        )));
+    }
+    if has_body && inputs.is_some_and(|it| !it.has_body) {
+        let body = to_bytes(
+            std::mem::replace(request.body_mut(), Body::empty()),
+            usize::MAX,
+        )
+        .await;
+        if !body.is_ok_and(|body| EMPTY_BODIES.contains(&body.trim_ascii())) {
+            return Err(Problem::malformed(format!(
+                "this route takes no body: remove it. Its query parameters are [{}]",
+                known.join(", ")
+            )));
+        }
+    }
+    Ok(request)
+}
+
+/// No response has a validator, so a cache's `If-None-Match` on a read is honored by answering in full.
+fn refuse_conditions(request: &Request) -> Result<(), Problem> {
+    let of_write = (!request.method().is_safe()).then_some(header::IF_NONE_MATCH);
+    let mut conditions = [header::IF_MATCH, header::IF_UNMODIFIED_SINCE]
+        .into_iter()
+        .chain(of_write);
+    match conditions.find(|name| request.headers().contains_key(name)) {
+        Some(name) => Err(Problem::malformed(format!(
+            "conditional requests are not supported, so nothing has changed: remove the header {name}, \
+             or use an election to exclude other writers"
+        ))),
+        None => Ok(()),
+    }
+}
