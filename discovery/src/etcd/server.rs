@@ -6,8 +6,6 @@ use std::str::FromStr;
 
 /// etcd's default client port.
 const PORT: u16 = 2379;
-/// An invalid URL is truncated to this many characters in its error.
-const SHOWN_MAX: usize = 200;
 
 /// An etcd endpoint, parsed from `http://host:port` or `https://host:port`. The port defaults to
 /// 2379.
@@ -20,12 +18,13 @@ pub struct Server {
     port: u16,
 }
 
-/// The string is not a valid etcd [`Server`] URL.
+/// The string is not a valid etcd [`Server`] URL. The error does not quote it, because it may have a
+/// password.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is not a valid etcd URL: expected http://host:port or https://host:port, without a path"
+    "not a valid etcd URL: expected http://host:port or https://host:port, without a user name or a path"
 )]
-pub struct ServerError(String);
+pub struct ServerError(());
 
 impl Server {
     /// Whether the URL has the scheme `https`.
@@ -48,7 +47,7 @@ impl FromStr for Server {
     type Err = ServerError;
 
     fn from_str(text: &str) -> Result<Self, ServerError> {
-        parse(text).ok_or_else(|| ServerError(text.chars().take(SHOWN_MAX).collect()))
+        parse(text).ok_or(ServerError(()))
     }
 }
 
@@ -131,13 +130,14 @@ mod tests {
             "http://h:0",
             "http://h:99999",
             "http://h:",
-            "http://user@h:2379",
+            "http://user:hunter2@h:2379",
             "http://h/v3",
             "http://h?x",
             "unix:///x",
         ] {
             let error = text.parse::<Server>().expect_err(text).to_string();
             assert!(error.contains("https://host:port"), "{error}");
+            assert!(!error.contains("hunter2"), "{error}");
         }
     }
 }

@@ -7,7 +7,7 @@ use kube::config::{Cluster, Config, KubeConfigOptions, Kubeconfig};
 use rustls::crypto::CryptoProvider;
 use tokio::time::timeout;
 
-use super::error::K8sError;
+use super::error::{K8sError, without_excerpt};
 use super::{K8sOptions, certificates, proxy};
 use crate::blocking;
 
@@ -27,7 +27,7 @@ pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config,
         (None, Ok(config)) => (config, direct),
         (None, Err(in_pod)) => {
             let kubeconfig = Kubeconfig::read().map_err(|outside| {
-                let outside = outside.to_string();
+                let outside = without_excerpt(outside);
                 match options.apiserver {
                     Some(_) => K8sError::NoCredentials { in_pod, outside },
                     None => K8sError::Nowhere { in_pod, outside },
@@ -40,10 +40,7 @@ pub(super) async fn config(options: &K8sOptions, direct: bool) -> Result<Config,
         certificates::check_authority(file)?;
     }
     if let Some(apiserver) = &options.apiserver {
-        let url = apiserver
-            .parse()
-            .map_err(|_| K8sError::Url(apiserver.clone()))?;
-        config.cluster_url = url;
+        config.cluster_url = apiserver.parse().or(Err(K8sError::Url))?;
     }
     if config.proxy_url.is_none() && !direct {
         config.proxy_url =
@@ -96,7 +93,7 @@ pub(super) async fn client(config: Config) -> Result<Client, K8sError> {
         let _ = crate::crypto::provider().install_default();
     }
     // Building the client runs the credential plugin synchronously.
-    let build = blocking::run(|| Client::try_from(config).map_err(unusable));
+    let build = blocking::run(|| Client::try_from(config).map_err(|it| K8sError::of_client(&it)));
     match timeout(PLUGIN_TIMEOUT, build).await {
         Ok(built) => built.map_err(unusable)?,
         Err(_) => Err(unusable(format!(
@@ -106,5 +103,5 @@ pub(super) async fn client(config: Config) -> Result<Client, K8sError> {
 }
 
 fn unusable(error: impl std::fmt::Display) -> K8sError {
-    K8sError::Credentials(error.to_string())
+    K8sError::Credentials(without_excerpt(error))
 }

@@ -3,6 +3,7 @@
 use std::error::Error;
 
 use convoke_core::setting_names::{Setting, either};
+use kube::client::AuthError;
 
 use crate::certificate;
 
@@ -34,8 +35,8 @@ pub(super) enum K8sError {
     #[error("cannot load the API server credentials: {0}")]
     Credentials(String),
     /// The configured API server URL is malformed.
-    #[error("{0:?} is not a valid API server URL: set {API_SERVER} to https://host:port")]
-    Url(String),
+    #[error("the API server's URL is not valid: set {API_SERVER} to https://host:port")]
+    Url,
     /// The account lacks permission.
     #[error(
         "this account is not allowed to {verb} EndpointSlices in the namespace {namespace:?}: add this rule to a Role in that namespace and bind it to the account with a RoleBinding: {{apiGroups: [\"discovery.k8s.io\"], resources: [\"endpointslices\"], verbs: [\"list\", \"watch\"]}} (API server: {words})"
@@ -108,10 +109,29 @@ impl K8sError {
                 }
             }
             kube::Error::SerdeError(error) => Self::NoApi(error.to_string()),
-            kube::Error::Auth(error) => Self::Credentials(error.to_string()),
+            kube::Error::Auth(_) => Self::of_client(error),
             error => transport(error),
         }
     }
+
+    /// A failure to get credentials. A plugin's arguments, environment and output are left out.
+    pub(super) fn of_client(error: &kube::Error) -> Self {
+        Self::Credentials(match error {
+            kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => {
+                let message = String::from_utf8_lossy(&out.stderr);
+                format!("the credential plugin failed ({}) {message}", out.status)
+                    .trim_end()
+                    .to_owned()
+            }
+            error => without_excerpt(error),
+        })
+    }
+}
+
+/// The first line of an error. A YAML error goes on to quote its input, which may have a token.
+pub(super) fn without_excerpt(error: impl std::fmt::Display) -> String {
+    let message = error.to_string();
+    message.lines().next().unwrap_or_default().to_owned()
 }
 
 /// Classifies a connection error by its innermost cause, which is the most specific.
