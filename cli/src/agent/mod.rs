@@ -20,16 +20,18 @@ mod start;
 pub(crate) mod stored_state;
 pub(crate) mod systemd;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context as _;
 use convoke::file_watch::FileWatch;
-use convoke::{Health, Node, View, Warning};
+use convoke::{Health, Node, View};
 use convoke_core::NodeName;
 use tokio::runtime::Handle;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::timeout;
 use tracing::{error, info, warn};
 
 use self::api::{Api, Service, tcp};
@@ -40,6 +42,7 @@ use self::epmd::Epmd;
 use self::events::journal::Journal;
 use self::events::leaders;
 use self::holders::Holders;
+use self::reread::Reread;
 use self::systemd::Notifier;
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
 use crate::exit::{Code, Exit};
@@ -52,11 +55,13 @@ use crate::model::Details;
 use crate::model::health::Fault;
 use crate::model::holds::show_tags;
 
+type Tags = BTreeMap<String, String>;
+
 /// How long open responses may take to finish after the node has ended.
 const ANSWERS_WAIT: Duration = Duration::from_millis(500);
 /// The longest that a graceful leave may take after the drain.
 const LEAVE_WAIT: Duration = Duration::from_secs(15);
-/// How long a reload waits for the engine.
+/// How long a reload waits for the files that it reads, and then for the engine.
 const RELOAD_WAIT: Duration = Duration::from_secs(5);
 
 /// Runs a node until it is told to stop. The node runs on `thread`; the API, discovery and handlers
@@ -82,7 +87,7 @@ pub(crate) async fn run(
     banner::print(&agent, effective);
     expected_size::follow(sources, effective, agent.api.expected().clone());
     let systemd = Notifier::ready(&agent.node);
-    let ended = agent.serve(sources, effective, &level, &mut signals).await;
+    let ended = agent.serve(effective, &level, &mut signals).await;
     systemd.stopping();
     let node = agent.node.clone();
     let result = match ended {
@@ -129,6 +134,7 @@ struct Agent {
     handlers: handlers::configured::Handlers,
     checks: checks::Configured,
     holders: Holders,
+    reread: Reread,
     next_start: NextStart,
     data_dir: PathBuf,
     drain_timeout: Duration,
@@ -193,7 +199,8 @@ impl Agent {
             &data_dir,
         );
         service.unused_directories = unused_directories;
-        let next_start = reread::next_start(sources, effective);
+        let reread = Reread::new(sources, effective);
+        let next_start = reread.next_start();
         next_start.set_name_template(effective.name_template.clone());
         service.next_start = next_start.clone();
         service.is_autoheal_off = !settings.engine.autoheal;
@@ -202,9 +209,7 @@ impl Agent {
         // Both come first, so that the API never reports readiness without them.
         holders.expect_clients(&data_dir);
         let checks = checks::Configured::start(&node, &holders, &settings.checks.0);
-        let hidden = effective.hidden_file.iter();
-        let warnings = Vec::from_iter(hidden.map(|it| Warning::UntilRestart(it.to_string())));
-        let api = match Api::start(service, &settings.http, &places, warnings) {
+        let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
             Err(error) => {
                 drop(checks);
@@ -217,6 +222,7 @@ impl Agent {
         Ok(Self {
             checks,
             holders,
+            reread,
             next_start,
             data_dir,
             node,
@@ -234,7 +240,6 @@ impl Agent {
     /// Handles reloads until the agent has to stop.
     async fn serve(
         &mut self,
-        sources: &Sources,
         running: &Effective,
         level: &LevelHandle,
         signals: &mut Signals,
@@ -246,7 +251,7 @@ impl Agent {
             tokio::select! {
                 heard = signals.next() => match heard {
                     SignalRequest::Reload => {
-                        self.reload(sources, running, level).await;
+                        self.reload(running, level).await;
                         self.next_start.test().await;
                     }
                     SignalRequest::Stop(number) => {
@@ -275,46 +280,50 @@ impl Agent {
         }
     }
 
-    /// Reloads the configuration and applies the reloadable keys. `running` is the configuration
-    /// that the agent started with.
-    async fn reload(&mut self, sources: &Sources, running: &Effective, level: &LevelHandle) {
+    /// Applies the reloadable keys: all of them, or none. `running` is the configuration that the
+    /// agent started with.
+    async fn reload(&mut self, running: &Effective, level: &LevelHandle) {
         self.api.reload_certificate();
-        let changed = reread::load(sources, running.file.as_deref())
-            .map_err(anyhow::Error::from)
-            .and_then(|effective| {
-                level.set(&effective.settings.log.level.0)?;
-                effective.log_warnings();
-                self.discovery.reload(&effective.settings);
-                Ok(effective)
-            });
-        match changed {
-            Ok(effective) => {
-                let autoclean = effective.settings.cluster.autoclean;
-                let applied = self.reconfigure(&running.settings, &effective.settings);
-                if tokio::time::timeout(RELOAD_WAIT, applied).await.is_err() {
-                    error!("reload incomplete: the membership engine did not respond");
-                    return;
-                }
-                (self.next_start).set_name_template(effective.name_template.clone());
-                self.tell_reloaded(&running.differing(&effective), &autoclean.print());
+        let reloaded = async {
+            let reread = self.reread.clone();
+            let loaded = timeout(RELOAD_WAIT, spawn_blocking(move || reread.load())).await;
+            let late = "reading its files or resolving the node's name took too long: reload again";
+            let next = loaded.context(late)??.map_err(anyhow::Error::msg)?;
+            let applied = self.reconfigure(&running.settings, &next.settings, level);
+            let outcome = timeout(RELOAD_WAIT, applied).await.ok().transpose()?;
+            anyhow::Ok(outcome.map(|()| next))
+        };
+        match reloaded.await {
+            Ok(Some(next)) => {
+                next.log_warnings();
+                (self.next_start).set_name_template(next.name_template.clone());
+                let autoclean = next.settings.cluster.autoclean.print();
+                self.tell_reloaded(&running.differing(&next), &autoclean);
+                self.reread.set_applied(next);
             }
-            Err(error) => {
-                error!("reload failed, keeping the current configuration: {error:#}");
-            }
+            Ok(None) => error!("reload incomplete: the membership engine did not respond"),
+            Err(error) => error!("reload failed, keeping the current configuration: {error:#}"),
         }
     }
 
-    async fn reconfigure(&mut self, running: &Settings, reloaded: &Settings) {
+    async fn reconfigure(
+        &mut self,
+        running: &Settings,
+        reloaded: &Settings,
+        level: &LevelHandle,
+    ) -> anyhow::Result<()> {
+        let before = self.node.tags();
+        let node = self.node.clone();
+        let attempt = self.reload_tags_and_security(reloaded, &before);
+        let have_checks_changed = node.batch_tag_changes(attempt).await?;
+        level.set(&reloaded.log.level.0)?;
+        if have_checks_changed {
+            info!("applied the changed node.checks");
+        }
+        self.tell_tags(&before, &reloaded.tags());
+        self.discovery.reload(reloaded);
         if (self.handlers).reload(&reloaded.handlers.0, reloaded.handler_limits) {
             info!("applied the changed handlers");
-        }
-        self.reload_tags_and_checks(reloaded).await;
-        if let Err(error) = self
-            .node
-            .set_security(self.credentials.security(reloaded))
-            .await
-        {
-            error!("cannot apply the security settings, keeping the current ones: {error}");
         }
         self.node.set_autoclean(reloaded.cluster.autoclean.0).await;
         // Without `cluster.expect`, the bootstrap mode depends on the discovery strategy. A new strategy
@@ -325,28 +334,52 @@ impl Agent {
             self.node.set_bootstrap(reloaded.bootstrap()).await;
             self.api.expected().send_replace(reloaded.cluster.expect);
         }
+        Ok(())
+    }
+
+    /// Applies the settings that the node may refuse, and restores the current ones if it does. Returns
+    /// whether the checks have changed.
+    async fn reload_tags_and_security(
+        &mut self,
+        reloaded: &Settings,
+        before: &Tags,
+    ) -> anyhow::Result<bool> {
+        let current = &self.reread.applied().settings;
+        let outcome = match self.set_tags_and_checks(reloaded, before).await {
+            // Tags that have not fitted since the start are no reason to refuse other changes.
+            Err(error) if reloaded.tags() != current.tags() => Err(error),
+            _ => (self
+                .node
+                .set_security(self.credentials.security(reloaded))
+                .await)
+                .context("cannot apply the security settings"),
+        };
+        if outcome.is_err() {
+            // This fails only for such tags, which then stay as they are.
+            let _ = self.set_tags_and_checks(current, before).await;
+        }
+        outcome.map(|()| reloaded.checks.0 != current.checks.0)
     }
 
     /// A reload may move a tag from `node.tags` to a check, or the other way. So `node.tags` is
-    /// applied before the checks are reloaded and, if that fails, again afterwards. Other members see
-    /// only the result.
-    async fn reload_tags_and_checks(&mut self, reloaded: &Settings) {
-        let (before, configured) = (self.node.tags(), reloaded.tags());
-        let changes = async {
-            let applied = self.node.set_configured_tags(configured.clone()).await;
-            if self.checks.reload(&reloaded.checks.0, &before) {
-                info!("applied the changed node.checks");
-            }
-            match applied {
-                Err(_) => self.node.set_configured_tags(configured.clone()).await,
-                applied => applied,
-            }
-        };
-        if let Err(error) = self.node.batch_tag_changes(changes).await {
-            return error!("cannot apply node.tags, keeping the current ones: {error}");
+    /// applied before the checks and, if that fails, again afterwards.
+    async fn set_tags_and_checks(
+        &mut self,
+        settings: &Settings,
+        before: &Tags,
+    ) -> anyhow::Result<()> {
+        let applied = self.node.set_configured_tags(settings.tags()).await;
+        self.checks.reload(&settings.checks.0, before);
+        if applied.is_err() {
+            let applied = self.node.set_configured_tags(settings.tags()).await;
+            applied.context("cannot apply node.tags")?;
         }
+        Ok(())
+    }
+
+    fn tell_tags(&self, before: &Tags, configured: &Tags) {
         let tags = self.node.tags();
-        if tags != before {
+        if tags != *before {
             info!("the node's tags are now [{}]", show_tags(&tags));
         }
         for (key, value) in configured.iter().filter(|it| tags.get(it.0) != Some(it.1)) {
@@ -409,7 +442,7 @@ impl Agent {
             }
         };
         let ended = async { tokio::join!(node, self.discovery.end()) };
-        if tokio::time::timeout(LEAVE_WAIT, ended).await.is_err() {
+        if timeout(LEAVE_WAIT, ended).await.is_err() {
             warn!("graceful leave timed out: other members may declare this node failed");
         }
         if let Some(epmd) = &self.epmd {
@@ -417,7 +450,7 @@ impl Agent {
         }
         // Event streams end with the journal. Any response that is still open after that is cut
         // off.
-        let _ = tokio::time::timeout(ANSWERS_WAIT, self.journal).await;
+        let _ = timeout(ANSWERS_WAIT, self.journal).await;
         tokio::task::yield_now().await;
         self.api.close().await;
     }
@@ -449,6 +482,7 @@ pub(crate) fn details(
         rpc: node.rpc_address(),
         http: None,
         https: false,
+        http_token_file: None,
         dns: None,
         discovery: discovery.state(),
         epmd: epmd.and_then(Epmd::state),

@@ -3,38 +3,79 @@
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::watch;
 
 use super::preflight;
 use crate::agent::api::tcp;
 use crate::agent::conditions::NextStart;
-use crate::config::{self, ConfigError, Effective, Settings, Sources};
+use crate::config::{self, Effective, Settings, Sources};
 
-/// `file` is the file that the agent started with. If that can no longer be seen, the defaults must not
-/// replace it.
-pub(super) fn load(sources: &Sources, file: Option<&Path>) -> Result<Effective, ConfigError> {
-    let effective = config::load(sources)?;
-    match effective.hidden_file.clone().filter(|_| file.is_some()) {
-        Some(problem) => Err(ConfigError::new(vec![problem])),
-        None => Ok(effective),
+/// Clones share all state.
+#[derive(Clone)]
+pub(super) struct Reread {
+    sources: Sources,
+    started: Arc<Effective>,
+    /// The configuration of the start, or of the last reload that was not refused.
+    applied: watch::Sender<Arc<Effective>>,
+}
+
+impl Reread {
+    pub(super) fn new(sources: &Sources, started: &Effective) -> Self {
+        let started = Arc::new(started.clone());
+        Self {
+            sources: sources.clone(),
+            applied: watch::Sender::new(started.clone()),
+            started,
+        }
+    }
+
+    pub(super) fn applied(&self) -> Arc<Effective> {
+        self.applied.borrow().clone()
+    }
+
+    pub(super) fn set_applied(&self, effective: Effective) {
+        self.applied.send_replace(Arc::new(effective));
+    }
+
+    /// The configuration as it is now. Blocks.
+    ///
+    /// # Errors
+    /// What would make a start with it fail, or keep the node from returning to its cluster, one on
+    /// each line.
+    pub(super) fn load(&self) -> Result<Effective, String> {
+        let next = config::load(&self.sources).map_err(|error| error.to_string())?;
+        if let Some(file) = self.applied().file_with_settings() {
+            refuse_lost_file(file, &next)?;
+        }
+        match obstacles(&self.started, &next) {
+            obstacles if obstacles.is_empty() => Ok(next),
+            obstacles => Err(obstacles.join("\n")),
+        }
+    }
+
+    pub(super) fn next_start(&self) -> NextStart {
+        let this = self.clone();
+        NextStart::follow(move || this.load().err())
     }
 }
 
-pub(super) fn next_start(sources: &Sources, running: &Effective) -> NextStart {
-    let (sources, running) = (sources.clone(), running.clone());
-    NextStart::follow(move || match load(&sources, running.file.as_deref()) {
-        Ok(next) => Some(obstacles(&running, &next).join("\n")).filter(|it| !it.is_empty()),
-        Err(error) => Some(error.to_string()),
-    })
+/// A tool that replaces `file` may leave it empty or absent for a moment.
+fn refuse_lost_file(file: &Path, next: &Effective) -> Result<(), String> {
+    let (file, state) = match next.file.as_deref() {
+        Some(empty) if next.is_file_empty => (empty, "empty"),
+        Some(other) if other == file || file.exists() => return Ok(()),
+        _ => (file, "gone"),
+    };
+    Err(format!(
+        "{} is {state}, so the node would lose its settings: restore the file. To use the defaults, \
+         write only a comment into it",
+        file.display()
+    ))
 }
 
-/// What would make a start with `next` fail, or keep it from returning to the cluster.
 fn obstacles(running: &Effective, next: &Effective) -> Vec<String> {
-    if let (Some(file), None) = (&running.file, &next.file) {
-        let file = file.display();
-        return vec![format!(
-            "{file} is gone, so the next start would use the defaults"
-        )];
-    }
     let security = &next.settings.security;
     let secret = security.secret_path();
     let mut all = preflight::run(next, Some(&secret)).fatal;

@@ -3,7 +3,7 @@
 
 use std::ffi::OsString;
 
-use clap::error::{ContextKind, ContextValue};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Command, CommandFactory, Error};
 
 use super::{Cli, MemberArg};
@@ -42,6 +42,16 @@ const DELETIONS: &[&str] = &["del", "delete", "drop", "remove", "rm"];
 
 /// Options that are common elsewhere, with their equivalents in the commands that have these.
 const OPTIONS: &[(&str, &str)] = &[("--format", "json"), ("--seed", "first-seed")];
+
+/// Options whose values may hold a credential, so that errors must not repeat them.
+const CONFIDENTIAL: &[&str] = &[
+    "--check-command",
+    "--check-header",
+    "--check-http",
+    "--check-tcp",
+    "--exec",
+    "--set",
+];
 
 /// What to do instead of `reload`, which is a signal and not a command.
 const RELOAD: &str = "to reload the configuration, send SIGHUP to the agent: run \
@@ -182,6 +192,14 @@ fn in_group(group: &Command, subcommand: &str) -> String {
 
 /// Prints clap's error, without colours if an argument in it had to be escaped or shortened.
 pub(crate) fn print_usage_error(mut error: Error) {
+    let option = error.get(ContextKind::InvalidArg).map(ToString::to_string);
+    let name = option.as_deref().and_then(|it| it.split(' ').next());
+    if error.kind() == ErrorKind::ValueValidation
+        && name.is_some_and(|it| CONFIDENTIAL.contains(&it))
+    {
+        let hidden = ContextValue::String("(hidden)".into());
+        error.insert(ContextKind::InvalidValue, hidden);
+    }
     let unsafe_values = error.context().filter_map(|(kind, value)| match value {
         ContextValue::String(text) if escape::message(text) != *text => {
             Some((kind, ContextValue::String(escape::message(text))))
@@ -204,7 +222,6 @@ pub(crate) fn print_usage_error(mut error: Error) {
 #[cfg(test)]
 mod tests {
     use clap::Parser as _;
-    use clap::error::ErrorKind;
 
     use super::*;
 

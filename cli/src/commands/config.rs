@@ -46,22 +46,16 @@ pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Resul
     }
 }
 
-/// Prints the warnings. Fails on an ambiguous value or on what a start would refuse.
+/// Prints the warnings. Fails on what a start would refuse.
 fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exit> {
-    let mut problems = effective.ambiguities.clone();
-    let warnings = effective.warnings.iter();
-    warnings
-        .filter(|warning| !problems.contains(warning))
-        .for_each(warn);
-
+    effective.warnings.iter().for_each(warn);
     let findings = preflight::run(effective, default_secret);
-    // Without a file argument, the agent's own user checks exactly what the next start would use.
-    let is_exact = findings.is_agent && default_secret.is_some();
+    // Without a file argument, the check is of a start on this host and by this user.
+    let is_exact = default_secret.is_some();
     let is_fatal = |it: &Problem| is_exact && findings.fatal.contains(&it.to_string());
     let (fatal, warnings): (Vec<_>, Vec<_>) = findings.warnings.into_iter().partition(is_fatal);
     warnings.iter().for_each(warn);
-    problems.extend(effective.hidden_file.clone().filter(|_| is_exact));
-    problems.extend(findings.errors.into_iter().chain(fatal));
+    let problems = [findings.errors, fatal].concat();
     match problems.is_empty() {
         true => Ok(()),
         false => Err(ConfigError::new(problems).into()),

@@ -9,10 +9,10 @@ use hyper::http::uri::Authority;
 
 use super::check_request::{Header, RequestOptions, server_name};
 use super::error::nearest;
-use super::kinds::Tag;
-use super::mismatch;
+use super::kinds::{Hidden, Tag};
+use super::screen::{Content, HAS_QUOTES, has_quotes};
 use super::syntax::{self, toml::TABLE};
-use super::value::{Parse, Raw, show_duration};
+use super::value::{Parse, Raw, read, show_duration};
 use crate::host::supervision::Program;
 use crate::model::holds::{CHECKS_MAX, check_name};
 
@@ -145,6 +145,8 @@ pub(crate) fn time(time: Duration) -> Result<Duration, String> {
 pub(crate) struct CheckList(pub(crate) Vec<Check>);
 
 impl Parse for CheckList {
+    const CONTENT: Content = Content::Commands;
+
     fn expects() -> String {
         "a table of checks by name".into()
     }
@@ -152,6 +154,7 @@ impl Parse for CheckList {
     fn parse(raw: &Raw) -> Result<Self, String> {
         let fields = match raw {
             Raw::Table(fields) => fields.clone(),
+            Raw::Word(text) if has_quotes(text) => return Err(HAS_QUOTES.into()),
             Raw::Word(text) => inline_fields(text)?,
             _ if *raw == TABLE => Vec::new(),
             _ => return Err("write each as a table such as [node.checks.web]".into()),
@@ -235,9 +238,9 @@ impl Draft {
             "" => {
                 return Err("each check is a table with a name, such as [node.checks.web]".into());
             }
-            "http" => self.set_probe(Probe::http(&read::<String>(raw)?)?)?,
+            "http" => self.set_probe(Probe::http(&read::<Hidden>(raw)?.0)?)?,
             "tcp" => self.set_probe(Probe::tcp(&read::<String>(raw)?)?)?,
-            "command" => self.set_probe(Probe::command(&read::<String>(raw)?)?)?,
+            "command" => self.set_probe(Probe::Command(read(raw)?))?,
             "ca_file" => self.request.ca_file = Some(read(raw)?),
             "server_name" => self.request.server_name = Some(server_name(&read::<String>(raw)?)?),
             "headers" if *raw == TABLE => {}
@@ -304,10 +307,6 @@ pub(crate) fn add_tags(all: &mut BTreeMap<String, String>, tags: Vec<Tag>) -> Re
     Ok(())
 }
 
-fn read<T: Parse>(raw: &Raw) -> Result<T, String> {
-    T::parse(raw).map_err(|reason| mismatch(&T::expects(), raw, &reason))
-}
-
 fn count(raw: &Raw) -> Result<u32, String> {
     let count = Some(read::<u32>(raw)?).filter(|it| COUNTS.contains(&i64::from(*it)));
     count.ok_or_else(|| format!("must be from {} to {}", COUNTS.start(), COUNTS.end()))
@@ -329,7 +328,7 @@ mod tests {
 
     fn load(text: &str) -> Result<Vec<Check>, String> {
         let path = Path::new("c.toml");
-        let loaded = check(path, &Document::new(path, text.into()));
+        let loaded = check(&Document::new(path, text.into()));
         (loaded.map(|it| it.settings.checks.0)).map_err(|error| error.to_string())
     }
 

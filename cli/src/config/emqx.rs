@@ -7,6 +7,8 @@ use super::value::Raw;
 
 /// The key of the Erlang cookie. Its value is a secret, and is never printed.
 pub(super) const COOKIE: &str = "node.cookie";
+/// The nodes that a replicant follows if no strategy finds them.
+pub(super) const CORE_NODES: &str = "cluster.core_nodes";
 
 /// The Convoke key with the same meaning as this EMQX key, if there is one.
 pub(super) fn equivalent(path: &str) -> Option<&'static Key> {
@@ -28,6 +30,16 @@ pub(super) fn is_role(path: &str) -> bool {
     matches!(path, "node.role" | "node.db_role")
 }
 
+/// Whether EMQX 4 lacks this key.
+pub(super) fn is_of_version_5(path: &str) -> bool {
+    let keys = [
+        CORE_NODES,
+        "cluster.discovery_strategy",
+        "cluster.dns.record_type",
+    ];
+    is_role(path) || keys.contains(&path)
+}
+
 /// Advice on what to use instead of an EMQX key that has no direct equivalent.
 pub(super) fn advice(path: &str) -> Option<&'static str> {
     Some(match path {
@@ -43,7 +55,7 @@ pub(super) fn advice(path: &str) -> Option<&'static str> {
         _ if is_role(path) => {
             "set cluster.voter = false on a replicant, and nothing on a core node"
         }
-        "cluster.core_nodes" => "workers find the voters through cluster.discovery",
+        CORE_NODES => "workers find the voters through cluster.discovery",
         _ => return None,
     })
 }

@@ -2,17 +2,19 @@
 //! `CONVOKE_NODE_NAME`.
 
 use std::ffi::OsStr;
+use std::path::PathBuf;
 
 use super::error::{ConfigError, Problem, nearest};
 use super::key;
 use super::origin::Origin;
-use super::value::{Parse, Raw};
+use super::screen::{self, Content, LINE_ENDS};
+use super::value::{Raw, read};
 use super::{Assignment, Effective, emqx, service_links};
 use crate::host::environment::Environment;
 
 const PREFIX: &str = "CONVOKE_";
 /// The variable that names the configuration file.
-pub(super) const CONFIG: &str = "CONVOKE_CONFIG";
+const CONFIG: &str = "CONVOKE_CONFIG";
 /// `CONVOKE_` variables that are not configuration keys. Client commands read some of them. The
 /// others are set for event handlers and for the command that `lead` runs.
 const CLIENT: [&str; 9] = [
@@ -28,36 +30,43 @@ const CLIENT: [&str; 9] = [
 ];
 /// Turns on epmd mode.
 const EPMD: &str = "WITH_EPMD";
+/// The directories of the default data directory and secret file.
+const BASE_DIRECTORIES: [&str; 2] = ["XDG_STATE_HOME", "XDG_CONFIG_HOME"];
 
 impl Environment {
+    /// The configuration file that the environment names.
+    ///
+    /// # Errors
+    /// If its name is in quotes, or has a comment.
+    pub(super) fn file(&self) -> Result<Option<PathBuf>, ConfigError> {
+        let text = self.text(CONFIG).unwrap_or_default();
+        let checked = word(CONFIG, text).and_then(|raw| screen::clean(Content::Path, &raw));
+        let origin = Origin::Environment(CONFIG.into());
+        checked.map_err(|reason| ConfigError::of(origin, reason.into()))?;
+        Ok(self.path(CONFIG))
+    }
+
     /// The keys that the environment sets. An empty variable counts as unset.
     pub(super) fn assignments(&self, problems: &mut Vec<Problem>) -> Vec<Assignment> {
-        let mut found = self.epmd();
-        for (variable, value) in self
-            .variables()
-            .filter(|(name, value)| is_ours(name, value))
-        {
+        let mut found = Vec::from_iter(self.epmd(problems));
+        for (variable, value) in self.variables() {
             let origin = Origin::Environment(variable.clone());
-            match (
-                key::all().iter().find(|key| key.variable() == *variable),
-                value.to_str(),
-            ) {
-                (None, _) => problems.push(unknown(variable, origin)),
-                (Some(_), Some("")) => {}
-                (Some(key), Some(word)) => {
-                    found.push(Assignment {
-                        key,
-                        raw: Raw::Word(word.to_owned()),
-                        origin,
-                    });
-                }
-                (Some(key), None) => {
-                    let message = "the value is not UTF-8".to_owned();
-                    problems.push(Problem {
-                        origin,
-                        key: Some(key.path.to_owned()),
-                        message,
-                    });
+            let text = value.to_string_lossy();
+            let is_empty = text.trim_matches(LINE_ENDS).is_empty();
+            if BASE_DIRECTORIES.contains(&variable.as_str()) && !is_empty {
+                let reason = read::<PathBuf>(&Raw::Word(text.into())).err();
+                problems.extend(reason.map(|reason| Problem::of(origin, reason)));
+            } else if is_ours(variable, value) {
+                let key = key::all().iter().find(|key| key.variable() == *variable);
+                let Some(key) = key else {
+                    problems.push(unknown(variable, origin));
+                    continue;
+                };
+                let text = value.to_str().ok_or("the value is not UTF-8");
+                match text.and_then(|text| word(key.path, text)) {
+                    Ok(_) if is_empty => {}
+                    Ok(raw) => found.push(Assignment { key, raw, origin }),
+                    Err(reason) => problems.push(Problem::of_key(origin, key.path, reason.into())),
                 }
             }
         }
@@ -86,11 +95,8 @@ impl Environment {
     /// Warns of variables that were probably meant for this node, but do not do what the user would expect.
     pub(super) fn warnings(&self, effective: &Effective) -> Vec<Problem> {
         let warning = |name: &String| {
-            Some(Problem {
-                message: self.warning(name, effective)?,
-                origin: Origin::Environment(name.clone()),
-                key: None,
-            })
+            let message = self.warning(name, effective)?;
+            Some(Problem::of(Origin::Environment(name.clone()), message))
         };
         self.variables()
             .map(|(name, _)| name)
@@ -103,30 +109,24 @@ impl Environment {
         if is_tolerated(name) && !is_link(name, value.as_ref()) {
             return Some("has no effect: to choose the address or port, set node.listen (CONVOKE_NODE_LISTEN)".into());
         }
-        if name == EPMD
-            && !self.epmd().is_empty()
-            && bool::parse(&Raw::Word(value.into())) == Ok(false)
-        {
-            return Some(format!(
-                "{value:?} turns epmd mode on: use 0 to turn it off"
-            ));
-        }
         let key = emqx_key(name).filter(|key| effective.origin(key.path) == Origin::Default)?;
         Some(format!("has no effect: set {} instead", key.variable()))
     }
 
-    fn epmd(&self) -> Vec<Assignment> {
-        let on = self
-            .text(EPMD)
-            .is_some_and(|value| !["0", "false", "no", "off"].contains(&value));
+    fn epmd(&self, problems: &mut Vec<Problem>) -> Option<Assignment> {
+        let origin = Origin::Environment(EPMD.into());
+        let is_on = read(&Raw::Word(self.text(EPMD)?.into())).unwrap_or_else(|reason| {
+            problems.push(Problem::of(origin.clone(), reason));
+            false
+        });
         let key = key::find("node.port_mapping").expect("the key exists: it is in the list");
-        let (raw, origin) = (Raw::Word("epmd".into()), Origin::Environment(EPMD.into()));
-        if on {
-            vec![Assignment { key, raw, origin }]
-        } else {
-            Vec::new()
-        }
+        let raw = Raw::Word("epmd".into());
+        is_on.then_some(Assignment { key, raw, origin })
     }
+}
+
+fn word(path: &str, text: &str) -> Result<Raw, &'static str> {
+    screen::comment(path, text).map(|()| Raw::Word(text.to_owned()))
 }
 
 fn is_ours(name: &str, value: &OsStr) -> bool {
@@ -141,7 +141,7 @@ fn is_link(name: &str, value: &OsStr) -> bool {
     service_links::matches(name, &value.to_string_lossy())
 }
 
-/// Release 0.1.0 ignored these variables whatever their value, so they must not prevent a start.
+/// Platforms set these variables for a service named `convoke`, so they must not prevent a start.
 fn is_tolerated(name: &str) -> bool {
     name == "CONVOKE_PORT"
         || name.starts_with("CONVOKE_PORT_")
@@ -175,10 +175,5 @@ fn unknown(variable: &str, origin: Origin) -> Problem {
         }
         None => String::new(),
     };
-    let message = format!("unknown variable{hint}");
-    Problem {
-        origin,
-        key: None,
-        message,
-    }
+    Problem::of(origin, format!("unknown variable{hint}"))
 }

@@ -22,6 +22,14 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
+    pub(super) fn of(origin: Origin, message: String) -> Self {
+        Self {
+            origin,
+            key: None,
+            message,
+        }
+    }
+
     pub(crate) fn of_key(origin: Origin, key: &str, message: String) -> Self {
         Self {
             origin,
@@ -62,11 +70,7 @@ impl ConfigError {
 
     /// An error about a whole source, such as an unreadable file.
     pub(crate) fn of(origin: Origin, message: String) -> Self {
-        Self::new(vec![Problem {
-            origin,
-            key: None,
-            message,
-        }])
+        Self::new(vec![Problem::of(origin, message)])
     }
 }
 

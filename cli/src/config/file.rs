@@ -13,14 +13,13 @@ use super::error::{ConfigError, PROBLEMS_MAX, Problem};
 use super::key::{self, CHECK_PREFIX, CHECKS, TAG_PREFIX, TAGS};
 use super::origin::Origin;
 use super::path::expand_home;
+use super::screen;
 use super::syntax::{self, Entry, SyntaxError};
 use super::value::Raw;
 use super::{Assignment, unknown_key, unknown_table};
 use crate::text::encoding;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
-/// Maximum number of times that a file in the flat form may set one key.
-const REPEATS_MAX: usize = 8;
 
 pub(crate) const SYSTEM_FILE: &str = "/etc/convoke/convoke.toml";
 /// Relative to the working directory.
@@ -33,39 +32,32 @@ pub(super) struct Document {
     text: String,
 }
 
-/// The file to read: the one named by the flag, or else the one named by the environment variable,
-/// or else the first default file that exists. Naming `/dev/null` selects none.
+/// The file to read: the one that is named, or else the first default file that exists. Naming
+/// `/dev/null` selects none.
 ///
-/// A default file that may exist but cannot be seen adds a warning. It is no error, because a user may
-/// start a node in a directory that is closed to them.
-pub(super) fn locate(
-    flag: Option<&Path>,
-    variable: Option<&str>,
-    warnings: &mut Vec<Problem>,
-) -> Option<PathBuf> {
-    let named = flag
-        .map(Path::to_path_buf)
-        .or_else(|| variable.map(PathBuf::from));
-    if named.as_deref() == Some(Path::new("/dev/null")) {
-        return None;
+/// # Errors
+/// If the system's file may exist, but cannot be seen. The working directory may be closed, as it often
+/// is after `sudo -u`.
+pub(super) fn locate(named: Option<&Path>) -> Result<Option<PathBuf>, ConfigError> {
+    if let Some(named) = named {
+        return Ok((named != Path::new("/dev/null")).then(|| expand_home(named)));
     }
-    let exists = |path: &PathBuf| {
-        let Err(error) = path.metadata() else {
-            return true;
-        };
-        let is_absent = matches!(error.kind(), NotFound | NotADirectory) && !path.is_symlink();
-        warnings.extend((!is_absent).then(|| Problem {
-            origin: Origin::file(path),
-            key: None,
-            message: format!(
-                "cannot be reached, so any settings in it are ignored: {error}. Let this user \
-                 enter its directory, or name a file with --config"
-            ),
-        }));
-        false
-    };
-    let mut defaults = [LOCAL_FILE, SYSTEM_FILE].into_iter().map(PathBuf::from);
-    (named.as_deref().map(expand_home)).or_else(|| defaults.find(exists))
+    // A link without a target counts as a file, and fails when it is read.
+    if Path::new(LOCAL_FILE).symlink_metadata().is_ok() {
+        return Ok(Some(LOCAL_FILE.into()));
+    }
+    let system = Path::new(SYSTEM_FILE);
+    match system.symlink_metadata() {
+        Ok(_) => Ok(Some(system.into())),
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
+        Err(error) => {
+            let message = format!(
+                "cannot be reached: {error}. Let this user enter its directory, or name another \
+                 file with --config; /dev/null selects none"
+            );
+            Err(ConfigError::of(Origin::file(system), message))
+        }
+    }
 }
 
 impl Document {
@@ -125,13 +117,15 @@ impl Document {
             Vec::new()
         });
         let mut found = Vec::new();
-        let mut counts = BTreeMap::<&str, usize>::new();
+        let entries = self.screen(entries, problems);
+        // Screened again, because tags and checks may be set both as a whole and one by one.
+        let gathered = self.gather_checks(gather_tags(entries), problems);
         for Entry {
             path,
             raw,
             key_at,
             value_at,
-        } in self.gather_checks(gather_tags(entries), problems)
+        } in self.screen(gathered, problems)
         {
             if problems.len() > PROBLEMS_MAX {
                 break;
@@ -145,16 +139,35 @@ impl Document {
                 problems.push(unknown(&path, self.origin(key_at)));
                 continue;
             };
-            let (origin, count) = (self.origin(value_at), counts.entry(key.path).or_default());
-            *count += 1;
-            if *count > REPEATS_MAX {
-                let message = format!("set more than {REPEATS_MAX} times: keep one line");
-                problems.push(Problem::of_key(origin, key.path, message));
-                break;
-            }
+            let origin = self.origin(value_at);
             found.push(Assignment { key, raw, origin });
         }
         found
+    }
+
+    /// Drops and reports the mistakes that the flat form allows: a second value for a key, and a
+    /// comment in another language's syntax.
+    fn screen(&self, mut entries: Vec<Entry>, problems: &mut Vec<Problem>) -> Vec<Entry> {
+        let mut seen = BTreeMap::<String, Entry>::new();
+        entries.retain(|entry| {
+            if problems.len() > PROBLEMS_MAX {
+                return false;
+            }
+            let message = match (seen.get(&entry.path), &entry.raw) {
+                (Some(first), raw) if first.raw == *raw => return false,
+                (Some(first), _) => {
+                    format!("is also set at {}: keep one", self.origin(first.value_at))
+                }
+                (None, Raw::Word(word)) if let Err(reason) = screen::comment(&entry.path, word) => {
+                    reason.to_owned()
+                }
+                (None, _) => return seen.insert(entry.path.clone(), entry.clone()).is_none(),
+            };
+            let origin = self.origin(entry.value_at);
+            problems.push(Problem::of_key(origin, &entry.path, message));
+            false
+        });
+        entries
     }
 
     /// Turns the `node.checks.*` entries into one table, or reports each invalid entry with its

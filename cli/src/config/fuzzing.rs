@@ -14,7 +14,7 @@ pub fn configuration(input: &[u8]) {
     };
     let path = Path::new("convoke.toml");
     let document = Document::new(path, text);
-    match check(path, &document) {
+    match check(&document) {
         Ok(effective) => {
             assert_eq!(effective.settings.engine().validate(), Ok(()));
             assert!(!show(&effective, &Places::of_process()).is_empty());

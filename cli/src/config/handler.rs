@@ -33,6 +33,14 @@ impl Handler {
         self.style != Style::Convoke
     }
 
+    /// The program without its arguments, which may hold credentials.
+    pub(crate) fn name(&self) -> String {
+        let words = shlex::split(&self.program.to_string()).unwrap_or_default();
+        // A script may begin with assignments to variables.
+        let program = words.into_iter().find(|word| !word.contains('='));
+        (program.filter(|_| self.is_serf())).unwrap_or_else(|| self.program.name().to_owned())
+    }
+
     /// Parses a handler in Serf's style. As in Serf, the first `=` ends the filter.
     fn of_serf(text: &str, is_detached: bool) -> Result<Self, String> {
         let (filter, script) = text.split_once('=').unwrap_or(("", text));
@@ -42,8 +50,16 @@ impl Handler {
         if script.trim().is_empty() {
             return Err("the command is empty".into());
         }
+        // A filter with spaces is probably the start of a command, which an error must not quote.
+        let explain = |reason| {
+            if filter.split(',').any(|term| term.trim().contains(' ')) {
+                "the text before the first `=` is not a filter: put `*=` before the command".into()
+            } else {
+                reason
+            }
+        };
         Ok(Self {
-            filter: serf_events::filter(filter)?,
+            filter: serf_events::filter(filter).map_err(explain)?,
             program: Program::shell(script.trim()),
             is_detached,
             style: Style::Serf(filter.to_owned()),

@@ -43,6 +43,12 @@ impl Key {
             .expect("every key lies in a table: the list is tested")
     }
 
+    /// Whether the value is a list or a table.
+    pub(super) fn is_list(&self) -> bool {
+        let default = (self.field)(&mut Settings::default()).show();
+        default.is_some_and(|toml| toml.starts_with(['[', '{']))
+    }
+
     /// Sets the example, for a key without a default.
     pub(super) const fn example(self, example: &'static str) -> Self {
         Self { example, ..self }
@@ -152,7 +158,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.discovery",
             |s| &mut s.cluster.discovery,
-            "Strategy for finding nodes to join: manual, static, mcast, dns, etcd, k8s or exec.",
+            "Strategy for finding nodes to join: manual, static, mcast, dns, etcd, k8s or exec. If it is unset, seeds imply static.",
         ),
         key(
             "cluster.discovery_interval",
@@ -186,7 +192,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.voter",
             |s| &mut s.cluster.voter,
-            "Whether this node may become a voter. Set false on workers that come and go, so that their loss costs no quorum. Such a node does not count towards cluster.expect, and with discovery forms no cluster. It has no effect while a member runs 0.1.5 or earlier.",
+            "Whether this node may become a voter. Set false on workers that come and go, so that their loss costs no quorum. Such a node does not count towards cluster.expect, and with discovery forms no cluster.",
         ),
         key(
             "cluster.quorum",
@@ -217,7 +223,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.static.seeds",
             |s| &mut s.cluster.seeds,
-            "Nodes to join with static discovery, by node name, host or host:port. One reachable seed is enough to join a cluster that has quorum. A new cluster has quorum once a majority of the seeds have met, unless cluster.expect is set.",
+            "Nodes to join, by node name, host or host:port. They imply static discovery, unless cluster.discovery is set. One reachable seed is enough to join a cluster that has quorum. A new cluster has quorum once a majority of the seeds have met, unless cluster.expect is set.",
         )
         .example("[\"convoke1@10.0.0.1\", \"convoke2@10.0.0.2\"]"),
     ]

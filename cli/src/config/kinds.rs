@@ -8,7 +8,8 @@ use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_discovery::etcd::Server;
 
-use super::value::{Caveat, Parse, Raw, parse_duration};
+use super::screen::{Content, LINE_ENDS};
+use super::value::{Parse, Raw};
 use crate::text::target::{Target, local_name};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,10 +56,6 @@ impl Parse for Autoclean {
 
     fn measure(&self) -> Option<u64> {
         self.0.as_ref().and_then(Parse::measure)
-    }
-
-    fn caveat(raw: &Raw) -> Option<Caveat> {
-        Duration::caveat(raw)
     }
 }
 
@@ -125,10 +122,12 @@ impl Parse for Tag {
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        let (Raw::Text(text) | Raw::Word(text)) = raw else {
-            return Err(String::new());
-        };
-        text.parse()
+        match raw {
+            Raw::Word(text) if text.contains(LINE_ENDS) => {
+                Err("a tag has a line end: separate tags with commas".into())
+            }
+            _ => raw.text().ok_or_else(String::new)?.parse(),
+        }
     }
 
     fn print(&self) -> String {
@@ -137,7 +136,7 @@ impl Parse for Tag {
 }
 
 /// A string, such as a password, that is never printed.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Hidden(pub(crate) String);
 
 impl fmt::Debug for Hidden {
@@ -147,12 +146,17 @@ impl fmt::Debug for Hidden {
 }
 
 impl Parse for Hidden {
+    const CONTENT: Content = Content::Credential;
+
     fn expects() -> String {
         String::expects()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        String::parse(raw).map(Self)
+        match raw {
+            Raw::Text(_) | Raw::Word(_) => String::parse(raw).map(Self),
+            _ => Err("put the value in quotes".into()),
+        }
     }
 
     fn print(&self) -> String {
@@ -176,16 +180,20 @@ impl Parse for Target {
 }
 
 impl Parse for Server {
+    const CONTENT: Content = Content::Credential;
+
     fn expects() -> String {
         "a URL such as \"http://127.0.0.1:2379\" or \"https://etcd.example:2379\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        let (Raw::Text(text) | Raw::Word(text)) = raw else {
-            return Err(String::new());
+        let text = raw.text().unwrap_or_default();
+        let reason = if text.contains('@') {
+            "a URL has a user name: move it to cluster.etcd.username and password"
+        } else {
+            "an entry is not of the form http://host:port or https://host:port"
         };
-        text.parse()
-            .map_err(|_| format!("{text:?} is not a valid etcd URL"))
+        text.parse().or(Err(reason.into()))
     }
 
     fn print(&self) -> String {
@@ -198,12 +206,19 @@ impl Parse for Server {
 pub(crate) struct ApiServer(pub(crate) String);
 
 impl Parse for ApiServer {
+    const CONTENT: Content = Content::Credential;
+
     fn expects() -> String {
         "a URL such as \"https://kubernetes.default.svc:443\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let text = String::parse(raw)?;
+        // The client would not log in with them, but would log them.
+        if text.contains(['@', '?']) {
+            let fix = "remove the user name or the query: the credentials come from the service account or the kubeconfig";
+            return Err(fix.into());
+        }
         let url: hyper::Uri = text.parse().map_err(|_| String::new())?;
         let is_web = matches!(url.scheme_str(), Some("https" | "http"));
         match is_web && url.host().is_some_and(|host| !host.is_empty()) {
@@ -281,16 +296,13 @@ fn log_directive(text: &str) -> String {
 /// # Errors
 /// If the text is neither a duration nor a number, or is ambiguous.
 pub(crate) fn cli_duration(text: &str) -> Result<Duration, String> {
-    if let Some(Caveat::Ambiguous(message)) = Duration::caveat(&Raw::Word(text.into())) {
-        return Err(message);
+    match text.parse::<u32>() {
+        Ok(seconds) => Ok(Duration::from_secs(seconds.into())),
+        Err(_) => Duration::parse(&Raw::Word(text.into())).map_err(|reason| match &*reason {
+            "" => format!("expected {}", Duration::expects()),
+            _ => reason,
+        }),
     }
-    let seconds = text
-        .parse::<u32>()
-        .ok()
-        .map(|seconds| Duration::from_secs(seconds.into()));
-    seconds
-        .or_else(|| parse_duration(text))
-        .ok_or_else(|| format!("expected {}", Duration::expects()))
 }
 
 /// Parses the lease duration of an election, from a flag or a request parameter, and checks its range.

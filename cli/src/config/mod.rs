@@ -26,6 +26,7 @@ mod options;
 mod origin;
 mod path;
 pub(crate) mod pitfalls;
+mod screen;
 mod security;
 mod service_links;
 mod services;
@@ -54,7 +55,9 @@ use crate::text::target::HOSTNAME;
 use file::Document;
 pub(crate) use file::SYSTEM_FILE;
 use key::Key;
-use value::Caveat;
+
+const DISCOVERY: &str = "cluster.discovery";
+const SEEDS: &str = "cluster.static.seeds";
 
 /// A value that one source gives to a key.
 #[derive(Clone)]
@@ -93,9 +96,8 @@ pub(crate) struct Effective {
     pub(crate) file: Option<PathBuf>,
     /// Settings that have no effect, or may not mean what was intended.
     pub(crate) warnings: Vec<Problem>,
-    /// The warnings that `config check` treats as errors.
-    pub(crate) ambiguities: Vec<Problem>,
-    /// The warning that the system's file cannot be reached. A running node reports it as its own.
+    /// Whether the file has nothing but white space.
+    pub(crate) is_file_empty: bool,
     pub(crate) hidden_file: Option<Problem>,
     /// `node.name` as it is written, if it contains `{hostname}`.
     pub(crate) name_template: Option<String>,
@@ -103,14 +105,26 @@ pub(crate) struct Effective {
 }
 
 impl Effective {
-    /// The keys whose values differ in another configuration, in the order of the template.
+    /// The keys whose values differ in another configuration.
     pub(crate) fn differing(&self, other: &Self) -> Vec<&'static str> {
-        differing(&self.settings, &other.settings)
+        let mut paths = differing(&self.settings, &other.settings);
+        // All passwords are printed alike.
+        let [own, others] = [self, other].map(|it| &it.settings.cluster.etcd.password);
+        if own.is_some() && others.is_some() && own != others {
+            paths.push("cluster.etcd.password");
+        }
+        paths
+    }
+
+    /// The file, if any setting comes from it.
+    pub(crate) fn file_with_settings(&self) -> Option<&Path> {
+        let is_used = (self.origins.values()).any(|it| matches!(it, Origin::File { .. }));
+        self.file.as_deref().filter(|_| is_used)
     }
 
     /// Logs the warnings, at the start of a node and after a reload.
     pub(crate) fn log_warnings(&self) {
-        for warning in (self.warnings.iter()).filter(|it| Some(*it) != self.hidden_file.as_ref()) {
+        for warning in &self.warnings {
             tracing::warn!("{warning}");
         }
     }
@@ -126,29 +140,21 @@ impl Effective {
 /// # Errors
 /// The problems in all sources.
 pub(crate) fn load(sources: &Sources) -> Result<Effective, ConfigError> {
-    let mut hidden = Vec::new();
-    let file = file::locate(
-        sources.file.as_deref(),
-        sources.environment.text(env::CONFIG),
-        &mut hidden,
-    );
+    let named = match &sources.file {
+        Some(file) => Some(file.clone()),
+        None => sources.environment.file()?,
+    };
+    let file = file::locate(named.as_deref())?;
     let document = file.as_deref().map(Document::open).transpose()?;
     let mut problems = Vec::new();
-    let mut assignments = document
+    let mut assignments = (document.as_ref())
         .map(|document| document.assignments(&mut problems))
         .unwrap_or_default();
     assignments.extend(sources.environment.assignments(&mut problems));
-    assignments.extend(
-        sources
-            .flags
-            .iter()
-            .filter_map(|flag| from_flag(flag, &mut problems)),
-    );
-    let mut effective = finish(file, &assignments, problems)?;
+    assignments.extend(flag_assignments(&sources.flags, &mut problems));
+    let mut effective = finish(document.as_ref(), &assignments, problems)?;
     let ignored = sources.environment.warnings(&effective);
-    let system = Origin::file(SYSTEM_FILE.as_ref());
-    effective.hidden_file = hidden.iter().find(|it| it.origin == system).cloned();
-    effective.warnings.extend(hidden.into_iter().chain(ignored));
+    effective.warnings.extend(ignored);
     Ok(effective)
 }
 
@@ -158,10 +164,7 @@ pub(crate) fn load(sources: &Sources) -> Result<Effective, ConfigError> {
 /// The problems in the flags.
 pub(crate) fn from_flags(flags: &[Flag]) -> Result<Effective, ConfigError> {
     let mut problems = Vec::new();
-    let assignments = flags
-        .iter()
-        .filter_map(|flag| from_flag(flag, &mut problems))
-        .collect::<Vec<_>>();
+    let assignments = flag_assignments(flags, &mut problems);
     finish(None, &assignments, problems)
 }
 
@@ -175,31 +178,33 @@ pub(crate) fn paths() -> impl Iterator<Item = &'static str> {
 /// # Errors
 /// The problems in the file.
 pub(crate) fn check_file(path: &Path) -> Result<Effective, ConfigError> {
-    check(path, &Document::open(path)?)
+    check(&Document::open(path)?)
 }
 
-fn check(path: &Path, document: &Document) -> Result<Effective, ConfigError> {
+fn check(document: &Document) -> Result<Effective, ConfigError> {
     let mut problems = Vec::new();
     let assignments = document.assignments(&mut problems);
-    finish(Some(path.to_path_buf()), &assignments, problems)
+    finish(Some(document), &assignments, problems)
 }
 
 fn finish(
-    file: Option<PathBuf>,
+    document: Option<&Document>,
     assignments: &[Assignment],
     mut problems: Vec<Problem>,
 ) -> Result<Effective, ConfigError> {
     let name = assignments.iter().rfind(|it| it.key.path == "node.name");
     let name_template = name.and_then(|it| match &it.raw {
-        Raw::Text(text) | Raw::Word(text) if text.contains(HOSTNAME) => Some(text.clone()),
+        Raw::Text(text) | Raw::Word(text) if text.contains(HOSTNAME) => {
+            Some(text.trim().to_owned())
+        }
         _ => None,
     });
     let mut effective = Effective {
         name_template,
         settings: Settings::default(),
-        file,
+        file: document.map(|it| it.path().to_path_buf()),
         warnings: Vec::new(),
-        ambiguities: Vec::new(),
+        is_file_empty: document.is_some_and(|it| it.text().trim().is_empty()),
         hidden_file: None,
         origins: BTreeMap::new(),
     };
@@ -216,6 +221,7 @@ fn finish(
         // Applied again, so that explicit values override those derived from the targets.
         effective.apply(others, &mut problems);
         effective.mark_derived_targets();
+        effective.imply_discovery();
     }
     if problems.is_empty() {
         problems = validate::problems(&effective);
@@ -232,31 +238,14 @@ fn finish(
 impl Effective {
     fn collect_warnings(&mut self, assignments: &[Assignment]) {
         self.warnings = unused::warnings(self);
-        let is_empty = |file: &&Path| file.metadata().is_ok_and(|of| of.len() == 0);
-        self.warnings
-            .extend(self.file.as_deref().filter(is_empty).map(|file| Problem {
-                origin: Origin::file(file),
-                key: None,
-                message: "the file is empty".into(),
-            }));
+        if let Some(file) = self.file.as_deref().filter(|_| self.is_file_empty) {
+            let message = "the file is empty".into();
+            self.warnings.push(Problem::of(Origin::file(file), message));
+        }
         for Assignment { key, raw, origin } in assignments {
-            let problem = |message| Problem::of_key(origin.clone(), key.path, message);
-            let winner = self.origin(key.path);
-            if winner != *origin {
-                if matches!(winner, Origin::File { .. }) {
-                    self.warnings.push(problem(format!(
-                        "has no effect: it is set again at {winner}"
-                    )));
-                }
-                continue;
-            }
-            match (key.field)(&mut self.settings).caveat(raw) {
-                Some(Caveat::Surprising(message)) => self.warnings.push(problem(message)),
-                Some(Caveat::Ambiguous(message)) => {
-                    self.warnings.push(problem(message.clone()));
-                    self.ambiguities.push(problem(message));
-                }
-                None => {}
+            let caveat = (key.field)(&mut self.settings).caveat(raw);
+            if let Some(message) = caveat.filter(|_| self.origin(key.path) == *origin) {
+                (self.warnings).push(Problem::of_key(origin.clone(), key.path, message));
             }
         }
         self.warnings.extend(self.shell_warnings());
@@ -276,6 +265,14 @@ impl Effective {
             (handlers.chain(exec)).filter_map(|(key, it)| Some((key, it.shell_warning()?)));
         let problem = |(key, message)| Problem::of_key(self.origin(key), key, message);
         checks.chain(others).map(problem).collect()
+    }
+
+    /// Seeds select static discovery, unless a strategy is set.
+    fn imply_discovery(&mut self) {
+        if !self.settings.cluster.seeds.is_empty() && !self.origins.contains_key(DISCOVERY) {
+            self.settings.cluster.discovery = Discovery::Static;
+            self.origins.insert(DISCOVERY, Origin::Follows(SEEDS));
+        }
     }
 
     fn take_profile(&mut self) {
@@ -339,10 +336,8 @@ impl Effective {
 
 fn assign(key: &Key, raw: &Raw, settings: &mut Settings) -> Result<(), String> {
     let field = (key.field)(settings);
-    match field.read(raw) {
-        Ok(()) => validate::range(key, field),
-        Err(reason) => Err(mismatch(&field.expects(), raw, &reason)),
-    }
+    field.read(raw)?;
+    validate::range(key, field)
 }
 
 fn differing(left: &Settings, right: &Settings) -> Vec<&'static str> {
@@ -352,31 +347,30 @@ fn differing(left: &Settings, right: &Settings) -> Vec<&'static str> {
     keys.map(|key| key.path).collect()
 }
 
-fn mismatch(expects: &str, raw: &Raw, reason: &str) -> String {
-    if matches!(raw, Raw::Table(_)) && !reason.is_empty() {
-        return reason.to_owned();
+/// A later flag overrides an earlier one, except for a list, whose author meant both.
+fn flag_assignments(flags: &[Flag], problems: &mut Vec<Problem>) -> Vec<Assignment> {
+    let mut found = Vec::<Assignment>::new();
+    for flag in flags {
+        let origin = Origin::Flag(flag.flag.clone());
+        let Some(key) = key::find(&flag.key) else {
+            // If the `=` after the key is missing, the rest is a part of the value.
+            let path = flag.key.split([' ', ':']).next().unwrap_or_default();
+            problems.push(unknown_key(path, origin));
+            continue;
+        };
+        let raw = Raw::Word(flag.value.clone());
+        let is_replaced = |it: &&Assignment| it.key.path == key.path && it.raw != raw;
+        if let Some(earlier) = found.iter().find(is_replaced).filter(|_| key.is_list()) {
+            let message = format!(
+                "is also set by the {}: give all entries in one",
+                earlier.origin
+            );
+            problems.push(Problem::of_key(origin, key.path, message));
+            continue;
+        }
+        found.push(Assignment { key, raw, origin });
     }
-    if matches!(raw, Raw::List(_)) && !reason.is_empty() {
-        return format!("{reason}: expected {expects}");
-    }
-    let separator = if reason.is_empty() { "" } else { ": " };
-    format!(
-        "expected {expects}, found {}{separator}{reason}",
-        raw.describe()
-    )
-}
-
-fn from_flag(flag: &Flag, problems: &mut Vec<Problem>) -> Option<Assignment> {
-    let origin = Origin::Flag(flag.flag.clone());
-    let Some(key) = key::find(&flag.key) else {
-        problems.push(unknown_key(&flag.key, origin));
-        return None;
-    };
-    Some(Assignment {
-        key,
-        raw: Raw::Word(flag.value.clone()),
-        origin,
-    })
+    found
 }
 
 fn unknown_key(path: &str, origin: Origin) -> Problem {
@@ -389,6 +383,7 @@ fn unknown_key(path: &str, origin: Origin) -> Problem {
         (Some(advice), _) => {
             format!("unknown key: {advice} (`convoke config import FILE` converts an EMQX file)")
         }
+        (None, Some(near)) if near == path => "write `=` between the key and its value".into(),
         (None, Some(near)) => format!("unknown key: did you mean {near}?"),
         (None, None) => "unknown key".into(),
     };

@@ -33,6 +33,7 @@ From highest to lowest:
 2. Environment variables. An empty variable counts as unset.
 3. One configuration file, the first of `--config FILE`, `$CONVOKE_CONFIG`, `./convoke.toml` and
    `/etc/convoke/convoke.toml`. A file that is named explicitly must exist; `/dev/null` selects none.
+   A node does not start if its user may not enter `/etc/convoke`, unless an earlier file is found.
 4. Defaults.
 
 Within `[detector]`, individual keys override the values derived from `detect_within` and
@@ -42,8 +43,8 @@ An unknown key, an unknown `CONVOKE_*` variable or an invalid value stops `convo
 code 78, even if another source overrides it. The variables that Kubernetes injects for Services
 (`*_SERVICE_HOST`, `*_PORT=udp://...` and the like) are ignored.
 
-A setting that has no effect, such as seeds without `cluster.discovery = "static"`, gets a warning from
-`config check`, from `config show` and in the log.
+If `cluster.discovery` is unset, seeds select `static`, and the source of another strategy, such as `cluster.dns.name`, is an error.
+A setting of a strategy or feature that is off gets a warning from `config check`, from `config show` and in the log.
 
 ## Value syntax
 
@@ -57,8 +58,8 @@ A setting that has no effect, such as seeds without `cluster.discovery = "static
 | Address (IP, not hostname) | `"10.0.0.7:4370"`, `"[::1]:4370"` | `10.0.0.7:4370` |
 | List | `["zone=eu-1", "role=db"]` | `zone=eu-1,role=db` |
 
-Keywords are case-insensitive. `config check` rejects `1,800s` as ambiguous; a node warns and reads 1.8 s.
-A list replaces the list from a lower-precedence source. Ranges are inclusive.
+Keywords are case-insensitive. `1,800s` is refused as ambiguous.
+A list replaces the list from a lower-precedence source, and two flags may not set the same list. Ranges are inclusive.
 
 ```toml
 [node]
@@ -71,7 +72,7 @@ autoclean = "1d"
 ```
 
 A file without `[table]` headers may use the flat form, with one setting per line and optional quotes.
-A `#` after a space starts a comment. If a key is repeated, the last line wins, with a warning.
+A `#` after a space starts a comment. A second value for a key is an error.
 
 ```ini
 node.name = convoke@10.0.0.7
@@ -80,7 +81,26 @@ cluster.discovery = static
 cluster.static.seeds = 10.0.0.7, two.example.org, three.example.org:4999
 ```
 
-Files are UTF-8, or UTF-16 with a byte order mark.
+Files are UTF-8, or UTF-16 with a byte order mark, and may have CRLF line ends.
+
+Some tools, such as `docker run --env-file`, pass on more than the value of a variable:
+
+| In a variable, flag or flat file | Result |
+|---|---|
+| A final line end | Removed, but refused in a path |
+| Quotes around a value, a list entry or a tag's value | Refused. The flat form removes those around a whole value |
+| `#`, `;` or `//` after a space | Refused, except in a flag or a command. In the flat form, `#` starts a comment |
+
+If such characters belong to a value, write it as a string in a TOML file.
+
+## Credentials in settings
+
+Errors, the log, the status and `convoke why` never show `cluster.etcd.password`, the user, password or query in the URL of a server or check, a header's value or a command's arguments.
+`config show` hides the password and the headers, but prints commands and the URLs of checks in full.
+
+A failed program's message is reported with `(hidden)` for each argument that it repeats, other than paths, option names and words under 6 bytes.
+So is an HTTP check's response, for the values of its query and headers. Anything else in such output is reported unchanged.
+Tags are public, so keep credentials out of them.
 
 ## Seeds and join targets
 
@@ -119,13 +139,13 @@ beside a running node. It covers the values, the configured addresses, the secre
 [certificate files](pki.md#pem-files), the HTTP token files, etcd's TLS files and the data directory's `state.json`.
 
 It exits with code 78 if a start would fail, and also for an expired or revoked certificate, a revocation
-list that cannot take effect, or an unused PEM block. A file that is missing or unreadable here is only a
-warning, because the node may run elsewhere. So is a certificate or data directory of another node, unless
+list that cannot take effect, or an unused PEM block. Without a file argument, it checks a start on this host and by this user.
+With one, a file that is missing or unreadable here is only a warning, because the node may run elsewhere. So is a certificate or data directory of another node, unless
 `node.name` is set.
 
 If the node has a data directory on this host, its owner is taken to be the agent's user. A file that this
-user cannot read is an error, also when root runs the check. If that user runs it without a file argument,
-as the supplied unit does at a reload, a missing file is an error too. When root creates a secret, token or
+user cannot read is an error, also when root runs the check.
+When root creates a secret, token or
 certificate with `convoke`, the file gets the owner of its directory.
 
 Two set-ups start, but get a warning. The check still exits with 0.
@@ -150,9 +170,17 @@ Two set-ups start, but get a warning. The check still exits with 0.
 ## Reloading
 
 On SIGHUP, a node re-reads its configuration and applies the keys marked as reloadable. Changes to
-other keys take effect at the next start. If the new configuration is invalid, the node logs the
-error and keeps its current settings. If anything in the configuration or in the files that it names would stop the next start, the node reports
-`reload_refused` until that is corrected. `convoke health --safe-to-stop` repeats that test, and warns. Keys that `convoke tags` has changed [override](tags.md#tags)
+other keys take effect at the next start.
+
+A reload applies all changes or none. The node refuses it, logs the cause and keeps its settings in these cases:
+
+- The configuration is invalid, or it or a file that it names would stop the next start.
+- The file had settings, and is now empty or gone. To return to the defaults, write only a comment into it.
+- The new credentials are unusable, or the new tags do not fit beside those that were set at run time.
+
+In the first two cases, the node reports `reload_refused` until that is corrected. `convoke health --safe-to-stop` repeats that test, and warns.
+
+Keys that `convoke tags` has changed [override](tags.md#tags)
 `node.tags`, and [checks](checks.md#checks) and [handlers](handlers.md) that remain are not interrupted. The secret, certificate and revocation files are also reloaded
 without a signal, within 3 s of a change.
 "#;

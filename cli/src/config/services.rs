@@ -1,6 +1,7 @@
 //! The `[kv]`, `[events]` and `[handlers]` tables.
 
 use super::key::{Key, key};
+use super::screen::Content;
 use super::value::{Parse, Raw};
 use crate::config::handler::Handler;
 use crate::host::supervision::Program;
@@ -24,12 +25,14 @@ pub(super) fn keys() -> Vec<Key> {
 }
 
 impl Parse for Program {
+    const CONTENT: Content = Content::Commands;
+
     fn expects() -> String {
         "a command such as \"/usr/local/bin/program --flag\"".into()
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        String::parse(raw)?.parse()
+        raw.text().ok_or_else(String::new)?.parse()
     }
 
     fn print(&self) -> String {
@@ -43,6 +46,8 @@ impl Parse for Program {
 pub(crate) struct HandlerList(pub(crate) Vec<Handler>);
 
 impl Parse for HandlerList {
+    const CONTENT: Content = Content::Commands;
+
     fn expects() -> String {
         "a list, each entry a handler such as \"user:deploy=/usr/local/bin/deploy\"".into()
     }
@@ -62,7 +67,11 @@ impl Parse for HandlerList {
         if texts.len() > HANDLERS_MAX {
             return Err(format!("at most {HANDLERS_MAX} handlers are allowed"));
         }
-        let handlers = texts.iter().map(|text| text.parse());
+        let handler = |(text, number): (&String, usize)| {
+            text.parse()
+                .map_err(|reason| format!("handler {number}: {reason}"))
+        };
+        let handlers = texts.iter().zip(1..).map(handler);
         handlers.collect::<Result<_, _>>().map(Self)
     }
 

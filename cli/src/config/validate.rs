@@ -15,7 +15,7 @@ use super::key::Key;
 use super::origin::Origin;
 use super::settings::Etcd;
 use super::value::{Parse, Setting, show_duration};
-use super::{Effective, Settings};
+use super::{DISCOVERY, Effective, Settings};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -60,9 +60,9 @@ pub(super) fn problems(effective: &Effective) -> Vec<Problem> {
         .chain(contradictions(&effective.settings))
         .chain(seeds(effective))
         .collect();
-    // The library's check overlaps with those above, so run it only if they found nothing.
+    // These checks overlap with those above, so run them only if they found nothing.
     if found.is_empty() {
-        found.extend(library(&effective.settings));
+        found.extend(unselected_source(effective).or_else(|| library(&effective.settings)));
     }
     found
         .into_iter()
@@ -247,6 +247,27 @@ fn seeds(effective: &Effective) -> Option<Finding> {
         )),
         _ => None,
     }
+}
+
+/// Rejects a source of nodes if no strategy is set, because the node would not look there.
+fn unselected_source(effective: &Effective) -> Option<Finding> {
+    const SOURCES: [&str; 6] = [
+        "cluster.mcast.addr",
+        "cluster.dns.name",
+        "cluster.etcd.server",
+        "cluster.k8s.apiserver",
+        "cluster.k8s.service_name",
+        "cluster.exec.command",
+    ];
+    let is_set =
+        |path: &&str| !matches!(effective.origin(path), Origin::Default | Origin::Follows(_));
+    let path = (SOURCES.into_iter().find(is_set)).filter(|_| !is_set(&DISCOVERY))?;
+    let strategy = path.split('.').nth(1)?;
+    let others = effective.settings.cluster.discovery;
+    let message = format!(
+        "no strategy is set: set cluster.discovery = \"{strategy}\" to use this key, or \"{others}\" to ignore it"
+    );
+    Some((path, message))
 }
 
 fn tags(settings: &Settings) -> Option<Finding> {

@@ -11,6 +11,8 @@ use convoke::excerpt;
 use convoke_core::NodeName;
 use jiff::SignedDuration;
 
+use super::screen::{self, Content, HAS_LINE_END, LINE_ENDS};
+use super::syntax;
 use crate::text::target::local_name;
 
 /// A value before parsing.
@@ -58,16 +60,10 @@ impl Raw {
     }
 }
 
-/// Why an accepted value may not mean what its author intended.
-pub(crate) enum Caveat {
-    /// Worth a warning.
-    Surprising(String),
-    /// Fails `config check`. A starting node only warns, because release 0.1.0 accepted the value.
-    Ambiguous(String),
-}
-
 /// A type that a configuration value can have.
 pub(crate) trait Parse: Sized {
+    /// Decides what counts as stray text, and whether errors may quote a value.
+    const CONTENT: Content = Content::Plain;
     /// Describes the valid values. Error messages put it after "expected".
     fn expects() -> String;
     /// Parses a value. The error is a reason to add to [`Parse::expects`], and may be empty.
@@ -78,9 +74,34 @@ pub(crate) trait Parse: Sized {
     fn measure(&self) -> Option<u64> {
         None
     }
-    /// What to tell the user about a value that [`Parse::parse`] accepted.
-    fn caveat(_raw: &Raw) -> Option<Caveat> {
+    /// A warning if an accepted value may not mean what its author intended.
+    fn caveat(_raw: &Raw) -> Option<String> {
         None
+    }
+}
+
+/// Parses a value from any source.
+///
+/// # Errors
+/// A message that says what was expected.
+pub(super) fn read<T: Parse>(raw: &Raw) -> Result<T, String> {
+    let raw = &screen::clean(T::CONTENT, raw)?;
+    T::parse(raw).map_err(|reason| mismatch::<T>(raw, &reason))
+}
+
+fn mismatch<T: Parse>(raw: &Raw, reason: &str) -> String {
+    let expects = T::expects();
+    let separator = if reason.is_empty() { "" } else { ": " };
+    match (raw, T::CONTENT) {
+        (Raw::Table(_), _) if !reason.is_empty() => reason.to_owned(),
+        (Raw::List(_), _) if !reason.is_empty() => format!("{reason}: expected {expects}"),
+        (_, Content::Credential | Content::Commands) => {
+            format!("expected {expects}{separator}{reason}")
+        }
+        (_, Content::Plain | Content::Path) => {
+            let found = raw.describe();
+            format!("expected {expects}, found {found}{separator}{reason}")
+        }
     }
 }
 
@@ -89,14 +110,14 @@ pub(crate) trait Parse: Sized {
 pub(crate) trait Setting {
     /// As [`Parse::expects`].
     fn expects(&self) -> String;
-    /// Parses and stores a value. An error leaves the field unchanged.
+    /// [Reads](read) and stores a value. An error leaves the field unchanged.
     fn read(&mut self, raw: &Raw) -> Result<(), String>;
     /// The value as TOML, or `None` if it is unset.
     fn show(&self) -> Option<String>;
     /// As [`Parse::measure`].
     fn measure(&self) -> Option<u64>;
     /// As [`Parse::caveat`].
-    fn caveat(&self, raw: &Raw) -> Option<Caveat>;
+    fn caveat(&self, raw: &Raw) -> Option<String>;
 }
 
 impl<T: Parse> Setting for T {
@@ -105,7 +126,7 @@ impl<T: Parse> Setting for T {
     }
 
     fn read(&mut self, raw: &Raw) -> Result<(), String> {
-        *self = T::parse(raw)?;
+        *self = read(raw)?;
         Ok(())
     }
 
@@ -117,7 +138,7 @@ impl<T: Parse> Setting for T {
         Parse::measure(self)
     }
 
-    fn caveat(&self, raw: &Raw) -> Option<Caveat> {
+    fn caveat(&self, raw: &Raw) -> Option<String> {
         <T as Parse>::caveat(raw)
     }
 }
@@ -128,7 +149,7 @@ impl<T: Parse> Setting for Option<T> {
     }
 
     fn read(&mut self, raw: &Raw) -> Result<(), String> {
-        *self = Some(T::parse(raw)?);
+        *self = Some(read(raw)?);
         Ok(())
     }
 
@@ -140,7 +161,7 @@ impl<T: Parse> Setting for Option<T> {
         self.as_ref().and_then(Parse::measure)
     }
 
-    fn caveat(&self, raw: &Raw) -> Option<Caveat> {
+    fn caveat(&self, raw: &Raw) -> Option<String> {
         <T as Parse>::caveat(raw)
     }
 }
@@ -149,6 +170,8 @@ impl<T: Parse> Setting for Option<T> {
 pub(crate) const LIST_MAX: usize = 4096;
 
 impl<T: Parse> Parse for Vec<T> {
+    const CONTENT: Content = T::CONTENT;
+
     fn expects() -> String {
         format!("a list, each entry {}", T::expects())
     }
@@ -169,10 +192,6 @@ impl<T: Parse> Parse for Vec<T> {
         let items: Vec<String> = self.iter().map(T::print).collect();
         format!("[{}]", items.join(", "))
     }
-
-    fn caveat(raw: &Raw) -> Option<Caveat> {
-        items(raw)?.iter().find_map(<T as Parse>::caveat)
-    }
 }
 
 /// The entries of a list. A single value is a list of one.
@@ -187,6 +206,12 @@ fn items(raw: &Raw) -> Option<Vec<Raw>> {
 
 /// Splits a comma-separated list. Also accepts the array syntax of a file: `["50ms", "250ms"]`.
 fn split(words: &str) -> Vec<Raw> {
+    // In an array of strings, a comma between quotes separates nothing.
+    if let Some(Raw::List(items)) = syntax::toml::value(words.trim())
+        && (items.iter()).all(|item| item.text().is_some_and(|text| !text.is_empty()))
+    {
+        return items;
+    }
     let list = words.trim().strip_prefix('[');
     let list = list.and_then(|list| list.strip_suffix(']'));
     // `[::1]` is an address, not a list.
@@ -226,10 +251,15 @@ impl Parse for String {
     }
 
     fn parse(raw: &Raw) -> Result<Self, String> {
-        match raw.text() {
-            Some("") => Err("it is empty".into()),
-            Some(text) => Ok(text.to_owned()),
-            None => Err(String::new()),
+        match raw {
+            Raw::Text(text) | Raw::Word(text) if text.is_empty() => Err("it is empty".into()),
+            Raw::Word(text) if text.contains(LINE_ENDS) => Err(HAS_LINE_END.into()),
+            // This happens when the closing quotes of a multi-line string are on their own line.
+            Raw::Text(text) if text.ends_with(LINE_ENDS) => {
+                Err("it ends in a line end: write it on one line".into())
+            }
+            Raw::Text(text) | Raw::Word(text) => Ok(text.clone()),
+            _ => Err(String::new()),
         }
     }
 
@@ -298,7 +328,14 @@ impl Parse for Duration {
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let text = raw.text().ok_or_else(String::new)?;
-        parse_duration(text).ok_or_else(String::new)
+        let duration = parse_duration(text).ok_or_else(String::new)?;
+        // Before three digits, a comma may be a decimal point or a thousands separator.
+        let fraction = text.rsplit_once(',').map_or("", |(_, fraction)| fraction);
+        if fraction.bytes().take_while(u8::is_ascii_digit).count() == 3 {
+            let [whole, decimal] = ["", "."].map(|mark| text.replace(',', mark));
+            return Err(format!("it is ambiguous: write {whole:?} or {decimal:?}"));
+        }
+        Ok(duration)
     }
 
     fn print(&self) -> String {
@@ -308,14 +345,6 @@ impl Parse for Duration {
     fn measure(&self) -> Option<u64> {
         // Saturates, so that a huge duration fails every range check.
         Some(u64::try_from(self.as_millis()).unwrap_or(u64::MAX))
-    }
-
-    fn caveat(raw: &Raw) -> Option<Caveat> {
-        let text = raw.text()?;
-        let (_, fraction) = text.rsplit_once(',')?;
-        let digits = fraction.bytes().take_while(u8::is_ascii_digit).count();
-        (digits == 3).then(|| Caveat::Ambiguous(format!(
-"{text:?} is ambiguous, and a node reads the comma as a decimal point: write {:?} or {:?}", text.replace(',', ""), text.replace(',', "."))))
     }
 }
 

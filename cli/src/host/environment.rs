@@ -1,7 +1,8 @@
 //! The environment variables of a process, as a value that tests can construct.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt as _;
 
 /// A snapshot of environment variables.
 #[derive(Clone, Debug, Default)]
@@ -10,10 +11,14 @@ pub(crate) struct Environment {
 }
 
 impl Environment {
-    /// The environment of this process. Variables with non-UTF-8 names are skipped: none is ours.
+    /// The environment of this process.
     pub(crate) fn of_process() -> Self {
-        let named =
-            std::env::vars_os().filter_map(|(name, value)| Some((name.into_string().ok()?, value)));
+        // The first name of an environment file may begin with the file's byte order mark.
+        let marks = ['\u{feff}', char::REPLACEMENT_CHARACTER];
+        let named = std::env::vars_os().map(|(name, value)| {
+            let name = name.to_string_lossy();
+            (name.trim_start_matches(marks).to_owned(), value)
+        });
         Self {
             variables: named.collect(),
         }
@@ -29,20 +34,20 @@ impl Environment {
         }
     }
 
-    /// The value of a variable, unless it is unset, empty or not UTF-8.
+    /// The value of a variable without a final line end, unless it is unset, empty or not UTF-8.
     pub(crate) fn text(&self, name: &str) -> Option<&str> {
-        self.variables
-            .get(name)
-            .and_then(|value| value.to_str())
-            .filter(|value| !value.is_empty())
+        self.value(name)?.to_str()
     }
 
-    /// The value of a variable as a path, unless it is unset or empty.
+    /// The value of a variable as a path without a final line end, unless it is unset or empty.
     pub(crate) fn path(&self, name: &str) -> Option<std::path::PathBuf> {
-        self.variables
-            .get(name)
-            .filter(|value| !value.is_empty())
-            .map(Into::into)
+        self.value(name).map(Into::into)
+    }
+
+    fn value(&self, name: &str) -> Option<&OsStr> {
+        let bytes = self.variables.get(name)?.as_bytes();
+        let last = bytes.iter().rposition(|byte| !b"\r\n".contains(byte))?;
+        Some(OsStr::from_bytes(&bytes[..=last]))
     }
 
     /// Every variable, in the order of the names.

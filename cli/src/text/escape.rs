@@ -48,6 +48,17 @@ pub(crate) fn json(document: &str) -> String {
 }
 
 /// C0 and C1 controls, line separators, and bidirectional overrides and isolates.
+/// Hides `values` where another program's output repeats them, because one may be a credential. Short
+/// ones stay, since they would also match ordinary words.
+pub(crate) fn hide<'a>(output: &str, values: impl Iterator<Item = &'a str>) -> String {
+    const BYTES_MIN: usize = 6;
+    values
+        .filter(|value| value.len() >= BYTES_MIN)
+        .fold(output.to_owned(), |text, value| {
+            text.replace(value, "(hidden)")
+        })
+}
+
 fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

@@ -42,16 +42,14 @@ impl Configured {
 
     /// Applies a new configuration so that a fleet-wide change takes no service out of rotation. A
     /// check with the same name and probe keeps its state. Any other starts over, and until it has a
-    /// result keeps those of its tags that the node had `before`. Returns whether anything has changed.
-    pub(crate) fn reload(&mut self, checks: &[Check], before: &Tags) -> bool {
+    /// result keeps those of its tags that the node had `before`.
+    pub(crate) fn reload(&mut self, checks: &[Check], before: &Tags) {
         let inherited = Vec::from_iter(checks.iter().map(|it| self.inherited(it, before)));
-        let count = self.running.len();
         self.running.retain(|running| {
             let old = running.check.borrow();
             let is_same = |new: &Check| new.probe == old.probe && new.request == old.request;
             (checks.iter()).any(|new| new.name == old.name && is_same(new))
         });
-        let mut has_changed = self.running.len() != count;
         for check in checks {
             if let Some(running) = self.find(check).filter(|it| *it.check.borrow() != *check) {
                 running.holder.prepare(&check.tags);
@@ -59,7 +57,7 @@ impl Configured {
         }
         for (check, inherited) in checks.iter().zip(inherited) {
             match self.find(check) {
-                Some(running) if *running.check.borrow() == *check => continue,
+                Some(running) if *running.check.borrow() == *check => {}
                 Some(running) => {
                     running.holder.replace(check.tags.clone());
                     running.holder.inherit(inherited);
@@ -71,9 +69,7 @@ impl Configured {
                     self.running.push(running);
                 }
             }
-            has_changed = true;
         }
-        has_changed
     }
 
     /// The tags to hold while `check` is starting. If it moves to another port, the earlier port

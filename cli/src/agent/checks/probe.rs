@@ -18,6 +18,7 @@ use crate::config::checks::{Check, Probe};
 use crate::config::show_duration;
 use crate::host::supervision::{Input, Program};
 use crate::host::tls::Connector;
+use crate::text::escape;
 
 /// Time for a command's supervisor to start and to report. The supervisor enforces the check's
 /// timeout itself.
@@ -69,7 +70,10 @@ impl Prober {
     async fn attempt(&mut self, check: &Check) -> Result<String, String> {
         let limit = check.timing.timeout;
         let result = match &check.probe {
-            Probe::Http(url) => self.get(url, check).await,
+            Probe::Http(url) => self.get(url, check).await.map(|result| {
+                let hide = |output: String| escape::hide(&output, credentials(url, check));
+                (result.map(hide)).map_err(|error| anyhow!(hide(format!("{error:#}"))))
+            }),
             Probe::Tcp(address) => {
                 let connected = timeout(limit, self.dialer.connect(address, 0)).await;
                 connected.map(|result| result.map(|_| "connected".into()))
@@ -135,6 +139,15 @@ impl Prober {
     }
 }
 
+/// The parts of a request that may be credentials, and that a server may repeat: each value of the
+/// query, and the last word of each header.
+fn credentials<'a>(url: &'a Uri, check: &'a Check) -> impl Iterator<Item = &'a str> {
+    let query = url.query().unwrap_or_default().split('&');
+    let values = query.map(|pair| pair.split_once('=').map_or(pair, |(_, value)| value));
+    let headers = check.request.headers.iter();
+    values.chain(headers.filter_map(|it| it.value.to_str().ok()?.rsplit(' ').next()))
+}
+
 /// The name that the server's certificate must have.
 fn tls_name(url: &Uri, check: &Check) -> String {
     let name = check.request.server_name.as_deref().or(url.host());
@@ -144,6 +157,36 @@ fn tls_name(url: &Uri, check: &Check) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn credentials_that_a_server_repeats_are_hidden() {
+        use tokio::io::AsyncWriteExt as _;
+
+        let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/?a=1&key=hunter2", server.local_addr().unwrap());
+        let mut check = Check {
+            name: "web".into(),
+            probe: Probe::http(&url).unwrap(),
+            request: Default::default(),
+            timing: Default::default(),
+            tags: Default::default(),
+        };
+        let header =
+            crate::config::check_request::Header::parse("Authorization: Bearer opensesame");
+        check.request.headers.push(header.unwrap());
+        let answer = async {
+            let (mut stream, _) = server.accept().await.unwrap();
+            let response = b"HTTP/1.1 403 No\nContent-Length: 22\n\nhunter2 and opensesame";
+            stream.write_all(response).await.unwrap();
+            stream
+        };
+        let mut prober = Prober::new(None);
+        let (outcome, _stream) = tokio::join!(prober.probe(&check), answer);
+        assert_eq!(
+            outcome.unwrap_err(),
+            "HTTP 403 Forbidden: (hidden) and (hidden)"
+        );
+    }
 
     #[test]
     fn a_probe_that_panics_has_failed() {

@@ -298,7 +298,7 @@ impl Runner {
                 Ok(output) => return Ok(output),
                 Err(Failure::Temporary(reason)) if Instant::now() + RETRY_INTERVAL < limit => {
                     if !is_reported {
-                        self.report_delay(program, &reason);
+                        self.report_delay(handler, &reason);
                     }
                     is_reported = true;
                     sleep(RETRY_INTERVAL).await;
@@ -313,10 +313,10 @@ impl Runner {
         }
     }
 
-    fn report_delay(&self, program: &Program, reason: &str) {
+    fn report_delay(&self, handler: &Handler, reason: &str) {
         let message = format!(
             "the handler {} has not started, and is retried: {reason}",
-            program.name()
+            handler.name()
         );
         match self.local {
             Local::Agent(_) => tracing::warn!("{message}"),

@@ -20,7 +20,9 @@ use super::file::Document;
 use super::key::Key;
 use super::syntax::hocon::NULL;
 use super::value::{parse_duration, show_duration, unquote};
-use super::{Discovery, Origin, Parse, Raw, Settings, emqx, key, pitfalls, unused};
+use super::{
+    DISCOVERY, Discovery, Origin, Parse, Raw, SEEDS, Settings, emqx, key, pitfalls, unused,
+};
 use crate::text::escape;
 use crate::text::target::Target;
 
@@ -35,7 +37,7 @@ pub(crate) struct Imported {
     pub(crate) skipped: Vec<String>,
     /// What may keep the converted node from working as its predecessor did, with the fix.
     pub(crate) notes: Vec<String>,
-    /// What must be added or changed before a node starts with the result.
+    /// What must be added or changed before a node starts with the result, and behaves like its source.
     pub(crate) incomplete: Option<ConfigError>,
 }
 
@@ -70,20 +72,21 @@ pub(super) fn convert(document: &Document, open: Open) -> Result<Imported, Confi
         skipped: source.missing_includes,
         ..Conversion::default()
     };
+    let mut core_nodes = None;
     for (index, setting) in source.settings.iter().enumerate() {
         let mut later = source.settings[index + 1..].iter();
         if let Some(Setting { origin, .. }) = later.find(|later| overrides(later, setting)) {
             let reason = format!("overridden at {origin}");
             conversion.skip(setting.origin.clone(), &setting.path, reason);
-        } else if setting.raw != NULL
-            && let Err(reason) = conversion.set(setting)
-        {
-            conversion.skip(setting.origin.clone(), &setting.path, reason);
-            conversion.unknown.push(target(setting).to_owned());
+        } else if setting.raw != NULL && setting.path == emqx::CORE_NODES {
+            core_nodes = Some(setting);
+        } else if setting.raw != NULL {
+            conversion.take(setting);
         }
     }
-    conversion.add_emqx_defaults();
-    conversion.note_emqx_name();
+    conversion.add_emqx_cores(core_nodes);
+    conversion.add_emqx_defaults(source.is_version_5);
+    conversion.check_emqx_name();
     conversion.note_emqx_conflicts();
     let mut imported = conversion.finish("EMQX");
     imported.skipped.extend(summarize(&source.other_sections));
@@ -99,16 +102,58 @@ struct Conversion {
     notes: Vec<Problem>,
     /// The keys and tables whose values could not be converted.
     unknown: Vec<String>,
+    /// Why the result would not behave like its source, by the key or table to correct.
+    gaps: Vec<(String, Problem)>,
 }
 
 impl Conversion {
+    fn take(&mut self, setting: &Setting) {
+        let Err(reason) = self.set(setting) else {
+            return;
+        };
+        let (path, origin) = (target(setting), setting.origin.clone());
+        self.unknown.push(path.to_owned());
+        let is_role = emqx::is_role(path) && translate(path, &setting.raw).text() != Some("core");
+        if is_role || super::paths().any(|key| is_within(key, path) && emqx::advice(key).is_none())
+        {
+            self.leave_gap(path, Problem::of_key(origin, &setting.path, reason));
+        } else {
+            self.skip(origin, &setting.path, reason);
+        }
+    }
+
+    /// Without a strategy, a replicant joins its core nodes, or waits to be joined to one.
+    fn add_emqx_cores(&mut self, core_nodes: Option<&Setting>) {
+        let cluster = &self.settings.cluster;
+        let has_no_source = cluster.discovery == Discovery::Manual
+            || (cluster.discovery == Discovery::Static && cluster.seeds.is_empty());
+        let needs_cores = !cluster.voter && has_no_source;
+        let is_listed = |it: &&Setting| Vec::<Target>::parse(&it.raw) != Ok(Vec::new());
+        match core_nodes.filter(is_listed) {
+            Some(cores) if needs_cores => {
+                self.imply(DISCOVERY, "static");
+                self.take(&Setting {
+                    key: Some(find(SEEDS)),
+                    ..cores.clone()
+                });
+            }
+            Some(cores) => self.take(cores),
+            None if needs_cores => self.imply("cluster.founder", "none"),
+            None => {}
+        }
+    }
+
+    fn imply(&mut self, path: &str, value: &str) {
+        let implied = self.assign(find(path), &Raw::Text(value.into()), &Origin::Default);
+        implied.expect("the value is valid");
+    }
+
     fn set(&mut self, setting: &Setting) -> Result<(), String> {
         let Setting {
             path, raw, origin, ..
         } = setting;
         if emqx::is_role(path) && translate(path, raw).text() == Some("replicant") {
-            let voter = key::find("cluster.voter").expect("a key of the configuration");
-            return self.assign(voter, &Raw::Boolean(false), origin);
+            return self.assign(find("cluster.voter"), &Raw::Boolean(false), origin);
         }
         let key = setting.key.ok_or(match emqx::advice(path) {
             Some(advice) => advice,
@@ -128,9 +173,6 @@ impl Conversion {
         let mut settings = self.settings.clone();
         super::assign(key, raw, &mut settings)?;
         let field = (key.field)(&mut settings);
-        if let Some(super::Caveat::Ambiguous(message)) = field.caveat(raw) {
-            return Err(message);
-        }
         let value = match key.path {
             "cluster.etcd.password" => String::parse(raw)?.print(),
             _ => field.show().unwrap_or_default(),
@@ -140,18 +182,30 @@ impl Conversion {
         Ok(())
     }
 
-    /// Fills in EMQX's default for each name that the file does not set, because Convoke's default differs.
-    fn add_emqx_defaults(&mut self) {
+    /// Fills in EMQX's default for each key that the file does not set, where Convoke's default differs.
+    fn add_emqx_defaults(&mut self, is_version_5: bool) {
         let app = match self.values.contains_key("node.name") {
             true => self.settings.node.name.local_part().to_owned(),
             false => "emqx".to_owned(),
         };
-        for (path, value) in [
+        let mut defaults = vec![
             ("cluster.name", "emqxcl"),
             ("cluster.etcd.prefix", "emqxcl"),
             ("cluster.k8s.service_name", "emqx"),
+            ("cluster.k8s.namespace", "default"),
             ("cluster.k8s.app_name", &app),
-        ] {
+        ];
+        if is_version_5 {
+            defaults.extend([
+                ("cluster.autoclean", "24h"),
+                ("cluster.k8s.suffix", "pod.local"),
+            ]);
+        }
+        // Seeds on loopback name this node too.
+        if self.settings.cluster.discovery == Discovery::Static && self.remote_peers().is_none() {
+            defaults.push(("node.name", "emqx@127.0.0.1"));
+        }
+        for (path, value) in defaults {
             let is_unknown = |path| self.unknown.iter().any(|table| is_within(path, table));
             let is_implied =
                 !is_unknown(path) && (path != "cluster.k8s.app_name" || !is_unknown("node.name"));
@@ -162,22 +216,27 @@ impl Conversion {
         }
     }
 
-    /// Adds a note if the node name is missing, or is on loopback while its peers are on other hosts.
-    /// EMQX often gets its real name from the environment.
-    fn note_emqx_name(&mut self) {
-        let (name, cluster) = (&self.settings.node.name, &self.settings.cluster);
+    /// Why the node needs an address that other hosts can reach.
+    fn remote_peers(&self) -> Option<String> {
+        let cluster = &self.settings.cluster;
         let is_remote = |seed: &&Target| match seed.bootstrap_seed() {
             BootstrapSeed::Name(name) => !is_loopback(&name.host()),
             BootstrapSeed::Address(address) => !is_loopback(&Host::Ip(address.ip())),
             _ => true,
         };
-        let peers = match cluster.discovery {
+        match cluster.discovery {
             Discovery::Manual => None,
             Discovery::Static => (cluster.seeds.iter().find(is_remote))
                 .map(|seed| format!("the seed {seed} is elsewhere")),
             _ => Some("discovery looks for nodes on other hosts".to_owned()),
-        };
-        let (origin, fault) = match (self.values.get("node.name"), peers) {
+        }
+    }
+
+    /// Reports a node name that is missing, or is on loopback while its peers are on other hosts.
+    /// EMQX often gets its real name from the environment.
+    fn check_emqx_name(&mut self) {
+        let (name, peers) = (&self.settings.node.name, self.remote_peers());
+        let (origin, fault) = match (self.values.get("node.name"), &peers) {
             (None, _) => (
                 Origin::Default,
                 format!("is missing, so the node would be {name}"),
@@ -189,7 +248,11 @@ impl Conversion {
             _ => return,
         };
         let fix = "on each host, set it or CONVOKE_NODE_NAME to a name with that host's address. EMQX may get its name from EMQX_NODE__NAME or another file";
-        self.note(origin, "node.name", format!("{fault}: {fix}"));
+        let problem = Problem::of_key(origin, "node.name", format!("{fault}: {fix}"));
+        match peers {
+            Some(_) => self.leave_gap("node.name", problem),
+            None => self.notes.push(problem),
+        }
     }
 
     /// Adds a note for each port or etcd prefix that would conflict if EMQX keeps running beside Convoke.
@@ -216,11 +279,16 @@ impl Conversion {
         self.drop_unused();
         self.note_pitfalls();
         self.skipped.sort_by_key(|problem| problem.origin.order());
-        let (toml, output) = (self.toml(product), Path::new("output"));
+        let toml = self.toml(product);
+        let invalid = super::check(&Document::new(Path::new("output"), toml.clone())).err();
+        let gaps = self.gaps.into_iter().map(|(_, problem)| problem);
+        let problems: Vec<_> = gaps
+            .chain(invalid.into_iter().flat_map(|it| it.problems))
+            .collect();
         Imported {
             skipped: self.skipped.iter().map(Problem::to_string).collect(),
             notes: self.notes.iter().map(Problem::to_string).collect(),
-            incomplete: super::check(output, &Document::new(output, toml.clone())).err(),
+            incomplete: (!problems.is_empty()).then(|| ConfigError::new(problems)),
             toml,
         }
     }
@@ -238,12 +306,24 @@ impl Conversion {
     }
 
     fn drop_unused(&mut self) {
+        // The dot makes a table count as one of its keys.
+        let is_unused = |(path, _): &mut (String, Problem)| {
+            [path.clone(), format!("{path}.")]
+                .iter()
+                .any(|path| unused::reason(path, &self.settings).is_some())
+        };
+        let harmless = self.gaps.extract_if(.., is_unused);
+        self.skipped.extend(harmless.map(|(_, problem)| problem));
         for (path, (value, origin)) in std::mem::take(&mut self.values) {
             match unused::reason(path, &self.settings) {
                 Some(reason) => self.skip(origin, path, format!("has no effect {reason}")),
                 None => drop(self.values.insert(path, (value, origin))),
             }
         }
+    }
+
+    fn leave_gap(&mut self, path: &str, problem: Problem) {
+        self.gaps.push((path.to_owned(), problem));
     }
 
     fn skip(&mut self, origin: Origin, path: &str, reason: String) {
@@ -275,6 +355,10 @@ impl Conversion {
     }
 }
 
+fn find(path: &str) -> &'static Key {
+    key::find(path).expect("the conversion names existing keys")
+}
+
 /// The setting's key, under Convoke's name if it has one.
 fn target(setting: &Setting) -> &str {
     setting.key.map_or(&setting.path, |key| key.path)
@@ -301,7 +385,7 @@ fn translate(path: &str, raw: &Raw) -> Raw {
     };
     let duration = emqx::duration(text);
     let is_zero = text == "0" || duration.or(parse_duration(text)) == Some(Duration::ZERO);
-    Raw::Word(match (path, text, duration) {
+    Raw::Text(match (path, text, duration) {
         ("cluster.autoclean", ..) if is_zero || text == "infinity" => "never".into(),
         ("cluster.autoclean" | "cluster.etcd.node_ttl", _, Some(duration)) => {
             show_duration(duration)

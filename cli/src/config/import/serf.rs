@@ -9,12 +9,12 @@ use convoke_core::Host;
 use convoke_core::member::TAGS_BYTES_MAX;
 use serde_json::{Map, Value};
 
-use super::{Conversion, Imported};
+use super::{Conversion, Imported, find};
 use crate::config::error::{ConfigError, Problem};
 use crate::config::file::Document;
 use crate::config::services::HANDLERS_MAX;
 use crate::config::value::LIST_MAX;
-use crate::config::{Origin, Parse as _, Raw, key};
+use crate::config::{Origin, Parse as _, Raw, SEEDS, key};
 use crate::text::target::HOSTNAME;
 
 const FILES_MAX: usize = 32;
@@ -23,7 +23,6 @@ const VALUES_MAX: usize = 10_000;
 /// Serf's default port. It is replaced by Convoke's default, so that both can run on one host.
 const SERF_PORT: u16 = 7946;
 const CONVOKE_PORT: u16 = 4370;
-const SEEDS: &str = "cluster.static.seeds";
 /// Convoke's list settings, which collect entries from several Serf keys and files. Each is paired with the
 /// maximum number of entries that a node accepts. Tags are limited in bytes, and each takes at least three.
 const LISTS: [(&str, usize); 3] = [
@@ -31,9 +30,6 @@ const LISTS: [(&str, usize); 3] = [
     (SEEDS, LIST_MAX),
     ("handlers.run", HANDLERS_MAX),
 ];
-/// The keys that decide a node's name and address. If the value of one is refused, the import is
-/// reported as incomplete instead of using a default.
-const ESSENTIAL: [&str; 4] = ["node_name", "bind", "advertise", "interface"];
 
 /// The keys that are converted.
 const CONVERTED: [&str; 14] = [
@@ -217,8 +213,6 @@ struct Serf {
     conversion: Conversion,
     /// The entries collected so far for each of the `LISTS`, by Convoke's key.
     lists: BTreeMap<&'static str, (Vec<String>, Origin)>,
-    /// The [`ESSENTIAL`] keys whose last value was refused.
-    refused: BTreeMap<String, Origin>,
     /// The port of `bind`, unless it is Serf's default. It is also used for seeds without a port.
     bind_port: Option<u16>,
     /// The ports that the conversion leaves unchanged, each with the first key that uses it.
@@ -227,10 +221,13 @@ struct Serf {
 
 impl Serf {
     fn refuse(&mut self, name: &str, reason: String, origin: &Origin) {
-        if ESSENTIAL.contains(&name) {
-            self.refused.insert(name.to_owned(), origin.clone());
+        if CONVERTED.contains(&name) {
+            let path = translate(name, "").0;
+            let message = format!("{reason}; set {path} yourself");
+            (self.conversion).leave_gap(path, Problem::of_key(origin.clone(), name, message));
+        } else {
+            self.conversion.skip(origin.clone(), name, reason);
         }
-        self.conversion.skip(origin.clone(), name, reason);
     }
 
     /// Fails as soon as a list is too long: leaving out any part of it would be arbitrary.
@@ -278,8 +275,9 @@ impl Serf {
             self.append(path, text, origin)?;
         } else {
             self.set(path, &Raw::Text(text), origin)?;
+            // This value overrides that of an earlier file.
+            self.conversion.gaps.retain(|(refused, _)| refused != path);
         }
-        self.refused.remove(name);
         if let Some(port) = kept_port {
             let first = (name.to_owned(), origin.clone());
             self.kept_ports.entry(port).or_insert(first);
@@ -321,30 +319,24 @@ impl Serf {
                 seen.insert(seed.clone())
             });
         }
-        let mut unusable = Vec::new();
         for (path, (list, origin)) in std::mem::take(&mut self.lists) {
             let list = Raw::List(list.into_iter().map(Raw::Text).collect());
             if let Err(reason) = self.set(path, &list, &origin) {
-                unusable.push(Problem::of_key(origin, path, reason));
+                (self.conversion).leave_gap(path, Problem::of_key(origin, path, reason));
             }
         }
         self.imply_discovery();
         self.imply_address();
+        if !self.is_given("reconnect_timeout") {
+            self.conversion.imply("cluster.autoclean", "24h");
+        }
         for (port, (name, origin)) in self.kept_ports {
             let note = format!(
                 "port {port} is not changed, and collides with a running Serf: stop Serf first, or choose another port"
             );
             self.conversion.note(origin, &name, note);
         }
-        let mut imported = self.conversion.finish("Serf");
-        let refused = self.refused.into_iter().map(|(name, origin)| {
-            let message = format!("could not be converted: set {}", translate(&name, "").0);
-            Problem::of_key(origin, &name, message)
-        });
-        let invalid = imported.incomplete.into_iter().flat_map(|it| it.problems);
-        let problems: Vec<_> = refused.chain(unusable).chain(invalid).collect();
-        imported.incomplete = (!problems.is_empty()).then(|| ConfigError::new(problems));
-        imported
+        self.conversion.finish("Serf")
     }
 
     fn has(&self, path: &str) -> bool {
@@ -353,21 +345,17 @@ impl Serf {
 
     /// Whether the files set the Serf key `name`, even to a value that was refused.
     fn is_given(&self, name: &str) -> bool {
-        self.has(translate(name, "").0) || self.refused.contains_key(name)
-    }
-
-    fn imply(&mut self, path: &str, value: &str) {
-        let implied = self.set(path, &Raw::Text(value.into()), &Origin::Default);
-        implied.expect("the value is valid");
+        let path = translate(name, "").0;
+        self.has(path) || (self.conversion.gaps.iter()).any(|(refused, _)| refused == path)
     }
 
     fn imply_discovery(&mut self) {
         let seeds = self.conversion.settings.cluster.seeds.len();
         match (seeds, self.has("cluster.name")) {
             (0, false) => {}
-            (0, true) => self.imply("cluster.discovery", "mcast"),
+            (0, true) => self.conversion.imply("cluster.discovery", "mcast"),
             (_, discovers) => {
-                self.imply("cluster.discovery", "static");
+                self.conversion.imply("cluster.discovery", "static");
                 if discovers {
                     let reason = "a node has one strategy: it uses the seeds, not multicast";
                     self.conversion
@@ -394,7 +382,7 @@ impl Serf {
             self.conversion.values.insert("node.name", name);
         }
         if !self.is_given("bind") && !self.is_given("interface") {
-            self.imply("node.listen", "0.0.0.0");
+            self.conversion.imply("node.listen", "0.0.0.0");
         }
         let node = &self.conversion.settings.node;
         let is_label = matches!(node.name.host(), Host::Domain(domain) if domain != "localhost");
@@ -407,13 +395,10 @@ impl Serf {
             && !self.is_given("interface")
             && !self.is_given("advertise")
         {
-            self.imply("node.interface", &format!("{wildcard}/0"));
+            self.conversion
+                .imply("node.interface", &format!("{wildcard}/0"));
         }
     }
-}
-
-fn find(path: &str) -> &'static key::Key {
-    key::find(path).expect("the conversion names existing keys")
 }
 
 fn port(address: &str) -> Option<u16> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use crate::config::emqx::{self, COOKIE, Unclear};
+use crate::config::emqx::{self, COOKIE, CORE_NODES, Unclear};
 use crate::config::error::{ConfigError, Problem};
 use crate::config::file::Document;
 use crate::config::key::Key;
@@ -17,6 +17,7 @@ const FILES_MAX: usize = 32;
 const SETTINGS_MAX: usize = 1000;
 
 /// A `node` or `cluster` setting.
+#[derive(Clone)]
 pub(super) struct Setting {
     pub(super) path: String,
     /// The equivalent Convoke key, if there is one.
@@ -35,6 +36,8 @@ pub(super) struct Source {
     /// The number of settings in each section other than `node` and `cluster`.
     pub(super) other_sections: BTreeMap<String, usize>,
     pub(super) missing_includes: Vec<Problem>,
+    /// Whether a key or its nesting in braces shows that the file is for EMQX 5.
+    pub(super) is_version_5: bool,
     files: usize,
 }
 
@@ -84,10 +87,12 @@ impl Source {
                 let message = format!("more than {SETTINGS_MAX} node and cluster settings");
                 return Err(ConfigError::of(origin, message));
             }
+            let is_nested = !document.text()[key_at..].starts_with(&path);
+            self.is_version_5 |= is_nested || emqx::is_of_version_5(&path);
             let key = emqx::equivalent(&path);
             let included_at = path.strip_suffix(INCLUDE);
             let included_at = included_at.filter(|at| at.is_empty() || at.ends_with('.'));
-            if (included_at.is_some() || key.is_some())
+            if (included_at.is_some() || key.is_some() || path == CORE_NODES)
                 && let Some(reason) = doubt(&raw)
             {
                 let problem = Problem::of_key(document.origin(value_at), &path, reason.into());

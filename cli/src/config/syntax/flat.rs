@@ -7,7 +7,7 @@ use crate::config::value::Raw;
 type ReadValue = fn(&str, &str, usize) -> Result<Raw, SyntaxError>;
 
 pub(super) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
-    parse_with(text, |_, text, at| value(text, at))
+    parse_with(text, value)
 }
 
 pub(super) fn parse_with(text: &str, value: ReadValue) -> Result<Vec<Entry>, SyntaxError> {
@@ -39,7 +39,11 @@ fn entry(line: &str, key_at: usize, value: ReadValue) -> Result<Entry, SyntaxErr
     })
 }
 
-fn value(text: &str, at: usize) -> Result<Raw, SyntaxError> {
+fn value(path: &str, text: &str, at: usize) -> Result<Raw, SyntaxError> {
+    // A line of a secret file in base64 ends in `=`, and must not be quoted as an unknown key.
+    if text.is_empty() && !path.contains('.') {
+        return Err(SyntaxError::new(at, "expected `key = value`"));
+    }
     if text.starts_with(['"', '\'', '[', '{'])
         && let Some(raw) = toml::value(text)
     {

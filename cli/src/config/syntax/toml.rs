@@ -21,7 +21,7 @@ pub(in crate::config) fn parse(text: &str) -> Result<Vec<Entry>, SyntaxError> {
 }
 
 /// Parses one value, optionally followed by a comment.
-pub(super) fn value(text: &str) -> Option<Raw> {
+pub(in crate::config) fn value(text: &str) -> Option<Raw> {
     let line = format!("value = {text}");
     let table = DeTable::parse(&line).ok()?;
     let (_, value) = table.get_ref().iter().next()?;

@@ -18,10 +18,7 @@ const FILE: &str = "c.toml";
 
 /// Loads a configuration from the text of a file.
 fn from_text(text: &str) -> Result<Effective, ConfigError> {
-    check(
-        Path::new(FILE),
-        &Document::new(Path::new(FILE), text.to_owned()),
-    )
+    check(&Document::new(Path::new(FILE), text.to_owned()))
 }
 
 /// The single problem of a file with this text.

@@ -96,3 +96,37 @@ fn an_unknown_key_on_the_command_line_is_an_error_with_a_suggestion() {
         "flag --set: detector.fanuot: unknown key: did you mean detector.fanout?"
     );
 }
+
+#[test]
+fn one_source_never_gives_two_values_in_silence() {
+    for text in [
+        "handlers.run = ['a']\nhandlers.run = ['b']",
+        "node.tags.zone = a\nnode.tags.zone = b",
+        "node.tags = zone=a\nnode.tags.role = db",
+        "node.checks.a.passes = 1\nnode.checks.a.passes = 2\nnode.checks.a.tcp = h:1",
+    ] {
+        assert!(problem(text).contains("is also set at c.toml:1:"), "{text}");
+    }
+    from_text("log.level = info\nlog.level = info").unwrap();
+    let flags = [("node.tags", "a=1"), ("node.tags", "b=2")];
+    let error = load_from("", &[], &flags).unwrap_err().to_string();
+    assert!(error.contains("is also set by the flag --set"), "{error}");
+}
+
+#[test]
+fn an_ambiguous_duration_is_refused_wherever_it_stands() {
+    for text in [
+        "cluster.autoclean = '1,800s'",
+        "detector.reconcile_delay = ['1ms', '1,800s']",
+        "[node.checks.a]\ntcp = 'h:1'\ninterval = '1,800s'",
+    ] {
+        assert!(problem(text).contains(r#"write "1800s" or "1.800s""#));
+    }
+}
+
+#[test]
+fn a_changed_password_is_a_difference() {
+    let with = |password| from_environment(&[("CONVOKE_CLUSTER_ETCD_PASSWORD", password)]).unwrap();
+    assert_eq!(with("a").differing(&with("b")), ["cluster.etcd.password"]);
+    assert!(with("a").differing(&with("a")).is_empty());
+}

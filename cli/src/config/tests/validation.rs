@@ -88,6 +88,32 @@ fn static_discovery_requires_seeds() {
 }
 
 #[test]
+fn a_source_of_nodes_is_never_ignored_unless_a_strategy_is_set() {
+    let seeds = ("cluster.static.seeds", "a@h");
+    for loaded in [
+        from_text("cluster.static.seeds = a@h"),
+        from_environment(&[("CONVOKE_CLUSTER_STATIC_SEEDS", "a@h")]),
+        load_from("", &[], &[seeds]),
+    ] {
+        let effective = loaded.unwrap();
+        assert_eq!(effective.settings.cluster.discovery, Discovery::Static);
+    }
+    let none = from_text("cluster.static.seeds = []").unwrap();
+    assert_eq!(none.settings.cluster.discovery, Discovery::Manual);
+    for (strategy, setting) in [
+        ("mcast", "addr = 239.1.1.1"),
+        ("dns", "name = nodes.test"),
+        ("etcd", "server = http://h"),
+        ("k8s", "service_name = shop"),
+        ("exec", "command = seeds"),
+    ] {
+        let text = format!("cluster.{strategy}.{setting}");
+        assert!(problem(&text).contains(&format!("cluster.discovery = {strategy:?}")));
+        from_text(&format!("{text}\ncluster.discovery = manual")).unwrap();
+    }
+}
+
+#[test]
 fn incomplete_etcd_settings_are_refused() {
     let etcd = |lines: &str| format!("[cluster]\ndiscovery = \"etcd\"\n[cluster.etcd]\n{lines}");
     for (lines, key, words) in [
@@ -243,10 +269,11 @@ fn expect_takes_precedence_over_seeds_which_count_only_under_static_discovery() 
         BootstrapSeed::Name("a@h".parse().unwrap()),
         BootstrapSeed::Address("192.0.2.1:4370".parse().unwrap()),
     ];
-    assert_eq!(bootstrap(""), Bootstrap::Alone);
+    assert_eq!(bootstrap(""), Bootstrap::Seeds(seeds.clone()));
+    assert_eq!(bootstrap("discovery = 'manual'"), Bootstrap::Alone);
     assert_eq!(bootstrap("discovery = 'mcast'"), Bootstrap::Alone);
     assert_eq!(
-        bootstrap("founder = 'convoke@127.0.0.1'"),
+        bootstrap("founder = 'convoke@127.0.0.1'\ndiscovery = 'manual'"),
         Bootstrap::Founder
     );
     for founder in ["founder = 'a@h'", "founder = 'None'\nexpect = 1"] {

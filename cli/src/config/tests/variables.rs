@@ -105,7 +105,7 @@ fn epmd_mode_is_one_variable_and_takes_names_that_the_port_rule_refuses() {
     let far = ("CONVOKE_NODE_NAME", "convoke1000@127.0.0.1");
     assert_eq!(mapping(&[("WITH_EPMD", "1")]), on);
     assert_eq!(mapping(&[("WITH_EPMD", "true"), far]), on);
-    for off in ["", "0"] {
+    for off in ["", "0", "0\r", "False"] {
         let (mapping, _) = mapping(&[("WITH_EPMD", off)]);
         assert_eq!(mapping, PortMapping::Conventional);
     }
@@ -122,4 +122,95 @@ fn the_names_of_variables_can_be_checked_alone() {
         error.ends_with("did you mean CONVOKE_NODE_NAME?"),
         "{error}"
     );
+}
+
+/// A value for a key as it is written in a variable.
+fn sample(key: &Key) -> String {
+    let default = (key.field)(&mut Settings::default()).show();
+    let toml = match key.path {
+        "node.tags" => "'zone=a,role=db'",
+        "node.checks" => r#""{a = {tcp = 'h:1'}}""#,
+        "handlers.run" => "'user:a=/bin/echo --loud'",
+        "cluster.static.seeds" => "'a@h,b@h'",
+        "cluster.k8s.suffix" | "http.allowed_hosts" => "'example.org'",
+        "security.name_bindings" => "'dns:{host}'",
+        "security.force_leave_by" => "'ops*@*'",
+        _ => default.as_deref().unwrap_or(key.example),
+    };
+    let word = |value: &toml::Value| value.as_str().map_or(value.to_string(), Into::into);
+    match toml.parse().expect(key.path) {
+        toml::Value::Array(items) => items.iter().map(word).collect::<Vec<_>>().join(","),
+        value => word(&value),
+    }
+}
+
+#[test]
+fn no_key_takes_a_line_end_quotes_or_a_comment_into_its_value() {
+    for key in key::all() {
+        let read = |text: &str| {
+            let (mut settings, mut problems) = (Settings::default(), Vec::new());
+            let environment = Environment::of(&[(&key.variable(), text)]);
+            let found = environment.assignments(&mut problems);
+            problems.pop().map_or(Ok(()), |it| Err(it.message))?;
+            assign(key, &found[0].raw, &mut settings)?;
+            Ok::<_, String>((key.field)(&mut settings).show())
+        };
+        let text = sample(key);
+        let clean = read(&text).expect(key.path);
+        for (written, cause) in [
+            (format!("{text}\r"), "line end"),
+            (format!("{text}\n"), "line end"),
+            (format!("\"{text}\""), "quotes"),
+            (format!("\"{text}\"\r"), "quotes"),
+            (format!("'{text}'"), "quotes"),
+            (format!("{text} # note"), "comment"),
+        ] {
+            match read(&written) {
+                // A command is printed with its comment, which is not among its arguments.
+                Ok(value) => {
+                    let value = value.map(|it| it.replace(" # note", ""));
+                    assert_eq!(value, clean, "{}: {written:?}", key.path);
+                    assert!(cause != "comment" || text.contains(' '), "{}", key.path);
+                }
+                Err(error) => assert!(error.contains(cause), "{written:?}: {error}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn stray_text_is_named_in_lists_directories_and_the_flat_form() {
+    for (name, value, cause) in [
+        ("CONVOKE_NODE_TAGS", r#"zone="north""#, "quotes"),
+        ("CONVOKE_NODE_TAGS", r#""a=1",b=2"#, "quotes"),
+        ("CONVOKE_NODE_TAGS", "a=1\nb=2", "line end"),
+        ("CONVOKE_NODE_DATA_DIR", "/srv/data\r", "line end"),
+        ("CONVOKE_NODE_DATA_DIR", "/srv/data ", "white space"),
+        ("CONVOKE_HANDLERS_RUN", "user=KEY=1 a", "`env`"),
+        ("XDG_STATE_HOME", "/srv\r", "line end"),
+        ("WITH_EPMD", "\"0\"", "quotes"),
+    ] {
+        let error = from_environment(&[(name, value)]).unwrap_err().to_string();
+        assert!(error.contains(name) && error.contains(cause), "{error}");
+    }
+    for key in ["cluster.name", "node.tags.zone", "node.data_dir"] {
+        for mark in [";", "//"] {
+            assert!(problem(&format!("{key} = a {mark} note")).contains("comment"));
+        }
+    }
+}
+
+#[test]
+fn values_that_only_resemble_stray_text_are_kept() {
+    for (name, value) in [
+        ("CONVOKE_NODE_TAGS", "lang=c#,owner:team=ops@example.org"),
+        ("CONVOKE_NODE_TAGS", r#"["rack=b #4", "roles=a,b"]"#),
+        ("CONVOKE_NODE_DATA_DIR", "/srv/a:b/convoke@127.0.0.1"),
+        ("CONVOKE_NODE_DATA_DIR", "\r"),
+        ("CONVOKE_CLUSTER_STATIC_SEEDS", "h:1,\n b@h,[::1]:2\n"),
+        ("CONVOKE_CLUSTER_ETCD_PASSWORD", "#a:b@\"c;"),
+        ("CONVOKE_HANDLERS_RUN", "'/opt/my app/a' 'b'\nserf:a ; b"),
+    ] {
+        from_environment(&[(name, value)]).expect(value);
+    }
 }

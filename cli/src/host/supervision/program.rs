@@ -205,13 +205,29 @@ impl FromStr for Program {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let words = shlex::split(text).ok_or("the command has an unclosed quote")?;
-        if words.first().is_none_or(String::is_empty) {
-            return Err("the command is empty".into());
-        }
         let text = text.trim().to_owned();
+        let words = shlex::split(&text).ok_or("the command has an unclosed quote")?;
+        let name = words.first().filter(|name| !name.is_empty());
+        let name = name.ok_or("the command is empty")?;
+        // Logs have the first word, so it must be no more than a program.
+        let is_assignment = name.split('/').next().is_some_and(|it| it.contains('='));
+        if text.starts_with(['"', '\'']) && (is_assignment || has_arguments(name)) {
+            return Err(
+                "the quotes make the whole command the name of a program: remove them".into(),
+            );
+        }
+        if is_assignment {
+            return Err("no shell is involved, so a command cannot begin with NAME=VALUE: put `env` before it".into());
+        }
         Ok(Self { text, words })
     }
+}
+
+/// Whether a word with spaces is a program with arguments, rather than a path.
+fn has_arguments(word: &str) -> bool {
+    let is_program = |first: &str| !first.contains('/') || Path::new(first).is_file();
+    let first = word.split_once(' ').map(|(first, _)| first);
+    (first.is_some_and(is_program) || word.contains(" -")) && !Path::new(word).is_file()
 }
 
 impl fmt::Display for Program {

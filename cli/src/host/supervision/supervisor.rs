@@ -29,6 +29,7 @@ use tokio::time::timeout;
 use super::descendants::Descendants;
 use super::relay::Relay;
 use crate::host::logging;
+use crate::text::escape;
 
 /// The only argument of a supervisor. It is not a command for users.
 pub(crate) const ARGUMENT: &str = "supervise-handler";
@@ -240,8 +241,20 @@ async fn run(
     }
     match String::from_utf8_lossy(&stderr).trim() {
         "" => Err(reason),
-        stderr => Err(format!("{reason}: {stderr}")),
+        stderr => Err(format!("{reason}: {}", without_arguments(stderr, job))),
     }
+}
+
+/// Hides the arguments that a program repeats in its error message, other than paths and the names of
+/// long options.
+fn without_arguments(message: &str, job: &Job) -> String {
+    let values = job.words[1..]
+        .iter()
+        .map(|word| match word.strip_prefix("--") {
+            Some(option) => option.split_once('=').map_or("", |(_, value)| value),
+            None => word,
+        });
+    escape::hide(message, values.filter(|it| !it.starts_with(['/', '.'])))
 }
 
 struct Output {

@@ -22,6 +22,16 @@ fn booleans_have_several_spellings() {
 }
 
 #[test]
+fn an_environment_file_from_windows_gives_its_values() {
+    let shown = show(&[
+        ("\u{feff}CONVOKE_CLUSTER_NAME", "shop\r"),
+        ("CONVOKE_CONFIG", "/dev/null\r"),
+    ]);
+    expect_values(&shown, &[r#"cluster.name = "shop""#]);
+    show(&[("CONVOKE_CONFIG", "'c.toml'")]).expect_complaint(&["CONVOKE_CONFIG", "quotes"]);
+}
+
+#[test]
 fn the_link_variables_of_any_service_are_ignored() {
     let fleet = Fleet::new();
     for service in ["CONVOKE", "CONVOKE_SEED", "CONVOKE_NODE"] {
@@ -52,7 +62,6 @@ fn a_variable_without_effect_points_to_the_right_one() {
             "dns",
             "CONVOKE_CLUSTER_DISCOVERY",
         ),
-        ("WITH_EPMD", "False", "use 0"),
     ] {
         show(&[(name, value)])
             .expect_code(0)

@@ -20,7 +20,7 @@ fn tags_of_peers_are_escaped() {
     let node = fleet.start(1);
     let peer = fleet
         .launch(2)
-        .args(&["--tag", "a=\x1b[2J\u{9b}\nsecond"])
+        .args(&["--tag", r#"["a=\u001b[2J\u009b\nsecond"]"#])
         .start();
     peer.join(&node.name);
     Node::wait_until_one(&[&node, &peer]);

@@ -13,9 +13,9 @@ fn check(content: impl AsRef<[u8]>) -> Run {
 }
 
 #[test]
-fn the_flat_form_needs_no_quotes_and_the_last_line_wins() {
+fn the_flat_form_needs_no_quotes() {
     let shown = show(
-        "node.name = app@s1.example.org\n# or\nnode.name = app@192.0.2.10\n\
+        "# note\nnode.name = app@192.0.2.10\n\
          cluster.name=2024\n\
          cluster.discovery = etcd  ## comment\n\
          cluster.autoheal = off\n\
@@ -37,7 +37,6 @@ fn the_flat_form_needs_no_quotes_and_the_last_line_wins() {
             r#"node.tags = ["lang=c#"]"#,
         ],
     );
-    shown.expect_complaint(&["c.conf:1:13: node.name", "set again at c.conf:3:13"]);
 }
 
 #[test]
@@ -71,7 +70,10 @@ fn common_spellings_are_accepted() {
         ("node.tags", "['role = web']", r#"["role=web"]"#),
     ] {
         expect_values(
-            &show(format!("{key} = {written}")),
+            &show(match key {
+                "cluster.etcd.server" => format!("{key} = {written}\ncluster.discovery = etcd"),
+                _ => format!("{key} = {written}"),
+            }),
             &[&format!("{key} = {read}")],
         );
     }
@@ -150,14 +152,14 @@ fn settings_without_effect_get_a_warning() {
         ("security.key", "a.pem", "security.mode"),
         ("security.crl", "a.pem", "security.mode"),
     ] {
-        check(format!("{key} = {value}"))
+        check(format!("{key} = {value}\ncluster.discovery = manual"))
             .expect_code(0)
             .expect_complaint(&[&format!("{key}: has no effect"), reason]);
     }
     check("")
         .expect_code(0)
         .expect_complaint(&["the file is empty"]);
-    let used = check("cluster.discovery = static\ncluster.static.seeds = a@h");
+    let used = check("cluster.static.seeds = a@h");
     assert_eq!(used.expect_code(0).stderr, "");
 }
 
@@ -167,10 +169,9 @@ fn a_node_starts_despite_warnings_and_logs_them() {
     write(
         &fleet,
         "convoke.toml",
-        "[cluster]\nautoclean = '1,800s'\nstatic.seeds = ['a']",
+        "[cluster]\ndiscovery = 'manual'\nstatic.seeds = ['a']",
     );
     let node = fleet.start(1);
-    node.wait_for_log(&["is ambiguous"]);
     node.wait_for_log(&["cluster.static.seeds: has no effect"]);
     write(&fleet, "convoke.toml", "security.ca = 'ca.pem'");
     node.reload();
@@ -197,7 +198,10 @@ fn huge_files_give_short_errors() {
     let unknown: String = (0..80_000).map(|n| format!("key{n}=1\n")).collect();
     for (text, limit) in [
         (unknown, "stopped after 20 errors"),
-        ("log.level=info\n".repeat(1000), "more than 8 times"),
+        (
+            "log.level=info\nlog.level=warn\n".repeat(1000),
+            "is also set at",
+        ),
         ("k".repeat(500_000) + "=1", "unknown key"),
         ("#".repeat((1 << 20) + 1), "the limit is 1048576 bytes"),
     ] {

@@ -4,10 +4,13 @@ use toml::{Table, toml};
 
 use super::import::{converted, import};
 
+/// The files are for both releases of EMQX, so the default that only EMQX 5 implies is left out.
 #[track_caller]
 fn expect(texts: &[&str], expected: &Table) {
     for text in texts {
-        assert_eq!(converted(&import(text)), *expected, "{text}");
+        let mut imported = import(text);
+        imported.stdout = (imported.stdout).replace("autoclean = \"24h\"  # implied by EMQX", "");
+        assert_eq!(converted(&imported), *expected, "{text}");
     }
 }
 
@@ -66,8 +69,7 @@ fn null_unsets_a_key_or_a_table() {
 
 #[test]
 fn durations_are_read_in_every_spelling() {
-    let upper_case =
-        "cluster {\n autoclean = 24H\n discovery_strategy = etcd\n etcd.node_ttl = 1M\n}";
+    let upper_case = "node.name = a@192.0.2.1\ncluster {\n autoclean = 24H\n discovery_strategy = etcd\n etcd.node_ttl = 1M\n}";
     let cluster = &converted(&import(upper_case))["cluster"];
     assert_eq!(cluster["autoclean"], "24h".into());
     assert_eq!(cluster["etcd"]["node_ttl"], "1m".into());
@@ -92,7 +94,7 @@ fn durations_are_read_in_every_spelling() {
 
 #[test]
 fn strings_and_lists_have_the_value_that_emqx_gives_them() {
-    let text = r#"cluster { discovery_strategy = etcd etcd {
+    let text = r#"node.name = a@192.0.2.1 cluster { discovery_strategy = etcd etcd {
         server = ["http://a:1"] [http://b:2] username = "'u'" password = "\"\\\u0041#//" } }"#;
     let expected = toml! {
         server = ["http://a:1", "http://b:2"]
@@ -104,7 +106,7 @@ fn strings_and_lists_have_the_value_that_emqx_gives_them() {
 }
 
 #[test]
-fn a_value_that_cannot_be_converted_is_listed_and_never_replaced() {
+fn a_value_that_cannot_be_converted_fails_the_import_and_is_never_replaced() {
     for (text, listed) in [
         ("cluster.name = ${NAME}", "c.conf:1:1: cluster.name"),
         (
@@ -116,8 +118,14 @@ fn a_value_that_cannot_be_converted_is_listed_and_never_replaced() {
         ("cluster = [{ name = shop }]", "c.conf:1:1: cluster"),
     ] {
         let imported = import(text);
-        assert_eq!(imported.expect_code(0).stdout, "", "{text}");
+        assert_eq!(imported.expect_code(78).stdout, "", "{text}");
         imported.expect_complaint(&[listed]);
+    }
+    // The strategy is not in use.
+    for text in ["cluster.etcd.prefix = ${PREFIX}", "cluster.etcd = ${base}"] {
+        import(text)
+            .expect_code(0)
+            .expect_complaint(&["placeholder"]);
     }
 }
 

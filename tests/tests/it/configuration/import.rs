@@ -49,7 +49,6 @@ fn a_replicant_becomes_a_worker() {
         ("db_role = core, role = replicant", true),
         ("db_role = replicant, role = core", false),
         ("role = core", false),
-        ("role = \"${ROLE}\"", false),
     ] {
         let imported = import(&format!("node {{ name = \"a@192.0.2.1\", {fields} }}"));
         let voter = converted(&imported)["cluster"].get("voter").cloned();
@@ -60,8 +59,53 @@ fn a_replicant_becomes_a_worker() {
 }
 
 #[test]
+fn a_replicant_is_never_ready_without_its_cores() {
+    let cluster = |role: &str, rest: &str| {
+        let node = format!("node {{ name = \"a@192.0.2.1\", db_role = {role} }}");
+        converted(&import(&format!("{node}\n{rest}")))["cluster"].clone()
+    };
+    let cores = "cluster.core_nodes = \"a@192.0.2.2, a@192.0.2.3\"";
+    let worker = cluster("replicant", cores);
+    assert_eq!(worker["discovery"], "static".into());
+    assert_eq!(
+        worker["static"]["seeds"],
+        vec!["a@192.0.2.2", "a@192.0.2.3"].into()
+    );
+    for rest in ["", "cluster.core_nodes = []"] {
+        assert_eq!(cluster("replicant", rest)["founder"], "none".into());
+    }
+    assert_eq!(cluster("core", cores).get("static"), None);
+    for text in [
+        "node.role = ${ROLE}",
+        "node.role = replicant, cluster.core_nodes = ${CORES}",
+    ] {
+        import(text).expect_code(78);
+    }
+}
+
+#[test]
+fn unset_keys_get_the_defaults_of_the_files_release() {
+    let k8s = "cluster.k8s.address_type = dns\nnode.name = \"a@192.0.2.1\"";
+    for (text, is_version_5) in [
+        ("cluster.discovery = k8s", false),
+        ("cluster.discovery_strategy = k8s", true),
+        ("cluster { discovery = k8s }", true),
+    ] {
+        let cluster = &converted(&import(&format!("{text}\n{k8s}")))["cluster"];
+        let expected = |value: &str| is_version_5.then(|| value.into());
+        assert_eq!(cluster.get("autoclean").cloned(), expected("24h"));
+        assert_eq!(cluster["k8s"].get("suffix").cloned(), expected("pod.local"));
+        assert_eq!(cluster["k8s"]["namespace"], "default".into());
+    }
+}
+
+#[test]
 fn an_emqx_5_file_is_converted() {
-    let imported = import(include_str!("emqx5.conf"));
+    let text = include_str!("emqx5.conf");
+    import(text)
+        .expect_code(78)
+        .expect_complaint(&["set cluster.k8s.namespace yourself"]);
+    let imported = import(&text.replace("${POD_NAMESPACE}", "prod"));
     let expected = toml! {
         [node]
         name = "app@shop-0.shop.prod.svc.cluster.local"
@@ -72,17 +116,13 @@ fn an_emqx_5_file_is_converted() {
         [cluster.k8s]
         apiserver = "https://kubernetes.default.svc:443"
         service_name = "shop"
+        namespace = "prod"
         address_type = "hostname"
         app_name = "app"
         suffix = "svc.cluster.local"
     };
     assert_eq!(converted(&imported), expected);
-    imported.expect_complaint(&[
-        "node.role",
-        "set cluster.k8s.namespace yourself",
-        "overridden at c.conf:16:1",
-        "rule_engine (1)",
-    ]);
+    imported.expect_complaint(&["node.role", "overridden at c.conf:16:1", "rule_engine (1)"]);
 }
 
 #[test]
@@ -134,11 +174,23 @@ fn a_node_name_that_other_hosts_cannot_use_is_reported() {
         (r#""emqx@192.0.2.1""#, &remote, None),
     ] {
         let imported = import(&format!("node.name = {name}\n{cluster}"));
-        let has_fix = imported.expect_code(0).stderr.contains("CONVOKE_NODE_NAME");
+        let code = if note.is_some() && cluster != manual {
+            78
+        } else {
+            0
+        };
+        let has_fix = imported
+            .expect_code(code)
+            .stderr
+            .contains("CONVOKE_NODE_NAME");
         assert_eq!(has_fix, note.is_some(), "{name}, {cluster}: {imported:?}");
         imported.expect_complaint(note.as_slice());
     }
     import(&remote).expect_complaint(&["node.name: is missing"]);
+    assert_eq!(
+        converted(&import(&local))["node"]["name"],
+        "emqx@127.0.0.1".into()
+    );
 }
 
 #[test]
@@ -150,7 +202,7 @@ fn seed_lists_are_read_in_every_form() {
         "[\n\"a@h\" # first\nb@h,\n]",
     ] {
         let imported = import(&format!(
-            "cluster.discovery = static\ncluster.static.seeds = {seeds}"
+            "node.name = a@192.0.2.1\ncluster.discovery = static\ncluster.static.seeds = {seeds}"
         ));
         assert_eq!(
             converted(&imported)["cluster"]["static"]["seeds"],
@@ -165,7 +217,7 @@ fn includes_are_followed_and_missing_ones_listed() {
     write(
         &fleet,
         "run/emqx.conf",
-        "include gone.conf\ncluster { include \"etcd.conf\" }",
+        "node.name = a@192.0.2.1\ninclude gone.conf\ncluster { include \"etcd.conf\" }",
     );
     write(
         &fleet,

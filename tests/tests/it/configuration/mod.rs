@@ -2,6 +2,7 @@
 
 mod addresses;
 mod backups;
+mod credentials;
 mod environment;
 mod escaping;
 mod files;

@@ -60,6 +60,65 @@ fn a_refused_reload_is_a_condition_and_a_warning_until_the_file_is_corrected() {
 }
 
 #[test]
+fn a_refused_reload_changes_nothing() {
+    let fleet = Fleet::new();
+    let configure = |text: &str| write(&fleet, "convoke.toml", text);
+    let node = fleet.start(1);
+    let tags = || node.convoke(&["tags", "list"]).stdout;
+    let reload = |outcome: &str| {
+        let count = || node.log().matches(outcome).count();
+        let before = count();
+        node.reload();
+        convoke_tests::eventually(outcome, || {
+            (count() > before).then_some(()).ok_or(node.log())
+        });
+    };
+    // A node without settings reloads as its file comes and goes.
+    configure("");
+    reload("configuration reloaded");
+    fs::remove_file(fleet.folder().join("convoke.toml")).unwrap();
+    reload("configuration reloaded");
+    configure("node.tags.zone = 'north'");
+    reload("configuration reloaded");
+
+    fleet.convoke(&["ca", "init"]).expect_code(0);
+    (fleet.convoke(&["ca", "issue", "other@h", "--out", "."])).expect_code(0);
+    let wrong_name = "node.tags.zone = 'south'
+        security = {mode = 'pki', ca = 'convoke-ca/ca.pem', cert = 'other@h.pem', key = 'other@h.key'}";
+    for (text, cause) in [
+        ("", "convoke.toml is empty"),
+        ("\u{feff}\r\n", "convoke.toml is empty"),
+        ("node.tags.zone = 'south'\nhttp.token_file = 'lost'", "lost"),
+        (wrong_name, "cannot apply the security settings"),
+    ] {
+        configure(text);
+        reload("reload failed");
+        node.wait_for_log(&["reload failed", cause]);
+        assert!(tags().contains("north"), "{text}");
+    }
+    fs::remove_file(fleet.folder().join("convoke.toml")).unwrap();
+    reload("convoke.toml is gone");
+    wait_for_warnings(&node, REFUSED, REFUSED);
+    assert!(tags().contains("north"));
+
+    configure("# The defaults.");
+    reload("configuration reloaded");
+    assert!(!tags().contains("north"));
+}
+
+#[test]
+fn the_check_of_this_host_fails_where_the_start_does() {
+    let fleet = Fleet::new();
+    write(&fleet, "convoke.toml", "http.token_file = 'lost.token'");
+    for run in [
+        fleet.convoke(&["config", "check"]),
+        fleet.launch(1).run_to_end(),
+    ] {
+        run.expect_code(78).expect_complaint(&["lost.token"]);
+    }
+}
+
+#[test]
 fn the_start_waits_for_each_port_that_an_outgoing_connection_has_borrowed() {
     let fleet = Fleet::new();
     let server = TcpListener::bind((fleet.address(1), 0)).unwrap();
@@ -251,8 +310,9 @@ mod unprivileged {
                 .contains("zone=a")
         );
         run(&mut unit(&fleet, &["stop"])).expect_code(0);
-        let _agent = start();
-        wait_for_condition(&fleet, &["startup_warning: /etc/convoke/convoke.toml"]);
+        run(&mut unit(&fleet, &["start"]))
+            .expect_code(78)
+            .expect_complaint(&["/etc/convoke/convoke.toml: cannot be reached"]);
     }
 
     #[test]

@@ -14,12 +14,12 @@ fn a_file_is_converted_and_the_rest_is_listed() {
     let imported = import(
         r#"{
         "node_name": "ip-10-0-0-1234.example.org", "role": "web", "Profile": "wan",
-        "tags": {"zone": "a,b", "caf\u00e9": "\"x\"", "count": 3, "role": "old"},
+        "tags": {"zone": "a,b", "caf\u00e9": "\"x\"", "role": "old"},
         "bind": "0.0.0.0:7946", "advertise": "192.0.2.1:7000", "log_level": "ERR",
-        "start_join": ["192.0.2.2:7946", "two/[2001:db8::2]:7946", "a b"],
+        "start_join": ["192.0.2.2:7946", "two/[2001:db8::2]:7946"],
         "retry_join": ["192.0.2.2", "three.example.org:7000"], "retry_interval": "1m30s",
         "reconnect_timeout": "24h", "discover": "shop", "interface": "",
-        "event_handlers": ["all.sh | logger", "member-join,user:a=X=1 b.sh", "joined=c.sh"],
+        "event_handlers": ["all.sh | logger", "member-join,user:a=X=1 b.sh"],
         "encrypt_key": "do-not-print", "rpc_auth": "do-not-print", "typo": "do-not-print",
         "leave_on_terminate": true, "mdns": {"disable_ipv6": true}
     }"#,
@@ -50,9 +50,6 @@ fn a_file_is_converted_and_the_rest_is_listed() {
         "typo: not a key",
         "leave_on_terminate",
         "mdns: no equivalent",
-        "tags: expected strings",
-        "start_join: ",
-        "unknown Serf event \"joined\"",
         "discover: a node has one strategy",
     ]);
 }
@@ -75,7 +72,7 @@ fn a_directory_is_merged_as_serf_does() {
     write(&fleet, "serf/notes.txt", "not JSON");
     let expected = toml! {
         node = { name = "convoke@{hostname}", listen = "0.0.0.0", interface = "0.0.0.0/0", tags = ["a=1", "b=2"] }
-        cluster = { name = "two", discovery = "mcast" }
+        cluster = { name = "two", discovery = "mcast", autoclean = "24h" }
         handlers.run = ["serf:*=one", "serf:*=two"]
     };
     assert_eq!(converted(&import()), expected);
@@ -120,10 +117,34 @@ fn a_refused_name_or_address_is_not_replaced_by_a_default() {
 }
 
 #[test]
+fn an_entry_that_cannot_be_converted_fails_the_import() {
+    for (serf, reason) in [
+        (
+            json!({"tags": {"count": 3, "a": "kept"}}),
+            "tags: expected strings",
+        ),
+        (json!({"start_join": ["a b", "kept"]}), "start_join: "),
+        (
+            json!({"event_handlers": ["joined=c.sh", "kept"]}),
+            "unknown Serf event \"joined\"",
+        ),
+        (
+            json!({"profile": "moon", "role": "kept"}),
+            "set detector.profile",
+        ),
+    ] {
+        let imported = import(&serf.to_string());
+        imported.expect_code(78).expect_complaint(&[reason]);
+        assert!(imported.stdout.contains("kept"));
+    }
+}
+
+#[test]
 fn keys_in_any_case_and_files_with_comments_are_taken_for_serfs() {
     let imported = import(r#"{"Node_Name": "a", "Role": "web", "Tags": {"role": "old"}}"#);
     let expected = toml! {
         node = { name = "convoke@a", listen = "0.0.0.0", interface = "0.0.0.0/0", tags = ["role=web"] }
+        cluster.autoclean = "24h"
     };
     assert_eq!(converted(&imported), expected);
     for (text, place) in [

@@ -133,10 +133,12 @@ fn a_wait_for_the_cluster_also_waits_for_the_agent() {
     let fleet = Fleet::new();
     let mut node = fleet.start(1);
     let url = node.http_address().to_string();
+    let token = node.http_token();
     node.terminate();
     let start = |options: &str| {
         let mut command = fleet.command(&["cluster", "status"]);
         command
+            .env("CONVOKE_TOKEN", &token)
             .args(options.split(' '))
             .stdout(std::process::Stdio::null());
         command.spawn().unwrap()

@@ -65,7 +65,7 @@ fn tags_move_between_the_list_and_a_check_which_keeps_its_state() {
     wait_for_check(&node, "web", "blocked", "already set");
     node.convoke(&["tags", "delete", "taken"]).expect_code(0);
     wait_for_tags(&node, &node, "taken=2 zone=b");
-    reload(&fleet, &node, "");
+    reload(&fleet, &node, "# No settings.");
     wait_for_tags(&node, &node, "zone=b");
     assert!(node.api().json("/v1/status").unwrap()["checks"].is_null());
     assert!(!node.log().contains("next start"), "{}", node.log());

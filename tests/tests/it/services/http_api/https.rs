@@ -216,19 +216,18 @@ fn config_check_reports_what_a_start_refuses_or_warns_of() {
         .map(|label| file(label, &section(label)));
     let (cert, key, missing) = (&*good.certificate, &*good.key, Path::new("missing"));
     let unset = Path::new("");
-    for (cert, key, code, complaint) in [
-        (cert, unset, 78, ["http.cert", "set http.key"]),
-        (unset, key, 78, ["http.key", "set http.cert"]),
-        (key, key, 78, ["http.cert", "BEGIN CERTIFICATE"]),
-        (cert, cert, 78, ["http.key", "BEGIN PRIVATE KEY"]),
-        (cert, &other.key, 78, ["http.key", "is not the key of"]),
-        (&cut, key, 78, ["http.cert", "incomplete"]),
-        (&bad_cert, key, 78, ["http.cert", "not a valid X.509"]),
-        (cert, &bad_key, 78, ["http.key", "unsupported type"]),
-        (cert, &encrypted, 78, ["http.key", "decrypt"]),
-        (fleet.folder(), key, 78, ["http.cert", "regular file"]),
-        // A missing file is only a warning, because it may exist on the host that runs the node.
-        (cert, missing, 0, ["http.key", "no such file"]),
+    for (cert, key, complaint) in [
+        (cert, unset, ["http.cert", "set http.key"]),
+        (unset, key, ["http.key", "set http.cert"]),
+        (key, key, ["http.cert", "BEGIN CERTIFICATE"]),
+        (cert, cert, ["http.key", "BEGIN PRIVATE KEY"]),
+        (cert, &other.key, ["http.key", "is not the key of"]),
+        (&cut, key, ["http.cert", "incomplete"]),
+        (&bad_cert, key, ["http.cert", "not a valid X.509"]),
+        (cert, &bad_key, ["http.key", "unsupported type"]),
+        (cert, &encrypted, ["http.key", "decrypt"]),
+        (fleet.folder(), key, ["http.cert", "regular file"]),
+        (cert, missing, ["http.key", "no such file"]),
     ] {
         let mut launch = fleet.launch(1);
         for (name, path) in [("CONVOKE_HTTP_CERT", cert), ("CONVOKE_HTTP_KEY", key)] {
@@ -237,7 +236,7 @@ fn config_check_reports_what_a_start_refuses_or_warns_of() {
             }
         }
         let checked = run(&mut launch.command(&["config", "check"]));
-        checked.expect_code(code).expect_complaint(&complaint);
+        checked.expect_code(78).expect_complaint(&complaint);
         launch
             .run_to_end()
             .expect_code(78)

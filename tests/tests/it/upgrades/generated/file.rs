@@ -127,6 +127,10 @@ impl File {
     }
 
     pub(super) fn set(&mut self, key: &str, value: impl Into<Value>) {
+        // Without a strategy, the release ignores seeds. Its upgrade step is to name one.
+        if key == "cluster.static.seeds" {
+            (self.0.entry("cluster.discovery".into())).or_insert("manual".into());
+        }
         self.0.insert(key.to_owned(), value.into());
     }
 

@@ -84,7 +84,8 @@ fn with_the_release() -> Comparison {
     let (fleet, released) = (Fleet::new(), released_binary());
     Comparison {
         released: fleet.launch(1).binary(Some(&released)),
-        current: fleet.launch(1),
+        // This is the upgrade step for that key, whose default differs.
+        current: fleet.launch(1).env("CONVOKE_HTTP_TRUST_LOOPBACK", "true"),
         exceptions: EXCEPTIONS.to_vec(),
         path: fleet.folder().join("drawn.toml"),
     }
