@@ -32,8 +32,6 @@ pub(crate) struct Findings {
     pub(crate) warnings: Vec<Problem>,
     /// The errors and warnings that would stop a start on this host, as this user.
     pub(crate) fatal: Vec<String>,
-    /// Whether this is the unprivileged user of this host's agent.
-    pub(crate) is_agent: bool,
 }
 
 /// `default_secret` is the secret file to check if the configuration names none.
@@ -104,10 +102,10 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
     if let Some(warning) = renaming::warning(effective, &data_dir) {
         findings.add(warning, false);
     }
-    findings.is_agent = file_access::is_agent(effective, &data_dir);
+    let is_agent = file_access::is_agent(effective, &data_dir);
     for denial in file_access::denials(effective, &data_dir) {
         // The others are about another user than the one that this process runs as.
-        (findings.fatal).extend(findings.is_agent.then(|| denial.clone()));
+        (findings.fatal).extend(is_agent.then(|| denial.clone()));
         findings.add(denial, true);
     }
     findings

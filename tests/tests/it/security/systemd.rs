@@ -53,9 +53,14 @@ fn the_drop_in_gives_the_service_a_key_that_it_cannot_read_in_place() {
             launch = launch.env(key, value);
         }
     }
-    check(&launch)
-        .expect_code(0)
-        .expect_complaint(&["$CREDENTIALS_DIRECTORY is not set"]);
+    // Outside the service, a start would fail. A file by itself may be meant for the service.
+    let unset = ["$CREDENTIALS_DIRECTORY is not set"];
+    check(&launch).expect_code(78).expect_complaint(&unset);
+    let settings = "[security]\nmode = 'pki'\nca = 'ca/ca.pem'
+        cert = '${CREDENTIALS_DIRECTORY}/node.pem'\nkey = '${CREDENTIALS_DIRECTORY}/node.key'";
+    fs::write(path("service.toml"), settings).unwrap();
+    let checked = fleet.convoke(&["config", "check", "service.toml"]);
+    checked.expect_code(0).expect_complaint(&unset);
     let launch = launch.env("CREDENTIALS_DIRECTORY", directory.display().to_string());
     assert_eq!(check_unprivileged(&launch).expect_code(0).stderr, "");
     let node = launch.clone().start();
