@@ -186,7 +186,7 @@ fn an_upgrade_keeps_the_operators_configuration_without_a_prompt() {
 const USED_HOST: &str = r#"mkdir -p etc/convoke "$1/convoke@h"
 [ "$1" = var/lib/convoke ] || ln -s private/convoke var/lib/convoke
 "$0" secret generate | tee "$1/secret" "$1/renamed" >etc/convoke/cluster.key
-echo ours >etc/convoke/firewall.nft
+printf 'ours\n%043d\n' 0 >etc/convoke/firewall.nft
 cd "$1"
 for file in convoke-read.token http.key convoke@h/http.token convoke@h/http.read-token convoke@h/http.service-token; do
     echo 0123456789abcdef >$file
