@@ -76,7 +76,7 @@ impl Node {
         loading.await.map_err(stopped)?
     }
 
-    /// Checks that [`Security::force_leave_by`] allows this node to call [`Node::force_leave`].
+    /// Checks that [`Security::force_leave_by`] allows this node to call [`Node::remove_member`].
     ///
     /// # Errors
     /// If it does not.

@@ -38,7 +38,7 @@ pub(crate) fn objection(store: &CredentialStore, view: &View) -> Option<String> 
     };
     let (state, dir) = neighbors.iter().find(|(it, dir)| is_at_risk(it, dir))?;
     Some(format!(
-        "shares its secret file with another cluster, which a rotation would split: on that host, give either cluster a copy of the file, and {}. The other node is {} of the cluster {}, with the data directory {}",
+        "shares its secret file with another cluster, which a rotation would split: on that host, give either cluster a copy of the file, and {}. The other node is {} of the cluster {}, with the data directory {}: delete that if the node is gone for good",
         either(
             "name it in security.secret_file",
             "name it in Secrets::File"

@@ -1,6 +1,6 @@
 //! Finds from a host's files that its node would start under another name.
 //!
-//! A running agent reports a new host name itself, but it may be stopped or of an earlier release, and
+//! A running agent reports a new host name itself, but it may be stopped, and
 //! a name in `/etc/hostname` takes effect only at the next boot.
 
 use std::fs;
