@@ -34,7 +34,13 @@ fn each_kind_of_check_holds_its_tags_while_it_passes_and_hung_ones_delay_nothing
             format!("http = 'https://{ip}:8443/livez'\nca_file = {ca:?}"),
         ),
         ("tcp", format!("tcp = '{silent}'")),
-        ("missing", format!("http = 'http://{http}/v1/missing'")),
+        (
+            "missing",
+            format!(
+                "http = 'http://{http}/v1/missing'\nheaders = ['Authorization: Bearer {}']",
+                plain.http_read_token()
+            ),
+        ),
         (
             "stdout",
             "command = 'sh -c \"echo CRITICAL; exit 2\"'".into(),
@@ -100,7 +106,10 @@ fn https_checks_take_a_server_name_and_headers_and_follow_their_ca_file() {
     });
     let address = format!("{}:8443", fleet.address(2));
     let launch = fleet.launch(2).env("CONVOKE_HTTP_LISTEN", &address);
-    let shop = launch.with_https(&issued).start();
+    let shop = launch
+        .with_https(&issued)
+        .env("CONVOKE_HTTP_TRUST_LOOPBACK", "true")
+        .start();
     let (ca, config) = (fleet.folder().join("ca.pem"), fleet.folder().join("c.toml"));
     fs::copy(authority.certificate(), &ca).unwrap();
     // Without a token, the server refuses a `Host` that is not an address.
