@@ -1,5 +1,7 @@
 //! Checks whether two nodes that trust each other can form a cluster, using the peer's hello.
 
+use convoke_core::release::Announcement;
+
 use super::Check;
 use super::diagnoser::Diagnoser;
 use super::findings::Findings;
@@ -43,19 +45,7 @@ impl Diagnoser<'_> {
                 "check that this is the right peer; if one of the two has never had peers or keys, give it the other's cluster.name and restart it",
             );
         }
-        if heard.protocol.as_bytes() == GOSSIP_ALPN {
-            let version = printable(&heard.version);
-            findings.good(
-                Check::Version,
-                format!(
-                    "peer {version}, local {}, same protocol ({})",
-                    env!("CARGO_PKG_VERSION"),
-                    heard.protocol
-                ),
-            );
-        } else {
-            other_version(&heard.protocol, findings);
-        }
+        compare_versions(&heard.version, &heard.protocol, findings);
         self.admits(&heard, findings);
         self.is_reached(&heard, findings);
         self.check_advertised(heard.seen_at, findings).await;
@@ -90,6 +80,22 @@ impl Diagnoser<'_> {
             (Some(_), _) => findings.good(Check::Admission, "this node is a member of the peer's cluster"),
             (None, _) => findings.good(Check::Admission, "no name conflict in the peer's cluster"),
         }
+    }
+}
+
+fn compare_versions(version: &str, protocol: &str, findings: &mut Findings) {
+    let (theirs, ours) = (printable(version), env!("CARGO_PKG_VERSION"));
+    if protocol.as_bytes() != GOSSIP_ALPN {
+        other_version(protocol, findings);
+    } else if Announcement::parse(version).is_too_old() {
+        findings.bad(
+            Check::Version,
+            format!("the peer runs {theirs}, which cannot share a cluster with {ours}"),
+            "upgrade all members of its cluster to 0.1.11 first",
+        );
+    } else {
+        let found = format!("peer {theirs}, local {ours}, same protocol ({protocol})");
+        findings.good(Check::Version, found);
     }
 }
 

@@ -108,10 +108,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::NameInUse => hazard(Hazard::NameInUse("192.0.2.1:4370".parse().unwrap())),
         Kind::RulesDiffer => hazard(Hazard::RulesDiffer(peer)),
         // Only the engine can construct this hazard.
-        Kind::StaticQuorum => {
-            let detail = "both sides of a partition may serve. Raise cluster.quorum";
-            status.cluster.hazards = parse(json!([{"kind": "static_quorum", "detail": detail}]));
-        }
+        Kind::StaticQuorum => hazard(Hazard::StaticQuorum { least: 2 }),
         Kind::VotingSuspended => hazard(Hazard::VotingSuspended(peer)),
         Kind::KeysOutOfSync => {
             let fault = facts.keys.insert(Fault::of_keys(Duration::from_secs(30)));

@@ -5,7 +5,7 @@
 //! It then repairs all faults, and checks that the cluster converges in time, stays converged, and
 //! contains no node that left or was removed.
 //!
-//! A step that does not apply in the current state is skipped, which lets [`minimise`] delete steps
+//! A step that does not apply in the current state is skipped, which lets [`minimise()`] delete steps
 //! from a failing schedule.
 //!
 //! These clusters are too small for a side to take back its verdicts at a heal. With seeds from 10¹² on,

@@ -2,6 +2,7 @@
 
 use convoke_core::message::Refusal;
 use convoke_core::output::JoinError;
+use convoke_core::remedy::{self, Circumstances};
 use convoke_core::{Config, Hazard, Signal};
 
 use super::voting::{voters, with_quorum};
@@ -62,7 +63,14 @@ fn an_old_member_halts_votes_until_it_stops() {
     world.kill(0);
     world.start(0);
     world.run_for(s(30));
-    assert!(!with_quorum(&world).contains(&0));
+    let engine = world.nodes[0].engine();
+    let (status, known) = (engine.quorum_status(), hazards(&world));
+    let known = Circumstances {
+        hazards: &known,
+        ..Circumstances::default()
+    };
+    let remedy = remedy::of_wait(status.reason().expect("it has no quorum"), &known);
+    assert!(remedy.starts_with("Run 0.1.11 on this node"), "{remedy}");
 
     world.crash(3);
     world.run_for(s(60));

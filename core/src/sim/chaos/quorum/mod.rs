@@ -9,11 +9,11 @@
 //!   policies. Under `keep-majority`, a last cut also takes down exactly the minority.
 //! - Availability ([`replacements`]): a connected cluster that replaces a minority at a time keeps
 //!   quorum, and a restart of all nodes gives no worker a seat.
-//! - Liveness ([`operations`]): no routine operation takes quorum from a node that keeps running,
+//! - Liveness ([`operations()`]): no routine operation takes quorum from a node that keeps running,
 //!   and every node of a connected cluster gains it. This trial also checks the safety bound.
-//! - Formation ([`formation`]): new nodes form no second cluster, and none trusts its member list
+//! - Formation ([`formation()`]): new nodes form no second cluster, and none trusts its member list
 //!   before it has reached the cluster.
-//! - Elections ([`elections`]): fencing tokens rise, and no two nodes lead at once.
+//! - Elections ([`elections()`]): fencing tokens rise, and no two nodes lead at once.
 
 mod elections;
 mod formation;
