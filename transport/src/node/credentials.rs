@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use zeroize::Zeroizing;
 
 use super::Node;
-use crate::credentials::store::{CredentialStore, Stamps, watch_files};
+use crate::credentials::store::{CredentialStore, Stamps, enroll, watch_files};
 use crate::error::{RpcError, StartError};
 use crate::file_watch::FileWatch;
 use crate::identity::following::Following;
@@ -22,6 +22,7 @@ use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };
 use crate::shared::Shared;
+use crate::view::publish::Published;
 
 /// After the node's certificate changes, the starts of its connections' drains are spread over this time.
 pub(super) const RENEW_SPREAD: Duration = Duration::from_secs(2);
@@ -185,17 +186,32 @@ pub(super) async fn open(
     })
 }
 
-/// Reloads changed files, closes connections that are no longer valid, and logs concerns.
-pub(super) async fn maintain(shared: Arc<Shared>, data_dir: Option<PathBuf>) {
+/// Reloads changed files, closes connections that are no longer valid, and logs concerns. Once the node has
+/// peers that a rotation could cost it, this also lists it beside its secret file.
+pub(super) async fn maintain(
+    shared: Arc<Shared>,
+    published: Arc<Published>,
+    data_dir: Option<PathBuf>,
+) {
     let mut current = shared.identity.initial();
     let (mut warned, tasks) = (HashMap::new(), &shared.tasks);
     tasks.spawn_lasting(
         "credential reload",
-        watch_files(shared.credential_store.clone(), data_dir, tasks.clone()),
+        watch_files(shared.credential_store.clone(), tasks.clone()),
     );
+    let mut listed_at = None;
     loop {
         log_concerns(&shared, &mut warned);
+        let file = shared.credential_store.rotatable_file();
+        let has_peers = published.wait(|view| view.unordered_members().nth(1).map(drop));
         tokio::select! {
+            () = has_peers, if file != listed_at => {
+                listed_at.clone_from(&file);
+                if let Some((file, data_dir)) = file.zip(data_dir.clone()) {
+                    // A hung volume must not delay the review of connections.
+                    drop(tasks.spawn_blocking(move || enroll(&file, &data_dir)));
+                }
+            }
             () = shared.credential_store.changed.notified() => {}
             // Poll for expired certificates. A timer would not do, because expiry follows the wall
             // clock, which can jump.

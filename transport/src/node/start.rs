@@ -226,7 +226,8 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     );
     let probes = probes::probe(shared.clone(), published.clone(), seeds.clone());
     tasks.spawn_lasting("seed probe", probes);
-    let credentials = credentials::maintain(shared.clone(), options.data_dir.clone());
+    let credentials =
+        credentials::maintain(shared.clone(), published.clone(), options.data_dir.clone());
     tasks.spawn_lasting("credential", credentials);
     let hints = options.engine.crash_hints.then(|| Listener::start(&shared));
     let address_warning = Monitor::spawn(&shared, &published, &ports, hints.clone());

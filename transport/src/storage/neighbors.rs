@@ -33,7 +33,7 @@ pub(crate) fn objection(store: &CredentialStore, view: &View) -> Option<String> 
             let mut states = neighbors.iter().map(|(other, _)| other);
             states.any(|other| other.node == *peer && other.cluster_name == state.cluster_name)
         };
-        // A running node may have peers that it has not stored or met yet.
+        // A running node may have peers that it has not stored yet.
         (!has_same_name && is_locked(dir)) || !peers.all(is_neighbor)
     };
     let (state, dir) = neighbors.iter().find(|(it, dir)| is_at_risk(it, dir))?;

@@ -247,17 +247,16 @@ fn a_rotation_spares_another_cluster_that_shares_the_secret_file() {
             assert_eq!(read(path("shared")), old);
         }
     };
-    expect_refusal(&near);
-
     let far = start(5, "shop", "far");
     far.join(&near.name);
     Node::wait_until_one(&[&near, &far]);
+    expect_refusal(&near);
     near.terminate();
     expect_refusal(&near);
 
     near.restart_as(|launch| launch.env(SECRET_FILE, "copy"));
-    // A node without peers loses nothing, and is no obstacle once it has stopped.
-    start(6, "trial", "shared").terminate();
+    // A node without peers loses nothing.
+    let _lone = start(6, "trial", "shared");
     staging[0].convoke(&["secret", "rotate"]).expect_code(0);
     assert_ne!(read(path("shared")), old);
     assert_eq!(read(path("copy")), old);

@@ -73,8 +73,8 @@ pub enum Secrets {
     /// These secrets.
     Fixed(Keyring),
     /// A regular file in the format of [`Keyring::load`]. The node follows changes to it, and
-    /// [`Node::rotate_secret`](crate::Node::rotate_secret) rewrites it. A node with a data directory
-    /// lists that in the hidden file `.NAME.nodes` beside it, so that another cluster's rotation finds it.
+    /// [`Node::rotate_secret`](crate::Node::rotate_secret) rewrites it. A node with peers lists its data
+    /// directory in the hidden file `.NAME.nodes` beside it, so that another cluster's rotation finds it.
     File(PathBuf),
 }
 

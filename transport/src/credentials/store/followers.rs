@@ -23,7 +23,13 @@ pub(crate) fn followers(secret_file: &Path) -> Vec<PathBuf> {
 }
 
 /// Lists `data_dir`, and drops the directories that no longer exist. Blocks.
-pub(super) fn enroll(secret_file: &Path, data_dir: &Path) -> io::Result<()> {
+pub(crate) fn enroll(secret_file: &Path, data_dir: &Path) {
+    if let Err(error) = add(secret_file, data_dir) {
+        tracing::debug!(%error, "cannot list this node beside its secret file");
+    }
+}
+
+fn add(secret_file: &Path, data_dir: &Path) -> io::Result<()> {
     let (path, data_dir) = (list_path(secret_file), data_dir.canonicalize()?);
     let mut options = OpenOptions::new();
     options.read(true).write(true).create(true).mode(0o600);

@@ -22,7 +22,7 @@ use crate::security::{
     Concern, CredentialError, CredentialStatus, Mode, NameBinding, Secrets, Security,
 };
 use crate::setting_names::either;
-pub(crate) use followers::followers;
+pub(crate) use followers::{enroll, followers};
 pub(crate) use stamp::Stamps;
 pub(crate) use step::{Step, StepError};
 pub(crate) use watcher::watch_files;

@@ -1,13 +1,12 @@
 //! Reloads credential files when they change.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::task::JoinError;
 use tokio::time::sleep;
 
-use super::{CredentialStore, followers, stamp};
+use super::{CredentialStore, stamp};
 use crate::file_watch::FileWatch;
 use crate::runtime::tasks::Tasks;
 
@@ -17,26 +16,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const SETTLE_TIME: Duration = Duration::from_millis(200);
 
 /// Runs until the node ends. Files are touched on the blocking pool only.
-pub(crate) async fn watch_files(
-    store: Arc<CredentialStore>,
-    data_dir: Option<PathBuf>,
-    tasks: Tasks,
-) {
-    let mut enrolled = None;
-    loop {
-        let file = store.rotatable_file();
-        if file != enrolled
-            && let (Some(file), Some(data_dir)) = (file.clone(), data_dir.clone())
-            && let Ok(Err(error)) =
-                (tasks.spawn_blocking(move || followers::enroll(&file, &data_dir))).await
-        {
-            tracing::debug!(%error, "cannot list this node beside its secret file");
-        }
-        enrolled = file;
-        if turn(&store, &tasks).await.is_err() {
-            return;
-        }
-    }
+pub(crate) async fn watch_files(store: Arc<CredentialStore>, tasks: Tasks) {
+    while turn(&store, &tasks).await.is_ok() {}
 }
 
 async fn turn(store: &Arc<CredentialStore>, tasks: &Tasks) -> Result<(), JoinError> {
