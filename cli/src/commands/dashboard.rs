@@ -18,7 +18,11 @@ pub(super) async fn run(wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<
     let link = match &node {
         Channel::Local { .. } => {
             let off = || format!("{node} has no HTTP listener: set http.listen, and restart it");
-            let address = details.http.with_context(off)?;
+            let mut address = details.http.with_context(off)?;
+            // A certificate names the host's own address, and often not loopback.
+            if details.https && address.ip().is_unspecified() {
+                address.set_ip(details.gossip.ip());
+            }
             let unnamed = || format!("{node} does not name its token file: upgrade it");
             let token = Token::read(&details.http_token_file.with_context(unnamed)?)?;
             link(&local_url(address, details.https), Some(token.as_str()))

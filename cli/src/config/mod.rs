@@ -98,7 +98,6 @@ pub(crate) struct Effective {
     pub(crate) warnings: Vec<Problem>,
     /// Whether the file has nothing but white space.
     pub(crate) is_file_empty: bool,
-    pub(crate) hidden_file: Option<Problem>,
     /// `node.name` as it is written, if it contains `{hostname}`.
     pub(crate) name_template: Option<String>,
     origins: BTreeMap<&'static str, Origin>,
@@ -205,7 +204,6 @@ fn finish(
         file: document.map(|it| it.path().to_path_buf()),
         warnings: Vec::new(),
         is_file_empty: document.is_some_and(|it| it.text().trim().is_empty()),
-        hidden_file: None,
         origins: BTreeMap::new(),
     };
     // The profile is applied first, whichever source sets it, because other keys override it.

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{MatchedPath, Request};
-use axum::http::{Method, header};
+use axum::http::{HeaderName, Method, header};
 use utoipa::openapi::path::{Operation, ParameterIn};
 
 use super::handlers::parameters::Parameters;
@@ -58,6 +58,7 @@ impl Inputs {
 /// Middleware for requests whose body, if the route has a use for one, has been buffered.
 pub(super) async fn refuse(route: MatchedPath, mut request: Request) -> Result<Request, Problem> {
     refuse_conditions(&request)?;
+    refuse_partial_or_encoded(&request)?;
     let has_body = request.body().size_hint().exact().is_some_and(|it| it > 0);
     if request.uri().query().is_none() && !has_body {
         return Ok(request);
@@ -87,6 +88,25 @@ pub(super) async fn refuse(route: MatchedPath, mut request: Request) -> Result<R
         }
     }
     Ok(request)
+}
+
+/// A handler takes the body as the whole, plain value.
+fn refuse_partial_or_encoded(request: &Request) -> Result<(), Problem> {
+    let is_set = |name: &HeaderName| {
+        request
+            .headers()
+            .get(name)
+            .is_some_and(|it| it != "identity")
+    };
+    match [header::CONTENT_RANGE, header::CONTENT_ENCODING]
+        .into_iter()
+        .find(is_set)
+    {
+        Some(name) => Err(Problem::malformed(format!(
+            "the header {name} is not supported: send the whole body, without an encoding"
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// No response has a validator, so a cache's `If-None-Match` on a read is honored by answering in full.

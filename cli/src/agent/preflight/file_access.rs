@@ -31,8 +31,7 @@ const DATA_FILES: [&str; 6] = [
 /// The directory whose owner is the agent's user. `None` if the node has never run here, or is root's.
 fn agent(effective: &Effective, data_dir: &Path) -> Option<Metadata> {
     let root = Places::of_process().data_root();
-    let is_installed = effective.hidden_file.is_some()
-        || effective.file.as_deref() == Some(Path::new(SYSTEM_FILE));
+    let is_installed = effective.file.as_deref() == Some(Path::new(SYSTEM_FILE));
     let owned = |path: &Path| path.metadata().ok().filter(|it| it.uid() != 0);
     // The supplied unit creates that directory for its user.
     if let Some(unit) = owned(&root).filter(|_| is_installed) {

@@ -1,7 +1,7 @@
 //! The dashboard shows every condition that its node reports.
 
 use convoke_tests::{Network, Node};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::browser::{BANNERS, Browser, tile};
 use crate::monitoring::conditions::{examples, text};

@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use convoke_tests::http::Request;
+use convoke_tests::server::Authority;
 use convoke_tests::{Fleet, Network, curl, run};
 
 use super::contract::Api;
@@ -113,6 +114,16 @@ fn the_dashboards_link_has_a_token_that_works() {
     let link = remote(node.http_read_token()).expect_code(0).stdout.clone();
     assert_eq!(link.trim_end(), node.dashboard_link());
     assert_eq!(remote(FIRST.into()).expect_code(1).stdout, "");
+
+    let authority = Authority::new();
+    let issued = authority.issue("node", Some(fleet.address(3).into()));
+    let launch = fleet.launch(3).with_https(&issued);
+    let https = launch.args(&["--http-listen", "0.0.0.0:0"]).start();
+    let link = https.convoke(&["dashboard"]).stdout;
+    assert!(
+        link.starts_with(&format!("https://{}:", fleet.address(3))),
+        "{link}"
+    );
 
     let without = fleet.launch(2).args(&["--http-listen", "off"]).start();
     without

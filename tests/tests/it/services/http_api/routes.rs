@@ -160,6 +160,15 @@ fn every_route_refuses_what_it_would_ignore() {
     ] {
         refuses(Request::new(line, json!({"node": "other@h"})), "no body");
     }
+    for (name, value) in [
+        ("content-range", "bytes 3-5/6"),
+        ("content-encoding", "gzip"),
+    ] {
+        refuses(
+            Request::new("PUT /v1/kv/key", "new").header(name, value),
+            name,
+        );
+    }
     let cached = api.get("/v1/kv/key").header("If-None-Match", "\"1\"");
     assert_eq!(api.expect(200, &cached).body, "first");
 }
