@@ -185,8 +185,10 @@ fn an_upgrade_keeps_the_operators_configuration_without_a_prompt() {
 /// Fills the state directory `$1` and the configuration's with credentials and data.
 const USED_HOST: &str = r#"mkdir -p etc/convoke "$1/convoke@h"
 [ "$1" = var/lib/convoke ] || ln -s private/convoke var/lib/convoke
-"$0" secret generate | tee "$1/secret" "$1/renamed" >etc/convoke/cluster.key
-printf 'ours\n%043d\n' 0 >etc/convoke/firewall.nft
+"$0" secret generate | tee "$1/secret" etc/convoke/release.sha256 etc/shared.key >etc/convoke/cluster.key
+echo 0123456789abcdef | tee etc/convoke/read-token etc/convoke/renew.token.sh >etc/convoke/convoke@h.key
+printf '%s\r\n' '[security]' 'secret_file = "/etc/convoke/cluster.key" # Ours' '[http]' \
+    "read_token_file = '/etc/convoke/read-token'" 'key = "/etc/shared.key"' >etc/convoke/convoke.toml
 cd "$1"
 for file in convoke-read.token http.key convoke@h/http.token convoke@h/http.read-token convoke@h/http.service-token; do
     echo 0123456789abcdef >$file
@@ -219,11 +221,14 @@ fn a_purge_deletes_the_credentials_and_names_the_keys() {
             format!("{state}/convoke@h/kv.log"),
             format!("{state}/convoke@h/state.json"),
         );
-        assert_eq!(
-            files(),
-            format!("etc/convoke/firewall.nft\n{keys}\n{state}\n")
-        );
-        purged.expect_complaint(&[&keys]);
+        let kept = [
+            "etc/convoke/release.sha256",
+            "etc/convoke/renew.token.sh",
+            "etc/shared.key",
+            &keys,
+        ];
+        assert_eq!(files(), format!("{}\n{state}\n", kept.join("\n")));
+        purged.expect_complaint(&kept);
         shell(purged.stderr.split('\'').nth(1).expect("a command"));
         assert_eq!(shell("find var -name 'convoke*'").stdout, "");
     }
