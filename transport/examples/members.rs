@@ -13,7 +13,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let seeds: Vec<_> = args.map(|seed| seed.parse()).collect::<Result<_, _>>()?;
     let (secret, _) = Secret::load_or_create("state/secret".as_ref())?;
     let mut options = Options::new(name.parse()?, secret);
-    options.engine.quorum = convoke::engine::config::QuorumRule::None;
+    options.engine.quorum = convoke::QuorumRule::None;
     let node = Node::start_discovering(options, Bootstrap::Alone, |_| Static::new(seeds)).await?;
     let running = |view: &View| -> Vec<String> {
         let members = view.members().filter(|member| member.state.is_running());

@@ -345,6 +345,11 @@ impl Agent {
         before: &Tags,
     ) -> anyhow::Result<bool> {
         let current = &self.reread.applied().settings;
+        anyhow::ensure!(
+            checks::tags_fit(current, reloaded, before),
+            "cannot apply node.checks: their tags do not fit beside those that were set at run time. \
+             Shorten them, or delete some with `convoke tags delete`"
+        );
         let outcome = match self.set_tags_and_checks(reloaded, before).await {
             // Tags that have not fitted since the start are no reason to refuse other changes.
             Err(error) if reloaded.tags() != current.tags() => Err(error),

@@ -93,6 +93,15 @@ impl FromStr for Handler {
         if let Some(text) = text.trim_start().strip_prefix(SERF) {
             return Self::of_serf(text, detached.is_some());
         }
+        let quoted = text
+            .trim_start()
+            .strip_prefix(['"', '\''])
+            .unwrap_or_default();
+        if quoted.starts_with(SERF) || quoted.starts_with(DETACHED) {
+            return Err(
+                "the quotes make the prefix a part of the program's name: remove them".into(),
+            );
+        }
         // In `/bin/notify --to=ops`, what precedes the `=` is not a filter.
         let is_filter = |prefix: &str| {
             !prefix.starts_with(['/', '.', '"', '\''])

@@ -84,7 +84,11 @@ pub(super) fn has_quotes(word: &str) -> bool {
         let rest = part.trim().strip_prefix(QUOTE_MARKS);
         rest.is_some_and(|rest| rest.ends_with(QUOTE_MARKS))
     };
-    let mut parts = word.split(',').chain(word.split([',', '='])).chain([word]);
+    let value = word.split_once('=').map_or("", |(_, value)| value);
+    let mut parts = word
+        .split(',')
+        .chain(word.split([',', '=']))
+        .chain([word, value]);
     !word.trim_start().starts_with(['[', '{']) && parts.any(is_quoted)
 }
 

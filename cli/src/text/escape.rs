@@ -47,7 +47,6 @@ pub(crate) fn json(document: &str) -> String {
     escaped
 }
 
-/// C0 and C1 controls, line separators, and bidirectional overrides and isolates.
 /// Hides `values` where another program's output repeats them, because one may be a credential. Short
 /// ones stay, since they would also match ordinary words.
 pub(crate) fn hide<'a>(output: &str, values: impl Iterator<Item = &'a str>) -> String {
@@ -59,6 +58,7 @@ pub(crate) fn hide<'a>(output: &str, values: impl Iterator<Item = &'a str>) -> S
         })
 }
 
+/// C0 and C1 controls, line separators, and bidirectional overrides and isolates.
 fn is_control(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

@@ -9,6 +9,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{HeadStart, monitor, starting};
 use crate::agent::holders::{Holder, Holders};
+use crate::config::Settings;
 use crate::config::checks::Check;
 use crate::model::holds::{CheckReport, HoldUpdate};
 
@@ -120,4 +121,25 @@ impl Configured {
             _monitor: AbortOnDropHandle::new(monitor),
         }
     }
+}
+
+/// Whether the checks of `next` can hold their tags beside those of `published` that `current` has not
+/// set. Otherwise a reload would block them, and take their services away.
+pub(crate) fn tags_fit(current: &Settings, next: &Settings, published: &Tags) -> bool {
+    let held = |settings: &Settings| -> Tags {
+        settings
+            .checks
+            .0
+            .iter()
+            .flat_map(|check| check.tags.clone())
+            .collect()
+    };
+    let (configured, former, mut all) = (current.tags(), held(current), held(next));
+    if all == former {
+        return true;
+    }
+    let mut others = published.clone();
+    others.retain(|key, value| configured.get(key) != Some(value) && !former.contains_key(key));
+    all.extend(next.tags().into_iter().chain(others));
+    convoke_core::member::tags_fit(&all)
 }

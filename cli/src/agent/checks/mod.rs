@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-pub(crate) use self::configured::Configured;
+pub(crate) use self::configured::{Configured, tags_fit};
 use self::damper::Damper;
 pub(crate) use self::group::{Group, Reports};
 use self::probe::Prober;

@@ -17,6 +17,7 @@ use convoke::secret::{Keyring, KeyringError};
 use convoke::security::{ConcernKind, CredentialError};
 use convoke::{Options, SecretError, StoreError};
 use rustix::fs::{Access, access};
+use rustix::io::Errno;
 
 use super::credentials::is_pipe;
 use crate::agent::api::tls::{FileError, Tls};
@@ -99,11 +100,33 @@ pub(crate) fn run(effective: &Effective, default_secret: Option<&Path>) -> Findi
             paths.into_iter().flatten().all(|it| is_readable(it)),
         );
     }
+    let listeners = [
+        api::tcp::address(&settings.http, &settings.node.name),
+        settings.dns.address(&settings.node.name),
+    ];
+    if let [Some(http), Some(dns)] = listeners
+        && settings.http.listen.is_some()
+        && http == dns
+        && http.port() != 0
+    {
+        let message =
+            format!("http.listen and dns.listen are both {http}: give one of them another port");
+        findings.outcome(Err::<Option<String>, _>(message), true);
+    }
     if let Some(warning) = renaming::warning(effective, &data_dir) {
         findings.add(warning, false);
     }
     let is_agent = file_access::is_agent(effective, &data_dir);
-    for denial in file_access::denials(effective, &data_dir) {
+    let denials = file_access::denials(effective, &data_dir);
+    if default_secret.is_some() && denials.is_empty() {
+        let secret = settings.security.secret_path();
+        let is_generated = !settings.security.uses_pki() && !secret.exists();
+        findings.outcome(creatable("node.data_dir", &data_dir), false);
+        if is_generated {
+            findings.outcome(creatable("security.secret_file", &secret), false);
+        }
+    }
+    for denial in denials {
         // The others are about another user than the one that this process runs as.
         (findings.fatal).extend(is_agent.then(|| denial.clone()));
         findings.add(denial, true);
@@ -188,6 +211,18 @@ impl Findings {
             true => self.errors.push(problem),
             false => self.warnings.push(problem),
         }
+    }
+}
+
+/// Fails if this user may not write to `path`, or to the directory in which a start would create it.
+fn creatable(key: &str, path: &Path) -> Result<Option<String>, String> {
+    let path = std::path::absolute(path).unwrap_or_else(|_| path.into());
+    match path.ancestors().find(|it| it.exists()) {
+        Some(nearest) if access(nearest, Access::WRITE_OK) == Err(Errno::ACCESS) => Err(format!(
+            "{key}: this user cannot write to {}: change its owner, or choose another path",
+            nearest.display()
+        )),
+        _ => Ok(None),
     }
 }
 

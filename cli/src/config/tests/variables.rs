@@ -183,6 +183,8 @@ fn stray_text_is_named_in_lists_directories_and_the_flat_form() {
     for (name, value, cause) in [
         ("CONVOKE_NODE_TAGS", r#"zone="north""#, "quotes"),
         ("CONVOKE_NODE_TAGS", r#""a=1",b=2"#, "quotes"),
+        ("CONVOKE_NODE_TAGS", r#"dc="eu-1,rack=4""#, "quotes"),
+        ("CONVOKE_HANDLERS_RUN", "'serf:/opt/hook'", "quotes"),
         ("CONVOKE_NODE_TAGS", "a=1\nb=2", "line end"),
         ("CONVOKE_NODE_DATA_DIR", "/srv/data\r", "line end"),
         ("CONVOKE_NODE_DATA_DIR", "/srv/data ", "white space"),

@@ -246,7 +246,7 @@ async fn run(
 }
 
 /// Hides the arguments that a program repeats in its error message, other than paths and the names of
-/// long options.
+/// long options. Of a script or a URL it may repeat only a part, so the values in those are hidden too.
 fn without_arguments(message: &str, job: &Job) -> String {
     let values = job.words[1..]
         .iter()
@@ -254,7 +254,20 @@ fn without_arguments(message: &str, job: &Job) -> String {
             Some(option) => option.split_once('=').map_or("", |(_, value)| value),
             None => word,
         });
-    escape::hide(message, values.filter(|it| !it.starts_with(['/', '.'])))
+    let parts = job.words[1..].iter().flat_map(|word| embedded_values(word));
+    escape::hide(
+        message,
+        values.chain(parts).filter(|it| !it.starts_with(['/', '.'])),
+    )
+}
+
+/// The `VALUE` of each `NAME=VALUE` and `USER:VALUE@HOST` in an argument.
+fn embedded_values(argument: &str) -> impl Iterator<Item = &str> {
+    let parts = argument.split(|c: char| c.is_whitespace() || "?&;|()'\"".contains(c));
+    parts.filter_map(|part| match part.split_once('=') {
+        Some((_, value)) => Some(value),
+        None => Some(part.rsplit_once('@')?.0.rsplit_once(':')?.1),
+    })
 }
 
 struct Output {

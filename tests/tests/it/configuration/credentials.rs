@@ -54,7 +54,8 @@ const ACCEPTED: &Settings<'_> = &[
     (
         "node.checks",
         "{a = {http = 'http://127.0.0.1:1/?key=SECRET', headers = ['X-Key: SECRET'], failures = 1}, \
-          b = {command = 'ls --token=SECRET', failures = 1}}",
+          b = {command = 'ls --token=SECRET', failures = 1}, \
+          c = {command = \"sh -c 'ls http://u:SECRET@h/?key=SECRET || exit 1'\", failures = 1}}",
     ),
 ];
 
@@ -144,7 +145,7 @@ fn no_key_shows_a_credential_that_it_accepts() {
             node.wait_for_log(&["handler failed", "program=ls", "--token=(hidden)"]);
             node.wait_for_log(&["handler failed", "program=false"]);
             node.wait_for_log(&["discovery failed"]);
-            node.wait_for_status_line(&["check_failing"]);
+            node.wait_for_status_line(&["check_failing", "b is failing", "c is failing"]);
             expect_hidden_by(&node, &node);
         }
     }

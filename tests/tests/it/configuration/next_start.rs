@@ -85,7 +85,13 @@ fn a_refused_reload_changes_nothing() {
     (fleet.convoke(&["ca", "issue", "other@h", "--out", "."])).expect_code(0);
     let wrong_name = "node.tags.zone = 'south'
         security = {mode = 'pki', ca = 'convoke-ca/ca.pem', cert = 'other@h.pem', key = 'other@h.key'}";
+    let [set, held] = ["set", "held"].map(|key| format!("{key}={}", "x".repeat(300)));
+    node.convoke(&["tags", "set", &set]).expect_code(0);
+    let too_large = format!(
+        "node.tags.zone = 'south'\nnode.checks.a = {{command = 'true', tags = ['{held}']}}"
+    );
     for (text, cause) in [
+        (&*too_large, "cannot apply node.checks"),
         ("", "convoke.toml is empty"),
         ("\u{feff}\r\n", "convoke.toml is empty"),
         ("node.tags.zone = 'south'\nhttp.token_file = 'lost'", "lost"),
@@ -284,6 +290,24 @@ mod unprivileged {
             let mut shell = std::process::Command::new("sh");
             run(shell.args(["-c", &script]).arg(&file)).expect_code(0);
             read().expect_code(0);
+        }
+    }
+
+    #[test]
+    fn the_check_fails_where_the_start_cannot_create_its_files() {
+        let fleet = Fleet::new();
+        for setting in ["node.data_dir", "security.secret_file"] {
+            fs::create_dir_all(fleet.folder().join("etc/convoke")).unwrap();
+            write(
+                &fleet,
+                "etc/convoke/convoke.toml",
+                format!("{setting} = '/etc/convoke/new'"),
+            );
+            for command in [&["config", "check"][..], &["start"]] {
+                run(&mut unit(&fleet, command))
+                    .expect_code(78)
+                    .expect_complaint(&["/etc/convoke"]);
+            }
         }
     }
 

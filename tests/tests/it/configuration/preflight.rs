@@ -58,6 +58,10 @@ fn what_a_start_refuses_fails_the_check() {
             format!("node.listen = '{ip}:7000'\nnode.rpc_listen = '{ip}:7000'"),
             "the RPC port",
         ),
+        (
+            format!("http.listen = '{ip}:8600'\ndns.listen = '{ip}:8600'"),
+            ":8600",
+        ),
         ("node.data_dir = 'taken'".into(), owner.name()),
         ("node.data_dir = 'foreign'".into(), "is corrupt"),
         ("node.data_dir = 'shared'".into(), "unrelated files"),

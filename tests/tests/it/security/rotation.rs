@@ -294,6 +294,7 @@ fn a_node_whose_file_goes_back_to_the_retired_secret_stays_and_says_so() {
         Node::wait_until_one(&nodes.each_ref());
     };
     restore(1);
+    (nodes[1].convoke(&["health", "--safe-to-stop"])).expect_complaint(&["may not rejoin"]);
     assert_eq!(credentials(&nodes[0])["reload_error"], Value::Null);
     replace(&files[1], read(&files[0]));
     expect_repaired();
