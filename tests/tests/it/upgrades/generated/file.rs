@@ -204,6 +204,10 @@ impl File {
                 _ => address(rng),
             });
         }
+        // The release's check accepts two listeners on one address, although its start does not.
+        if self.0.contains_key("http.listen") && self.0.contains_key("dns.listen") {
+            self.set("dns.listen", format!("127.0.0.53:{}", pick(rng, &PORTS)));
+        }
         let domains = ["convoke", "Prod.Internal."];
         self.set_sometimes(rng, "dns.domain", |rng| pick(rng, &domains));
         let mappings = ["conventional", "epmd"];
