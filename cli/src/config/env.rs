@@ -48,7 +48,7 @@ impl Environment {
 
     /// The keys that the environment sets. An empty variable counts as unset.
     pub(super) fn assignments(&self, problems: &mut Vec<Problem>) -> Vec<Assignment> {
-        let mut found = Vec::from_iter(self.epmd(problems));
+        let mut found: Vec<_> = self.epmd(problems).into_iter().collect();
         for (variable, value) in self.variables() {
             let origin = Origin::Environment(variable.clone());
             let text = value.to_string_lossy();

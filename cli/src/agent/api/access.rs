@@ -166,7 +166,8 @@ impl Policy {
 
     /// The authenticated caller, if it may make this request.
     async fn admit(&self, connection: Caller, request: &Parts) -> Result<Caller, Problem> {
-        let (headers, is_read) = (&request.headers, request.method.is_safe());
+        let headers = &request.headers;
+        let is_read = request.method.is_safe();
         self.check_origin(headers)?;
         let role = self.authenticate(headers).await?;
         let is_proxied = PROXY_HEADERS.iter().any(|name| headers.contains_key(*name));

@@ -134,10 +134,12 @@ pub(crate) fn tags_fit(current: &Settings, next: &Settings, published: &Tags) ->
             .flat_map(|check| check.tags.clone())
             .collect()
     };
-    let (configured, former, mut all) = (current.tags(), held(current), held(next));
+    let former = held(current);
+    let mut all = held(next);
     if all == former {
         return true;
     }
+    let configured = current.tags();
     let mut others = published.clone();
     others.retain(|key, value| configured.get(key) != Some(value) && !former.contains_key(key));
     all.extend(next.tags().into_iter().chain(others));

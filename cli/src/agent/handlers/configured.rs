@@ -206,7 +206,9 @@ async fn serve_call(
 }
 
 fn log(handler: &Handler, event: &EventObject, result: Result<&[u8], &str>) {
-    let (program, name, event) = (handler.name(), &event.detail.name, &event.event);
+    let program = handler.name();
+    let name = &event.detail.name;
+    let event = &event.event;
     match result {
         Ok(output) => {
             debug!(%program, %event, name, output_bytes = output.len(), "handler succeeded");

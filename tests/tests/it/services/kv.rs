@@ -5,7 +5,27 @@ use std::fs;
 use convoke_tests::{Cut, Fleet, Network, Node};
 use serde_json::json;
 
+use super::elections::wrapped;
 use super::{Background, cluster, json, output, quick, wait_for_output, wait_for_text};
+
+#[test]
+fn the_manuals_line_for_scripts_stores_any_value() {
+    let page = include_str!("../../../../cli/docs/kv.md");
+    let line = page.split('`').find(|code| code.starts_with("printf "));
+    let line = line.expect("the page has the line");
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let script = format!(r#"convoke() {{ "$0" "$@"; }}; {line}"#);
+    for value in ["-", "-h", "--version", "", "a b\n"] {
+        let mut put = fleet.command(&[]);
+        put.env("VALUE", value);
+        convoke_tests::run(&mut wrapped(&["sh", "-c", &script], &put)).expect_code(0);
+        assert_eq!(
+            node.convoke(&["kv", "get", "KEY"]).expect_code(0).stdout,
+            value
+        );
+    }
+}
 
 #[test]
 fn keys_are_written_read_listed_watched_and_deleted() {

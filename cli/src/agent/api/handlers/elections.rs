@@ -115,7 +115,8 @@ pub(in crate::agent::api) async fn campaign(
     Segments(name): Segments<String>,
     uri: Uri,
 ) -> Result<Response, Problem> {
-    let (name, parameters) = (election(&name)?, Parameters::parse(&uri)?);
+    let name = election(&name)?;
+    let parameters = Parameters::parse(&uri)?;
     let lease = parameters.one("lease", cli_lease)?.unwrap_or(LEASE_DEFAULT);
     let permit = service.streams.acquire(caller.role)?;
     let mut updates = service.campaigns.start(service.node.clone(), name, lease);
