@@ -11,7 +11,8 @@ import { html } from "./dom.js";
  * @property {string} done Shown on success.
  * @property {boolean} [destructive]
  * @property {boolean} [asksForNode]
- * @property {(token: string, node: string) => ReturnType<typeof post>} send
+ * @property {boolean} [asksForAssertion] Offers the checkbox for a removal without quorum.
+ * @property {(token: string, node: string, isAsserted: boolean) => ReturnType<typeof post>} send
  */
 
 /**
@@ -46,11 +47,13 @@ export const COMMANDS = {
       : "This node has no quorum, so no vote confirms the removal. Remove the member only if it is " +
         "permanently gone and the cluster runs nowhere else. If it is only cut off, both sides may " +
         "elect leaders. When the network returns, the removed nodes leave the cluster, even if " +
-        "they are the majority.",
+        "they are the majority. If the other voters could have quorum, you must check the box.",
     verb: "Remove",
     done: `Removed ${name}.`,
     destructive: true,
-    send: (token) => post("v1/cluster/force-leave", token, { node: name }),
+    asksForAssertion: !hasQuorum,
+    send: (token, _, isAsserted) =>
+      post(`v1/cluster/force-leave?without_quorum=${isAsserted}`, token, { node: name }),
   }),
   "enable-discovery": (name) =>
     discovery("Enable", `${name} will look for seeds periodically and join them.`),

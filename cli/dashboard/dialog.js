@@ -14,6 +14,7 @@ export class CommandDialog {
   #dialog = byId("dialog", HTMLDialogElement);
   #form = byId("dialog-form", HTMLFormElement);
   #node = byId("dialog-node", HTMLInputElement);
+  #assertion = byId("dialog-assertion", HTMLInputElement);
   #token = byId("dialog-token", HTMLInputElement);
   #cancel = byId("dialog-cancel", HTMLElement);
   #confirm = byId("dialog-confirm", HTMLButtonElement);
@@ -45,6 +46,7 @@ export class CommandDialog {
     this.#command = command;
     this.#form.reset();
     this.#node.disabled = !command.asksForNode;
+    this.#assertion.disabled = !command.asksForAssertion;
     this.#token.disabled = token.get() !== "";
     this.#confirm.className = command.destructive ? "danger" : "primary";
     render("dialog-title", command.title);
@@ -66,7 +68,8 @@ export class CommandDialog {
     // The dialog can be closed, or reused, while the request is in flight.
     const isShown = () => this.open && this.#command === command;
     try {
-      const { changed, notes = [] } = await command.send(credential, this.#node.value.trim());
+      const node = this.#node.value.trim();
+      const { changed, notes = [] } = await command.send(credential, node, this.#assertion.checked);
       token.set(credential);
       if (isShown()) {
         this.#form.reset();

@@ -211,12 +211,18 @@ pub(crate) enum ClusterCommand {
     ///
     /// Several nodes are removed together. The command fails if any of them could not be removed.
     ///
-    /// Without quorum, no vote checks the removal. Nodes that are only cut off then leave the cluster when
-    /// the network returns, even if they are the majority.
+    /// A node with quorum asks the voters first. One without quorum refuses if the voters that it does
+    /// not reach could have one.
     ForceLeave {
         /// Node name, such as convoke2@10.0.0.7
         #[arg(value_name = "NODE", required = true)]
         targets: Vec<MemberArg>,
+        /// Recover a lost quorum: assert that the cluster runs nowhere else
+        ///
+        /// No vote checks that. Nodes that are only cut off leave the cluster when the network returns,
+        /// even if they are the majority. On a node with quorum, this changes nothing.
+        #[arg(long)]
+        without_quorum: bool,
     },
     /// Show the local node's view of the cluster
     Status(StatusArgs),

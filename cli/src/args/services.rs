@@ -218,7 +218,7 @@ pub(crate) struct OwnerArgs {
     /// Choose members with the node's own tag `zone` first, and others only if those are too few
     #[arg(long)]
     pub(crate) prefer_local_zone: bool,
-    /// Choose among the members that the node lists, even if it is out of contact
+    /// Choose among the members that the node lists, even if it is out of contact or outvoted
     #[arg(long)]
     pub(crate) stale: bool,
     /// Print JSON

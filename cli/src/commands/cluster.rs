@@ -34,12 +34,15 @@ pub(super) async fn run(
                 .await?;
             report(&client, out, &done, "Leave the cluster successfully.").await
         }
-        ClusterCommand::ForceLeave { targets } => {
+        ClusterCommand::ForceLeave {
+            targets,
+            without_quorum,
+        } => {
             let targets = &MemberArg::names(targets)?;
             let client = wanted.client().await?;
             warn_that_it_continues("removal")?;
             let force_leave::Results { done, failures } =
-                force_leave::run(&client, targets).await?;
+                force_leave::run(&client, targets, *without_quorum).await?;
             if let Some(done) = &done {
                 report(
                     &client,

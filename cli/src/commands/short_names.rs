@@ -137,7 +137,7 @@ fn members(cli: &Cli) -> Vec<String> {
         Command::Kv(KvCommand::Get { owner, .. } | KvCommand::List { owner, .. }) => {
             owner.iter().filter_map(of_member).collect()
         }
-        Command::Cluster(ClusterCommand::ForceLeave { targets }) => {
+        Command::Cluster(ClusterCommand::ForceLeave { targets, .. }) => {
             targets.iter().filter_map(of_member).collect()
         }
         Command::Cluster(ClusterCommand::Join { targets }) => {

@@ -18,11 +18,11 @@ impl Engine {
     /// Removes a member, running or not. The member cannot refute its removal. A stored member that
     /// has not been seen since this node started can be removed too.
     ///
-    /// On a node with quorum, a voter is voted out first. The result is then [`Removal::Pending`], and
+    /// A node with quorum asks the voters first. The result is then [`Removal::Pending`], and
     /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`], or 20 s if that is less.
     ///
     /// # Errors
-    /// If `name` is this node or is unknown.
+    /// If `name` is this node or is unknown, or this node [is outvoted](Engine::is_outvoted).
     pub fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
         self.remove_known(now, name, None)
     }
@@ -31,14 +31,52 @@ impl Engine {
     /// passes the admission at which that node was `reaped`.
     ///
     /// # Errors
-    /// If `name` is this node or is unknown.
+    /// As for [`Engine::remove`].
     pub fn remove_known(
         &mut self,
         now: Instant,
         name: &NodeName,
         reaped: Option<Admission>,
     ) -> Result<Removal, ForceLeaveError> {
+        if self.is_outvoted() {
+            self.removable(name.id(), reaped)?;
+            return Err(ForceLeaveError::Outvoted);
+        }
+        self.remove_without_quorum(now, name, reaped)
+    }
+
+    /// Like [`Engine::remove_known`], but also on a node that [is outvoted](Engine::is_outvoted). The
+    /// caller asserts that no other side has quorum. If one has, both sides can serve, and the removed
+    /// members leave when the network returns. A node with quorum still asks the voters.
+    ///
+    /// # Errors
+    /// If `name` is this node or is unknown.
+    pub fn remove_without_quorum(
+        &mut self,
+        now: Instant,
+        name: &NodeName,
+        reaped: Option<Admission>,
+    ) -> Result<Removal, ForceLeaveError> {
         let id = name.id();
+        let life = self.removable(id, reaped)?;
+        let voting = self.quorum.voting();
+        if voting.is_some_and(|voting| voting.votes_on_removal(self.shared.local.id(), id)) {
+            self.vote(now, |voting, fleet| voting.dismiss(fleet, id, life));
+            return Ok(Removal::Pending);
+        }
+        let voter = voting.and_then(|voting| voting.removable(&self.shared.roster, id));
+        let asserts = voter.is_some() || !self.has_quorum();
+        self.announce_removal(now, id, life);
+        self.vote(now, |voting, fleet| voting.on_force_leave(fleet, id));
+        Ok(if asserts {
+            Removal::Asserted
+        } else {
+            Removal::Done
+        })
+    }
+
+    /// The member version that a removal ends.
+    fn removable(&self, id: NodeId, reaped: Option<Admission>) -> Result<Life, ForceLeaveError> {
         let roster = &self.shared.roster;
         if id == self.shared.local.id() {
             return Err(ForceLeaveError::Myself);
@@ -54,19 +92,7 @@ impl Engine {
             admission,
             ..Life::ZERO
         });
-        let life = life.or(reaped).ok_or(ForceLeaveError::NotInCluster)?;
-        if voting.is_some_and(|voting| voting.votes_on_removal(id)) {
-            self.vote(now, |voting, fleet| voting.dismiss(fleet, id, life));
-            return Ok(Removal::Pending);
-        }
-        let asserts = voter.is_some() || !self.has_quorum();
-        self.announce_removal(now, id, life);
-        self.vote(now, |voting, fleet| voting.on_force_leave(fleet, id));
-        Ok(if asserts {
-            Removal::Asserted
-        } else {
-            Removal::Done
-        })
+        life.or(reaped).ok_or(ForceLeaveError::NotInCluster)
     }
 
     /// What became of a removal that was [`Removal::Pending`]. Call it after every input until it

@@ -103,7 +103,10 @@ impl Step<'_> {
                 "call Node::set_discovery",
             )
             .into(),
-            Self::Remove { members, .. } => remove(members),
+            Self::Remove {
+                members,
+                has_quorum,
+            } => remove(members, has_quorum),
             Self::Import { source, node } => import(source, node),
             Self::Erase { dir: Some(dir), .. } => {
                 format!("move aside everything in {}", dir.display())
@@ -234,7 +237,15 @@ fn join(target: &str) -> String {
     either(command, "call Node::join".into())
 }
 
-fn remove(members: &[NodeName]) -> String {
+fn remove(members: &[NodeName], has_quorum: bool) -> String {
+    let (verb, method) = if has_quorum {
+        ("force-leave", "remove_member")
+    } else {
+        (
+            "force-leave --without-quorum",
+            "remove_member_without_quorum",
+        )
+    };
     let mut bytes = 0;
     let fits = |name: &&str| {
         bytes += name.len() + 1;
@@ -245,14 +256,14 @@ fn remove(members: &[NodeName]) -> String {
         .map(NodeName::as_str)
         .take_while(fits)
         .collect();
-    let command = |names| format!("run `convoke cluster force-leave {}`", operands(names));
+    let command = |names| format!("run `convoke cluster {verb} {}`", operands(names));
     let for_agent = match (named.len(), members.len() - named.len()) {
         (0, _) => format!("{} with all of their names", command(&["NODE"])),
         (_, 0) => command(&named),
         (_, more) => format!("{} with the other {more} added", command(&named)),
     };
     let each = if members.len() == 1 { "" } else { " for each" };
-    either(for_agent, format!("call Node::remove_member{each}"))
+    either(for_agent, format!("call Node::{method}{each}"))
 }
 
 fn import(source: Source<'_>, node: Option<&NodeName>) -> String {

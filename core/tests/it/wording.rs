@@ -24,7 +24,7 @@ fn messages_name_the_fields_and_methods_of_the_library() {
         (&NoQuorum::JoinOnly, "Options::bootstrap"),
         (&NoQuorum::OnlySeed, "the only seed"),
         (&NoQuorum::Removed, "Node::join"),
-        (&NoQuorum::NoVoterSet, "Node::remove_member"),
+        (&NoQuorum::NoVoterSet, "Node::remove_member_without_quorum"),
         (&NoQuorum::TooFewMembers, "EngineConfig::quorum"),
         (&ElectionError::QuorumRule, "QuorumRule::Majority"),
         (&WaitReason::Alone, "Bootstrap::Expect(1)"),

@@ -24,7 +24,10 @@ impl Driver {
                 Ok(()) => self.replies.await_leave(departure, reply),
                 Err(error) => answer(reply, Err(error)),
             },
-            Command::ForceLeave(members) => self.remove(now, members),
+            Command::ForceLeave {
+                members,
+                without_quorum,
+            } => self.remove(now, members, without_quorum),
             Command::SetTags(tags, withdrawal, reply) => {
                 // The second edit supersedes the first before either is sent.
                 self.local_state.withdrawal = withdrawal;
@@ -126,11 +129,22 @@ impl Driver {
         }
     }
 
-    fn remove(&mut self, now: Instant, members: Vec<(NodeName, RemovalReply)>) {
+    fn remove(
+        &mut self,
+        now: Instant,
+        members: Vec<(NodeName, RemovalReply)>,
+        without_quorum: bool,
+    ) {
+        // Each removal changes the count, so the command is judged before the first.
+        let remove = if without_quorum || !self.engine.is_outvoted() {
+            convoke_core::Engine::remove_without_quorum
+        } else {
+            convoke_core::Engine::remove_known
+        };
         let absent = self.absent.list(&self.engine);
         for (name, reply) in members {
             let reaped = absent.get(name.id()).map(|entry| entry.admission);
-            match self.engine.remove_known(now, &name, reaped) {
+            match remove(&mut self.engine, now, &name, reaped) {
                 Ok(removal) => self.replies.await_removal(name, removal, reply),
                 refused => answer(reply, refused),
             }

@@ -63,7 +63,7 @@ impl OwnerWatch {
     /// from those of the last.
     ///
     /// The owners may differ when a member with the tags joins, stops or changes its zone, when one gains
-    /// or loses the tags, and when [uncertainty](View::uncertainty) begins or ends. The restart of such a
+    /// or loses the tags, and when [`View::try_owners`] begins or ceases to fail. The restart of such a
     /// member is reported too, because its data may be gone. So is the return of this node after other
     /// owners have declared it failed, because they have owned its keys meanwhile.
     ///
@@ -102,7 +102,7 @@ impl Position {
         Self {
             changes: view.changes.count,
             upsets: view.changes.upsets,
-            uncertainty: view.uncertainty(),
+            uncertainty: view.certain().err(),
         }
     }
 
@@ -121,7 +121,7 @@ impl Position {
         };
         let has_new_owners =
             || (view.changes.after(self.changes)).is_none_or(|mut it| it.any(matters));
-        (self.upsets, self.uncertainty) != (view.changes.upsets, view.uncertainty())
+        (self.upsets, self.uncertainty) != (view.changes.upsets, view.certain().err())
             || (self.uncertainty.is_none() && has_new_owners())
     }
 }

@@ -34,7 +34,10 @@ pub(crate) enum Command {
     /// Leave gracefully.
     Leave(Departure, Reply<Result<(), LeaveError>>),
     /// Remove members, with one vote and one write.
-    ForceLeave(Vec<(NodeName, RemovalReply)>),
+    ForceLeave {
+        members: Vec<(NodeName, RemovalReply)>,
+        without_quorum: bool,
+    },
     /// Replace this node's tags, and the reason that its held tags are withdrawn.
     SetTags(
         BTreeMap<String, String>,

@@ -21,7 +21,7 @@ pub(crate) struct MemberChange {
 pub(crate) struct Changes {
     /// The number of changes of members so far.
     pub(crate) count: u64,
-    /// How often uncertainty has begun or ended.
+    /// How often the node has ceased or begun to name the owners of keys.
     pub(crate) upsets: u64,
     /// Newest first.
     recent: ListSync<MemberChange>,

@@ -28,6 +28,7 @@ impl History {
             quorum: true,
             quorum_status: Default::default(),
             uncertainty: None,
+            is_outvoted: false,
             hazards: Vec::new(),
             blocked_peers: Default::default(),
             partition: None,

@@ -14,7 +14,7 @@ impl View {
     /// it gains or loses move. Owners are spread over the values of the tag `zone`. Finding one
     /// owner takes time linear in the number of members. Finding more sorts the members.
     ///
-    /// If the local node has not found the other members, this names it as the owner of every key. To
+    /// This is the node's own answer, even if it has not found the other members or is in a minority. To
     /// divide work, use [`View::try_owners`].
     pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> Vec<&MemberView> {
         self.owners_tagged(key, count, &BTreeMap::new())
@@ -33,7 +33,7 @@ impl View {
     /// Like [`View::owners_tagged`], but fails if this view might not reflect the whole cluster.
     ///
     /// # Errors
-    /// The view's [uncertainty](View::uncertainty).
+    /// The view's [uncertainty](View::uncertainty), or [`Uncertainty::Outvoted`] on a minority.
     pub fn try_owners(
         &self,
         key: impl AsRef<[u8]>,
@@ -70,7 +70,7 @@ impl View {
     /// cluster.
     ///
     /// # Errors
-    /// The view's [uncertainty](View::uncertainty).
+    /// The view's [uncertainty](View::uncertainty), or [`Uncertainty::Outvoted`] on a minority.
     pub fn try_owners_preferring_local_zone(
         &self,
         key: impl AsRef<[u8]>,
@@ -86,8 +86,10 @@ impl View {
         self.member(&self.local)?.zone()
     }
 
-    fn certain(&self) -> Result<(), Uncertainty> {
-        self.uncertainty.map_or(Ok(()), Err)
+    /// Checks that this node may name the owners of keys.
+    pub(crate) fn certain(&self) -> Result<(), Uncertainty> {
+        let outvoted = self.is_outvoted.then_some(Uncertainty::Outvoted);
+        self.uncertainty.or(outvoted).map_or(Ok(()), Err)
     }
 
     /// The running members that have all of these tags, in no particular order.

@@ -83,7 +83,7 @@ pub(crate) struct Publisher {
     partition: Option<Arc<Partition>>,
     blocked_peers: Arc<[NodeName]>,
     changed: bool,
-    /// Whether the published view has no uncertainty.
+    /// Whether the published view names the owners of keys.
     is_certain: bool,
     is_admitted: bool,
     manual_joins: u32,
@@ -116,6 +116,7 @@ impl Publisher {
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
+            is_outvoted: engine.is_outvoted(),
             hazards: engine.hazards().to_vec(),
             partition: None,
             blocked_peers: Arc::default(),
@@ -151,7 +152,7 @@ impl Publisher {
             partition: None,
             blocked_peers: Arc::default(),
             changed: true,
-            is_certain: engine.uncertainty().is_none(),
+            is_certain: engine.uncertainty().is_none() && !engine.is_outvoted(),
             is_admitted: engine.membership().admitted,
             manual_joins: 0,
             events: Vec::new(),
@@ -293,7 +294,7 @@ impl Publisher {
         }
         let mut has_left_members = false;
         if std::mem::take(&mut self.changed) {
-            let is_certain = engine.uncertainty().is_none();
+            let is_certain = engine.uncertainty().is_none() && !engine.is_outvoted();
             let was_certain = std::mem::replace(&mut self.is_certain, is_certain);
             self.changes.upsets += u64::from(was_certain != is_certain);
             let before = self.published.view.swap(Arc::new(self.view(engine)));
@@ -391,6 +392,7 @@ impl Publisher {
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
+            is_outvoted: engine.is_outvoted(),
             hazards: engine.hazards().to_vec(),
             partition: self.partition.clone(),
             blocked_peers: self.blocked_peers.clone(),

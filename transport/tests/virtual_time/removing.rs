@@ -1,8 +1,10 @@
 //! How a removal that did not happen is reported.
 
+use std::collections::BTreeMap;
+
 use convoke::engine::config::Tuning;
 use convoke::testing::Cluster;
-use convoke::{Node, Removal, RemoveError};
+use convoke::{Node, Removal, RemoveError, Uncertainty};
 use tokio::time::sleep;
 
 use crate::common::*;
@@ -26,6 +28,60 @@ async fn an_unconfirmed_removal_is_not_an_unknown_name() {
     let removal = node.remove_member(name).await;
     assert_eq!(removal, Err(RemoveError::Unconfirmed(name.clone())));
     assert!(node.view().member(name).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_assertion_does_not_skip_the_vote_of_a_node_with_quorum() {
+    let (cluster, nodes) = stored_fleet(3).await;
+    sleep(secs(5)).await;
+    cluster.cut_off([0]);
+    let name = nodes[2].name();
+    let removal = nodes[0].remove_member_without_quorum(name).await;
+    assert_eq!(removal, Err(RemoveError::Unconfirmed(name.clone())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_minority_names_no_owners_and_removes_nobody_until_the_caller_insists() {
+    let (cluster, nodes) = stored_fleet(5).await;
+    sleep(secs(5)).await;
+    let node = &nodes[0];
+    let tags = BTreeMap::new();
+    let mut changes = node.watch_owners(&tags);
+    cluster.cut_off([0, 1]);
+    sleep(secs(30)).await;
+    let view = changes.next().await.unwrap();
+    assert_eq!(view.try_owners("k", 5, &tags), Err(Uncertainty::Outvoted));
+    assert_eq!(view.uncertainty(), None);
+    assert_eq!(view.owners("k", 5).len(), 2);
+    assert_eq!(nodes[2].view().try_owners("k", 5, &tags).unwrap().len(), 3);
+
+    let name = nodes[4].name();
+    let refusal = node.remove_member(name).await.unwrap_err();
+    assert_eq!(refusal, RemoveError::Outvoted(name.clone()));
+    assert!(
+        refusal
+            .to_string()
+            .contains("Node::remove_member_without_quorum")
+    );
+    assert!(node.view().member(name).is_some());
+
+    let removal = node.remove_member_without_quorum(name).await;
+    assert_eq!(removal, Ok(Removal::Asserted));
+    // The running members are the same, so only the count of the voters wakes the watcher.
+    let view = within(secs(1), changes.next()).await.unwrap();
+    assert_eq!(view.try_owners("k", 5, &tags).unwrap().len(), 2);
+}
+
+/// After the first removal, the node is one of three.
+#[tokio::test(start_paused = true)]
+async fn a_command_with_several_names_is_judged_before_its_first_removal() {
+    let (cluster, nodes) = stored_fleet(4).await;
+    sleep(secs(5)).await;
+    cluster.cut_off([0, 1]);
+    sleep(secs(30)).await;
+    let names: Vec<_> = nodes[1..].iter().map(|it| it.name().clone()).collect();
+    let results = nodes[0].remove_members(&names, false).await.unwrap();
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
 }
 
 async fn fleet_with_long_timers(size: usize) -> (Cluster, Vec<Node>) {

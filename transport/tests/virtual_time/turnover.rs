@@ -15,7 +15,7 @@ async fn many_voters_are_removed_with_one_vote_and_a_result_for_each_name() {
     sleep(secs(5)).await;
     let (before, mut names) = (epoch(), vec![name("nobody@h"), nodes[0].name().clone()]);
     names.extend(nodes[3..].iter().map(|node| node.name().clone()));
-    let results = nodes[0].remove_members(&names).await.unwrap();
+    let results = nodes[0].remove_members(&names, false).await.unwrap();
     assert!(matches!(
         results[..2],
         [Err(RemoveError::Unknown(_)), Err(RemoveError::Myself)]

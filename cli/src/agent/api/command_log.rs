@@ -16,7 +16,7 @@ use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
 
 use super::access::{Caller, Source};
-use super::handlers::elections;
+use super::handlers::{elections, removals};
 use super::service::Service;
 use crate::model::credentials::RotateRequest;
 use crate::model::maintenance::MaintenanceRequest;
@@ -97,8 +97,8 @@ fn command(service: &Service, uri: &Uri, body: &[u8]) -> Option<(&'static str, S
             Some(("join", target.to_string()))
         }
         "cluster/leave" => on_this_node("leave"),
-        "cluster/force-leave" => removal(&[parse::<NodeRequest>(body)?.node]),
-        "cluster/removals" => removal(&parse::<RemovalsRequest>(body)?.nodes),
+        "cluster/force-leave" => removal(uri, &[parse::<NodeRequest>(body)?.node]),
+        "cluster/removals" => removal(uri, &parse::<RemovalsRequest>(body)?.nodes),
         "cluster/discovery" => on_this_node(match parse::<DiscoveryRequest>(body)?.action {
             DiscoveryAction::Enable => "discovery enable",
             DiscoveryAction::Disable => "discovery disable",
@@ -130,12 +130,17 @@ fn command(service: &Service, uri: &Uri, body: &[u8]) -> Option<(&'static str, S
     }
 }
 
-fn removal(words: &[String]) -> Option<(&'static str, String)> {
+fn removal(uri: &Uri, words: &[String]) -> Option<(&'static str, String)> {
     let names = words
         .iter()
         .map(|word| Some(local_name(word).ok()?.to_string()));
     let names: Vec<_> = names.collect::<Option<_>>()?;
-    (!names.is_empty()).then(|| ("force-leave", names.join(", ")))
+    let action = if removals::is_asserted(uri).ok()? {
+        "force-leave --without-quorum"
+    } else {
+        "force-leave"
+    };
+    (!names.is_empty()).then(|| (action, names.join(", ")))
 }
 
 fn result(status: StatusCode, body: &[u8]) -> String {

@@ -139,7 +139,7 @@ fn a_remedy_fits_its_cause() {
     convoke::setting_names::use_agent_keys();
     let remedy = |(status, facts): &(Status, Facts)| list(status, facts).remove(0).remedy;
     let mut unreachable = cause(Kind::NoQuorum);
-    assert!(remedy(&unreachable).contains("`convoke cluster force-leave c@h`"));
+    assert!(remedy(&unreachable).contains("`convoke cluster force-leave --without-quorum c@h`"));
     (unreachable.1.mismatched_seeds).push("192.0.2.1:4370".parse().unwrap());
     let refused = remedy(&unreachable);
     assert!(refused.contains("another secret") && !refused.contains("force-leave"));

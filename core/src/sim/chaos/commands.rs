@@ -94,7 +94,10 @@ impl Runner {
 
     pub(super) fn force_leave(&mut self, node: usize, by: usize) {
         let (name, stay) = (self.world.nodes[node].name.clone(), self.admission_of(node));
-        let done = self.world.tell(by, |engine, now| engine.remove(now, &name));
+        // The operator insists if the node is outvoted.
+        let done = self.world.tell(by, |engine, now| {
+            engine.remove_without_quorum(now, &name, None)
+        });
         if let Err(error) = done {
             self.log(format!("failed: {error}"));
             return;

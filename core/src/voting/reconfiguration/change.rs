@@ -77,6 +77,7 @@ impl Change<'_> {
         // A history begins with a vote, even if those who join a lone node leave its set as it is.
         let is_joined = fleet.roster.workers() > 0 && fleet.roster.present() > 1;
         let is_needed = self.renewing
+            || !self.removals.is_empty()
             || (is_joined && self.record.version().epoch == 0)
             || self.rival.is_some()
             || current.is_none_or(|current| self.differs(current, &set));
@@ -119,6 +120,7 @@ impl Change<'_> {
         };
         !self.renewing
             && !self.resigning
+            && self.removals.is_empty()
             && self.rival.is_none()
             && self.record.set().is_some_and(|set| {
                 set.keep_oldest == (policy == SplitBrain::KeepOldest)

@@ -1,8 +1,8 @@
 //! The `force-leave` commands that wait for a vote.
 //!
 //! A node that has quorum may be on the losing side of a partition that it has not noticed. To remove
-//! a voter, it therefore proposes a set without that voter, and announces the removal only once that
-//! set is chosen.
+//! a member, it therefore proposes a set without that member, and announces the removal only once that
+//! set is chosen. For a non-voter, the new set can have the same voters: the vote only proves the quorum.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +10,7 @@ use crate::member::Life;
 use crate::name::NodeId;
 use crate::time::Instant;
 use crate::voting::paxos::record::VoteRecord;
+use crate::voting::voters::Version;
 
 /// The progress of [`Engine::remove`](crate::Engine::remove).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,15 +27,37 @@ pub enum Removal {
     Unconfirmed,
 }
 
-/// At most one entry per voter: the version to remove, and when to give up.
+/// At most one entry per member.
 #[derive(Debug, Default)]
-pub(in crate::voting) struct Removals(BTreeMap<NodeId, (Life, Instant)>);
+pub(in crate::voting) struct Removals(BTreeMap<NodeId, Request>);
+
+#[derive(Debug)]
+struct Request {
+    /// The member version to remove.
+    life: Life,
+    /// The voter set at the time of the command.
+    version: Version,
+    deadline: Instant,
+}
 
 impl Removals {
     /// A repeated removal keeps its deadline, because the first command is still waiting for the result.
-    pub(in crate::voting) fn insert(&mut self, id: NodeId, life: Life, deadline: Instant) {
-        let deadline = self.0.get(&id).map_or(deadline, |&(_, first)| first);
-        self.0.insert(id, (life, deadline));
+    pub(in crate::voting) fn insert(
+        &mut self,
+        id: NodeId,
+        life: Life,
+        version: Version,
+        deadline: Instant,
+    ) {
+        let deadline = self.0.get(&id).map_or(deadline, |first| first.deadline);
+        self.0.insert(
+            id,
+            Request {
+                life,
+                version,
+                deadline,
+            },
+        );
     }
 
     pub(in crate::voting) fn contains(&self, id: NodeId) -> bool {
@@ -46,19 +69,21 @@ impl Removals {
     }
 
     pub(in crate::voting) fn deadline(&self) -> Option<Instant> {
-        self.0.values().map(|&(_, deadline)| deadline).min()
+        self.0.values().map(|request| request.deadline).min()
     }
 
     pub(in crate::voting) fn expire(&mut self, now: Instant) {
-        self.0.retain(|_, (_, deadline)| now < *deadline);
+        self.0.retain(|_, request| now < request.deadline);
     }
 
-    /// Takes a member that is no longer in the voter set.
+    /// Takes a member that has no seat in a set that was chosen after the command.
     pub(in crate::voting) fn take_unseated(
         &mut self,
         record: &VoteRecord,
     ) -> Option<(NodeId, Life)> {
-        let id = *self.0.keys().find(|&&id| !record.may_seat(id))?;
-        self.0.remove(&id).map(|(life, _)| (id, life))
+        let mut requests = self.0.iter();
+        let (&id, _) =
+            requests.find(|&(&id, it)| it.version != record.version() && !record.may_seat(id))?;
+        self.0.remove(&id).map(|request| (id, request.life))
     }
 }

@@ -21,6 +21,15 @@ fn remove(world: &mut World, by: usize, node: usize) -> Removal {
         .expect("it is a member")
 }
 
+fn remove_without_quorum(world: &mut World, by: usize, node: usize) -> Removal {
+    let name = world.nodes[node].name.clone();
+    world
+        .tell(by, |engine, now| {
+            engine.remove_without_quorum(now, &name, None)
+        })
+        .expect("it is a member")
+}
+
 fn removal(world: &World, by: usize, node: usize) -> Removal {
     world.nodes[by].engine().removal(&world.nodes[node].name)
 }
@@ -166,7 +175,7 @@ fn a_removal_is_announced_only_after_the_vote() {
     world.run_for(world.config.suspicion_max);
     assert_eq!(removal(&world, 0, 3), Removal::Unconfirmed);
     assert_eq!(world.nodes[0].engine().tombstones().len(), 1);
-    assert_eq!(remove(&mut world, 0, 3), Removal::Asserted);
+    assert_eq!(remove_without_quorum(&mut world, 0, 3), Removal::Asserted);
     world.run_for(s(2));
     assert_eq!(with_quorum(&world), [0, 1, 4]);
 }
@@ -198,7 +207,10 @@ fn the_removals_of_a_recovery_may_be_run_on_any_nodes_of_the_side() {
     for (by, node) in [(0, 2), (1, 3), (0, 4), (joiner, 5)] {
         world.run_for(s(2));
         assert!(with_quorum(&world).is_empty());
-        assert_eq!(remove(&mut world, by, node), Removal::Asserted);
+        assert_eq!(
+            remove_without_quorum(&mut world, by, node),
+            Removal::Asserted
+        );
     }
     world.run_for(s(5));
     assert_eq!(with_quorum(&world), [0, 1, joiner]);

@@ -367,11 +367,13 @@ fn force_leave_of_the_named_voters_restores_quorum() {
                 .reason()
                 .unwrap()
                 .to_string()
-                .contains("Node::remove_member")
+                .contains("Node::remove_member_without_quorum")
         );
         for name in status.unreachable() {
             world
-                .tell(0, |engine, now| engine.remove(now, &name))
+                .tell(0, |engine, now| {
+                    engine.remove_without_quorum(now, &name, None)
+                })
                 .unwrap();
         }
         world.run_for(s(5));
@@ -400,7 +402,9 @@ fn force_leave_does_not_wait_for_the_votes_that_failed_before_it() {
         world.run_for(s(40) + ms(seed * 700));
         assert!(with_quorum(&world).is_empty());
         let name = world.nodes[2].name.clone();
-        let removed = world.tell(seed as usize % 2, |engine, now| engine.remove(now, &name));
+        let removed = world.tell(seed as usize % 2, |engine, now| {
+            engine.remove_without_quorum(now, &name, None)
+        });
         removed.unwrap();
         world.run_for(s(1));
         assert_eq!(with_quorum(&world), [0, 1], "seed {seed}");

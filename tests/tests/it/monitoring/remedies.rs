@@ -101,7 +101,7 @@ fn a_side_that_its_static_quorum_has_downed_follows_both_remedies() {
     lose_two(&mut nodes);
     nodes[0].wait_for_status_line(&["force-leave", "then see no_quorum"]);
     for lost in &nodes[1..] {
-        let removal = ["cluster", "force-leave", &lost.name];
+        let removal = ["cluster", "force-leave", "--without-quorum", &lost.name];
         nodes[0].convoke(&removal).expect_code(0);
     }
     lower_the_rule(&mut nodes[0]);

@@ -187,7 +187,7 @@ fn sides_that_removed_each_other_stay_apart_and_a_join_leads_from_one_to_the_oth
     });
     for (by, others) in [(&most[0], few), (&few[0], most)] {
         for other in others {
-            let removed = by.convoke(&["cluster", "force-leave", &other.name]);
+            let removed = by.convoke(&["cluster", "force-leave", "--without-quorum", &other.name]);
             removed.expect_code(0);
         }
     }

@@ -133,7 +133,10 @@ async fn lose_all_but_the_first(cluster: &Cluster) -> Node {
     join_all(lost.iter().map(Host::power_off)).await;
     sleep(secs(15)).await;
     for host in lost {
-        survivor.remove_member(&host.name()).await.unwrap();
+        survivor
+            .remove_member_without_quorum(&host.name())
+            .await
+            .unwrap();
     }
     settle(cluster).await;
     survivor

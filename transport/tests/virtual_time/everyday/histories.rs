@@ -257,7 +257,10 @@ impl History {
         sleep(secs(15)).await;
         let survivor = self.cluster[0].node();
         for (host, _) in &lost {
-            survivor.remove_member(&host.name()).await.unwrap();
+            survivor
+                .remove_member_without_quorum(&host.name())
+                .await
+                .unwrap();
         }
         self.expect_ready(true).await;
         sleep(secs(6)).await;

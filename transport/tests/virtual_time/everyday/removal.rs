@@ -149,7 +149,11 @@ async fn empty_replacements_of_removed_nodes_join() {
         join_all(lost.iter().map(Host::power_off)).await;
         sleep(secs(15)).await;
         for host in lost {
-            cluster[0].node().remove_member(&host.name()).await.unwrap();
+            cluster[0]
+                .node()
+                .remove_member_without_quorum(&host.name())
+                .await
+                .unwrap();
             host.erase();
             host.set_discovery_delay(ms(rng.choice([0, 0, 40, 4900]).unwrap()));
         }

@@ -1,11 +1,13 @@
 //! The rows of the table in which members stop, fail or restart.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use convoke::elections::LEASE_DEFAULT;
 use convoke::testing::Host;
-use convoke::{Bootstrap, Node};
+use convoke::{Bootstrap, Node, Uncertainty, View};
 use futures_util::future::{join_all, select_all};
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::sheet::Sheet;
@@ -32,6 +34,43 @@ async fn a_rolling_restart() {
             let node = host.start().await.unwrap();
             sheet.ready(&cluster, secs(1)).await;
             sheet.leader(&node, secs(1)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_start_restart_or_single_failure_leaves_a_node_outvoted() {
+    let is_outvoted =
+        |view: &View| view.try_owners("k", 1, &BTreeMap::new()) == Err(Uncertainty::Outvoted);
+    for case @ (size, setup) in cases(&[1, 2, 3, 13]) {
+        let cluster = setup.hosts(size);
+        let watchers = RefCell::new(JoinSet::new());
+        let start = async |host: &Host| {
+            let node = host.start().await.unwrap();
+            // Each watcher ends when its node stops.
+            let watcher = async move { node.wait_for(is_outvoted).await.is_some() };
+            watchers.borrow_mut().spawn(watcher);
+        };
+        join_all(cluster.hosts().iter().map(start)).await;
+        settle(&cluster).await;
+        for host in cluster.hosts() {
+            host.stop().await;
+            start(host).await;
+            cluster.converged(PATIENCE).await.unwrap();
+        }
+        settle(&cluster).await;
+        for is_silent in [false, true] {
+            if is_silent {
+                cluster[0].power_off().await;
+            } else {
+                cluster[0].kill().await;
+            }
+            sleep(secs(20)).await;
+            start(&cluster[0]).await;
+            settle(&cluster).await;
+        }
+        while let Some(was_outvoted) = watchers.borrow_mut().try_join_next() {
+            assert!(!was_outvoted.unwrap(), "{case:?}");
         }
     }
 }

@@ -107,7 +107,9 @@ async fn recover(cluster: &Cluster, survivor: &Host) {
     let has_no_quorum = |node: &Node| !node.view().quorum();
     (cluster.wait_for(PATIENCE, has_no_quorum).await).unwrap();
     for host in others {
-        node.remove_member(&host.name()).await.unwrap();
+        node.remove_member_without_quorum(&host.name())
+            .await
+            .unwrap();
         host.erase();
     }
     token(survivor).await;

@@ -230,7 +230,9 @@ fn tokens_rise_through_a_forced_recovery_and_a_rebuild() {
     for lost in 0..2 {
         let name = world.nodes[lost].name.clone();
         world
-            .tell(2, |engine, now| engine.remove(now, &name))
+            .tell(2, |engine, now| {
+                engine.remove_without_quorum(now, &name, None)
+            })
             .unwrap();
     }
     await_term(&mut world, 2);

@@ -81,6 +81,11 @@ fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal()
         "permanently gone and the cluster runs nowhere else",
     );
     page.sees("#dialog-text", "even if they are the majority");
+    page.click_button("Remove");
+    page.sees("#dialog-error", "nobody was removed");
+    page.click("#dialog-assertion");
+    page.click_button("Remove");
+    page.sees("#detail", "was removed");
 }
 
 fn submit(page: &mut Browser, field: &str, text: &str) {

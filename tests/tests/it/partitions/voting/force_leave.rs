@@ -24,14 +24,17 @@ fn lose_majority(fleet: &Fleet) -> Vec<Node> {
 
 fn recover(fleet: &Fleet, survivors: &[Node]) {
     let lost = [3, 4, 5].map(|n| fleet.name(n));
-    wait_for_explanation(&survivors[0], &[&lost.join(", "), "cluster force-leave"]);
+    wait_for_explanation(
+        &survivors[0],
+        &[&lost.join(", "), "cluster force-leave --without-quorum"],
+    );
     wait("the lost voters are listed", survivors, |status| {
         status.cluster.voting.unreachable == lost
     });
     let epoch = || survivors[0].view().cluster.voting.epoch;
     let before = epoch();
     for name in &lost[..2] {
-        let run = survivors[0].convoke(&["cluster", "force-leave", name]);
+        let run = survivors[0].convoke(&["cluster", "force-leave", "--without-quorum", name]);
         assert!(run.stdout.contains("You have asserted"), "{}", run.stdout);
         run.expect_code(0);
     }
@@ -41,9 +44,26 @@ fn recover(fleet: &Fleet, survivors: &[Node]) {
 }
 
 #[test]
-fn force_leave_restores_quorum() {
+fn force_leave_restores_quorum_only_with_the_assertion() {
     let fleet = Fleet::new();
-    recover(&fleet, &lose_majority(&fleet));
+    let survivors = lose_majority(&fleet);
+    let lost = [3, 4, 5].map(|n| fleet.name(n));
+    wait("the lost voters are listed", &survivors, |status| {
+        status.cluster.voting.unreachable == lost
+    });
+    for count in [1, 3] {
+        let names: Vec<_> = lost[..count].iter().map(String::as_str).collect();
+        let run = survivors[0].convoke(&[&["cluster", "force-leave"], &names[..]].concat());
+        let command = format!(
+            "`convoke cluster force-leave --without-quorum {}`",
+            names.join(" ")
+        );
+        assert_eq!(run.stderr.matches(&command).count(), 1, "{}", run.stderr);
+        run.expect_code(1).expect_complaint(&["nobody was removed"]);
+    }
+    survivors[0].wait_for_log(&["force-leave", r#"result="outvoted""#]);
+    recover(&fleet, &survivors);
+    survivors[0].wait_for_log(&[r#"action="force-leave --without-quorum""#]);
 }
 
 #[test]

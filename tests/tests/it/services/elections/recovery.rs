@@ -25,7 +25,7 @@ fn tokens_rise_when_a_stale_node_recovers_alone() {
     // An hour has passed.
     nodes[3].restart_as(|launch| launch.with_clock(3600));
     for lost in &nodes[..3] {
-        let removal = nodes[3].convoke(&["cluster", "force-leave", &lost.name]);
+        let removal = nodes[3].convoke(&["cluster", "force-leave", "--without-quorum", &lost.name]);
         removal.expect_code(0);
     }
     let after = token_of(&nodes[3]);
