@@ -288,7 +288,11 @@ fn a_lost_quorum_names_the_voters_to_start_and_the_members_that_cannot_help() {
     facts.standbys.push(status.local.clone());
     let conditions = list(&status, &facts);
     assert!(conditions[0].details[0].ends_with("cannot restore quorum: a@h"));
-    assert!(conditions[0].remedy.contains("force-leave c@h"));
+    assert!(
+        conditions[0]
+            .remedy
+            .contains("force-leave --without-quorum c@h")
+    );
     assert!(conditions[1].remedy.starts_with("See no_quorum"));
 }
 
@@ -324,7 +328,16 @@ fn a_remedy_removes_several_members_with_one_command() {
         remedy::of_no_margin(2, &facts).unwrap(),
     ];
     for text in remedies {
-        assert!(text.contains("force-leave c@h d@h`"), "{text}");
+        // Only the remedies for a node without quorum make the assertion.
+        let flag = if text.contains("runs nowhere else") {
+            " --without-quorum"
+        } else {
+            ""
+        };
+        assert!(
+            text.contains(&format!("force-leave{flag} c@h d@h`")),
+            "{text}"
+        );
     }
 
     let rack: Vec<NodeName> = (100..300)

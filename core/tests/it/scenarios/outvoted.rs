@@ -71,6 +71,19 @@ fn a_side_is_outvoted_if_the_others_could_have_a_quorum() {
 }
 
 #[test]
+fn half_of_the_voters_are_not_outvoted_after_a_power_cut() {
+    let mut world = settled(4, 6, Config::lan());
+    (0..6).for_each(|node| world.crash(node));
+    world.start(0);
+    world.run_for(s(8));
+    assert_eq!(outvoted(&world), [0]);
+    (1..3).for_each(|node| world.start(node));
+    world.run_for(s(10));
+    assert_eq!(outvoted(&world), [0; 0]);
+    assert_eq!(remove(&mut world, 0, 5), Ok(Removal::Asserted));
+}
+
+#[test]
 fn the_half_that_loses_a_tie_is_outvoted() {
     for size in [2, 4] {
         let config = Config {

@@ -12,6 +12,14 @@ fn force_leave(world: &mut World, by: usize, subject: usize) -> Result<(), Force
     world.tell(by, |engine, now| engine.remove(now, &name).map(drop))
 }
 
+/// Removes a member even if the node is outvoted.
+fn insist(world: &mut World, by: usize, subject: usize) -> Result<(), ForceLeaveError> {
+    let name = world.nodes[subject].name.clone();
+    world.tell(by, |engine, now| {
+        engine.remove_without_quorum(now, &name, None).map(drop)
+    })
+}
+
 fn was_removed(world: &World, number: usize) -> bool {
     world.nodes[number]
         .signals
@@ -233,7 +241,7 @@ fn of_sides_that_removed_each_other_one_joins_the_other_and_expels_nobody() {
             .clone()
             .for_each(|n| force_leave(&mut world, 0, n).expect("it is failed"));
         left.clone()
-            .for_each(|n| force_leave(&mut world, one, n).expect("it is failed"));
+            .for_each(|n| insist(&mut world, one, n).expect("it is failed"));
         world.run_for(s(1));
         world.network.mend();
         world.run_for(s(8));
@@ -259,7 +267,7 @@ fn a_node_that_changes_sides_carries_no_removal_from_its_former_side() {
         world.network.cut_into(&[vec![0, 1, 2], vec![3, 4]]);
         world.run_for(s(14));
         for (by, subject) in [(0, 3), (0, 4), (3, 0), (3, 1), (3, 2)] {
-            force_leave(&mut world, by, subject).expect("it is failed");
+            insist(&mut world, by, subject).expect("it is failed");
         }
         world.run_for(s(1));
         world.network.mend();
@@ -370,7 +378,7 @@ fn a_removal_on_an_isolated_node_reaches_the_first_peer_that_returns() {
     (0..3).for_each(|n| world.crash(n));
     world.start(0);
     world.run_for(s(1));
-    force_leave(&mut world, 0, 2).expect("it was a member");
+    insist(&mut world, 0, 2).expect("it was a member");
     world.start(1);
     let met = world.run_until(s(20), |w| w.health(0, 1) == Health::Alive);
     assert!(met.is_some(), "{}", world.describe());

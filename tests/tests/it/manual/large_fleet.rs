@@ -159,7 +159,13 @@ fn a_recovery_by_force_leave_survives_a_crash_right_after_it() {
     Node::kill_together(&mut nodes[1..]);
     nodes[0].wait_for_metric("convoke_quorum", 0..=0);
     nodes[0]
-        .convoke(&["cluster", "force-leave", &nodes[1].name, &nodes[2].name])
+        .convoke(&[
+            "cluster",
+            "force-leave",
+            "--without-quorum",
+            &nodes[1].name,
+            &nodes[2].name,
+        ])
         .expect_code(0);
     nodes[0].kill();
     nodes[0].restart_as(|launch| launch);

@@ -203,7 +203,7 @@ fn a_removal_on_an_isolated_node_says_so_and_reaches_returning_peers() {
     members[2].kill();
     members[0].restart();
     let (missing, rest) = (members[2].name.clone(), members[1].name.clone());
-    let removed = members[0].convoke(&["cluster", "force-leave", &missing]);
+    let removed = members[0].convoke(&["cluster", "force-leave", "--without-quorum", &missing]);
     removed.expect_code(0);
     assert!(
         removed

@@ -178,7 +178,11 @@ async fn a_new_node_that_is_removed_before_it_has_had_quorum_stays_out() {
         sleep(secs(15)).await;
         let node = cluster[4].start().await.unwrap();
         sleep(if has_formed { ms(200) } else { secs(4) }).await;
-        cluster[0].node().remove_member(node.name()).await.unwrap();
+        cluster[0]
+            .node()
+            .remove_member_without_quorum(node.name())
+            .await
+            .unwrap();
         join_all(cluster.hosts()[1..4].iter().map(Host::start)).await;
         sleep(secs(30)).await;
         assert_shut_out(&node);

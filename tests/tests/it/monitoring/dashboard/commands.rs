@@ -82,6 +82,8 @@ fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal()
     );
     page.sees("#dialog-text", "even if they are the majority");
     page.click_button("Remove");
+    page.sees("#dialog-error", "read-only");
+    submit(page, "#dialog-token", &nodes[0].http_token());
     page.sees("#dialog-error", "nobody was removed");
     page.click("#dialog-assertion");
     page.click_button("Remove");

@@ -154,7 +154,10 @@ async fn a_joiner_becomes_ready_when_its_dead_target_is_removed() {
     assert!(joined.is_err());
     sleep(secs(30)).await;
     assert!(!is_ready(&joiner));
-    joiner.remove_member(&testbed[1].name()).await.unwrap();
+    joiner
+        .remove_member_without_quorum(&testbed[1].name())
+        .await
+        .unwrap();
     testbed.wait(secs(10), [0], |_, _| is_ready(&joiner)).await;
 }
 
