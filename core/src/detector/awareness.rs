@@ -6,7 +6,8 @@
 //!
 //! The gate applies among five or more live members, because among fewer all others may really be dead.
 //! It opens after `silence_max`, three minutes by default. The node then marks all members failed, and
-//! later returns as a side of one.
+//! later returns as a side of one. A node that may serve alone does not wait: nothing else would stop it
+//! from naming dead members as owners.
 //!
 //! Time in which the node could not hear a refutation must not count against a suspect. After a silence
 //! or a pause, the node therefore extends its suspicions by that time. It does not query its peers when
@@ -18,7 +19,7 @@
 
 use std::time::Duration;
 
-use crate::config::Config;
+use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::sizes::GATE_PRESENT_MIN;
 use crate::time::Instant;
 
@@ -104,10 +105,10 @@ impl Awareness {
         &self,
         since: Instant,
         present: usize,
-        silence_max: Duration,
+        gate_timeout: Duration,
         now: Instant,
     ) -> bool {
-        !self.is_gated(present) || self.heard > since || self.silence(now) >= silence_max
+        !self.is_gated(present) || self.heard > since || self.silence(now) >= gate_timeout
     }
 
     /// Whether the node is connected well enough to declare a failure. It needs a recent packet,
@@ -128,7 +129,18 @@ impl Awareness {
             && now.since(self.answered) <= config.silence_min * REPLY_AGE_SILENCES;
         let hears = silence <= config.silence_min && answered;
         let waited = silence.max(now.since(suspected));
-        !self.is_gated(present) || hears || waited >= config.silence_max
+        !self.is_gated(present) || hears || waited >= gate_timeout(config)
+    }
+}
+
+/// The silence after which the gate opens.
+pub(super) fn gate_timeout(config: &Config) -> Duration {
+    let is_quorum_alone = matches!(config.quorum, QuorumRule::None | QuorumRule::Static(..=1));
+    // A split-brain policy takes an isolated node down, whatever its member list says.
+    if is_quorum_alone && config.split_brain == SplitBrain::Off {
+        Duration::ZERO
+    } else {
+        config.silence_max
     }
 }
 

@@ -268,6 +268,8 @@ fn deadline(cx: &Context<'_>, flaps: &Flaps, id: NodeId, suspicion: &Suspicion) 
     if suspicion.is_refused(cx.config) {
         deadline + cx.overload.extra(cx.config.probe_timeout_min)
     } else {
-        deadline
+        // Every node accepts a declaration, so the shortest timer would otherwise decide for all.
+        let announced = cx.roster.announcement(id).words.pause;
+        deadline.max(suspicion.since() + announced.duration())
     }
 }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use convoke_core::release::Pause;
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt, stream};
@@ -150,6 +151,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let mut local_state = LocalState::default();
     local_state.keys.holds_keys = has_keys;
     local_state.is_worker = !options.voter;
+    local_state.pause = Pause::of(&options.engine);
     local_state.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
     let mut checkpointer = Checkpointer::new(&options, remembered.as_ref());
     let (has_former_keys, separation) = remembered

@@ -26,7 +26,7 @@ fn announced_versions_match_the_release() {
                 is_unready,
             },
             withdrawal: (!is_unready).then_some(reason),
-            is_worker: false,
+            ..LocalState::default()
         };
         let expected = released.replace("0.1.5", env!("CARGO_PKG_VERSION"));
         assert_eq!(local_state.version(), expected);
@@ -58,6 +58,7 @@ fn the_versions_of_workers_match_the_release() {
             },
             withdrawal,
             is_worker: true,
+            ..LocalState::default()
         };
         let expected = released.replace("0.1.6", env!("CARGO_PKG_VERSION"));
         assert_eq!(local_state.version(), expected);

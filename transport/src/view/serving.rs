@@ -4,7 +4,7 @@
 
 use std::fmt;
 
-use convoke_core::release::{Announcement, Status, Words};
+use convoke_core::release::{Announcement, Pause, Status, Words};
 
 /// Why a running member is not serving, by its own account. If several reasons hold, it announces the
 /// first.
@@ -59,6 +59,7 @@ pub(crate) struct LocalState {
     pub(crate) withdrawal: Option<NotServing>,
     /// The opposite of [`Options::voter`](crate::Options::voter).
     pub(crate) is_worker: bool,
+    pub(crate) pause: Pause,
 }
 
 /// The part of a [`LocalState`] that the services decide.
@@ -75,6 +76,7 @@ impl LocalState {
         let words = Words {
             status: reason.map(NotServing::status),
             is_worker: self.is_worker,
+            pause: self.pause,
             holds_keys: self.keys.holds_keys,
         };
         words.version()
@@ -83,6 +85,7 @@ impl LocalState {
 
 #[cfg(test)]
 mod tests {
+    use convoke_core::Config;
     use convoke_core::services::{may_hold_keys, release_of};
 
     use super::NotServing::{CheckFailing, Maintenance, Unready};
@@ -108,6 +111,7 @@ mod tests {
                     keys,
                     withdrawal,
                     is_worker: nonvoter,
+                    pause: Pause::of(&Config::wan()),
                 }
                 .version();
                 assert_eq!(Announcement::parse(&version).words.is_worker, nonvoter);

@@ -6,9 +6,8 @@
 //! 1. One for each running member that gains a seat, beyond the third seat. A new host that was seated
 //!    shortly before the failure was declared counts too, so a prompt successor is as good as a late one.
 //! 2. One more if the set is even. Each majority of 2k voters contains a majority of any 2k − 1 of them, so
-//!    that costs nothing. If the oldest voter breaks ties, half of the set can be a quorum, so this waits
-//!    until a member has arrived. So it does under a static quorum, which counts members and gains nothing from
-//!    a smaller set.
+//!    that costs no majority. A static quorum counts members and gains nothing from a smaller set, so there
+//!    this waits until a member has arrived.
 //! 3. In a sample of [`VOTERS_MAX`], only after as many members have arrived. A sample always has members
 //!    without a seat, and if they took seats during a partition, the voters would gather on one side.
 //!
@@ -83,7 +82,7 @@ pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     let early = early_successors(change, staying, since);
     let mut count = surplus(staying.len() - early, new + early);
     let is_static = matches!(fleet.config.quorum, QuorumRule::Static(_));
-    if (fleet.age_decides(set) || is_static) && arrivals().count() == 0 {
+    if is_static && arrivals().count() == 0 {
         count = count.min(new);
     }
     failed.take(count).collect()

@@ -1,8 +1,8 @@
 //! Links that go down for seconds, or flap, are not taken for overload.
 
-use convoke_core::Config;
 use convoke_core::config::QuorumRule;
 use convoke_core::sim::Health;
+use convoke_core::{Config, Event};
 
 use super::overload::delay;
 use super::voting::{ever_lost_quorum, with_quorum};
@@ -99,6 +99,45 @@ fn where_one_node_is_a_quorum_flapping_costs_none_but_a_choked_link_slows() {
             let slowed = world.run_until(s(120), is_any_slowed);
             assert!(slowed.is_some(), "{quorum:?}, seed {seed}");
         }
+    }
+}
+
+#[test]
+fn where_one_node_is_a_quorum_a_lone_survivor_soon_lists_only_itself() {
+    for quorum in [QuorumRule::None, QuorumRule::Static(1)] {
+        for (size, limit) in [(5, s(10)), (12, s(12)), (64, s(40))] {
+            for seed in 0..4 {
+                let mut world = settled_under(seed, size, quorum);
+                (1..size).for_each(|node| world.crash(node));
+                let took = world.run_until(limit, |world| world.agree(&[0]));
+                assert!(took.is_some(), "{quorum:?}, {size}, seed {seed}");
+            }
+        }
+    }
+}
+
+/// It cannot tell its isolation from the death of the others, and so declares them failed.
+#[test]
+fn where_one_node_is_a_quorum_a_node_that_reconnects_fails_nobody_for_the_others() {
+    for (size, seconds) in [5, 12, 32]
+        .into_iter()
+        .flat_map(|size| (1..=20).map(move |n| (size, n * 2)))
+    {
+        let mut world = settled_under(seconds, size, QuorumRule::None);
+        let since = world.now;
+        world.network.cut_into(&[group(0, 1), group(1, size)]);
+        world.run_for(s(seconds));
+        world.network.mend();
+        world.run_for(s(15));
+        assert!(world.is_converged(), "{size} members, {seconds} s");
+        let is_wrong = |(at, event): &(_, Event)| match event {
+            Event::MemberFailed { member, .. } => {
+                *at >= since && member.name != world.nodes[0].name
+            }
+            _ => false,
+        };
+        let mut events = world.nodes[1..].iter().flat_map(|node| &node.events);
+        assert!(!events.any(is_wrong), "{size} members, {seconds} s");
     }
 }
 

@@ -146,6 +146,34 @@ fn forged_refusals_do_not_fail_a_briefly_paused_process() {
     assert_eq!(world.count("failed", since), 0, "{}", world.describe());
 }
 
+/// The timers and the loss of the process test `forged_refusals_fail_nobody`, on a machine that stalls.
+#[test]
+fn with_forged_refusals_the_probe_timeout_decides_which_pause_is_survived() {
+    let failures = |timeout: std::time::Duration, seed| {
+        let config = Config {
+            probe_interval: timeout,
+            probe_timeout_min: timeout,
+            probe_timeout_max: timeout,
+            silence_min: timeout * 3 / 2,
+            ..Config::lan()
+        };
+        let mut world = settled(seed, 12, config);
+        world.network.refusals_forged = true;
+        world.network.loss = 0.2;
+        let since = world.now;
+        world.run_for(s(15) + ms(300 * seed));
+        world.pause(5);
+        world.run_for(ms(2900));
+        world.resume(5);
+        world.run_for(s(12));
+        world.count("failed", since)
+    };
+    assert!((0..20).any(|seed| failures(s(1), seed) > 0));
+    for seed in 0..20 {
+        assert_eq!(failures(s(6), seed), 0, "seed {seed}");
+    }
+}
+
 /// With refusals forged on the path, a paused process looks like a killed one. It refutes as soon
 /// as it resumes. The transport rejects refusals from off-path attackers.
 #[test]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use convoke_core::Config;
 use convoke_core::config::Tuning;
+use convoke_core::release::{Pause, Words};
 use convoke_core::sim::Health;
 
 use super::{World, ms, s, scaled, seeded};
@@ -100,6 +101,54 @@ fn a_pause_as_long_as_detection_takes_is_taken_for_a_crash() {
         pause(&mut world, sleeper, config.detect_within());
         world.count("failed", since) > 0
     });
+}
+
+/// Four members that tolerate and announce a pause of 10 s, and `defaults` members with default timers.
+fn mixed(seed: u64, defaults: usize) -> World {
+    let tuning = Tuning {
+        detect_within: None,
+        tolerate_pause: Some(s(10)),
+    };
+    let mut world = seeded::new(seed);
+    world.config = Config::lan().tuned(tuning).expect("it is possible");
+    world.grow(4);
+    let words = Words {
+        pause: Pause::of(&world.config),
+        ..Words::default()
+    };
+    for node in 0..4 {
+        world.tell(node, |engine, now| {
+            engine.set_version(now, &words.version())
+        });
+    }
+    world.config = Config::lan();
+    for _ in 0..defaults {
+        let node = world.add();
+        world.join(node, 0).expect("the network is whole");
+    }
+    world.run_for(s(25) + ms(997 * seed));
+    world
+}
+
+#[test]
+fn members_with_default_timers_tolerate_the_pause_that_another_announces() {
+    for (seed, defaults) in (0..4).flat_map(|seed| [(seed, 1), (seed, 20)]) {
+        let mut world = mixed(seed, defaults);
+        let since = world.now;
+        pause(&mut world, 2, s(10));
+        assert_eq!(world.count("failed", since), 0, "{defaults}, seed {seed}");
+    }
+}
+
+#[test]
+fn an_announced_pause_delays_only_the_silent_crash_of_its_own_member() {
+    let crash: fn(&mut World, usize) = World::crash;
+    for (stop, node, limit) in [(crash, 2, s(13)), (crash, 9, s(6)), (World::kill, 2, s(1))] {
+        let mut world = mixed(1, 20);
+        stop(&mut world, node);
+        let took = world.run_until(limit, |w| w.all_hold(node, Health::Failed));
+        assert!(took.is_some(), "n{node} within {limit:?}");
+    }
 }
 
 fn pause(world: &mut World, sleeper: usize, time: Duration) {

@@ -346,16 +346,45 @@ fn a_restart_of_a_voter_unseats_nobody_in_a_sample() {
 }
 
 #[test]
-fn where_the_oldest_breaks_ties_only_a_successor_makes_an_even_set_odd() {
-    let config = Config {
+fn where_the_oldest_breaks_ties_four_voters_survive_any_two_crashes_in_a_row() {
+    for (first, second) in (0..4).flat_map(|first| (1..4).map(move |by| (first, (first + by) % 4)))
+    {
+        let mut world = settled(1, 4, tie_to_oldest());
+        for node in [first, second] {
+            world.crash(node);
+            world.run_for(s(20));
+        }
+        assert_eq!(with_quorum(&world), world.running(), "{first}, {second}");
+    }
+    assert_survives(4, 1, s(10), |seed| settled(seed, 3, tie_to_oldest()));
+}
+
+/// The voter that is cut off still holds the set of four, in which it may win a tie with any other voter.
+#[test]
+fn a_voter_that_has_yielded_its_seat_wins_no_tie() {
+    for (unseated, partner) in (0..4).flat_map(|node| (1..4).map(move |by| (node, (node + by) % 4)))
+    {
+        let mut world = settled(1, 4, tie_to_oldest());
+        let without = |side: &[usize]| (0..4).filter(|node| !side.contains(node)).collect();
+        world
+            .network
+            .cut_into(&[vec![unseated], without(&[unseated])]);
+        world.run_for(s(20));
+        let pair = vec![unseated, partner];
+        let rest: Vec<usize> = without(&pair);
+        world.network.mend();
+        world.network.cut_into(&[pair, rest.clone()]);
+        world.run_for(world.config.quorum_overlap_max());
+        let wrong = world.run_until(s(30), |world| with_quorum(world) != rest);
+        assert_eq!(wrong, None, "{unseated} and {partner}");
+    }
+}
+
+fn tie_to_oldest() -> Config {
+    Config {
         quorum_tie: QuorumTie::Oldest,
         ..Config::lan()
-    };
-    let mut world = settled(1, 4, config.clone());
-    world.crash(3);
-    world.run_for(s(60));
-    assert_eq!(voters(&world), group(0, 4));
-    assert_survives(4, 1, s(10), |seed| settled(seed, 3, config.clone()));
+    }
 }
 
 #[test]

@@ -44,9 +44,16 @@ fn expect_forged(testbed: &Testbed) {
 /// Packet loss causes port checks, and every one of them gets a forged refusal.
 #[test]
 fn forged_refusals_fail_nobody() {
-    // Use relaxed timers: with these refusals, a process that stalls for 0.4 s looks like a crashed
-    // one.
-    let testbed = Testbed::start_as(Launch::with_long_probe_timeout);
+    // These refusals are valid, so a process that stalls for half of the probe timeout can look like a
+    // killed one. With 6 s, it survives the same stall as in the tests without refusals. The simulator
+    // tests the default timers.
+    let testbed = Testbed::start_as(|launch| {
+        launch
+            .env("CONVOKE_DETECTOR_PROBE_INTERVAL", "6s")
+            .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MIN", "6s")
+            .env("CONVOKE_DETECTOR_PROBE_TIMEOUT_MAX", "6s")
+            .env("CONVOKE_DETECTOR_SILENCE_MIN", "9s")
+    });
     forge(&testbed, "");
     fails_nobody(&testbed, 20);
     expect_forged(&testbed);

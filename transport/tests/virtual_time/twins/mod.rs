@@ -1,8 +1,8 @@
 //! Twins of the slow tests of real processes in `tests/tests/it`.
 //!
 //! A twin has the name, the cluster size, the fault and the settings of its original, and adds a time
-//! limit to each step. Hosts count from 0 here, and from 1 there. `meetings` and `outages` use the same testbed for more
-//! cases than real processes could run.
+//! limit to each step. Hosts count from 0 here, and from 1 there. `meetings`, `outages` and `timers` use the same
+//! testbed for more cases than real processes could run.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 mod apart;
@@ -22,6 +22,7 @@ mod settings;
 mod split_brain;
 mod splits;
 mod testbed;
+mod timers;
 mod views;
 mod voting;
 mod workers;
