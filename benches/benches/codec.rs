@@ -11,6 +11,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 fn packet(message: Message) -> Packet {
     Packet {
         cluster: CLUSTER.tag(),
+        identity: Default::default(),
         fingerprint: Fingerprint(0x9b1d_22aa_0f3c_7710),
         messages: [message].into(),
     }

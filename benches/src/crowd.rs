@@ -98,6 +98,7 @@ pub fn news() -> Packet {
     }));
     Packet {
         cluster: CLUSTER.tag(),
+        identity: Default::default(),
         fingerprint: Fingerprint(0x9b1d_22aa_0f3c_7710),
         messages: rumors.into_iter().map(Message::Rumor).collect(),
     }
@@ -113,6 +114,7 @@ pub fn tell(engine: &mut Engine, profile: Arc<Profile>) {
 pub fn packet(engine: &Engine, messages: impl Into<Messages>) -> Packet {
     Packet {
         cluster: CLUSTER.tag(),
+        identity: Default::default(),
         fingerprint: engine.fingerprint(),
         messages: messages.into(),
     }

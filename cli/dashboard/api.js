@@ -22,6 +22,7 @@
  * @typedef {object} Cluster
  * @property {string} name
  * @property {string} id
+ * @property {string} [identity]
  * @property {boolean} quorum
  * @property {Partition | null} partition
  * @property {{voters: number, unreachable: string[]}} voting

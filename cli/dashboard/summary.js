@@ -30,6 +30,7 @@ export function renderIdentity({ cluster, local, lifecycle }, { version, discove
     html("span", {}, `Convoke ${version}`),
     lifecycle && html("span", {}, `Phase: ${lifecycle.phase}`),
     html("span", {}, `Cluster ID ${cluster.id}`),
+    html("span", {}, `Identity ${cluster.identity ?? "none yet"}`),
     html("span", {}, `Discovery: ${discovery.strategy}`, disabled && " (disabled)"),
     disabled && commandButton("enable-discovery", "Enable discovery…"),
     discovery.enabled && commandButton("disable-discovery", "Disable discovery…"),

@@ -4,10 +4,12 @@
 //! node can skip kinds that a later release added.
 //!
 //! ```text
-//!   packet   version u8 │ cluster tag u32 LE │ fingerprint u64 LE │ message …
+//!   packet   version u8 │ cluster tag u32 LE │ fingerprint u64 LE │ message … │ identity
 //!   message  kind u8 │ length varint u32 │ body
 //! ```
 //!
+//! - The identity has the form of a message. Its body is the sender's identity tag, or empty. Votes state
+//!   the identity themselves, and 0.1.11 sends none.
 //! - A body is the [postcard](https://postcard.jamesmunns.com/wire-format) encoding of the
 //!   message's payload.
 //! - Bytes after the last known field of a body are ignored, so later releases can append fields.
@@ -23,6 +25,7 @@ use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::identity::{IdentityTag, Stated};
 use crate::marker::MarkerPacket;
 use crate::member::{Fingerprint, Profile, Standing, State};
 #[doc(hidden)]
@@ -38,6 +41,8 @@ use crate::voting::{Handover, Vote, VotePacket};
 pub const WIRE_VERSION: u8 = 1;
 /// Size of the packet header, in bytes.
 pub const HEADER_BYTES: usize = 1 + 4 + 8;
+/// Maximum size of the identity at the end of a packet, in bytes.
+pub(crate) const IDENTITY_BYTES_MAX: usize = 2 + 4;
 /// Maximum size of a packet, in bytes. Datagrams have the lower limit
 /// [`Config::datagram_bytes_max`](crate::Config::datagram_bytes_max).
 pub const PACKET_BYTES_MAX: usize = 1 << 20;
@@ -113,6 +118,14 @@ pub fn encode_into(packet: &Packet, out: &mut Vec<u8>) {
     for message in &packet.messages {
         encode_message(message, out);
     }
+    match packet.identity {
+        Stated::Nothing => {}
+        Stated::Identity(None) => out.extend_from_slice(&[kind::IDENTITY, 0]),
+        Stated::Identity(Some(tag)) => {
+            let [a, b, c, d] = tag.0.to_le_bytes();
+            out.extend_from_slice(&[kind::IDENTITY, 4, a, b, c, d]);
+        }
+    }
 }
 
 /// Decodes a packet, skipping messages of unknown kinds. Votes and markers are skipped too, so try
@@ -130,11 +143,14 @@ pub fn decode(bytes: &[u8]) -> Result<Packet, DecodeError> {
     }
     let (&tag, rest) = rest.split_first_chunk().ok_or(DecodeError::Header)?;
     let (&fingerprint, rest) = rest.split_first_chunk().ok_or(DecodeError::Header)?;
-    Ok(Packet {
+    let mut packet = Packet {
         cluster: ClusterTag(u32::from_le_bytes(tag)),
+        identity: Stated::Nothing,
         fingerprint: Fingerprint(u64::from_le_bytes(fingerprint)),
-        messages: decode_messages(rest)?,
-    })
+        messages: Messages::new(),
+    };
+    decode_messages(rest, &mut packet)?;
+    Ok(packet)
 }
 
 /// Encodes a voting packet. Its header carries no fingerprint.
@@ -147,10 +163,9 @@ pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
             Some(earlier) => put(kind::VOTE, &(vote, disks, handover, earlier), &mut out),
             None => put(kind::VOTE, &(vote, disks, handover), &mut out),
         },
-        (_, Some(rules), _) => match (packet.clock, packet.introduction) {
-            (Some(clock), Some(it)) => put(kind::VOTE, &(vote, disks, rules, clock, it), &mut out),
-            (Some(clock), None) => put(kind::VOTE, &(vote, disks, rules, clock), &mut out),
-            (None, _) => put(kind::VOTE, &(vote, disks, rules), &mut out),
+        (_, Some(rules), _) => match packet.clock {
+            Some(clock) => put(kind::VOTE, &(vote, disks, rules, clock), &mut out),
+            None => put(kind::VOTE, &(vote, disks, rules), &mut out),
         },
         (.., Some(known)) => put(kind::VOTE, &(vote, disks, known), &mut out),
         _ if disks.is_empty() => put(kind::VOTE, vote, &mut out),
@@ -191,7 +206,6 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
             handover: handover.filter(Handover::is_plausible),
             rules,
             clock,
-            introduction: clock.and_then(|_| reader.take().ok()),
             known,
         })
     });
@@ -243,7 +257,7 @@ pub fn message_bytes(message: &Message) -> usize {
         Message::Summaries(summaries) => size(summaries),
         Message::Records(rumors) => size(rumors),
         Message::Want(ids) => size(ids),
-        Message::WrongCluster => 0,
+        Message::WrongCluster(process) => process.as_ref().map_or(0, size),
         Message::Verdicts(verdicts) => size(verdicts),
         Message::Refutations(refutations) => size(refutations),
     };
@@ -270,6 +284,7 @@ mod kind {
     pub(super) const REFUTATIONS: u8 = 16;
     pub(super) const VOTE: u8 = 17;
     pub(super) const MARKER: u8 = 18;
+    pub(super) const IDENTITY: u8 = 19;
 }
 
 fn encode_message(message: &Message, out: &mut Vec<u8>) {
@@ -289,7 +304,8 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
         Message::Want(ids) => put(kind::WANT, ids, out),
         Message::Verdicts(verdicts) => put(kind::VERDICTS, verdicts, out),
         Message::Refutations(refutations) => put(kind::REFUTATIONS, refutations, out),
-        Message::WrongCluster => out.extend_from_slice(&[kind::WRONG_CLUSTER, 0]),
+        Message::WrongCluster(Some(process)) => put(kind::WRONG_CLUSTER, process, out),
+        Message::WrongCluster(None) => out.extend_from_slice(&[kind::WRONG_CLUSTER, 0]),
     }
 }
 
@@ -341,8 +357,7 @@ fn varint(length: usize) -> ([u8; 5], usize) {
     (digits, used)
 }
 
-fn decode_messages(mut rest: &[u8]) -> Result<Messages, DecodeError> {
-    let mut messages = Messages::new();
+fn decode_messages(mut rest: &[u8], packet: &mut Packet) -> Result<(), DecodeError> {
     let mut count = 0;
     while let Some((&kind, after)) = rest.split_first() {
         count += 1;
@@ -357,9 +372,17 @@ fn decode_messages(mut rest: &[u8]) -> Result<Messages, DecodeError> {
         };
         let (body, after) = after.split_at_checked(length).ok_or(truncated)?;
         rest = after;
-        messages.extend(decode_body(kind, &mut Reader { rest: body }).map_err(|f| f.of(kind))?);
+        if kind == kind::IDENTITY {
+            let tag = body
+                .first_chunk()
+                .map(|&it| IdentityTag(u32::from_le_bytes(it)));
+            packet.identity = Stated::Identity(tag);
+        } else {
+            let message = decode_body(kind, &mut Reader { rest: body });
+            packet.messages.extend(message.map_err(|f| f.of(kind))?);
+        }
     }
-    Ok(messages)
+    Ok(())
 }
 
 /// Decodes a message body. Returns `None` for a kind that this version does not know.
@@ -382,7 +405,7 @@ fn decode_body(kind: u8, body: &mut Reader<'_>) -> Result<Option<Message>, Fault
         kind::SUMMARIES => Message::Summaries(body.summaries()?),
         kind::RECORDS => Message::Records(body.list(RECORDS_MAX, Reader::rumor)?),
         kind::WANT => Message::Want(body.list(WANT_MAX, Reader::take)?),
-        kind::WRONG_CLUSTER => Message::WrongCluster,
+        kind::WRONG_CLUSTER => Message::WrongCluster(body.take().ok()),
         kind::VERDICTS => Message::Verdicts(body.list(VERDICTS_MAX, Reader::take)?),
         kind::REFUTATIONS => Message::Refutations(body.refutations()?),
         _ => return Ok(None),
@@ -465,7 +488,8 @@ impl<'a> Reader<'a> {
     }
 
     fn join_request(&mut self) -> Result<JoinRequest, Fault> {
-        let request: JoinRequest = self.take()?;
+        let mut request: JoinRequest = self.take()?;
+        request.side = self.take().unwrap_or(None);
         rule(
             request.profile.is_within_bounds(),
             "a profile's tags or version are too long",
@@ -483,6 +507,7 @@ impl<'a> Reader<'a> {
             size: self.take()?,
             quorum: self.take()?,
             members: self.list(GRANTED_MEMBERS_MAX, Self::profile)?,
+            side: self.take().unwrap_or(None),
         })
     }
 

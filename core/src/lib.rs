@@ -147,6 +147,7 @@ pub mod engine;
 mod formation;
 pub mod hazard;
 mod id_map;
+pub mod identity;
 mod lifecycle;
 #[cfg(feature = "sim")]
 mod limit;
@@ -189,6 +190,7 @@ pub use engine::{Acquaintance, Departure, DiscoveryStep, Engine, SeedFault, Star
 pub use hazard::Hazard;
 #[doc(hidden)]
 pub use id_map::IdHasher;
+pub use identity::Identity;
 pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State};
 #[doc(hidden)]
 pub use members::observers;

@@ -7,25 +7,25 @@
 
 use std::sync::Arc;
 
-use crate::member::{Admission, Incarnation, Life, Profile};
-use crate::message::{ClusterId, Rumor};
+use crate::identity::{Identity, IdentityTag, Side, Stated};
+use crate::member::{Admission, Fingerprint, Incarnation, Instance, Life, Profile};
+use crate::message::{ClusterId, Messages, Packet, Rumor};
 use crate::name::NodeId;
 use crate::output::{Membership, Target};
 use crate::time::Instant;
 
-/// How the local node got its voter set. It decides whether discovery may move the node to another
-/// cluster.
+/// What the local node counts quorum against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum History {
+pub(crate) enum Footing {
     /// It is new, and has heard of no voter set.
-    None,
-    /// Its cluster was formed without a vote: the node has always been alone, or counts quorum from
-    /// its member list.
-    Unvoted,
-    /// It voted on the first voter set because its seeds led to no cluster, and it still has those seeds.
-    Founded,
-    /// It joined an existing cluster, or its cluster was formed by an operator or with other seeds.
-    Joined,
+    New,
+    /// It knows that its cluster has a voter set, and waits for that.
+    Awaiting,
+    /// Its member list, because it does not vote.
+    Counting,
+    /// The set of a node that became a cluster of one at this time, without a vote.
+    Alone(Instance),
+    Voted(Identity),
 }
 
 #[derive(Debug)]
@@ -38,9 +38,17 @@ pub(crate) struct LocalNode {
     discovery: bool,
     withdrawn: bool,
     leaving: bool,
-    history: History,
+    footing: Footing,
+    /// Whether it has taken part in an election.
+    has_lease: bool,
     /// See `VotingState::new_until`.
     new_until: Instant,
+    /// The same for a node that its peers have taken into a cluster, which has not admitted it itself.
+    carried_until: Instant,
+    /// The side that the node has entered, while its voter set is on its way, and until when at most.
+    borrowed: Option<(Side, Instant)>,
+    /// Whether the cluster ID is the one that new nodes derive from the cluster name.
+    has_derived_id: bool,
 }
 
 impl LocalNode {
@@ -48,14 +56,18 @@ impl LocalNode {
         Self {
             id: profile.id(),
             profile: Arc::new(profile),
+            has_derived_id: membership.cluster == ClusterId::from_name(&cluster_name),
             cluster_name,
             cluster: membership.cluster,
             admitted: membership.admitted,
             discovery: membership.discovery,
             withdrawn: membership.withdrawn,
             leaving: false,
-            history: History::Unvoted,
+            footing: Footing::Counting,
+            has_lease: false,
             new_until: Instant::ORIGIN,
+            carried_until: Instant::ORIGIN,
+            borrowed: None,
         }
     }
 
@@ -103,28 +115,92 @@ impl LocalNode {
         self.life().admission > Admission(1)
     }
 
-    pub(crate) fn history(&self) -> History {
-        self.history
+    pub(crate) fn footing(&self) -> Footing {
+        self.footing
+    }
+
+    pub(crate) fn has_lease(&self) -> bool {
+        self.has_lease
+    }
+
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        match self.footing {
+            Footing::Voted(identity) => Some(identity),
+            _ => None,
+        }
+    }
+
+    /// The identity that the node's packets state.
+    #[inline]
+    pub(crate) fn identity_tag(&self) -> Option<IdentityTag> {
+        let borrowed = || self.borrowed_side()?.identity;
+        self.identity().map(Identity::tag).or_else(borrowed)
+    }
+
+    pub(crate) fn borrowed_side(&self) -> Option<Side> {
+        self.borrowed.map(|(side, _)| side)
+    }
+
+    /// Whether any node with the local cluster ID belongs here, although one of the two has no identity.
+    pub(crate) fn trusts_cluster_id(&self) -> bool {
+        self.has_moved() || self.footing == Footing::Counting
+    }
+
+    #[inline]
+    pub(crate) fn packet(&self, fingerprint: Fingerprint, messages: Messages) -> Packet {
+        Packet {
+            cluster: self.cluster.tag(),
+            identity: Stated::Identity(self.identity_tag()),
+            fingerprint,
+            messages,
+        }
     }
 
     /// Whether the node is new, and has neither found nor formed a cluster.
     pub(crate) fn is_forming(&self) -> bool {
-        self.history == History::None
+        self.footing == Footing::New
     }
 
     /// Whether the cluster's id differs from the one that new nodes derive from the cluster name.
     pub(crate) fn has_moved(&self) -> bool {
-        self.cluster() != ClusterId::from_name(self.cluster_name())
+        !self.has_derived_id
     }
 
     /// Whether the node has been a member of the cluster, and so can have been removed from it. Having
     /// just discovered other new nodes is not enough.
     pub(crate) fn was_member(&self, now: Instant) -> bool {
-        self.admitted && (now >= self.new_until || !self.discovery)
+        self.admitted && (now >= self.new_until.max(self.carried_until) || !self.discovery)
     }
 
-    pub(crate) fn set_history(&mut self, history: History, new_until: Instant) {
-        (self.history, self.new_until) = (history, new_until);
+    /// Returns whether the identity has changed.
+    pub(crate) fn set_footing(
+        &mut self,
+        footing: Footing,
+        has_lease: bool,
+        new_until: Instant,
+    ) -> bool {
+        let before = self.identity();
+        (self.footing, self.has_lease, self.new_until) = (footing, has_lease, new_until);
+        if self.identity().is_some() {
+            self.borrowed = None;
+        }
+        self.identity() != before
+    }
+
+    pub(crate) fn set_carried(&mut self, until: Instant) {
+        self.carried_until = until;
+    }
+
+    /// Speaks for a side until the node has a voted set. It never gives up an identity that way.
+    pub(crate) fn borrow_side(&mut self, side: Side, until: Instant) {
+        let is_news = side.identity.is_some() || self.footing != Footing::Counting;
+        if self.identity_tag().is_none() && is_news {
+            self.borrowed = Some((side, until));
+        }
+    }
+
+    pub(crate) fn sweep(&mut self, now: Instant) {
+        self.borrowed.take_if(|(_, until)| *until <= now);
     }
 
     /// Whether `target` is the local node's name or address.
@@ -215,6 +291,12 @@ impl LocalNode {
 
     fn move_to(&mut self, cluster: ClusterId, admission: Admission, floor: Incarnation) {
         self.cluster = cluster;
+        self.has_derived_id = cluster == ClusterId::from_name(&self.cluster_name);
+        (self.borrowed, self.carried_until) = (None, Instant::ORIGIN);
+        // Voting sets it again at once, but the packets that it sends meanwhile must not state the old one.
+        if self.footing != Footing::Counting {
+            self.footing = Footing::Awaiting;
+        }
         self.set_profile(self.profile_at(Life {
             admission,
             incarnation: self.life().above(floor).incarnation,

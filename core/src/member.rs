@@ -59,7 +59,7 @@ pub struct Life {
 /// It consists of the start time in Unix milliseconds followed by 22 random bits, so an instance
 /// that started earlier compares as less.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Instance(#[serde(with = "postcard::fixint::le")] u64);
+pub struct Instance(#[serde(with = "postcard::fixint::le")] pub(crate) u64);
 
 /// A member's gossiped state. A suspect is still `Alive`: see [`Member::suspected`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

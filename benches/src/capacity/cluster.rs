@@ -195,6 +195,7 @@ impl Cluster {
     fn packet(&self, rumors: impl IntoIterator<Item = Rumor>) -> Packet {
         Packet {
             cluster: self.engine.membership().cluster.tag(),
+            identity: Default::default(),
             fingerprint: self.engine.fingerprint(),
             messages: rumors.into_iter().map(Message::Rumor).collect(),
         }

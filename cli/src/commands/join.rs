@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::exit::{Code, Exit, problem};
 use crate::host::logging::print_error;
 use crate::model::diagnosis::Diagnosis;
-use crate::model::{Done, KEYS_REPLACED, NodeRequest};
+use crate::model::{Done, NodeRequest};
 use crate::text::target::Target;
 
 /// A join that takes this long is diagnosed while it continues, so that a silent target is
@@ -60,8 +60,7 @@ pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<D
 /// Adds a diagnosis with a failed check to the error of a join.
 fn explain(exit: &Exit, diagnosis: &Diagnosis) -> Exit {
     let only_repeats_it = diagnosis.verdict == Check::Secret.as_str()
-        && exit.problem.as_deref() == Some("unreachable")
-        && !exit.message.contains(KEYS_REPLACED);
+        && exit.problem.as_deref() == Some("unreachable");
     let message = if only_repeats_it {
         format!("cannot join {}\n{diagnosis}", diagnosis.node)
     } else {

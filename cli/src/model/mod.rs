@@ -32,8 +32,7 @@ pub(crate) use self::event_filter::{EventFilter, Interest};
 pub(crate) use self::events::{Detail, EventObject};
 pub(crate) use self::operations::{
     DID_YOU_MEAN, DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints,
-    KEYS_REPLACED, NodeRequest, OUTVOTED, RemovalOutcome, RemovalsRequest, SeedStanding, SeedState,
-    UNCONFIRMED,
+    NodeRequest, OUTVOTED, RemovalOutcome, RemovalsRequest, SeedStanding, SeedState, UNCONFIRMED,
 };
 pub(crate) use self::status::{Cluster, Forgotten, Member, Partition, Status};
 

@@ -48,8 +48,6 @@ pub(crate) struct RemovalOutcome {
 pub(crate) const UNCONFIRMED: &str = "unconfirmed";
 /// The problem type of a removal on an outvoted node.
 pub(crate) const OUTVOTED: &str = "outvoted";
-/// Begins the note on replaced keys. A failed join adds that note to a problem of any type.
-pub(crate) const KEYS_REPLACED: &str = "The join has replaced";
 /// Separates the error for an unknown member from the names that it suggests.
 pub(crate) const DID_YOU_MEAN: &str = "; did you mean ";
 

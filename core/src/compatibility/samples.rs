@@ -59,6 +59,7 @@ pub(super) fn messages() -> Samples<Message> {
 pub(super) fn packet(messages: impl IntoIterator<Item = Message>) -> Packet {
     Packet {
         cluster: ClusterTag(0xc1c2_c3c4),
+        identity: Default::default(),
         fingerprint: Fingerprint(0xf1f2_f3f4_f5f6_f7f8),
         messages: messages.into_iter().collect(),
     }
@@ -102,6 +103,7 @@ pub(crate) fn failed(doubtful: bool, refused: bool, heard: bool) -> Failed {
 
 pub(super) fn join_request(intent: Intent, cluster_name: &str) -> Message {
     Message::JoinRequest(Box::new(JoinRequest {
+        side: None,
         seq: SEQ,
         intent,
         cluster_name: cluster_name.into(),
@@ -114,6 +116,7 @@ pub(super) fn join_request(intent: Intent, cluster_name: &str) -> Message {
 
 pub(super) fn granted(members: Vec<Arc<Profile>>) -> Message {
     Message::JoinGranted(Box::new(JoinGranted {
+        side: None,
         seq: SEQ,
         cluster: CLUSTER,
         admission: LATER_LIFE.admission,
@@ -201,7 +204,7 @@ fn joins() -> Samples<Message> {
         ("join.discovered", join_request(Intent::Discovered, "prod")),
         ("join.return", join_request(Intent::Return, "prod")),
         ("join_granted", granted(members)),
-        ("wrong_cluster", Message::WrongCluster),
+        ("wrong_cluster", Message::WrongCluster(None)),
     ]
 }
 

@@ -90,7 +90,6 @@ impl Fixture {
             isolated: false,
             catching_up_since: None,
             founding: Founding::Accept,
-            has_discovery: false,
             restarting: false,
             slowdown: 1,
             busy: false,

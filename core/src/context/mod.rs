@@ -16,9 +16,10 @@ mod timers;
 use crate::case::{DecisionLog, Finding, What};
 use crate::config::Config;
 use crate::local::LocalNode;
+use crate::meeting::side;
 use crate::member::{Life, Member};
 use crate::members::{Rings, Roster, distinct};
-use crate::message::{Claim, Contact, Intent, JoinRequest, Message, Messages, Packet, Ping, SeqNo};
+use crate::message::{Claim, Contact, Intent, JoinRequest, Message, Messages, Ping, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
 use crate::overload::Overload;
@@ -170,11 +171,7 @@ impl Context<'_> {
     }
 
     pub(crate) fn transmit(&mut self, to: Target, class: Class, messages: impl Into<Messages>) {
-        let packet = Packet {
-            cluster: self.local.cluster().tag(),
-            fingerprint: self.roster.fingerprint(),
-            messages: messages.into(),
-        };
+        let packet = (self.local).packet(self.roster.fingerprint(), messages.into());
         let transmit = Transmit { to, class, packet };
         self.outbox.push(Output::Transmit(transmit));
     }
@@ -217,6 +214,7 @@ impl Context<'_> {
             size: claim.weight(),
             admitted: self.local.was_member(self.now),
             profile: self.local.profile().clone(),
+            side: Some(side::own(self)),
         }));
         self.transmit(target, Class::Reliable, [request]);
         seq

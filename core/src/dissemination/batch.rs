@@ -5,7 +5,7 @@ use crate::message::compact::SHORT_BYTES;
 use crate::message::{Message, Refutations, Rumor, Short};
 
 /// Maximum rumors per packet: the smallest list limit of the codec.
-const RUMORS_MAX: usize = least([MESSAGES_MAX, VERDICTS_MAX, REFUTATIONS_MAX]);
+const RUMORS_MAX: usize = least([MESSAGES_MAX - 1, VERDICTS_MAX, REFUTATIONS_MAX]);
 
 const fn least([a, b, c]: [usize; 3]) -> usize {
     let least = if a < b { a } else { b };
@@ -174,6 +174,7 @@ mod tests {
             assert_eq!(count.count(), RUMORS_MAX);
             let packet = Packet {
                 cluster: ClusterTag(1),
+                identity: Default::default(),
                 fingerprint: Fingerprint(2),
                 messages: batch.into_messages().into(),
             };

@@ -35,7 +35,7 @@ mod temporary;
 
 use std::time::Duration;
 
-use crate::codec::HEADER_BYTES;
+use crate::codec::{HEADER_BYTES, IDENTITY_BYTES_MAX};
 use crate::context::{Context, Timer};
 use crate::members::distinct;
 use crate::message::Rumor;
@@ -235,10 +235,6 @@ impl Dissemination {
         self.temporary.add(cx, id, cause);
     }
 
-    pub(crate) fn temporary_peers(&self, now: Instant) -> impl Iterator<Item = NodeId> {
-        self.temporary.current(now)
-    }
-
     // ---- sending ----
 
     /// Sends the fresh rumors. A `lossy` network gets one more recipient.
@@ -424,7 +420,9 @@ fn overload_delay(cx: &Context<'_>) -> Duration {
 
 /// Bytes available for messages in one datagram.
 fn room(cx: &Context<'_>) -> usize {
-    cx.config.datagram_bytes_max.saturating_sub(HEADER_BYTES)
+    cx.config
+        .datagram_bytes_max
+        .saturating_sub(HEADER_BYTES + IDENTITY_BYTES_MAX)
 }
 
 fn send(cx: &mut Context<'_>, to: NodeId, batch: Batch) {

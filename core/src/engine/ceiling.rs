@@ -113,7 +113,7 @@ fn screen(message: &mut Message, admits: &mut impl FnMut(Life) -> bool) -> bool 
         | Message::Nack(_)
         | Message::Compare(_)
         | Message::Want(_)
-        | Message::WrongCluster => {}
+        | Message::WrongCluster(_) => {}
     }
     true
 }

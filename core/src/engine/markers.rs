@@ -2,6 +2,7 @@
 
 use super::Engine;
 use crate::marker::{Marker, MarkerPacket};
+use crate::meeting::side;
 use crate::message::Contact;
 use crate::time::Instant;
 
@@ -17,7 +18,7 @@ impl Engine {
     pub fn handle_marker(&mut self, now: Instant, from: &Contact, packet: MarkerPacket) {
         let id = from.id();
         let cx = &mut self.shared.at(now);
-        if packet.cluster != cx.local.cluster().tag() {
+        if packet.cluster != cx.local.cluster().tag() || !(id == cx.me || side::is_known(cx, id)) {
             cx.stats.foreign_packets += 1;
         } else if id == cx.me || cx.roster.tombstone(id).is_some() {
             cx.stats.unbelieved += 1;

@@ -20,7 +20,6 @@ mod inspect;
 mod markers;
 mod meetings;
 mod merge;
-mod moving;
 mod partitions;
 mod reaping;
 mod removal;
@@ -48,7 +47,7 @@ use crate::hazard::Hazard;
 pub use crate::lifecycle::Departure;
 use crate::lifecycle::Lifecycle;
 use crate::local::LocalNode;
-use crate::meeting::{Meetings, Moves};
+use crate::meeting::Meetings;
 use crate::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
 };
@@ -64,8 +63,6 @@ use crate::roll_call::RollCall;
 use crate::stats::Stats;
 use crate::time::Instant;
 use crate::voting::QuorumStatus;
-#[doc(hidden)]
-pub use moving::Separation;
 
 /// A node's identity and stored state at startup.
 #[derive(Clone, Debug)]
@@ -108,7 +105,6 @@ pub struct Engine {
     lifecycle: Lifecycle,
     formation: Formation,
     meetings: Meetings,
-    moves: Moves,
     reconnect: Reconnect,
     retraction: Retraction,
     partitions: Partitions,
@@ -124,6 +120,7 @@ pub struct Engine {
     declared: declared::Declared,
     moved_members: Vec<Contact>,
     unconfirmed_leaves: u32,
+    changes_of_cluster: u32,
     dial_budget: DialBudget,
 }
 
@@ -160,7 +157,6 @@ impl Engine {
             lifecycle: Lifecycle::default(),
             formation: Formation::new(now, &membership),
             meetings: Meetings::default(),
-            moves: Moves::default(),
             reconnect: Reconnect::new(now),
             retraction: Retraction::default(),
             partitions: Partitions::default(),
@@ -173,6 +169,7 @@ impl Engine {
             declared: declared::Declared::default(),
             moved_members: Vec::new(),
             unconfirmed_leaves: 0,
+            changes_of_cluster: 0,
             dial_budget: DialBudget::default(),
             shared,
         };

@@ -6,14 +6,13 @@
 //! | Sender | [`Hearing`] | Answer |
 //! |---|---|---|
 //! | Has the local name | Nothing | None |
-//! | A [former member](crate::meeting::Moves) with the local cluster id, unless it follows this node or answers its join | Nothing | This node's removal |
-//! | A former member with any id, in an exchange of discovery | Nothing | A refusal of its request |
-//! | Is in another cluster | Foreign | `WrongCluster` |
-//! | Does not join this node, which is [lone] | Nothing | A join request |
+//! | Has another cluster ID | Foreign | `WrongCluster` |
+//! | Has another identity | Foreign | The same, and a join request if this node may be drawn away |
+//! | Is unknown, and this node or the sender has no identity | Foreign | Only that request |
 //! | Leaves another side, and autoheal is off | Everything | None |
 //! | A listed member, in any state | Everything | That it is suspected or failed, so that it refutes. At another address, also any earlier removal of its name |
 //! | Was removed, and shows no later admission | Only joins | Its removal |
-//! | Was left behind by this node, or is the target of its join | Only joins | None |
+//! | Was left behind by this node | Only joins | None |
 //! | Was reaped, or stored as failed or left | Everything | That it has failed |
 //! | Is unknown | Everything | A request for its profile |
 //!
@@ -23,9 +22,9 @@
 //! [`Engine::handle_vote`] screens the packets of voting.
 
 use super::Engine;
-use crate::meeting::{Passage, lone};
+use crate::identity::Stated;
 use crate::member::{Admission, Life, Standing, State};
-use crate::message::{Contact, Failed, Message, Packet, Rumor};
+use crate::message::{ClusterTag, Contact, Failed, Message, Packet, Rumor};
 use crate::output::Class;
 use crate::time::Instant;
 
@@ -52,7 +51,7 @@ enum Sender {
 
 impl Hearing {
     pub(super) fn includes(self, message: &Message) -> bool {
-        self == Self::Everything || (self != Self::Nothing && is_about_joining(message))
+        self == Self::Everything || (self != Self::Nothing && message.is_about_joining())
     }
 }
 
@@ -65,22 +64,10 @@ impl Engine {
             self.shared.stats.unbelieved += 1;
             return Hearing::Nothing;
         }
-        if self.moves.is_former_member(from.id()) {
-            let cx = &mut self.shared.at(now);
-            let is_joining = self.lifecycle.is_joining();
-            let passage =
-                self.moves
-                    .on_former_member(cx, &mut self.formation, from, packet, is_joining);
-            if passage == Passage::Closed {
-                return Hearing::Nothing;
-            }
-        }
-        if packet.cluster != self.shared.local.cluster().tag() {
+        if packet.cluster != self.shared.local.cluster().tag()
+            || !self.is_from_own_cluster(now, from, packet)
+        {
             return Hearing::Foreign;
-        }
-        if self.is_lone() && lone::passage(from, packet) == Passage::Closed {
-            self.ask_stranger(now, from);
-            return Hearing::Nothing;
         }
         // Any other packet shows that the local node is not isolated.
         self.on_any_packet(now);
@@ -128,12 +115,7 @@ impl Engine {
         {
             return Sender::Removed(removed);
         }
-        let awaited = self.lifecycle.awaited_request();
-        let is_target = self.lifecycle.is_moving_to(id);
-        if self
-            .meetings
-            .keeps_apart(&self.moves, id, awaited, is_target)
-        {
+        if self.meetings.left_behind.contains(&id) {
             return Sender::KeptApart;
         }
         match roster.acquaintance(id) {
@@ -144,7 +126,7 @@ impl Engine {
 
     fn answer(&mut self, now: Instant, from: &Contact, packet: &Packet, sender: Sender) {
         let id = from.id();
-        let joins = packet.messages.iter().any(is_about_joining);
+        let joins = packet.messages.iter().any(Message::is_about_joining);
         let removal = |admission| Message::Rumor(Rumor::Removed { id, admission });
         match sender {
             // Any answer would merge the two sides.
@@ -198,9 +180,26 @@ impl Engine {
     }
 
     /// Answers a foreign packet that was not only about joins.
-    pub(super) fn answer_foreigner(&mut self, now: Instant, from: &Contact) {
+    pub(super) fn answer_foreigner(
+        &mut self,
+        now: Instant,
+        from: &Contact,
+        cluster: ClusterTag,
+        identity: Stated,
+    ) {
         self.shared.stats.foreign_packets += 1;
-        self.notify(now, from, Class::Datagram, Message::WrongCluster);
+        let local = &self.shared.local;
+        let has_same_id = cluster == local.cluster().tag();
+        // A node without an identity may be about to get that of the other.
+        let have_identities =
+            local.identity_tag().is_some() && matches!(identity, Stated::Identity(Some(_)));
+        if !has_same_id || have_identities {
+            let answer = Message::WrongCluster(Some(local.profile().instance));
+            self.notify(now, from, Class::Datagram, answer);
+        }
+        if has_same_id && (have_identities || self.shared.local.identity_tag().is_none()) {
+            self.ask_stranger(now, from);
+        }
     }
 
     /// Tells a node that it is considered failed, so that it can refute.
@@ -216,16 +215,6 @@ impl Engine {
             cx.reply(to, class, [message]);
         }
     }
-}
-
-fn is_about_joining(message: &Message) -> bool {
-    matches!(
-        message,
-        Message::JoinRequest(_)
-            | Message::JoinGranted(_)
-            | Message::JoinRefused(_)
-            | Message::WrongCluster
-    )
 }
 
 fn rumors(packet: &Packet) -> impl Iterator<Item = &Rumor> {

@@ -14,7 +14,8 @@
 //! |---|---|---|---|
 //! | `Discovering` | A strategy to be attached | 5 s | `Seeds`, empty |
 //! | | Its first answer | 30 s | |
-//! | `Asking` | A seed that is silent or does not resolve | `suspicion_min`, 3 s | `Seeds` |
+//! | `Asking` | A silent seed, if the node may not run alone | While it is listed | `Seeds` |
+//! | | Any other seed that is silent, closed or does not resolve | `suspicion_min`, 3 s | |
 //! | | Such seeds, if they are enough to be a cluster | `suspicion_max`, 12 s | |
 //! | | A seed that refuses the node, or enough that reject its credentials | 60 s after the last time | |
 //! | `Listening` | Members to notice this node, one of their seeds | 1 s from the start | `Seeds`, empty |
@@ -42,28 +43,26 @@ mod decision;
 mod faults;
 mod requests;
 mod restarts;
-mod secret;
 mod seeds;
 
 use std::time::Duration;
 
 use crate::context::{Context, Timer};
 use crate::hazard::Hazard;
-use crate::local::{History, LocalNode};
+use crate::local::LocalNode;
 use crate::members::Roster;
 use crate::message::Contact;
 use crate::name::NodeId;
 use crate::output::Membership;
 use crate::time::Instant;
 use crate::uncertainty::{Support, Uncertainty};
-use crate::voting::{Bootstrap, Founding, NoQuorum, Ties, VotingState};
+use crate::voting::{Bootstrap, Founding, NoQuorum, VotingState};
 use certainty::Certainty;
 use decision::NewNode;
 use requests::Requests;
 pub use requests::SeedFault;
-pub(crate) use requests::{Cause, PROPOSALS_MAX, Proposal, claim, is_joinable, is_member, missing};
+pub(crate) use requests::{Cause, Proposal, claim, is_joinable, is_member};
 use restarts::Restarts;
-pub(crate) use secret::SecretState;
 
 /// A seed that discovery has not named for this long is taken to be no longer listed.
 const LISTED_FOR: Duration = Duration::from_secs(60);
@@ -124,12 +123,8 @@ pub(crate) struct Backing {
 #[derive(Debug)]
 pub(crate) struct Formation {
     stage: Stage,
-    /// Whether the configuration has discovery, even if that is turned off.
-    is_configured: bool,
     /// Until when discovery may still name its first seeds.
     discovery_due: Instant,
-    /// Whether a strategy runs, and has not answered yet.
-    is_asking: bool,
     /// By when a running member that lists this node as a seed has dialed it.
     dial_due: Instant,
     /// When the node began to accept connections.
@@ -138,9 +133,6 @@ pub(crate) struct Formation {
     was_alone: bool,
     /// Whether the node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
-    /// Whether it was a cluster of one before it started as a new node, and so may have keys of its own.
-    has_run_alone: bool,
-    pub(crate) secret: SecretState,
     /// The member that admitted the node to its current cluster.
     sponsor: Option<Contact>,
     /// Whether that cluster had further members at the time.
@@ -158,15 +150,11 @@ impl Formation {
                 (_, true) => Stage::Discovering,
                 _ => Stage::Following,
             },
-            is_configured: membership.discovery,
             discovery_due: now + SEEDS_WAIT,
-            is_asking: false,
             dial_due: now,
             started: now,
             was_alone: false,
             may_start_alone: false,
-            has_run_alone: false,
-            secret: SecretState::Settled,
             sponsor: None,
             had_other_members: false,
             requests: Requests::default(),
@@ -191,37 +179,32 @@ impl Formation {
             bootstrap.of(local.profile())
         };
         self.was_alone = has_left || has_set == Some(true);
-        self.has_run_alone =
-            has_set == Some(true) && !local.is_admitted() && !local.has_left_before();
         self.may_start_alone = !local.is_admitted() && bootstrap.is_met_by(local.profile());
         bootstrap
     }
 
-    /// Forgets the current cluster. `is_discovered` is true if discovery found the next one.
-    pub(crate) fn reset(&mut self, now: Instant, is_discovered: bool) {
+    /// Forgets the current cluster.
+    pub(crate) fn reset(&mut self, now: Instant) {
         (self.stage, self.may_start_alone) = (Stage::Asking, false);
         (self.restarts, self.certainty) = Default::default();
         (self.sponsor, self.had_other_members) = (None, false);
-        self.secret = SecretState::Settled;
-        self.requests.reset(now, is_discovered);
+        self.requests.reset(now);
     }
 
     // ---- inputs ----
 
     pub(crate) fn on_discovery(&mut self, now: Instant, step: DiscoveryStep) {
         if step == DiscoveryStep::Configured {
-            (self.is_configured, self.started) = (true, now);
+            self.started = now;
         }
         let wait = match step {
             DiscoveryStep::Unconfigured | DiscoveryStep::Configured => ATTACH_WAIT,
             DiscoveryStep::Asking(interval) => {
                 self.dial_due = now + interval.min(ANSWER_WAIT).mul_f64(1.25) + DIAL_TIME;
-                self.is_asking = true;
                 ANSWER_WAIT
             }
             DiscoveryStep::Answered(unresolved) => {
                 self.requests.seeds.set_unresolved(now, unresolved);
-                self.is_asking = false;
                 Duration::ZERO
             }
             DiscoveryStep::Proposed => PROPOSAL_WAIT,
@@ -296,16 +279,15 @@ impl Formation {
         let (bootstrap, local, met) = (voting.bootstrap(), cx.local, cx.roster.present());
         let suffices = bootstrap.is_met_by(local.profile());
         let is_seed = self.requests.lists_local || bootstrap.lists(local.profile());
+        let seeds = &self.requests.seeds;
         NewNode {
             was_alone: self.was_alone && voting.is_bootstrapping(),
             has_gained_discovery: local.has_discovery() && local.has_moved(),
             is_withdrawn: local.is_withdrawn(),
             has_discovery: local.has_discovery(),
             awaits_discovery: cx.now < self.discovery_due,
-            awaits_seeds: self
-                .requests
-                .seeds
-                .are_awaited(cx, bootstrap.rivals_min(met)),
+            awaits_seeds: seeds.are_awaited(cx, bootstrap.rivals_min(met))
+                || (bootstrap.awaits_silent_seeds(cx.config) && seeds.unheard().next().is_some()),
             awaits_probe: is_seed && cx.now < self.probe_due(cx),
             awaits_dial: suffices && !bootstrap.seeds().is_empty() && cx.now < self.dial_due,
             has_peers: met > 1,
@@ -334,7 +316,7 @@ impl Formation {
     ) -> bool {
         let before = self.uncertainty();
         if self.certainty.assess(roster, backing, is_isolated) && !is_catching_up {
-            (self.stage, self.has_run_alone) = (Stage::Reached, false);
+            self.stage = Stage::Reached;
         }
         self.uncertainty() != before
     }
@@ -350,34 +332,6 @@ impl Formation {
         }
     }
 
-    /// The node's ties towards a side of which it knows no member.
-    pub(crate) fn ties(&self, cx: &Context<'_>) -> Ties {
-        let has_members = cx.roster.cluster_size() > 1;
-        let may_list_own = (self.is_asking && has_members)
-            || (cx.now < self.discovery_due && cx.roster.has_unseen());
-        let lists_own = self.requests.faults.has_own_seed() || may_list_own;
-        match cx.local.history() {
-            History::None | History::Unvoted => Ties::Free,
-            _ if has_members && !cx.local.has_discovery() => Ties::Bound,
-            _ if !lists_own => Ties::Free,
-            History::Founded => Ties::Founder,
-            History::Joined => Ties::Bound,
-        }
-    }
-
-    /// Whether discovery would reunite the node with its running peers, if it moved without them.
-    pub(crate) fn is_held(&self, cx: &Context<'_>) -> bool {
-        // The only seed of a cluster has no ties until its first discovery pass with a peer.
-        let has_voted = matches!(cx.local.history(), History::Founded | History::Joined);
-        let is_listed = self.requests.lists_local || self.requests.lists_member;
-        let has_own_seed = self.ties(cx) != Ties::Free || (has_voted && is_listed);
-        cx.local.has_discovery() && cx.roster.present() > 1 && has_own_seed
-    }
-
-    pub(crate) fn has_run_alone(&self) -> bool {
-        self.has_run_alone
-    }
-
     pub(crate) fn starts_alone(&self) -> bool {
         self.stage == Stage::Alone
     }
@@ -388,11 +342,6 @@ impl Formation {
 
     pub(crate) fn has_reached(&self) -> bool {
         self.stage == Stage::Reached
-    }
-
-    /// Whether a removal leaves the node without a cluster, instead of making it a cluster of one.
-    pub(crate) fn needs_cluster(&self, local: &LocalNode) -> bool {
-        self.is_configured || local.has_discovery() || local.is_forming()
     }
 
     /// The members whose answer the first vote does not wait for.

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::Formation;
 use super::faults::SeedFaults;
 use super::seeds::Seeds;
+use super::{ATTACH_WAIT, Formation};
 use crate::context::Context;
 use crate::member::State;
 use crate::message::{Claim, Contact, Intent, JoinRefused, Refusal, SeqNo};
 use crate::output::Target;
 use crate::time::Instant;
 
-/// Maximum number of pending requests, and of invitations.
-pub(crate) const PROPOSALS_MAX: usize = 64;
+/// Maximum number of pending requests.
+pub(super) const PROPOSALS_MAX: usize = 64;
 /// Members that are met this soon after another are the same sign of a working network.
 const SAME_MEETING: Duration = Duration::from_secs(1);
 
@@ -37,8 +37,6 @@ pub(super) struct Requests {
     proposals: BTreeMap<SeqNo, Proposal>,
     /// Whether discovery has named the local node.
     pub(super) lists_local: bool,
-    /// Whether it has named a member of this cluster without proposing it. That makes no ties.
-    pub(super) lists_member: bool,
     pub(super) seeds: Seeds,
     pub(super) faults: SeedFaults,
     /// When a new member last restarted the wait for the seeds.
@@ -54,6 +52,8 @@ pub(crate) enum Cause {
     Listed,
     /// The seed made contact first.
     Yielded,
+    /// It is the best of the singletons that discovery named.
+    Chosen,
     /// The seed left the cluster before the node got a voter set.
     Stranded,
 }
@@ -64,7 +64,6 @@ pub(crate) struct Proposal {
     sent: Instant,
     address: SocketAddr,
     pub(crate) cause: Cause,
-    pub(crate) is_invitation: bool,
 }
 
 impl Formation {
@@ -72,27 +71,12 @@ impl Formation {
     pub(crate) fn on_listed(&mut self, cx: &mut Context<'_>, target: Target, may_ask: bool) {
         let requests = &mut self.requests;
         requests.lists_local |= cx.local.is(&target);
-        if !cx.local.has_discovery() {
-            return;
-        }
-        if cx.local.is(&target) {
-            // The node may be the only seed of its cluster.
-            if cx.roster.present() > 1 {
-                requests.faults.on_own_seed(cx.now);
-            }
+        if !cx.local.has_discovery() || cx.local.is(&target) {
             return;
         }
         let is_member = is_member(cx, &target);
-        if is_member {
-            self.secret.on_own_seed();
-        }
-        if is_member || missing(cx, &target).is_some() {
-            requests.faults.on_own_seed(cx.now);
-        } else {
-            requests.faults.on_other_seed(cx.now);
-        }
         if cx.local.is_forming() && (is_member || is_joinable(cx, &target)) {
-            requests.seeds.on_listed(cx.now, &target);
+            requests.seeds.add(cx.now, &target, false);
             if is_member {
                 requests.seeds.on_met(target.address());
             }
@@ -104,13 +88,35 @@ impl Formation {
         }
     }
 
-    pub(crate) fn on_member_listed(&mut self) {
-        self.requests.lists_member = true;
+    /// Asks for admission at a node that has made contact first. A new node forms no cluster meanwhile.
+    pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
+        let target = Target::Node(to);
+        if cx.local.is_forming() && cx.local.has_discovery() && is_joinable(cx, &target) {
+            self.requests.seeds.add(cx.now, &target, true);
+        }
+        (self.requests).ask(cx, target, Cause::Yielded, claim(cx));
     }
 
-    /// Asks for admission at a node that has made contact first.
-    pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
-        (self.requests).ask(cx, Target::Node(to), Cause::Yielded, claim(cx));
+    pub(crate) fn on_chosen(&mut self, cx: &mut Context<'_>, seed: Contact) {
+        (self.requests).ask(cx, Target::Node(seed), Cause::Chosen, claim(cx));
+    }
+
+    pub(crate) fn on_seeds_replaced(&mut self, now: Instant) {
+        self.requests.seeds.expire_within(now, ATTACH_WAIT);
+    }
+
+    pub(crate) fn on_port_closed(&mut self, address: SocketAddr) {
+        self.requests.seeds.on_port_closed(address);
+    }
+
+    /// Whether discovery may still name seeds, or one of them may still answer.
+    pub(crate) fn expects_answers(&self, cx: &Context<'_>) -> bool {
+        !self.requests.proposals.is_empty()
+            || (cx.local.is_forming() && cx.now < self.discovery_due)
+    }
+
+    pub(crate) fn is_asking(&self, address: SocketAddr) -> bool {
+        is_asking(&self.requests.proposals, address)
     }
 
     /// For a member without a voter set: asks the node that admitted it again, if that has gone. It has
@@ -185,7 +191,7 @@ impl Formation {
     }
 
     /// Expires old entries. If `may_ask`, it also repeats the requests that a new node waits for.
-    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, may_ask: bool) {
+    pub(crate) fn sweep(&mut self, cx: &mut Context<'_>, may_ask: bool, checks_ports: bool) {
         let requests = &mut self.requests;
         // A request keeps its place until its dial has failed. Further ones would only queue in the
         // transport, and their seeds would count as silent before they were dialed.
@@ -197,6 +203,9 @@ impl Formation {
                 requests.ask(cx, target, Cause::Listed, claim(cx));
             }
         }
+        if checks_ports {
+            requests.seeds.check_ports(cx);
+        }
     }
 
     #[cfg(feature = "sim")]
@@ -207,27 +216,17 @@ impl Formation {
 
     // ---- granted requests ----
 
-    pub(crate) fn proposal(&self, seq: SeqNo) -> Option<Proposal> {
-        self.requests.proposals.get(&seq).copied()
-    }
-
     pub(crate) fn take_proposal(&mut self, seq: SeqNo) -> Option<Proposal> {
         self.requests.proposals.remove(&seq)
     }
 
-    /// Whether discovery has named this seed, and it has stayed in another cluster.
-    pub(crate) fn is_foreign(&self, seed: &Contact) -> bool {
-        self.requests.faults.is_foreign(&seed.name)
-    }
-
-    /// See [`Seeds::prefers_another`].
-    pub(crate) fn prefers_another(&self, cx: &Context<'_>, asked: Proposal) -> bool {
-        self.requests.seeds.prefers_another(cx, asked.address)
-    }
-
-    /// A seed has offered its cluster to this new node.
-    pub(crate) fn on_offer(&mut self, now: Instant) {
-        self.requests.seeds.on_offer(now);
+    /// Whether a new node passes over the offer of a cluster that has called it, because its own seeds may
+    /// yet answer. That cluster may only remember the previous use of the host.
+    pub(crate) fn prefers_own_seeds(&self, cx: &Context<'_>, asked: Proposal) -> bool {
+        let seeds = &self.requests.seeds;
+        cx.local.is_forming()
+            && seeds.is_caller(asked.address)
+            && (cx.now < self.discovery_due || seeds.may_answer_soon(cx))
     }
 
     /// A seed has answered, and neither side has moved yet.
@@ -237,22 +236,8 @@ impl Formation {
         }
     }
 
-    /// A seed in the cluster that this node has moved out of has answered.
-    pub(crate) fn on_former_seed(&mut self, cx: &Context<'_>, seed: &Contact, seq: SeqNo) {
-        if let Some(asked) = self.take_proposal(seq) {
-            self.on_apart(cx, seed, asked);
-        }
-    }
-
-    /// The node stays apart from a seed whose keys it would overwrite.
-    pub(crate) fn on_foreign_keys(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
-        self.on_apart(cx, seed, asked);
-        self.requests.faults.on_foreign_keys(cx.now, &seed.name);
-    }
-
     /// A seed is in the local cluster. It `is_met` unless the node is too busy to use its grant.
-    pub(crate) fn on_own_seed(&mut self, cx: &Context<'_>, asked: Proposal, is_met: bool) {
-        self.requests.faults.on_own_seed(cx.now);
+    pub(crate) fn on_own_seed(&mut self, asked: Proposal, is_met: bool) {
         if is_met {
             self.requests.seeds.on_met(asked.address);
         } else {
@@ -264,30 +249,13 @@ impl Formation {
     pub(crate) fn reopen(&mut self, asked: Proposal) {
         self.requests.seeds.reopen(asked.address);
     }
-
-    /// Makes a seed whose side has `members` ask this node for admission.
-    pub(crate) fn invite(
-        &mut self,
-        cx: &mut Context<'_>,
-        seed: &Contact,
-        asked: Proposal,
-        members: u32,
-    ) {
-        let invitation = Claim::Invitation(members.max(claim(cx).weight()));
-        (self.requests).ask(cx, Target::Node(seed.clone()), asked.cause, invitation);
-    }
 }
 
 impl Requests {
-    /// Forgets the state of the current cluster. `is_discovered` is true if discovery found the
-    /// next cluster, which therefore contains one of the seeds.
-    pub(super) fn reset(&mut self, now: Instant, is_discovered: bool) {
+    /// Forgets the state of the current cluster.
+    pub(super) fn reset(&mut self, now: Instant) {
         (self.proposals, self.faults, self.is_abandoned) = Default::default();
         self.seeds.reset(now);
-        self.lists_member = false;
-        if is_discovered {
-            self.faults.on_own_seed(now);
-        }
     }
 
     /// Asks a node for admission, if the local node may move, the other is joinable and not too many
@@ -300,7 +268,6 @@ impl Requests {
                 sent,
                 address,
                 cause,
-                is_invitation: matches!(claim, Claim::Invitation(_)),
             };
             self.seeds.on_asked(sent, address);
             let seq = cx.request_join_as(target, Intent::Discovered, claim);
@@ -327,7 +294,7 @@ impl Cause {
     pub(crate) fn may_move(self, cx: &Context<'_>) -> bool {
         let has_no_ties = !cx.local.is_admitted() && !cx.local.is_withdrawn();
         match self {
-            Self::Listed => cx.local.has_discovery(),
+            Self::Listed | Self::Chosen => cx.local.has_discovery(),
             Self::Yielded => cx.local.has_discovery() || has_no_ties,
             Self::Stranded => true,
         }
@@ -358,24 +325,17 @@ pub(crate) fn is_member(cx: &Context<'_>, target: &Target) -> bool {
 
 /// Whether discovery may ask the target for admission.
 pub(crate) fn is_joinable(cx: &Context<'_>, target: &Target) -> bool {
-    let is_failed = || missing(cx, target) == Some(State::Failed);
-    !cx.local.is(target) && !is_member(cx, target) && (cx.config.autoheal || !is_failed())
+    !cx.local.is(target) && !is_member(cx, target) && (cx.config.autoheal || !is_lost(cx, target))
 }
 
-/// The last known state of the target, if it is a failed member or one unseen since the restart.
-pub(crate) fn missing(cx: &Context<'_>, target: &Target) -> Option<State> {
-    if cx.roster.missing() == 0 {
-        return None;
-    }
-    let failed = cx.roster.members().filter(|(_, member)| member.is_failed());
-    let failed = failed.map(|(id, member)| (id, State::Failed, member.profile.address));
-    let unseen = cx.roster.unseen().filter_map(|id| {
-        let entry = cx.roster.acquaintance(id)?;
-        Some((id, entry.standing.state, entry.address))
-    });
-    let found = failed.chain(unseen).filter(|&(id, _, at)| match target {
+/// Whether the target has failed, even if it was reaped since or is known only from storage.
+fn is_lost(cx: &Context<'_>, target: &Target) -> bool {
+    let listed = cx.roster.members().filter(|(_, member)| member.is_failed());
+    let listed = listed.map(|(id, member)| (id, member.profile.address));
+    let stored = (cx.roster.contactable()).filter(|it| it.standing.state == State::Failed);
+    let mut lost = listed.chain(stored.map(|it| (it.name.id(), it.address)));
+    lost.any(|(id, address)| match target {
         Target::Node(contact) => id == contact.id(),
-        Target::Address(address) => at == *address,
-    });
-    found.map(|(_, state, _)| state).max()
+        Target::Address(at) => address == *at,
+    })
 }

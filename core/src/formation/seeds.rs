@@ -4,9 +4,13 @@
 //! therefore waits until every seed is accounted for: it is a member, is not part of the cluster, or
 //! has had its time to answer. The founding vote then asks each member.
 //!
-//! A seed that is silent, does not resolve or has other credentials cannot say whether it has a
-//! cluster. A few such seeds are usually hosts that are missing from a first start, and get little time
-//! or none. If they are enough to be a cluster, they get much more.
+//! A silent seed may be a running cluster behind a firewall. A node that may not run alone therefore
+//! waits for it for as long as discovery lists it, unless a port check finds its port closed.
+//!
+//! Other seeds that cannot say whether they have a cluster are awaited for a time: those that are closed,
+//! do not resolve or have other credentials, and silent ones where the node may run alone. A few such
+//! seeds are usually hosts that are missing from a first start, and get little time or none. If they are
+//! enough to be a cluster, they get much more.
 //!
 //! The two waits are `suspicion_min` (3 s) and `suspicion_max` (12 s). How many silent seeds are enough
 //! to be a cluster depends on the node:
@@ -27,12 +31,10 @@ use std::time::Duration;
 use super::requests::{PROPOSALS_MAX, is_joinable};
 use super::{LISTED_FOR, SeedFault};
 use crate::context::Context;
-use crate::message::Refusal;
+use crate::message::{Contact, Refusal};
 use crate::output::Target;
 use crate::time::Instant;
 
-/// How long new nodes that have met each other wait for an answer from the seed with the lowest address.
-const PREFERENCE_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
 const SEEDS_MAX: usize = 4096;
 
@@ -41,8 +43,6 @@ pub(super) struct Seeds {
     seeds: BTreeMap<SocketAddr, Seed>,
     /// How many more seeds do not resolve, and since when they count as silent.
     unresolved: Option<(usize, Instant)>,
-    /// When a seed with quorum first offered to admit the node.
-    first_offer: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -50,6 +50,10 @@ struct Seed {
     target: Target,
     /// When discovery last named it.
     listed: Instant,
+    /// Discovery has not named it, but it has contacted the local node.
+    is_caller: bool,
+    /// A port check has found its port closed.
+    is_closed: bool,
     state: State,
 }
 
@@ -67,9 +71,35 @@ enum State {
 }
 
 impl Seeds {
+    /// The seeds that hold the node back the longest.
     pub(super) fn unmet(&self) -> Vec<SocketAddr> {
+        let unheard: Vec<_> = self.unheard().collect();
         let unmet = self.seeds.iter().filter(|(_, it)| it.state != State::Met);
-        unmet.map(|(&address, _)| address).collect()
+        match unheard.is_empty() {
+            true => unmet.map(|(&address, _)| address).collect(),
+            false => unheard,
+        }
+    }
+
+    /// The listed seeds that may be running, but have not answered.
+    pub(super) fn unheard(&self) -> impl Iterator<Item = SocketAddr> {
+        let is_unheard =
+            |it: &Seed| matches!(it.state, State::Silent(_)) && !it.is_closed && !it.is_caller;
+        let unheard = self.seeds.iter().filter(move |(_, it)| is_unheard(it));
+        unheard.map(|(&address, _)| address)
+    }
+
+    pub(super) fn is_caller(&self, address: SocketAddr) -> bool {
+        self.seeds.get(&address).is_some_and(|it| it.is_caller)
+    }
+
+    /// Whether a listed seed has yet to have its time to answer.
+    pub(super) fn may_answer_soon(&self, cx: &Context<'_>) -> bool {
+        let mut listed = self
+            .seeds
+            .values()
+            .filter(|it| !it.is_caller && !it.is_closed);
+        listed.any(|it| matches!(it.state, State::Silent(since) if cx.now < since + short_wait(cx)))
     }
 
     /// Whether the node still waits. `rivals_min` is the number of seeds that may be a cluster.
@@ -112,18 +142,43 @@ impl Seeds {
         }
     }
 
-    pub(super) fn on_listed(&mut self, now: Instant, target: &Target) {
-        let (address, state) = (target.address(), State::Unasked);
+    /// Records a seed that discovery has named, or one that `is_caller`.
+    pub(super) fn add(&mut self, now: Instant, target: &Target, is_caller: bool) {
+        let address = target.address();
         if self.seeds.len() < SEEDS_MAX || self.seeds.contains_key(&address) {
-            let (target, listed) = (target.clone(), now);
-            let new = Seed {
-                target,
-                listed,
-                state,
-            };
-            let seed = self.seeds.entry(address).or_insert(new);
-            seed.listed = now;
+            let seed = self.seeds.entry(address).or_insert_with(|| Seed {
+                target: target.clone(),
+                listed: now,
+                is_caller,
+                is_closed: false,
+                state: State::Unasked,
+            });
+            seed.is_caller &= is_caller;
+            if seed.is_caller == is_caller {
+                seed.listed = now;
+            }
             seed.forget_meeting();
+        }
+    }
+
+    /// Forgets the seeds that discovery does not name again within `time`.
+    pub(super) fn expire_within(&mut self, now: Instant, time: Duration) {
+        for seed in self.seeds.values_mut() {
+            seed.listed = seed.listed.min(now.before(LISTED_FOR - time));
+        }
+    }
+
+    pub(super) fn on_port_closed(&mut self, address: SocketAddr) {
+        if let Some(seed) = self.seeds.get_mut(&address) {
+            seed.is_closed = true;
+        }
+    }
+
+    /// Checks the ports of the silent seeds. A check needs only an address.
+    pub(super) fn check_ports(&self, cx: &mut Context<'_>) {
+        for address in cx.rng.choose_multiple(self.unheard(), PROPOSALS_MAX) {
+            let name = cx.local.profile().name.clone();
+            cx.check_port(Contact { name, address });
         }
     }
 
@@ -160,22 +215,6 @@ impl Seeds {
             SeedFault::Mismatch => self.set(address, State::Untrusted(now)),
             SeedFault::Busy => self.reopen(address),
         }
-    }
-
-    pub(super) fn on_offer(&mut self, now: Instant) {
-        self.first_offer.get_or_insert(now);
-    }
-
-    /// Whether to pass over this seed's offer, because one with a lower address may still answer.
-    ///
-    /// New nodes that have met must enter the same cluster. Otherwise each would bring the other
-    /// into its own cluster, and two clusters with one id would merge through them.
-    pub(super) fn prefers_another(&self, cx: &Context<'_>, address: SocketAddr) -> bool {
-        let since = self.first_offer.unwrap_or(cx.now);
-        let mut lower = self.seeds.range(..address).map(|(_, seed)| seed);
-        cx.roster.present() > 1
-            && cx.now.since(since) < PREFERENCE_WAIT
-            && lower.any(|seed| !seed.state.is_answer() && seed.state.is_open(cx))
     }
 
     /// The seed has answered, and has to be asked again.
@@ -229,7 +268,7 @@ impl Seeds {
 
     fn set(&mut self, address: SocketAddr, state: State) {
         if let Some(seed) = self.seeds.get_mut(&address) {
-            seed.state = state;
+            (seed.state, seed.is_closed) = (state, false);
         }
     }
 

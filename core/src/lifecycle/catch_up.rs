@@ -9,7 +9,7 @@ use crate::member::{Fingerprint, Standing};
 use crate::message::Contact;
 use crate::message::limits::RECORDS_MAX;
 use crate::name::NodeId;
-use crate::output::{Change, JoinError, Signal};
+use crate::output::{Change, JoinError, Keys, Signal};
 use crate::time::Instant;
 
 /// The first delay between syncs. It doubles up to [`DELAY_MAX`].
@@ -191,12 +191,13 @@ impl CatchUp {
         }
     }
 
-    pub(super) fn finish(&self, cx: &mut Context<'_>, complete: bool) {
+    /// `joined` is `None` if the list is not complete.
+    pub(super) fn finish(&self, cx: &mut Context<'_>, joined: Option<Keys>) {
         cx.timers.stop(Timer::Join);
         self.resume(cx);
         if self.deadline.is_some() {
             let incomplete = JoinError::Incomplete(cx.config.join_timeout);
-            cx.signal(Signal::JoinEnded(complete.then_some(()).ok_or(incomplete)));
+            cx.signal(Signal::JoinEnded(joined.ok_or(incomplete)));
         }
     }
 }
@@ -218,10 +219,12 @@ mod tests {
                 size: 100_000,
                 quorum: true,
                 members: Vec::new(),
+                side: None,
             },
             seed: contact(1),
             latency: Duration::ZERO,
-            terms: Default::default(),
+            side: Default::default(),
+            keys: Keys::Kept,
             fingerprint: Fingerprint(1),
             deadline: None,
         };

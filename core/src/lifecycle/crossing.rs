@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 
 use super::Applicant;
 use crate::context::Context;
-use crate::message::{Contact, Intent, JoinRefused, Message, Refusal, SeqNo};
+use crate::message::{Contact, JoinRefused, Message, Refusal, SeqNo};
 use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
@@ -29,8 +29,8 @@ pub(super) struct Crossings {
 impl Crossings {
     /// A request was granted or refused.
     pub(super) fn on_answered(&mut self, cx: &mut Context<'_>, applicant: &Applicant) {
-        let Applicant { contact, request } = applicant;
-        if request.intent != Intent::Explicit || request.cluster == cx.local.cluster() {
+        let (contact, request) = (&applicant.contact, &applicant.request);
+        if !applicant.is_moving_by_command(cx) {
             return;
         }
         if self.unused_grant == Some(contact.id()) {

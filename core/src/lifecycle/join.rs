@@ -4,14 +4,15 @@
 //! its move, the joiner therefore asks such a seed again. That grant confirms the join, or leads to the
 //! seed's new cluster.
 //!
-//! A member may [decide](crate::meeting) to add its target instead of moving. If the target does not come,
-//! the member asks for a new grant, and decides again.
+//! A member may [decide](crate::meeting) to add its target instead of moving. A target that accepts is
+//! awaited beyond the deadline while it prepares, because it will come whether or not the join has failed.
 
 use std::time::Duration;
 
+use super::Applicant;
 use crate::context::{Context, Timer};
 use crate::member::Incarnation;
-use crate::message::{Claim, Contact, Intent, JoinGranted, JoinRequest, Refusal, SeqNo};
+use crate::message::{Claim, Contact, Intent, JoinGranted, Refusal, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{JoinError, Target};
 use crate::time::Instant;
@@ -23,6 +24,8 @@ const ATTEMPTS_MAX: u32 = 2;
 const RETRY_TIME_MIN: Duration = Duration::from_secs(4);
 /// An attempt that takes at least this long to fail counts as timed out, not as refused.
 const TIMED_OUT_AFTER: Duration = Duration::from_secs(1);
+/// How long a target that has accepted may take to stop its application.
+const PREPARATION_MAX: Duration = Duration::from_secs(60);
 /// Mean delay before asking a busy target again.
 const BUSY_DELAY: Duration = Duration::from_millis(250);
 /// Delay before asking again a seed that does not list the joiner yet.
@@ -42,6 +45,8 @@ pub(super) struct Joining {
     /// The incarnation with which the node has entered the target's cluster, if it has.
     entered: Option<Incarnation>,
     reversal: Reversal,
+    /// Until when the deadline may be put off, once the target has accepted an invitation.
+    patience: Option<Instant>,
 }
 
 /// How far the node has come in adding its target.
@@ -50,7 +55,7 @@ enum Reversal {
     None,
     /// The pending request is an invitation.
     Invited,
-    /// The target asks for admission. It may still decide to stay, and would not say so.
+    /// The target asks for admission.
     Accepted,
     /// The target runs a join of its own.
     Crossed,
@@ -70,6 +75,7 @@ impl Joining {
             awaited: None,
             entered: None,
             reversal: Reversal::None,
+            patience: None,
         }
     }
 
@@ -90,8 +96,15 @@ impl Joining {
     pub(super) fn on_confirmation(&self, cx: &mut Context<'_>, granted: &JoinGranted) -> bool {
         cx.timers
             .set(Timer::Join, self.deadline.min(cx.now + UNLISTED_DELAY));
-        self.entered
-            .is_none_or(|entered| granted.lists_joiner(entered))
+        self.is_listed_in(granted)
+    }
+
+    pub(super) fn is_listed_in(&self, granted: &JoinGranted) -> bool {
+        (self.entered).is_none_or(|entered| granted.lists_joiner(entered))
+    }
+
+    pub(super) fn target(&self) -> &Target {
+        &self.target
     }
 
     pub(super) fn seq(&self) -> SeqNo {
@@ -108,41 +121,29 @@ impl Joining {
 
     /// Whether the two nodes are joining each other and the local one has to move. The cluster with
     /// the lower id stays, or else the node with the lower id.
-    pub(super) fn yields_to(
-        &self,
-        cx: &Context<'_>,
-        from: &Contact,
-        request: &JoinRequest,
-    ) -> bool {
-        self.is_mutual(from, request)
-            && !self.is_staying()
-            && may_swap(cx, request)
-            && (request.cluster, from.id()) < (cx.local.cluster(), cx.me)
+    pub(super) fn yields_to(&self, cx: &Context<'_>, applicant: &Applicant) -> bool {
+        self.would_swap(cx, applicant) && !self.is_staying() && applicant.goes_first(cx)
     }
 
     /// A node that admits its own target stays. The target may have granted this join before it began its
     /// own, and with both grants the two would swap their clusters.
-    pub(super) fn on_admitting(
-        &mut self,
-        cx: &mut Context<'_>,
-        from: &Contact,
-        request: &JoinRequest,
-    ) {
-        let is_moving = request.intent == Intent::Explicit && may_swap(cx, request);
-        if is_moving && self.is_mutual(from, request) {
+    pub(super) fn on_admitting(&mut self, cx: &mut Context<'_>, applicant: &Applicant) {
+        if self.would_swap(cx, applicant) {
             cx.requests.close(self.seq);
-            self.awaited = Some(from.id());
+            self.awaited = Some(applicant.contact.id());
             if self.is_staying() {
-                self.on_crossed(cx, from.id());
+                self.on_crossed(cx, applicant.contact.id());
             }
         }
     }
 
-    fn is_mutual(&self, from: &Contact, request: &JoinRequest) -> bool {
-        match &self.target {
-            Target::Node(contact) => contact.id() == from.id(),
-            Target::Address(address) => *address == request.profile.address,
-        }
+    /// Whether the applicant is the target, and each of the two would leave its cluster for the other's.
+    fn would_swap(&self, cx: &Context<'_>, applicant: &Applicant) -> bool {
+        let is_target = match &self.target {
+            Target::Node(contact) => contact.id() == applicant.contact.id(),
+            Target::Address(address) => *address == applicant.request.profile.address,
+        };
+        is_target && applicant.is_moving_by_command(cx)
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Context<'_>) -> Result<(), JoinError> {
@@ -188,6 +189,9 @@ impl Joining {
             Refusal::SmallerCluster => self.awaited = Some(from.id()),
             Refusal::Busy => {
                 self.busy = Some(from.name.clone());
+                if let Some(patience) = self.patience {
+                    self.deadline = self.deadline.max(patience.min(cx.now + RETRY_TIME_MIN));
+                }
                 let retry = cx.now + BUSY_DELAY.mul_f64(0.5 + cx.rng.f64());
                 cx.timers.set(Timer::Join, retry.min(self.deadline));
             }
@@ -214,10 +218,11 @@ impl Joining {
             busy: self.busy.take(),
             entered: self.entered,
             reversal: match self.reversal {
-                Reversal::Accepted | Reversal::Declined => Reversal::Declined,
+                Reversal::Declined => Reversal::Declined,
                 // The target was busy, or its own join has failed. It may yet accept an invitation.
-                Reversal::None | Reversal::Invited | Reversal::Crossed => Reversal::None,
+                _ => Reversal::None,
             },
+            patience: self.patience,
             ..Self::begin(cx, self.target.clone(), self.deadline)
         };
     }
@@ -249,6 +254,7 @@ impl Joining {
         match (self.reversal, refusal) {
             (Reversal::Invited, Refusal::SmallerCluster) => {
                 self.reversal = Reversal::Accepted;
+                self.patience.get_or_insert(cx.now + PREPARATION_MAX);
                 self.limit_wait(cx);
             }
             (Reversal::Invited, Refusal::Withdrawn) => self.on_declined(cx),
@@ -279,16 +285,4 @@ impl Joining {
         let wait = cx.config.suspicion_min.min(self.deadline.since(cx.now) / 2);
         cx.timers.set(Timer::Join, cx.now + wait);
     }
-}
-
-/// Whether the local node and an applicant would each leave their cluster to join the other. Sides with
-/// one id merge instead, unless they are strangers and both have keys.
-fn may_swap(cx: &Context<'_>, request: &JoinRequest) -> bool {
-    let (id, profiles) = (request.profile.id(), [&request.profile, cx.local.profile()]);
-    let is_stranger = cx.roster.member(id).is_none() && cx.roster.acquaintance(id).is_none();
-    request.cluster != cx.local.cluster()
-        || (is_stranger
-            && profiles
-                .iter()
-                .all(|profile| profile.announcement().words.holds_keys))
 }

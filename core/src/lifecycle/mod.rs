@@ -29,9 +29,9 @@ use std::time::Duration;
 
 use crate::context::Context;
 use crate::meeting::Grant;
-use crate::message::SeqNo;
 use crate::name::NodeId;
-use crate::output::{JoinError, Signal};
+use crate::output::{JoinError, Keys, Signal, Target};
+use crate::time::Instant;
 pub(crate) use admit::Applicant;
 use catch_up::CatchUp;
 use crossing::Crossings;
@@ -45,8 +45,9 @@ pub(crate) struct Lifecycle {
     phase: Phase,
     name_checks: NameChecks,
     crossings: Crossings,
-    /// It outlasts a phase, because a join starts over if its seed moves.
-    has_only_owned_keys: bool,
+    /// What the explicit join has done so far. It outlasts a phase, because a join starts over if its
+    /// seed moves.
+    keys: Keys,
 }
 
 #[derive(Debug, Default)]
@@ -85,24 +86,6 @@ impl Lifecycle {
         matches!(self.phase, Phase::PreparingJoin(_))
     }
 
-    /// Whether an explicit join waits for an answer.
-    pub(crate) fn is_joining(&self) -> bool {
-        matches!(self.phase, Phase::Joining(_))
-    }
-
-    /// The request whose grant an explicit join can still use.
-    pub(crate) fn awaited_request(&self) -> Option<SeqNo> {
-        match &self.phase {
-            Phase::Joining(joining) if joining.awaited().is_none() => Some(joining.seq()),
-            _ => None,
-        }
-    }
-
-    /// Whether the node is about to move alone to the cluster of `seed`.
-    pub(crate) fn is_moving_to(&self, seed: NodeId) -> bool {
-        matches!(&self.phase, Phase::PreparingJoin(grant) if grant.terms.moves_alone && grant.seed.id() == seed)
-    }
-
     pub(crate) fn is_idle(&self) -> bool {
         matches!(self.phase, Phase::Idle)
     }
@@ -124,6 +107,18 @@ impl Lifecycle {
             Phase::PreparingLeave | Phase::Leaving(_) => cx.signal(Signal::LeaveEnded),
             _ => cx.signal(Signal::JoinEnded(Err(JoinError::Busy))),
         }
+    }
+
+    /// Takes the target and the deadline of an explicit join that is to start again.
+    pub(crate) fn interrupt_join(&mut self) -> Option<(Target, Instant)> {
+        let join = match &self.phase {
+            Phase::Joining(joining) => (joining.target().clone(), joining.deadline()),
+            Phase::PreparingJoin(grant) => (Target::Node(grant.seed.clone()), grant.deadline?),
+            Phase::CatchingUp(it) => (Target::Node(it.seed().clone()), it.deadline()?),
+            _ => return None,
+        };
+        self.phase = Phase::Idle;
+        Some(join)
     }
 
     /// Takes the change that waited for the application.

@@ -2,7 +2,6 @@ use super::*;
 use crate::context::Timer;
 use crate::context::fixture::{CLUSTER, Fixture, at, contact, id, profile};
 use crate::formation::Formation;
-use crate::meeting::Meetings;
 use crate::member::{Admission, Fingerprint, Incarnation, Instance};
 use crate::message::ClusterId;
 use crate::message::{Intent, JoinGranted, JoinRequest, Message, SeqNo};
@@ -23,7 +22,7 @@ fn joining() -> (Fixture, Lifecycle, SeqNo) {
     let (mut node, mut lifecycle) = (Fixture::new(1), idle());
     let deadline = node.cx().now + node.cx().config.join_timeout;
     lifecycle
-        .join(&mut node.cx(), Target::Node(contact(1)), false, deadline)
+        .join(&mut node.cx(), Target::Node(contact(1)), deadline)
         .unwrap();
     let [(_, Message::JoinRequest(request))] = &node.take().sent[..] else {
         panic!("a join sends one request");
@@ -33,6 +32,7 @@ fn joining() -> (Fixture, Lifecycle, SeqNo) {
 
 fn request(n: u8) -> JoinRequest {
     JoinRequest {
+        side: None,
         seq: SeqNo(1),
         intent: Intent::Explicit,
         cluster_name: "test".into(),
@@ -45,6 +45,7 @@ fn request(n: u8) -> JoinRequest {
 
 fn granted(seq: SeqNo) -> JoinGranted {
     JoinGranted {
+        side: None,
         seq,
         cluster: ClusterId(9),
         admission: Admission(1),
@@ -63,18 +64,11 @@ fn a_node_that_has_admitted_its_target_ignores_the_grant_of_that_target() {
         ..request(1)
     };
     let cx = &mut node.cx();
-    let applicant = lifecycle.on_join_request(
-        cx,
-        &mut formation(),
-        &Meetings::default(),
-        &contact(1),
-        request,
-        false,
-    );
+    let applicant = lifecycle.on_join_request(cx, &mut formation(), &contact(1), request, false);
     let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted(seq));
     assert!(applicant.is_some() && grant.is_none());
     lifecycle.on_member_added(cx, id(1));
-    assert_eq!(node.take().signals, [Signal::JoinEnded(Ok(()))]);
+    assert_eq!(node.take().signals, [Signal::JoinEnded(Ok(Keys::Kept))]);
 }
 
 #[test]
@@ -83,8 +77,9 @@ fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
     for (seq, prepares) in [(SeqNo(seq.0 + 1), false), (seq, true)] {
         let cx = &mut node.cx();
         let grant = lifecycle.on_granted(cx, &contact(1), Fingerprint(0), granted(seq));
-        let own = grant.and_then(|it| lifecycle.follow(cx, it));
-        assert!(own.is_none());
+        if let Some(grant) = grant {
+            lifecycle.prepare_join(cx, grant);
+        }
         assert_eq!(lifecycle.is_preparing_join(), prepares);
     }
     assert_eq!(node.take().signals, [Signal::Prepare(Change::Join)]);
@@ -111,8 +106,10 @@ fn a_join_blocks_other_commands_until_it_times_out() {
 fn only_an_accepted_command_ends_an_automatic_catch_up() {
     let (mut node, mut lifecycle) = (Fixture::new(2), idle());
     let grant = Grant {
-        terms: Default::default(),
+        side: Default::default(),
+        keys: Keys::Kept,
         message: JoinGranted {
+            side: None,
             seq: SeqNo(1),
             cluster: CLUSTER,
             admission: Admission(1),
@@ -132,7 +129,7 @@ fn only_an_accepted_command_ends_an_automatic_catch_up() {
         (1, Err(JoinError::AlreadyInCluster)),
         (5, Ok(())),
     ] {
-        let result = lifecycle.join(&mut node.cx(), Target::Node(contact(n)), false, at(10_000));
+        let result = lifecycle.join(&mut node.cx(), Target::Node(contact(n)), at(10_000));
         assert_eq!(result, expected);
         assert_eq!(lifecycle.is_catching_up(), expected.is_err());
     }
@@ -150,7 +147,6 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
                 .on_join_request(
                     &mut node.cx(),
                     &mut formation(),
-                    &Meetings::default(),
                     &contact(1),
                     request,
                     false
@@ -160,13 +156,8 @@ fn a_name_is_in_use_only_if_its_holder_answers() {
         if answers {
             lifecycle.on_name_check_ack(&mut node.cx(), &contact(1));
         }
-        let applicant = lifecycle.on_name_check_timer(
-            &mut node.cx(),
-            &mut formation(),
-            &Meetings::default(),
-            id(1),
-            false,
-        );
+        let applicant =
+            lifecycle.on_name_check_timer(&mut node.cx(), &mut formation(), id(1), false);
         assert_eq!(applicant.is_none(), answers);
     }
 }
@@ -183,25 +174,12 @@ fn a_repeated_request_neither_postpones_a_name_check_nor_displaces_an_explicit_j
         let moved = std::sync::Arc::make_mut(&mut request.profile);
         (moved.instance, moved.address) = (Instance::new(2, 2), contact(9).address);
         let cx = &mut node.cx();
-        lifecycle.on_join_request(
-            cx,
-            &mut formation(),
-            &Meetings::default(),
-            &contact(1),
-            request,
-            false,
-        );
+        lifecycle.on_join_request(cx, &mut formation(), &contact(1), request, false);
         ends.push(cx.timers.at(Timer::NameCheck(id(1))).unwrap());
         node.now += Duration::from_millis(400);
     }
     assert_eq!(ends, [ends[0]; 3]);
-    let applicant = lifecycle.on_name_check_timer(
-        &mut node.cx(),
-        &mut formation(),
-        &Meetings::default(),
-        id(1),
-        false,
-    );
+    let applicant = lifecycle.on_name_check_timer(&mut node.cx(), &mut formation(), id(1), false);
     assert_eq!(applicant.unwrap().request.intent, Intent::Explicit);
 }
 
@@ -213,7 +191,6 @@ fn a_node_that_is_down_admits_only_known_members() {
             .on_join_request(
                 &mut node.cx(),
                 &mut formation(),
-                &Meetings::default(),
                 &contact(n),
                 request(n),
                 true,

@@ -130,7 +130,7 @@ impl Checks {
                 self.gone.insert(node);
                 self.asked.remove(&node);
             }
-            Signal::JoinEnded(Ok(()) | Err(JoinError::Incomplete(_))) => {
+            Signal::JoinEnded(Ok(_) | Err(JoinError::Incomplete(_))) => {
                 self.asked.remove(&node);
             }
             Signal::JoinEnded(Err(_)) if self.asked.remove(&node) => {

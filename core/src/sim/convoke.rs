@@ -12,6 +12,7 @@ use super::world::World;
 use crate::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
 use crate::config::Config;
 use crate::engine::{Acquaintance, Departure, Engine, Start};
+use crate::identity::Stated;
 use crate::member::{Admission, Incarnation, Life, Profile, Standing, State};
 use crate::members::Roster;
 use crate::message::{ClusterId, Contact, Message, Packet, Rumor};
@@ -230,7 +231,12 @@ impl Protocol for Engine {
     }
 
     fn packet_bytes(packet: &Packet) -> usize {
-        HEADER_BYTES + packet.messages.iter().map(message_bytes).sum::<usize>()
+        let identity = match packet.identity {
+            Stated::Nothing => 0,
+            Stated::Identity(None) => message_bytes(&Message::WrongCluster(None)),
+            Stated::Identity(Some(_)) => codec::IDENTITY_BYTES_MAX,
+        };
+        HEADER_BYTES + packet.messages.iter().map(message_bytes).sum::<usize>() + identity
     }
 
     fn packet_hash(packet: &Packet) -> u64 {
@@ -366,7 +372,7 @@ impl World<Engine> {
         self.run_until(Duration::from_secs(15), |world| ends(world) > before)
             .expect("a join ends within its limit");
         let ended = |(_, signal): &(Instant, Signal)| match signal {
-            Signal::JoinEnded(result) => Some(result.clone()),
+            Signal::JoinEnded(result) => Some(result.clone().map(drop)),
             _ => None,
         };
         let last = self.nodes[joiner].signals.iter().rev().find_map(ended);
@@ -410,12 +416,7 @@ impl World<Engine> {
     /// # Panics
     /// If `from` is stopped.
     pub fn forge(&mut self, from: usize, to: usize, messages: Vec<Message>) {
-        let sender = self.nodes[from].engine();
-        let packet = Packet {
-            cluster: sender.membership().cluster.tag(),
-            fingerprint: sender.fingerprint(),
-            messages: messages.into(),
-        };
+        let packet = self.nodes[from].engine().packet(messages);
         let to = Target::Node(self.nodes[to].contact());
         self.transmit(from, to, Class::Reliable, Payload::Gossip(packet));
     }

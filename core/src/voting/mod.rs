@@ -41,7 +41,6 @@ mod status;
 mod voters;
 
 pub use first_set::bootstrap::{Bootstrap, Seed};
-pub(crate) use first_set::introduction::{Background, Introduction, SideStanding, Ties};
 pub(crate) use fleet::{Fleet, Founding};
 pub(crate) use lease::Handover;
 pub use lease::{

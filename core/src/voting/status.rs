@@ -196,10 +196,10 @@ impl NoQuorum {
                 }
             }
             Self::Seeds(seeds) if seeds.is_empty() => f.write_str("waiting for discovery to say whether a cluster exists"),
-            Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}. A silent seed is awaited for {} at most, and one that refuses this node until it has not done so for a minute", list(seeds), Setting("detector.suspicion_max")),
+            Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}", list(seeds)),
             Self::JoinOnly => write!(f, "waiting to join a member that has quorum: {} or {} does not let this node form a cluster", Setting("cluster.founder"), Setting("cluster.voter")),
             Self::OnlySeed => f.write_str("this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it"),
-            Self::Removed => f.write_str("this node was removed from its cluster, or lost a name conflict"),
+            Self::Removed => f.write_str("this node left its cluster, was removed from it, or lost its name to another host"),
             Self::NoVoterSet => f.write_str("waiting for the voter set from the other members"),
             Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}", list(names)),
             Self::Unconfirmed(names) if names.is_empty() => f.write_str("waiting for the voters to confirm quorum"),

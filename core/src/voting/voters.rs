@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::config::{Config, QuorumRule, QuorumTie, SplitBrain};
+use crate::identity::Identity;
 use crate::member::{Instance, Life, Profile};
 use crate::name::{NodeId, NodeName};
 pub use crate::sizes::VOTERS_MAX;
@@ -30,7 +31,7 @@ pub(super) struct Voter {
 /// Identifies a voter set. Nodes adopt the greatest version they hear of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Version {
-    /// Raised when voting is suspended for a member that cannot vote, and to outrank a rival.
+    /// Raised when voting is suspended for data without a voter set. 0.1.11 also raises it in a vote.
     pub(super) generation: u32,
     /// When the first set of this history was formed. `None`: the node has no set.
     pub(super) founded: Option<Instance>,
@@ -118,6 +119,10 @@ impl Version {
         }
     }
 
+    pub(super) fn identity(self) -> Option<Identity> {
+        self.founded.filter(|_| self.epoch > 0).map(Identity)
+    }
+
     /// The range of fencing tokens that no earlier set can have reached. It starts from the founding
     /// time in microseconds, and stays below 2⁵³, which JSON numbers hold exactly. The set also gives
     /// the lower tokens that earlier sets are known not to have reached.
@@ -128,23 +133,9 @@ impl Version {
             .saturating_mul(TOKENS_PER_SET);
         first.saturating_add(1)..first.saturating_add(TOKENS_PER_SET)
     }
-
-    /// Whether both versions belong to voted histories, and to different ones.
-    pub(super) fn is_foreign_to(self, other: Self) -> bool {
-        self.epoch > 0 && other.epoch > 0 && self.founded != other.founded
-    }
-
-    /// This version, with its generation raised so that it is greater than `rival`.
-    pub(super) fn outranking(self, rival: Self) -> Self {
-        Self {
-            generation: self.generation.max(rival.generation.saturating_add(1)),
-            ..self
-        }
-    }
 }
 
-/// When separately founded groups meet, a cluster wins over a lone node. Otherwise the older
-/// history wins.
+/// A voted set wins over that of a lone node, and an older history over a younger one.
 impl Ord for Version {
     fn cmp(&self, other: &Self) -> Ordering {
         let key = |v: &Self| {

@@ -41,6 +41,7 @@ fn contact(n: u32) -> Contact {
 fn packet(engine: &Engine, message: Message) -> Packet {
     Packet {
         cluster: engine.membership().cluster.tag(),
+        identity: Default::default(),
         fingerprint: engine.fingerprint(),
         messages: [message].into(),
     }

@@ -16,6 +16,7 @@ use crate::messages::{any_message, profile};
 fn packet(messages: Vec<Message>) -> Packet {
     Packet {
         cluster: ClusterTag(7),
+        identity: Default::default(),
         fingerprint: Fingerprint(9),
         messages: messages.into(),
     }
@@ -46,6 +47,7 @@ fn any_packet() -> impl Strategy<Value = Packet> {
     let messages = prop::collection::vec(any_message(), 0..6);
     (any::<u32>(), any::<u64>(), messages).prop_map(|(tag, fingerprint, messages)| Packet {
         cluster: ClusterTag(tag),
+        identity: Default::default(),
         fingerprint: Fingerprint(fingerprint),
         messages: messages.into(),
     })
@@ -118,7 +120,7 @@ proptest! {
         bytes.extend_from_slice(&raw(99, &body)[HEADER_BYTES..]);
         bytes.extend_from_slice(&raw(14, &[])[HEADER_BYTES..]);
         let mut expected = packet;
-        expected.messages.push(Message::WrongCluster);
+        expected.messages.push(Message::WrongCluster(None));
         prop_assert_eq!(decode(&bytes), Ok(expected));
     }
 
@@ -196,7 +198,7 @@ fn a_packet_over_the_limit_is_refused_unread() {
 
 #[test]
 fn unknown_messages_count_towards_the_limit() {
-    let mut bytes = encode(&packet(vec![Message::WrongCluster; MESSAGES_MAX]));
+    let mut bytes = encode(&packet(vec![Message::WrongCluster(None); MESSAGES_MAX]));
     assert_eq!(decode(&bytes).unwrap().messages.len(), MESSAGES_MAX);
     bytes.extend_from_slice(&[99, 0]);
     assert_eq!(decode(&bytes), Err(DecodeError::TooManyMessages));
@@ -244,6 +246,7 @@ fn profiles_over_their_bounds_are_refused_wherever_they_are() {
     let large = std::sync::Arc::new(large);
     let failed = Standing::failed(large.life);
     let joining = JoinRequest {
+        side: None,
         seq: SeqNo(1),
         intent: Intent::Explicit,
         cluster_name: "convoke".into(),

@@ -71,6 +71,7 @@ fn cluster(members: u32) -> Engine {
     let records = (2..=members).map(|number| Rumor::Alive(Arc::new(profile(number))));
     let packet = Packet {
         cluster: seed.membership().cluster.tag(),
+        identity: Default::default(),
         fingerprint: seed.fingerprint(),
         messages: [Message::Records(records.collect())].into_iter().collect(),
     };

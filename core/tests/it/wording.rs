@@ -8,19 +8,15 @@ use convoke_core::{Hazard, NodeName, Uncertainty};
 fn messages_name_the_fields_and_methods_of_the_library() {
     let name: NodeName = "n1000@127.0.0.1".parse().unwrap();
     let address = "127.0.0.1:4370".parse().unwrap();
-    let cases: [(&dyn ToString, &str); 16] = [
-        (&Hazard::TwoHistories(name.clone()), "Bootstrap::Founder"),
+    let cases: [(&dyn ToString, &str); 15] = [
         (&Hazard::NameInUse(address), "Options::name"),
         (
             &Hazard::RulesDiffer(name.clone()),
             "EngineConfig::split_brain",
         ),
-        (&Hazard::ForeignKeys(name), "Node::join"),
+        (&Hazard::ForeignSeed(name), "Node::join"),
         (&Hazard::Withdrawn, "Node::join"),
-        (
-            &NoQuorum::Seeds(vec![address]),
-            "EngineConfig::suspicion_max",
-        ),
+        (&NoQuorum::Seeds(vec![address]), "Bootstrap::Founder"),
         (&NoQuorum::JoinOnly, "Options::bootstrap"),
         (&NoQuorum::OnlySeed, "the only seed"),
         (&NoQuorum::Removed, "Node::join"),

@@ -141,6 +141,7 @@ fn cluster() -> ClusterId {
 pub(super) fn packet(rumor: Rumor) -> Packet {
     Packet {
         cluster: cluster().tag(),
+        identity: Default::default(),
         fingerprint: Fingerprint(0),
         messages: [Message::Rumor(rumor)].into_iter().collect(),
     }

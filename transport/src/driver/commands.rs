@@ -14,12 +14,7 @@ impl Driver {
         // command.
         self.drain();
         match command {
-            Command::Join {
-                target,
-                has_only_owned_keys,
-                reply,
-            } => self.join(now, target, has_only_owned_keys, reply),
-            Command::MemberListed => self.engine.handle_member_listed(),
+            Command::Join(target, reply) => self.join(now, target, reply),
             Command::Leave(departure, reply) => match self.engine.leave(now, departure) {
                 Ok(()) => self.replies.await_leave(departure, reply),
                 Err(error) => answer(reply, Err(error)),
@@ -89,7 +84,7 @@ impl Driver {
                 self.local_state.keys = keys;
                 self.engine.set_version(now, &self.local_state.version());
             }
-            Command::KeysReplaced(moves) => self.checkpointer.on_keys_replaced(&self.engine, moves),
+            Command::KeysReplaced(count) => self.checkpointer.on_keys_replaced(&self.engine, count),
             Command::ListMissing(seeds, reply) => {
                 answer(reply, reaped::missing_seeds(&self.engine, seeds));
             }

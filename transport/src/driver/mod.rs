@@ -33,7 +33,7 @@ use tokio::sync::mpsc;
 
 use crate::crash_hints::Observer;
 use crate::driver::callbacks::CallbackRunner;
-use crate::driver::joining::{JoinRetry, JoinRoute};
+use crate::driver::joining::JoinRoute;
 use crate::driver::lateness::Lateness;
 use crate::driver::pauses::PauseLog;
 use crate::driver::reaped::ReapedRecord;
@@ -91,7 +91,6 @@ pub(crate) struct Driver {
     swept: Instant,
     replies: Replies,
     /// Present during the first attempt of the application's join.
-    join_retry: Option<JoinRetry>,
     /// Present from the first request of the application's join until its end.
     join_route: Option<JoinRoute>,
     beat: Beat,
@@ -140,7 +139,6 @@ impl Driver {
             checkpointer,
             absent,
             deadline: None,
-            join_retry: None,
             join_route: None,
             beat,
             lateness: Lateness::default(),
@@ -267,7 +265,7 @@ impl Driver {
 
     fn follow_credentials(&mut self) {
         let store = &self.shared.credential_store;
-        self.checkpointer.on_credentials(&mut self.engine, store);
+        self.checkpointer.on_credentials(&self.engine, store);
     }
 
     /// Handles the packets that arrived during a pause, until a step passes without input.

@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use convoke_core::output::JoinError;
+use convoke_core::output::{JoinError, Keys};
 use convoke_core::remedy::{self, Circumstances};
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
 use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
-use crate::driver::joining::{JoinRetry, is_request_of_join};
+use crate::driver::joining::is_request_of_join;
 use crate::quic::link::Close;
 use crate::seeds::dials::is_request_of_discovery;
 use crate::shared::input::Input;
@@ -19,8 +19,7 @@ const LINGER_MIN: Duration = Duration::from_millis(500);
 
 /// The result of a join or leave that the application may be waiting for.
 enum Outcome {
-    Join(Result<(), JoinError>),
-    InterruptedJoin(JoinRetry),
+    Join(Result<Keys, JoinError>),
     Leave,
 }
 
@@ -62,7 +61,7 @@ impl Driver {
             }
         }
         while let Some(member) = self.engine.poll_moved_member() {
-            tracing::info!(node = %self.shared.name(), member = %member.name, address = %member.address, "a member has answered from another cluster, so it counts as left: it has left or moved unheard, or has lost its data directory");
+            tracing::info!(node = %self.shared.name(), member = %member.name, address = %member.address, "a member has answered from another cluster, so it counts as left: it has left or moved unheard");
         }
         while let Some(suspect) = self.engine.poll_host_check() {
             check_host(&self.shared, suspect);
@@ -94,10 +93,8 @@ impl Driver {
                 Outcome::Join(result) => {
                     // Store the new peers, so that the node can rejoin them after a crash.
                     self.checkpointer.write(&self.engine);
-                    self.publisher.on_join_ended(&self.engine);
                     self.replies.end_join(result);
                 }
-                Outcome::InterruptedJoin(retry) => self.retry_join(now, retry),
                 Outcome::Leave => {
                     self.publisher.on_leave_ended(&self.engine);
                     self.replies.end_leave(self.engine.membership().withdrawn);
@@ -174,14 +171,18 @@ impl Driver {
             Signal::Prepare(change) => self.caller.call(Call::Prepare(change)),
             Signal::Resume(change, done) => self.caller.call(Call::Resume(change, done)),
             Signal::Down(down) => self.caller.call(Call::Down(down)),
+            Signal::Entered(keys) => {
+                self.publisher.on_entered(keys);
+                if keys == Keys::Replaced {
+                    self.checkpointer.on_keys_outdated(&self.engine);
+                }
+                let cluster = self.engine.membership().cluster;
+                (self.absent).on_cluster(&self.engine, cluster, keys > Keys::Merged);
+            }
             Signal::JoinEnded(result) => {
                 self.join_route = None;
-                if let Some(retry) = self.take_join_retry() {
-                    return ended.push(Outcome::InterruptedJoin(retry));
-                }
-                let node = self.shared.name();
                 match &result {
-                    Ok(()) => tracing::info!(%node, "joined the cluster"),
+                    Ok(_) => tracing::info!(%node, "joined the cluster"),
                     Err(error) => tracing::warn!(%node, "join failed: {error}"),
                 }
                 ended.push(Outcome::Join(result));
@@ -196,25 +197,15 @@ impl Driver {
                     tracing::warn!(%node, "the cluster that this node had joined has no other member left, so it starts again as a new node");
                 }
                 self.checkpointer.on_membership(&self.engine, &membership);
-                let is_joining = self.replies.is_joining();
-                let has_moved_alone =
-                    self.publisher
-                        .on_membership(&membership, is_joining, self.engine.moves());
-                if has_moved_alone {
-                    tracing::warn!(%node, "this node has moved to a cluster with other keys, and its discovery is off: replace any seeds of its former cluster before you enable that");
-                }
                 self.absent
-                    .on_cluster(&self.engine, membership.cluster, has_moved_alone);
+                    .on_cluster(&self.engine, membership.cluster, false);
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
-                if let Some(retry) = &mut self.join_retry {
-                    retry.is_removed = true;
-                }
                 tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {}", remedy::rejoin(&Circumstances::default()));
             }
             Signal::NameConflict { winner } => {
-                tracing::error!(%node, "name conflict: an older process at {winner} has this node's name, so this node has left its cluster. Stop or rename it. If it replaces that host, switch the host off, remove the name from the cluster, and join again");
+                tracing::error!(%node, "name conflict: another process at {winner} has this node's name, so this node has left its cluster. Stop or rename it. If it is to replace that host, switch the host off, remove the name from the cluster, and join again");
             }
             Signal::Refused {
                 peer,

@@ -47,13 +47,9 @@ impl Driver {
         if !names.is_empty()
             && let Some(permitted) = self.permitted_member(&settings)
         {
-            let question = Packet {
-                cluster: self.engine.membership().cluster.tag(),
-                fingerprint: self.engine.fingerprint(),
-                messages: [Message::Want(names.into_iter().collect())]
-                    .into_iter()
-                    .collect(),
-            };
+            let question = self
+                .engine
+                .packet([Message::Want(names.into_iter().collect())]);
             self.transmit(
                 now,
                 Target::Node(permitted),

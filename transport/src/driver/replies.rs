@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use convoke_core::output::{JoinError, LeaveError};
+use convoke_core::output::{JoinError, Keys, LeaveError};
 use convoke_core::voting::Removal;
 use convoke_core::{Departure, Engine, NodeName};
 
 use crate::runtime::tasks::Tasks;
-use crate::shared::command::{RemovalReply, Reply};
+use crate::shared::command::{JoinReply, RemovalReply, Reply};
 use crate::storage::writer::StateWriter;
 
 /// How long a reply waits for the disk.
@@ -18,7 +18,7 @@ pub(crate) struct Replies {
     writer: StateWriter,
     tasks: Tasks,
     /// The engine runs one join at a time.
-    joining: Option<Reply<Result<(), JoinError>>>,
+    joining: Option<JoinReply>,
     /// Shutdowns can overlap a leave and each other. A single `Signal::LeaveEnded` ends them all.
     leaving: Vec<(Departure, Reply<Result<(), LeaveError>>)>,
     /// Each removal ends within `suspicion_max` of the first command to remove that member.
@@ -36,12 +36,8 @@ impl Replies {
         }
     }
 
-    pub(crate) fn await_join(&mut self, reply: Reply<Result<(), JoinError>>) {
+    pub(crate) fn await_join(&mut self, reply: JoinReply) {
         self.joining = Some(reply);
-    }
-
-    pub(crate) fn is_joining(&self) -> bool {
-        self.joining.is_some()
     }
 
     pub(crate) fn await_leave(
@@ -71,7 +67,7 @@ impl Replies {
         self.removing.extract_if(.., has_ended).collect()
     }
 
-    pub(crate) fn end_join(&mut self, result: Result<(), JoinError>) {
+    pub(crate) fn end_join(&mut self, result: Result<Keys, JoinError>) {
         if let Some(reply) = self.joining.take() {
             self.answer_when_written(reply, result);
         }

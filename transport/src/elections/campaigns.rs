@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
+use convoke_core::Hazard;
 use convoke_core::voting::{CandidacyState, ELECTIONS_MAX, ElectionError, ElectionName, Elections};
-use convoke_core::{ClusterId, Hazard};
 use tokio::sync::{RwLock, RwLockReadGuard, Semaphore, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -16,6 +16,7 @@ use super::leadership::{Grant, Leadership, Loss, Term};
 use crate::runtime::clock::Awake;
 use crate::shared::Shared;
 use crate::shared::command::{Command, Reply};
+use crate::view::View;
 use crate::view::publish::Published;
 
 /// Maximum number of campaigns on one node, including those that wait behind another for the same name.
@@ -59,12 +60,12 @@ struct Task {
 }
 
 impl Campaigns {
-    /// Whether the node is still in `cluster`, and that has met no other. A term then ends only because
+    /// Whether the node is still in the cluster of that view. A term then ends only because
     /// its lease has expired elsewhere, as while the host was paused together with its clock.
-    fn is_undisturbed(&self, cluster: ClusterId) -> bool {
+    fn is_undisturbed(&self, before: &View) -> bool {
         let view = self.published.view.load();
-        let disturbs = |it: &Hazard| matches!(it, Hazard::TwoHistories(_) | Hazard::Withdrawn);
-        view.cluster_id() == cluster && !view.hazards().iter().any(disturbs)
+        (view.cluster_id, view.entries) == (before.cluster_id, before.entries)
+            && !view.hazards().contains(&Hazard::Withdrawn)
     }
 
     pub(crate) fn new(
@@ -247,7 +248,7 @@ impl Task {
         mut abandoned: oneshot::Receiver<()>,
     ) -> bool {
         let (node, name) = (self.campaigns.shared.name().clone(), self.name.clone());
-        let cluster = self.campaigns.published.view.load().cluster_id();
+        let first_view = self.campaigns.published.view.load_full();
         let mut overdue = self.campaigns.overdue.subscribe();
         let mut moving = self.campaigns.moving.subscribe();
         let (mut paused, mut hand_over_by) = (self.campaigns.paused.subscribe(), None);
@@ -264,7 +265,7 @@ impl Task {
             );
             let ended = match self.grant() {
                 _ if before.until <= now || awake.has_slept() => Loss::Expired,
-                None if self.campaigns.is_undisturbed(cluster) => Loss::Expired,
+                None if self.campaigns.is_undisturbed(&first_view) => Loss::Expired,
                 None => Loss::ClusterChanged,
                 Some((_, until)) => {
                     let after = Term { until, loss };

@@ -27,6 +27,10 @@ pub(super) fn all(node: Option<&Node>, out: &mut Writer<'_>) -> fmt::Result {
         ("node_name", node.name().as_str()),
         ("cluster_name", view.cluster_name()),
         ("cluster_id", &view.cluster_id().to_string()),
+        (
+            "identity",
+            &view.identity().map(|it| it.to_string()).unwrap_or_default(),
+        ),
     ];
     out.info("node_info", "The node's name and cluster", &identity)?;
     out.gauge(

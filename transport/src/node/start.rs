@@ -154,14 +154,10 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     local_state.pause = Pause::of(&options.engine);
     local_state.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
     let mut checkpointer = Checkpointer::new(&options, remembered.as_ref());
-    let (has_former_keys, separation) = remembered
-        .as_ref()
-        .map(|state| (state.has_former_keys, state.separation.clone()))
-        .unwrap_or_default();
+    let has_former_keys = remembered.as_ref().is_some_and(|it| it.has_former_keys);
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, local_state);
-    engine.restore_separation(separation);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
-    checkpointer.on_credentials(&mut engine, &shared.credential_store);
+    checkpointer.on_credentials(&engine, &shared.credential_store);
     if let Some(store) = store {
         let store = first_write(store, checkpointer.compose(&engine), &shared.tasks).await?;
         checkpointer.keep(StateWriter::start(

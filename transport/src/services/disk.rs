@@ -16,7 +16,7 @@ use crate::error::{StoreError, WriteFault};
 use crate::setting_names::Setting;
 use crate::shared::Shared;
 use crate::storage::health::DataFile;
-use crate::storage::kv_backup::{BACKUPS_MAX, Backup};
+use crate::storage::kv_backup::Backup;
 use crate::storage::kv_log::KvLog;
 
 /// Minimum time between two disk writes, unless a caller is waiting for the second.
@@ -75,7 +75,7 @@ impl Disk {
     }
 
     pub(super) fn back_up(&mut self, former: Backup) {
-        if !matches!(self.state, State::Absent) && self.backups.len() < BACKUPS_MAX {
+        if !matches!(self.state, State::Absent) {
             self.backups.push(former);
         }
     }

@@ -125,18 +125,6 @@ impl Handle {
         }
     }
 
-    /// Whether the cluster is known to have node-owned keys and no others.
-    pub(crate) async fn has_only_owned_keys(&self) -> bool {
-        let found = self.run(|task| {
-            let is_synchronized = task.publish().is_synchronized;
-            let mut entries = task.machine.list("").peekable();
-            is_synchronized
-                && entries.peek().is_some()
-                && entries.all(|entry| entry.key().owner.is_some())
-        });
-        found.await.unwrap_or(false)
-    }
-
     /// After a join, waits briefly for the new cluster's keys to arrive.
     pub(crate) async fn await_keys(&self) {
         let arrived = async {

@@ -32,7 +32,7 @@ use crate::runtime::timeout::within;
 use crate::shared::Shared;
 use crate::stats::ServiceStats;
 use crate::view::publish::Published;
-use crate::view::{MemberView, View};
+use crate::view::{Entries, MemberView, View};
 
 /// Maximum number of connections, inbound and outbound together. It also bounds the number of members
 /// that one query can reach.
@@ -140,11 +140,20 @@ impl Links {
         self.sending.wait().await;
     }
 
-    pub(super) fn send(self: &Arc<Self>, to: NodeId, cluster: ClusterId, message: &Message) {
-        let bytes = link::encode(cluster, message);
+    pub(super) fn send(
+        self: &Arc<Self>,
+        to: NodeId,
+        (cluster, entries): (ClusterId, Entries),
+        message: &Message,
+    ) {
+        let view = self.view();
+        // The services have yet to follow the node into its new cluster.
+        if view.entries != entries {
+            return;
+        }
+        let bytes = link::encode(cluster, &view, message);
         let size = u32::try_from(bytes.len()).unwrap_or(u32::MAX);
         let queue = || {
-            let view = self.view();
             let member = view.members.by_id(to)?;
             let link = self.link(member)?;
             let reserve = |room: Arc<Semaphore>, limit: usize, scope: &str| {

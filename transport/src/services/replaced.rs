@@ -7,15 +7,17 @@ use std::sync::{Arc, OnceLock};
 use convoke_core::services::Record;
 
 use super::handle::Handle;
-use crate::storage::kv_backup::{BACKUPS_MAX, Backup};
+use crate::storage::kv_backup::Backup;
 
-/// Oldest first, and as many as there are backups.
+const REMEMBERED_MAX: usize = 8;
+
+/// Oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Replacements(VecDeque<Replacement>);
 
 #[derive(Debug)]
 struct Replacement {
-    /// The number of manual joins so far, including this one.
+    /// The number of replacements so far, including this one.
     join: u32,
     keys: usize,
     path: Arc<OnceLock<PathBuf>>,
@@ -34,7 +36,7 @@ impl Replacements {
             state,
             path: Arc::clone(&path),
         };
-        if self.0.len() == BACKUPS_MAX {
+        if self.0.len() == REMEMBERED_MAX {
             self.0.pop_front();
         }
         self.0.push_back(Replacement { join, keys, path });

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -33,7 +32,7 @@ use crate::shared::Shared;
 use crate::shared::command::Command;
 use crate::shared::input::Input as DriverInput;
 use crate::view::serving::KeyState;
-use crate::view::{MemberState, View};
+use crate::view::{Entries, MemberState, View};
 
 /// Inputs that are handled between two yields.
 const BATCH_MAX: usize = 64;
@@ -70,8 +69,8 @@ pub(super) struct Task {
     pub(super) replacements: Replacements,
     pub(super) links: Arc<Links>,
     cluster: ClusterId,
-    manual_joins: u32,
-    /// The write that replaces the keys, and the node's number of moves when it dropped them.
+    entries: Entries,
+    /// The write that replaces the keys, and the number of that replacement.
     replacing: Option<(Flush, u32)>,
     /// Whether the node has yet to belong to any cluster.
     is_new: bool,
@@ -100,7 +99,7 @@ impl Task {
             replacements: Replacements::default(),
             links,
             cluster: view.cluster_id(),
-            manual_joins: view.manual_joins,
+            entries: view.entries,
             replacing: None,
             is_new: is_new(&view),
             members_of: Weak::new(),
@@ -151,9 +150,9 @@ impl Task {
                 let announce = Command::AnnounceKeys(keys);
                 shared.submit(DriverInput::Command(announce)).await;
             }
-            if let Some((_, moves)) = self.replacing.take_if(|(write, _)| write.has_succeeded()) {
+            if let Some((_, count)) = self.replacing.take_if(|(write, _)| write.has_succeeded()) {
                 shared
-                    .submit(DriverInput::Command(Command::KeysReplaced(moves)))
+                    .submit(DriverInput::Command(Command::KeysReplaced(count)))
                     .await;
             }
             let timer = async {
@@ -235,12 +234,11 @@ impl Task {
 
     /// Drops the key-value state, except for the keys that this node owns, and keeps a backup.
     pub(super) fn clear_kv(&mut self) {
+        let count = self.entries.replaced;
         if let Some(former) = self.machine.clear_kv(self.now()) {
-            let join = self.links.view().manual_joins;
-            self.disk.back_up(self.replacements.push(join, former));
+            self.disk.back_up(self.replacements.push(count, former));
         }
-        let moves = self.links.published.moves.load(Ordering::Relaxed);
-        self.replacing = Some((self.disk.flush(), moves));
+        self.replacing = Some((self.disk.flush(), count));
     }
 
     pub(super) fn query(
@@ -297,13 +295,16 @@ impl Task {
         if Weak::as_ptr(&self.members_of) == Arc::as_ptr(&view) {
             return true;
         }
-        let has_moved = (self.cluster, self.manual_joins) != (view.cluster_id(), view.manual_joins);
+        let has_moved = (self.cluster, self.entries) != (view.cluster_id(), view.entries);
         if has_moved {
             self.change_cluster();
-            if self.manual_joins != view.manual_joins {
+            let before = std::mem::replace(&mut self.entries, view.entries);
+            self.cluster = view.cluster_id();
+            if before.replaced != self.entries.replaced {
                 self.clear_kv();
+            } else if before.demoted != self.entries.demoted {
+                self.machine.demote_kv(self.now());
             }
-            (self.cluster, self.manual_joins) = (view.cluster_id(), view.manual_joins);
             self.disk.flush();
         }
         self.links.retire();
@@ -352,7 +353,9 @@ impl Task {
     fn execute_outputs(&mut self) {
         while let Some(output) = self.machine.poll_output() {
             match output {
-                Output::Send(to, message) => self.links.send(to, self.cluster, &message),
+                Output::Send(to, message) => {
+                    self.links.send(to, (self.cluster, self.entries), &message)
+                }
                 Output::Kv(change) => self.on_change(&change),
                 Output::Store => drop(self.disk.flush()),
                 Output::Overflow => self.on_overflow(),

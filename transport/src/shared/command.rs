@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke_core::marker::Marker;
-use convoke_core::output::{ForceLeaveError, JoinError, LeaveError, TagsError};
+use convoke_core::output::{ForceLeaveError, JoinError, Keys, LeaveError, TagsError};
 use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal, Seed};
 use convoke_core::{ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName, Target};
 use tokio::sync::oneshot;
@@ -18,19 +18,14 @@ use crate::view::serving::{KeyState, NotServing};
 
 /// Where the outcome of a command goes.
 pub(crate) type Reply<T> = oneshot::Sender<T>;
+pub(crate) type JoinReply = Reply<Result<Keys, JoinError>>;
 pub(crate) type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
 
 /// A request from the application.
 #[derive(Debug)]
 pub(crate) enum Command {
     /// Join the cluster of the target.
-    Join {
-        target: Target,
-        has_only_owned_keys: bool,
-        reply: Reply<Result<(), JoinError>>,
-    },
-    /// Discovery has listed a running member, which was not proposed.
-    MemberListed,
+    Join(Target, JoinReply),
     /// Leave gracefully.
     Leave(Departure, Reply<Result<(), LeaveError>>),
     /// Remove members, with one vote and one write.

@@ -34,7 +34,9 @@ pub(crate) struct Checkpointer {
     /// See [`StoredState::secrets`].
     secrets: Vec<String>,
     secret_file: Option<Arc<PathBuf>>,
-    /// The [move](Engine::moves) after which the stored keys were written. `None` if they are even older.
+    /// How often the engine has had the keys replaced.
+    replacements: u32,
+    /// The replacement after which the stored keys were written. `None` if they are even older.
     keys_after: Option<u32>,
     written: Option<Membership>,
     /// The revision of the vote record that was last given to the writer, if it was not yet on disk at
@@ -62,6 +64,7 @@ impl Checkpointer {
                 .map(|state| state.secrets.clone())
                 .unwrap_or_default(),
             secret_file: None,
+            replacements: 0,
             keys_after: stored
                 .is_none_or(|state| !state.has_former_keys)
                 .then_some(0),
@@ -116,8 +119,8 @@ impl Checkpointer {
         }
     }
 
-    /// Follows the node's secrets, and tells the engine if none of the previous ones is left.
-    pub(crate) fn on_credentials(&mut self, engine: &mut Engine, store: &CredentialStore) {
+    /// Follows the node's secrets.
+    pub(crate) fn on_credentials(&mut self, engine: &Engine, store: &CredentialStore) {
         let (status, file) = (store.status(), store.rotatable_file());
         let secrets = if status.mode == Mode::Secret {
             &status.secrets[..]
@@ -128,17 +131,19 @@ impl Checkpointer {
             return;
         }
         self.secret_file = file;
-        let previous = std::mem::replace(&mut self.secrets, secrets.to_vec());
-        let is_kept = |secret| secrets.contains(secret);
-        if !previous.is_empty() && !secrets.is_empty() && !previous.iter().any(is_kept) {
-            engine.handle_secret_replaced();
-        }
+        self.secrets = secrets.to_vec();
         self.write(engine);
     }
 
-    /// The keys from before this many moves are no longer in `kv.log`.
-    pub(crate) fn on_keys_replaced(&mut self, engine: &Engine, moves: u32) {
-        if self.keys_after.replace(moves) != Some(moves) {
+    /// The keys in `kv.log` are to be replaced. The mark goes to the disk with the new membership.
+    pub(crate) fn on_keys_outdated(&mut self, engine: &Engine) {
+        self.replacements += 1;
+        self.write(engine);
+    }
+
+    /// This many replacements have reached `kv.log`.
+    pub(crate) fn on_keys_replaced(&mut self, engine: &Engine, count: u32) {
+        if self.keys_after.replace(count) != Some(count) {
             self.write(engine);
         }
     }
@@ -220,8 +225,7 @@ impl Checkpointer {
             votes: engine.vote_record().cloned(),
             secrets: self.secrets.clone(),
             secret_file: (self.secret_file.as_ref()).map(|it| it.to_string_lossy().into()),
-            separation: engine.separation(),
-            has_former_keys: self.keys_after != Some(engine.moves()),
+            has_former_keys: self.keys_after != Some(self.replacements),
         }
     }
 }

@@ -12,7 +12,6 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-use convoke_core::engine::Separation;
 use convoke_core::remedy::Step;
 use convoke_core::voting::VoteRecord;
 use convoke_core::{Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName};
@@ -54,7 +53,6 @@ pub(crate) struct StoredState {
     pub(crate) secrets: Vec<String>,
     /// The canonical path of their file, if a rotation can rewrite it.
     pub(crate) secret_file: Option<String>,
-    pub(crate) separation: Separation,
     /// The node has moved, and `kv.log` may still have its former keys. That file names only the cluster
     /// id, which a move need not change.
     pub(crate) has_former_keys: bool,
@@ -249,8 +247,6 @@ struct Content<'a> {
     secret_fingerprints: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     secret_file: Option<String>,
-    #[serde(default, skip_serializing_if = "Separation::is_empty")]
-    separation: Separation,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_former_keys: bool,
 }
@@ -272,7 +268,6 @@ fn to_text(remembered: &StoredState) -> String {
         votes,
         secrets,
         secret_file,
-        separation,
         has_former_keys,
     } = remembered;
     let content = Content {
@@ -295,7 +290,6 @@ fn to_text(remembered: &StoredState) -> String {
         votes: votes.clone(),
         secret_fingerprints: secrets.clone(),
         secret_file: secret_file.clone(),
-        separation: separation.clone(),
         has_former_keys: *has_former_keys,
     };
     let state = serde_json::to_string_pretty(&content).expect("the content is plain data");
@@ -342,7 +336,6 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
         votes: content.votes,
         secrets: content.secret_fingerprints,
         secret_file: content.secret_file,
-        separation: content.separation,
         has_former_keys: content.has_former_keys,
     })
 }
@@ -412,7 +405,6 @@ mod tests {
             votes: None,
             secrets: Vec::new(),
             secret_file: None,
-            separation: Default::default(),
             has_former_keys: false,
         }
     }

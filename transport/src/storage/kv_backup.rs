@@ -1,6 +1,6 @@
 //! Writes `kv-backup-<n>.json`: the key-value state that a join replaced.
 //!
-//! The file is a JSON array of entries, in the form of the HTTP API.
+//! The file is a JSON array of entries, in the form of the HTTP API. Only an operator deletes it.
 
 use std::fs;
 use std::iter::once;
@@ -15,9 +15,6 @@ use serde_json::{Value, json};
 use super::whole_file;
 use crate::error::{StoreError, failed};
 
-/// Backups that are kept. The oldest is deleted first.
-pub(crate) const BACKUPS_MAX: usize = 8;
-
 /// A state that waits to be written.
 #[derive(Debug)]
 pub(crate) struct Backup {
@@ -28,15 +25,10 @@ pub(crate) struct Backup {
 
 /// Blocks.
 pub(super) fn write(dir: &Path, Backup { state, path }: &Backup) -> Result<(), StoreError> {
-    let numbers = numbers(dir)?;
-    let new = next_name(&numbers);
+    let new = next_name(&numbers(dir)?);
     whole_file::replace(dir, &new, to_text(state))?;
     let path = path.get_or_init(|| dir.join(new));
     tracing::warn!(keys = state.values().count(), backup = %path.display(), "the key-value state was replaced by that of another cluster");
-    for old in numbers.iter().rev().skip(BACKUPS_MAX - 1) {
-        // If a deletion fails, it is tried again after the next backup.
-        let _ = fs::remove_file(dir.join(name(*old)));
-    }
     Ok(())
 }
 

@@ -227,7 +227,6 @@ mod tests {
             votes: None,
             secrets: Vec::new(),
             secret_file: None,
-            separation: Default::default(),
             has_former_keys: false,
         }
     }

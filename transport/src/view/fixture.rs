@@ -36,7 +36,8 @@ impl History {
             size: 0,
             members: Members::new(),
             changes: Default::default(),
-            manual_joins: 0,
+            identity: None,
+            entries: Default::default(),
         };
         let rng = fastrand::Rng::with_seed(seed);
         Self { rng, view }

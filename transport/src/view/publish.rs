@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
+use convoke_core::output::Keys;
 use convoke_core::release::Announcement;
-use convoke_core::{ClusterId, Engine, Event, Instant, Membership, NodeId, NodeName};
+use convoke_core::{Engine, Event, Instant, NodeId, NodeName};
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
@@ -22,7 +23,7 @@ use crate::setting_names::Setting;
 use crate::stats::{EventCounts, NodeStats};
 use crate::view::changes::Changes;
 use crate::view::members::Members;
-use crate::view::{Down, MemberView, Partition, View};
+use crate::view::{Down, Entries, MemberView, Partition, View};
 
 /// How often the counters are published and the system clock is checked for a step.
 const STATS_INTERVAL: Duration = Duration::from_secs(1);
@@ -42,10 +43,6 @@ pub(crate) struct Published {
     pub(crate) findings: ArcSwap<Vec<Arc<Finding>>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) discovery: AtomicBool,
-    /// See [`Engine::moves`].
-    pub(crate) moves: AtomicU32,
-    /// How many joins [have merged keys](Engine::has_merged_keys).
-    pub(crate) merges: AtomicU32,
     /// See [`Engine::unconfirmed_leaves`].
     pub(crate) unconfirmed_leaves: AtomicU32,
     /// Addresses by service name. Unlike the rest, the application writes these.
@@ -85,8 +82,7 @@ pub(crate) struct Publisher {
     changed: bool,
     /// Whether the published view names the owners of keys.
     is_certain: bool,
-    is_admitted: bool,
-    manual_joins: u32,
+    entries: Entries,
     events: Vec<Event>,
     /// The members that have begun or ceased to run since the last publication.
     flipped: Vec<NodeId>,
@@ -124,7 +120,8 @@ impl Publisher {
             size: engine.size(),
             members: Members::new(),
             changes: Changes::default(),
-            manual_joins: 0,
+            identity: engine.identity(),
+            entries: Entries::default(),
         };
         let (notices, subscriptions) = Notices::new();
         let published = Arc::new(Published {
@@ -134,8 +131,6 @@ impl Publisher {
             findings: ArcSwap::default(),
             subscriptions,
             discovery: AtomicBool::new(engine.membership().discovery),
-            moves: AtomicU32::new(0),
-            merges: AtomicU32::new(0),
             unconfirmed_leaves: AtomicU32::new(0),
             services: DashMap::with_shard_amount(2),
         });
@@ -153,8 +148,7 @@ impl Publisher {
             blocked_peers: Arc::default(),
             changed: true,
             is_certain: engine.uncertainty().is_none() && !engine.is_outvoted(),
-            is_admitted: engine.membership().admitted,
-            manual_joins: 0,
+            entries: Entries::default(),
             events: Vec::new(),
             flipped: Vec::new(),
             counts: EventCounts::default(),
@@ -226,37 +220,10 @@ impl Publisher {
         self.changed = true;
     }
 
-    /// Counts a manual join if this change of membership completes one. Returns whether `moves` has grown.
-    pub(crate) fn on_membership(
-        &mut self,
-        membership: &Membership,
-        is_joining: bool,
-        moves: u32,
-    ) -> bool {
-        let has_moved_alone = self.published.moves.swap(moves, Ordering::Relaxed) != moves;
-        let has_moved = self.has_moved_to(membership.cluster);
-        self.manual_joins +=
-            u32::from(has_moved_alone || (is_joining && has_moved && membership.admitted));
-        self.is_admitted = membership.admitted;
-        has_moved_alone
-    }
-
-    /// Whether a node that now has peers in this cluster has come to them, and not they to it.
-    fn has_moved_to(&self, cluster: ClusterId) -> bool {
-        if cluster != self.published.view.load().cluster_id {
-            return true;
-        }
-        // The engine reports a grant before the members in it, so this peer has come by itself.
-        let is_arrival = matches!(self.events.last(), Some(Event::MemberJoined(_)));
-        // Nodes that start with discovery share this id before they have met. Such a peer may belong to the
-        // cluster that the node is joining.
-        let is_derived = cluster == ClusterId::from_name(&self.cluster_name);
-        !self.is_admitted && (is_derived || !is_arrival)
-    }
-
-    pub(crate) fn on_join_ended(&self, engine: &Engine) {
-        let merges = u32::from(engine.has_merged_keys());
-        self.published.merges.fetch_add(merges, Ordering::Relaxed);
+    pub(crate) fn on_entered(&mut self, keys: Keys) {
+        self.entries.demoted += u32::from(keys == Keys::Demoted);
+        self.entries.replaced += u32::from(keys == Keys::Replaced);
+        self.changed = true;
     }
 
     pub(crate) fn on_leave_ended(&self, engine: &Engine) {
@@ -299,7 +266,8 @@ impl Publisher {
             self.changes.upsets += u64::from(was_certain != is_certain);
             let before = self.published.view.swap(Arc::new(self.view(engine)));
             // Failed and left members also drop out of the view without an event.
-            has_left_members = before.cluster_id != engine.membership().cluster
+            has_left_members = (before.cluster_id != engine.membership().cluster
+                || before.entries != self.entries)
                 && before.members().nth(1).is_some();
             log_hazards(&before, engine);
             self.published
@@ -400,7 +368,8 @@ impl Publisher {
             size: engine.size(),
             members: self.members.clone(),
             changes: self.changes.clone(),
-            manual_joins: self.manual_joins,
+            identity: engine.identity(),
+            entries: self.entries,
         }
     }
 }

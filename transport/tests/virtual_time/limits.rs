@@ -179,6 +179,7 @@ async fn a_full_pool_keeps_the_connections_to_the_ring_neighbors() {
         tokio::time::sleep(secs(3)).await;
         let ping = Packet {
             cluster: nodes[0].view().cluster_id().tag(),
+            identity: Default::default(),
             fingerprint: nodes[0].view().fingerprint(),
             messages: [Message::Ping(Ping::new(Default::default(), None))]
                 .into_iter()

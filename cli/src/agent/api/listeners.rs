@@ -10,7 +10,7 @@ use super::connections::Server;
 use super::control::ControlSocket;
 use super::service::Service;
 use super::tcp::Endpoint;
-use super::{key_age, peer_reports, report};
+use super::{peer_reports, report};
 use crate::agent::conditions::Warnings;
 use crate::config::http::Http;
 use crate::host::paths::Places;
@@ -56,10 +56,6 @@ impl Api {
         let mut servers = Vec::from_iter(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
         servers.push(control.serve(service.clone()));
         peer_reports::serve(&service);
-        tokio::spawn(key_age::serve(
-            service.node.clone(),
-            service.details.data_dir.clone(),
-        ));
         Ok(Self {
             service,
             socket,

@@ -12,7 +12,6 @@ mod connections;
 mod control;
 mod handlers;
 mod http_addresses;
-mod key_age;
 mod limits;
 mod listeners;
 mod metrics;

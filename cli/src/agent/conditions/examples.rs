@@ -65,7 +65,6 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         }
         Kind::StorageFailing => health.storage = Some("cannot write kv.log".into()),
         Kind::TaskPanicked => facts.panics.push("cli/src/agent/mod.rs:1:1".into()),
-        Kind::TwoHistories => hazard(Hazard::TwoHistories(peer)),
         Kind::CertificateInvalid => concern(
             ConcernKind::InvalidCertificate,
             Fault::new("it is revoked", "issue a new one"),

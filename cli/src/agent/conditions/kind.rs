@@ -21,7 +21,6 @@ pub(crate) enum Kind {
     NoQuorum,
     Partition,
     StorageFailing,
-    TwoHistories,
     CertificateInvalid,
     CertificateExpiring,
     CrlIneffective,
@@ -74,7 +73,6 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::NoQuorum, "no_quorum", Severity::Critical, "No quorum"),
     (Kind::Partition, "partition", Severity::Critical, "Network partition"),
     (Kind::StorageFailing, "storage_failing", Severity::Critical, "This node cannot write to its disk"),
-    (Kind::TwoHistories, "two_histories", Severity::Critical, "Two clusters have met"),
     (Kind::CertificateInvalid, "certificate_invalid", Severity::Critical, "Peers refuse this node's certificate"),
     (Kind::CertificateExpiring, "certificate_expiring", Severity::Critical, "This node's certificate expires soon"),
     (Kind::CrlIneffective, "crl_ineffective", Severity::Critical, "A revocation list has no effect"),
@@ -284,8 +282,7 @@ impl Kind {
             Self::Stopping => "Wait: the process exits when its work is done",
             Self::PemBlockUnused => "Remove the block from the file",
             // A hazard's remedy depends on its circumstances, and replaces this one.
-            Self::TwoHistories
-            | Self::Withdrawn
+            Self::Withdrawn
             | Self::ForeignSeed
             | Self::NameInUse
             | Self::RulesDiffer

@@ -253,17 +253,6 @@ impl Discovery {
             .then(|| format!("Discovery ({strategy}) is stopped."))
     }
 
-    /// The same for a join that has moved the node out of the cluster of its seeds.
-    pub(crate) fn stopped_by_move(&self) -> Option<String> {
-        self.stopped_by_leave().map(|_| {
-            format!(
-                "Discovery ({}) is off. Replace its seeds with those of the new cluster. Then {}.",
-                self.strategy,
-                Step::EnableDiscovery
-            )
-        })
-    }
-
     /// Applies the static seeds and the founder of a reloaded configuration.
     pub(crate) fn reload(&self, settings: &Settings) {
         self.may_any_found.store(settings.may_any_found(), Relaxed);

@@ -20,13 +20,10 @@ impl Engine {
     ) {
         // The event comes first, so that subscribers know the member before it changes their quorum.
         self.welcome(now, id, was, instance);
-        if self.shared.local.mark_admitted() {
-            self.signal_membership();
-        }
+        self.mark_admitted(now);
         self.on_view_changed(now, id);
         // The rest sends packets or ends waits, and needs the rings and the quorum to include the member.
         self.sync_with_first_peer(now, id);
-        self.report_mixed_keys(now, id);
         self.dissemination.on_member_added(now);
         self.lifecycle.on_member_added(&mut self.shared.at(now), id);
         self.update_formation(now);
@@ -40,13 +37,7 @@ impl Engine {
         was: Option<State>,
         instance: Option<Instance>,
     ) {
-        self.moves.on_followed(id);
         let cx = &mut self.shared.at(now);
-        if self.formation.secret.is_in_doubt()
-            && (was.is_some() || cx.roster.former_address(id).is_some())
-        {
-            self.formation.secret.on_member_met();
-        }
         let profile = &cx.roster.member(id).expect("it just joined").profile;
         if was == Some(State::Failed) {
             let restarted = self.partitions.on_member_returned(cx, profile, instance);

@@ -4,18 +4,16 @@ use crate::context::Context;
 use crate::formation::Formation;
 use crate::lifecycle::admit::{Applicant, Conditions};
 use crate::lifecycle::{Lifecycle, Phase};
-use crate::meeting::Meetings;
-use crate::message::{Contact, Intent, JoinRequest, Message, Refusal};
+use crate::meeting::{self, released};
+use crate::message::{Contact, Intent, JoinRequest, Refusal};
 use crate::name::NodeId;
-use crate::output::Class;
 
 impl Lifecycle {
-    /// Returns the applicant if it is to be granted now. `closed`: see [`Conditions::closed`].
+    /// Returns the applicant if it is to be answered now. `closed`: see [`Conditions::closed`].
     pub(crate) fn on_join_request(
         &mut self,
         cx: &mut Context<'_>,
         formation: &mut Formation,
-        meetings: &Meetings,
         from: &Contact,
         request: JoinRequest,
         closed: bool,
@@ -24,19 +22,10 @@ impl Lifecycle {
             cx.stats.unbelieved += 1;
             return None;
         }
-        let contact = from.clone();
-        let applicant = self.screen(
-            cx,
-            formation,
-            meetings,
-            Applicant { contact, request },
-            closed,
-        )?;
-        if applicant.request.intent == Intent::Return
-            && applicant.request.cluster != cx.local.cluster()
-        {
-            cx.reply(from, Class::Reliable, [Message::WrongCluster]);
-            return None;
+        let applicant = Applicant::new(cx, from.clone(), request);
+        let applicant = self.screen(cx, formation, applicant, closed)?;
+        if applicant.has_lost_its_way(cx) {
+            return Some(applicant);
         }
         if applicant.is_on_other_side(cx) {
             return None;
@@ -61,12 +50,11 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         formation: &mut Formation,
-        meetings: &Meetings,
         id: NodeId,
         closed: bool,
     ) -> Option<Applicant> {
         let applicant = self.name_checks.take(id)?;
-        self.screen(cx, formation, meetings, applicant, closed)
+        self.screen(cx, formation, applicant, closed)
     }
 
     /// Refuses the applicant if there is a reason to, and otherwise returns it.
@@ -74,29 +62,33 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         formation: &mut Formation,
-        meetings: &Meetings,
         applicant: Applicant,
         closed: bool,
     ) -> Option<Applicant> {
-        let Applicant { contact, request } = &applicant;
+        let (contact, request) = (&applicant.contact, &applicant.request);
         let (busy, yields) = match &self.phase {
             Phase::Idle | Phase::CatchingUp(_) => (false, false),
             // The node may still have to follow its own seed, and would leave the applicant behind.
-            Phase::Joining(joining) if joining.has_moved() => {
-                (request.cluster != cx.local.cluster(), false)
-            }
+            Phase::Joining(joining) if joining.has_moved() => (
+                applicant.is_foreign(cx) || applicant.is_moving_by_command(cx),
+                false,
+            ),
             Phase::Joining(joining) => {
-                // When nodes join each other in a cycle, the one with the lowest cluster id admits
-                // its applicant.
-                let yields = joining.yields_to(cx, contact, request);
-                let is_lower = request.cluster < cx.local.cluster();
-                (is_lower && !yields && joining.awaited().is_none(), yields)
+                // When nodes join each other in a cycle, the first in their order admits its applicant.
+                let yields = joining.yields_to(cx, &applicant);
+                let may_move = applicant.is_foreign(cx) || applicant.is_moving_by_command(cx);
+                let is_first = may_move && applicant.goes_first(cx);
+                (is_first && !yields && joining.awaited().is_none(), yields)
             }
             Phase::PreparingJoin(_) | Phase::PreparingLeave | Phase::Leaving(_) => (true, false),
         };
+        let joins_instead = request.intent == Intent::Discovered
+            && meeting::yields_to(cx, contact, request, applicant.side);
         let yields = match request.intent {
-            Intent::Discovered if request.cluster == cx.local.cluster() && !self.is_idle() => false,
-            Intent::Discovered => meetings.yields_to(cx, contact, request),
+            Intent::Discovered => {
+                joins_instead
+                    || released::would_merge(request, applicant.side, applicant.is_foreign(cx))
+            }
             Intent::Explicit => yields,
             Intent::Return => false,
         };
@@ -109,12 +101,11 @@ impl Lifecycle {
             },
         ) else {
             if let Phase::Joining(joining) = &mut self.phase {
-                joining.on_admitting(cx, contact, request);
+                joining.on_admitting(cx, &applicant);
             }
             return Some(applicant);
         };
-        let joins_instead =
-            refusal == Refusal::SmallerCluster && request.intent == Intent::Discovered;
+        let joins_instead = joins_instead && refusal == Refusal::SmallerCluster;
         applicant.refuse(cx, refusal);
         self.crossings.on_answered(cx, &applicant);
         if joins_instead && self.is_idle() {

@@ -32,6 +32,7 @@ impl Lifecycle {
     ) -> bool {
         let begins = grant.is_explicit() || self.is_idle();
         if begins {
+            self.keys = self.keys.max(grant.keys);
             self.phase = Phase::CatchingUp(Box::new(CatchUp::new(grant, changed_cluster, now)));
         }
         begins
@@ -108,7 +109,7 @@ impl Lifecycle {
                 let seed = catch_up.seed().clone();
                 self.phase = Phase::Joining(Joining::confirm(cx, seed, deadline));
             }
-            _ => catch_up.finish(cx, complete),
+            _ => catch_up.finish(cx, complete.then_some(self.keys)),
         }
     }
 }

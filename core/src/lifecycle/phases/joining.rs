@@ -4,11 +4,11 @@ use crate::context::{Context, Timer};
 use crate::formation::is_member;
 use crate::lifecycle::join::Joining;
 use crate::lifecycle::{Lifecycle, Phase, stays_apart};
-use crate::meeting::{Grant, Terms};
+use crate::meeting::{Grant, released};
 use crate::member::Fingerprint;
 use crate::message::{Contact, JoinGranted, JoinRefused, Refusal, SeqNo};
 use crate::name::NodeId;
-use crate::output::{Change, JoinError, Signal, Target};
+use crate::output::{Change, JoinError, Keys, Signal, Target};
 use crate::time::Instant;
 
 impl Lifecycle {
@@ -16,7 +16,6 @@ impl Lifecycle {
         &mut self,
         cx: &mut Context<'_>,
         target: Target,
-        has_only_owned_keys: bool,
         deadline: Instant,
     ) -> Result<(), JoinError> {
         if self.is_busy() {
@@ -30,13 +29,8 @@ impl Lifecycle {
         }
         self.end_catch_up(cx, true);
         self.phase = Phase::Joining(Joining::begin(cx, target, deadline));
-        self.has_only_owned_keys = has_only_owned_keys;
+        self.keys = Keys::Kept;
         Ok(())
-    }
-
-    /// Whether all keys of the local cluster were node-owned when the latest explicit join began.
-    pub(crate) fn has_only_owned_keys(&self) -> bool {
-        self.has_only_owned_keys
     }
 
     pub(crate) fn on_unreachable(&mut self, cx: &mut Context<'_>, to: &Target, cause: &str) {
@@ -64,7 +58,7 @@ impl Lifecycle {
             }
         }
         cx.timers.stop(Timer::Join);
-        cx.signal(Signal::JoinEnded(result));
+        cx.signal(Signal::JoinEnded(result.map(|()| self.keys)));
     }
 
     /// The deadline of the explicit join that `seq` belongs to.
@@ -98,10 +92,12 @@ impl Lifecycle {
             joining.on_declined(cx);
             return None;
         }
+        let side = (message.side).unwrap_or_else(|| released::side_of_grant(cx, &message));
         if let Phase::Joining(joining) = &self.phase
             && joining.seq() == message.seq
             && joining.has_moved()
             && message.cluster == cx.local.cluster()
+            && (side.identity == cx.local.identity_tag() || joining.is_listed_in(&message))
         {
             if joining.on_confirmation(cx, &message) {
                 self.end_join(cx, Ok(()));
@@ -113,26 +109,22 @@ impl Lifecycle {
             message,
             seed: from.clone(),
             latency: cx.now.since(request.sent),
-            terms: Terms::default(),
+            side,
+            keys: Keys::Kept,
             fingerprint,
         })
     }
 
-    /// Returns a grant for the current cluster, to be applied at once. A grant for another cluster
-    /// waits for [`Self::on_prepared`].
-    pub(crate) fn follow(&mut self, cx: &mut Context<'_>, grant: Grant) -> Option<Grant> {
-        let (explicit, terms) = (grant.is_explicit(), grant.terms);
-        let changes_sides = terms.moves_alone || (explicit && is_from_removed_side(cx, &grant));
-        if grant.message.cluster == cx.local.cluster() && !changes_sides {
-            let may_merge = explicit || terms.is_other_history || !stays_apart(cx, grant.seed.id());
-            return may_merge.then_some(grant);
-        }
-        if explicit || (terms.is_discovered && self.is_idle()) {
-            self.phase = Phase::PreparingJoin(Box::new(grant));
-            cx.timers.stop(Timer::Join);
-            cx.signal(Signal::Prepare(Change::Join));
-        }
-        None
+    /// Whether a grant for the current cluster may be applied.
+    pub(crate) fn may_merge(&self, cx: &Context<'_>, grant: &Grant) -> bool {
+        grant.is_explicit() || !stays_apart(cx, grant.seed.id())
+    }
+
+    /// Holds a grant for another cluster until [`Self::on_prepared`].
+    pub(crate) fn prepare_join(&mut self, cx: &mut Context<'_>, grant: Grant) {
+        self.phase = Phase::PreparingJoin(Box::new(grant));
+        cx.timers.stop(Timer::Join);
+        cx.signal(Signal::Prepare(Change::Join));
     }
 
     /// Whether a refusal of an automatic rejoin says that the local node was removed. A node that was
@@ -188,16 +180,4 @@ impl Lifecycle {
             .map(|complete| self.end_catch_up(cx, complete))
             .is_none()
     }
-}
-
-/// Whether the seed's side and the local side have removed each other. Such sides are separate
-/// clusters, although they share an id. A seed that joined its side after the removals has no tombstone
-/// here, so the grant's admission and members are checked too.
-fn is_from_removed_side(cx: &Context<'_>, grant: &Grant) -> bool {
-    let (seed, granted) = (grant.seed.id(), &grant.message);
-    let was_removed_there = granted.admission > cx.local.life().admission;
-    let lists_removed_member = (granted.members.iter())
-        .any(|member| cx.roster.tombstone(member.id()) >= Some(member.life.admission));
-    !cx.roster.is_present(seed)
-        && (cx.roster.tombstone(seed).is_some() || (was_removed_there && lists_removed_member))
 }

@@ -9,17 +9,17 @@ use crate::name::NodeId;
 use crate::output::{Change, LeaveError, Signal};
 
 impl Lifecycle {
-    /// Asks the application to prepare for a leave. A node that is `rejoining` has a cluster to
-    /// leave, although it has not reached any member.
+    /// Asks the application to prepare for a leave. A node that `is_out`, because it is rejoining or
+    /// was removed, has a cluster to leave although it lists no member.
     pub(crate) fn prepare_leave(
         &mut self,
         cx: &mut Context<'_>,
-        rejoining: bool,
+        is_out: bool,
     ) -> Result<(), LeaveError> {
         if self.is_busy() {
             return Err(LeaveError::Busy);
         }
-        if cx.roster.present() + cx.roster.failed() <= 1 && !rejoining {
+        if cx.roster.present() + cx.roster.failed() <= 1 && !is_out {
             return Err(LeaveError::NotInCluster);
         }
         self.end_catch_up(cx, true);

@@ -48,6 +48,11 @@ impl Stamp {
         (self.0 % (1 << bits)) as u16
     }
 
+    /// A timestamp below that of any write, and below the earlier ones of its kind.
+    pub(super) fn lowest(wall_ms: u64) -> Self {
+        Self(ERA_MS_MAX.saturating_sub(wall_ms))
+    }
+
     fn at(wall_ms: u64) -> Self {
         Self(wall_ms.min(WALL_MS_MAX) << COUNTER_BITS)
     }

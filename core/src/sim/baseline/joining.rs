@@ -8,7 +8,7 @@
 use std::collections::VecDeque;
 
 use crate::message::Contact;
-use crate::output::{JoinError, Signal, Target};
+use crate::output::{JoinError, Keys, Signal, Target};
 use crate::time::Instant;
 
 use super::Baseline;
@@ -104,7 +104,7 @@ impl Baseline {
     }
 
     fn end_join(&mut self, result: Result<(), JoinError>) {
-        let signal = Signal::JoinEnded(result);
+        let signal = Signal::JoinEnded(result.map(|()| Keys::Kept));
         self.out.push_back(Action::Signal(signal));
     }
 

@@ -490,7 +490,8 @@ fn a_join_is_a_full_exchange_with_the_seed_and_a_broadcast_to_the_others() {
             .iter()
             .all(|n| n.size() == 5 && n.digest() == digest)
     );
-    let joined = |(_, _, signal): &&(_, _, _)| *signal == Signal::JoinEnded(Ok(()));
+    let joined =
+        |(_, _, signal): &&(_, _, _)| *signal == Signal::JoinEnded(Ok(crate::output::Keys::Kept));
     assert_eq!(table.signals.iter().filter(joined).count(), 4);
     assert_eq!(table.count(|e| matches!(e, Event::MemberJoined(_))), 20);
 }

@@ -41,7 +41,7 @@ impl Runner {
     fn join_result(&self, node: usize, joining: &Joining) -> Option<Result<(), JoinError>> {
         let signals = self.world.nodes[node].signals[joining.signals..].iter();
         signals.rev().find_map(|(_, signal)| match signal {
-            Signal::JoinEnded(result) => Some(result.clone()),
+            Signal::JoinEnded(result) => Some(result.clone().map(drop)),
             _ => None,
         })
     }

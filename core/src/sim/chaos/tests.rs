@@ -248,7 +248,7 @@ fn a_command_whose_result_does_not_match_its_effect_is_detected() {
     let mut runner = calm();
     runner.apply(&Step::Leave(3));
     runner.note_joining(3, 0);
-    let ended = Signal::JoinEnded(Ok(()));
+    let ended = Signal::JoinEnded(Ok(crate::output::Keys::Replaced));
     runner.world.nodes[3]
         .signals
         .push((runner.world.now, ended));

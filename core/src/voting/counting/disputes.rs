@@ -1,20 +1,15 @@
-//! Detects from voting messages that an assumption of quorum is violated: a peer has a different
-//! history or different rules.
+//! Detects from voting messages that an assumption of quorum is violated: a peer has different rules.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::hazard::Hazard;
 use crate::member::Instance;
-use crate::name::{NodeId, NodeName};
-use crate::time::Instant;
+use crate::name::NodeId;
 use crate::voting::fleet::Fleet;
 
-/// How long the hazard is reported after a node of another history was last seen.
-const REPORT_FOR: Duration = Duration::from_secs(3600);
 /// Maximum number of members with other rules that are remembered.
 const DIFFERING_MAX: usize = 16;
 
@@ -24,8 +19,6 @@ pub(crate) struct Rules(u64, u64);
 
 #[derive(Debug, Default)]
 pub(in crate::voting) struct Disputes {
-    /// The first node that was seen in another history, and when such a node was last seen.
-    history: Option<(NodeName, Instant)>,
     /// The members with other rules, and their processes.
     differing: BTreeMap<NodeId, Instance>,
 }
@@ -49,10 +42,6 @@ impl Rules {
 }
 
 impl Disputes {
-    pub(in crate::voting) fn on_other_history(&mut self, now: Instant, peer: &NodeName) {
-        self.history.get_or_insert_with(|| (peer.clone(), now)).1 = now;
-    }
-
     pub(in crate::voting) fn on_rules(&mut self, fleet: Fleet<'_>, from: NodeId, theirs: Rules) {
         if theirs == Rules::of(fleet.config) {
             self.differing.remove(&from);
@@ -63,11 +52,8 @@ impl Disputes {
         }
     }
 
-    /// Drops the report of another history once it is old. Also forgets each member with other rules
-    /// once its process has ended.
+    /// Forgets each member with other rules once its process has ended.
     pub(in crate::voting) fn sweep(&mut self, fleet: Fleet<'_>) {
-        self.history
-            .take_if(|(_, at)| fleet.now.since(*at) >= REPORT_FOR);
         self.differing.retain(|&id, instance| {
             let member = fleet.roster.member(id).filter(|it| it.is_present());
             member.is_some_and(|member| member.profile.instance == *instance)
@@ -75,9 +61,7 @@ impl Disputes {
     }
 
     pub(in crate::voting) fn hazards(&self, fleet: Fleet<'_>) -> impl Iterator<Item = Hazard> {
-        let history = self.history.clone().map(|(peer, _)| peer);
         let differing = self.differing.keys().find_map(|&id| fleet.name(id));
-        let history = history.map(Hazard::TwoHistories).into_iter();
-        history.chain(differing.map(Hazard::RulesDiffer))
+        differing.map(Hazard::RulesDiffer).into_iter()
     }
 }

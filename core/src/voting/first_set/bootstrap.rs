@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::SocketAddr;
 
+use crate::config::{Config, QuorumRule};
 use crate::member::Profile;
 use crate::name::NodeName;
 
@@ -92,6 +93,12 @@ impl Bootstrap {
     /// Whether `node` meets the condition by itself.
     pub(crate) fn is_met_by(&self, node: &Profile) -> bool {
         self.weight(node) >= self.needed()
+    }
+
+    /// Whether no cluster may form while a listed node may be running unheard. A founder, and a node that
+    /// may run alone, wait only for a time.
+    pub(crate) fn awaits_silent_seeds(&self, config: &Config) -> bool {
+        matches!(self, Self::Seeds(_) | Self::Expect(2..)) && config.quorum != QuorumRule::None
     }
 
     /// How many seeds that do not answer may be a cluster, in the view of `met` nodes that have met.

@@ -280,7 +280,10 @@ fn the_gossip_decoder_skips_voting_messages() {
         assert!(decode(&bytes).unwrap().messages.is_empty(), "{name}");
         bytes.extend(WRONG_CLUSTER);
         let messages = decode(&bytes).unwrap().messages;
-        assert!(matches!(messages[..], [Message::WrongCluster]), "{name}");
+        assert!(
+            matches!(messages[..], [Message::WrongCluster(None)]),
+            "{name}"
+        );
     }
 }
 

@@ -1,32 +1,9 @@
 //! Pins the nonces to which release 0.1.6 gives a meaning.
 
-use super::{confirmed, packet};
-use crate::message::ClusterTag;
 use crate::time::Instant;
+use crate::voting::message::Body;
 use crate::voting::message::nonce::Nonce;
-use crate::voting::message::{Body, VotePacket};
 use crate::voting::reconfiguration::leaving::Leaving;
-use crate::voting::voters::Version;
-use crate::voting::{Introduction, SideStanding, Ties};
-
-#[test]
-fn the_highest_nonce_asks_for_an_introduction() {
-    let request = VotePacket::introduction_request(ClusterTag(1)).vote;
-    assert_eq!(request.body, Body::Query(u64::MAX.into()));
-    assert_eq!(request.sender.version, Version::default());
-    for (nonce, is_reserved) in [(u64::MAX, true), (u64::MAX - 1, false)] {
-        let query = packet(confirmed(), Body::Query(nonce.into()));
-        assert_eq!(query.is_introduction_request(), is_reserved);
-        let answer = VotePacket {
-            introduction: Some(Introduction {
-                standing: SideStanding::New,
-                ties: Ties::Free,
-            }),
-            ..packet(confirmed(), Body::Status(Some(nonce.into())))
-        };
-        assert_eq!(answer.background().is_some(), is_reserved);
-    }
-}
 
 #[test]
 fn the_upper_half_of_a_nonce_announces_a_move() {

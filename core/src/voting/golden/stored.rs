@@ -92,17 +92,15 @@ fn the_earlier_tokens_and_a_final_date_add_keys_to_the_ledger() {
 
 #[test]
 fn an_origin_adds_one_key_to_the_record() {
-    for (origin, word) in [(Origin::Founded, "founded"), (Origin::Joined, "joined")] {
-        let mut record = VoteRecord::new(Incarnation(STARTED_MS), Basis::Joined);
-        let mut expected = json!(record);
+    let mut record = VoteRecord::new(Incarnation(STARTED_MS), Basis::Joined);
+    let mut expected = json!(record);
+    record.set_origin(Origin::Joined);
+    for word in ["founded", "joined"] {
         expected["origin"] = json!(word);
-        record.set_origin(origin);
-        assert_eq!(json!(record), expected);
-        assert_eq!(
-            serde_json::from_value::<VoteRecord>(expected).unwrap(),
-            record
-        );
+        let read = serde_json::from_value::<VoteRecord>(expected.clone());
+        assert_eq!(read.unwrap(), record);
     }
+    assert_eq!(json!(record), expected);
 }
 
 #[test]

@@ -4,7 +4,6 @@ use super::{BALLOT, body_of, confirmed, fixture, fixture_name, packet, voter};
 use crate::codec::{decode_vote, encode_vote};
 use crate::config::{Config, QuorumRule, SplitBrain};
 use crate::voting::counting::disputes::Rules;
-use crate::voting::first_set::introduction::{Introduction, SideStanding, Ties};
 use crate::voting::lease::{Earlier, Handover};
 use crate::voting::message::{Body, Sender, VotePacket};
 
@@ -67,23 +66,18 @@ fn the_clock_follows_the_rules() {
     assert_trailer(status, &[0, 0, 0xac, 0x02]);
 }
 
+/// 0.1.11 appends two bytes for a node that has asked about its side.
 #[test]
-fn the_introduction_follows_the_clock() {
-    for (standing, ties, bytes) in [
-        (SideStanding::New, Ties::Free, [0, 0]),
-        (SideStanding::Stale, Ties::Founder, [1, 1]),
-        (SideStanding::Forming, Ties::Bound, [2, 2]),
-        (SideStanding::Lone, Ties::Free, [3, 0]),
-        (SideStanding::Established, Ties::Bound, [4, 2]),
-    ] {
-        let status = VotePacket {
-            rules: Some(Rules::of(&Config::lan())),
-            clock: Some(7),
-            introduction: Some(Introduction { standing, ties }),
-            ..packet(confirmed(), Body::Status(Some(300.into())))
-        };
-        assert_trailer(status, &[0, 0, 7, bytes[0], bytes[1]]);
-    }
+fn what_follows_the_clock_is_ignored() {
+    let status = VotePacket {
+        rules: Some(Rules::of(&Config::lan())),
+        clock: Some(7),
+        ..packet(confirmed(), Body::Status(Some(300.into())))
+    };
+    let mut bytes = encode_vote(&status);
+    bytes[crate::codec::HEADER_BYTES + 1] += 2;
+    bytes.extend([4, 2]);
+    assert_eq!(decode_vote(&bytes), Ok(Some(status)));
 }
 
 #[test]

@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use super::counting::disks::DiskReports;
 use super::counting::disputes::Rules;
-use super::first_set::introduction::Introduction;
 use super::lease::{Handover, LeaseMessage};
 use super::message::nonce::Nonce;
 use super::paxos::amendment::Amendment;
 use super::paxos::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
+use crate::identity::Identity;
 use crate::message::ClusterTag;
 use crate::name::NodeId;
 use crate::output::Class;
@@ -33,8 +33,6 @@ pub struct VotePacket {
     pub(crate) rules: Option<Rules>,
     /// Encoded after `rules`: the sender's [`Instant`](crate::Instant) in microseconds.
     pub(crate) clock: Option<u64>,
-    /// Encoded after `clock`, in the answer to a request for it.
-    pub(crate) introduction: Option<Introduction>,
     /// Encoded after `disks`, in a `Prepare` for a first set: the members that the proposer has heard
     /// of, in order. Absent if there are more of them than fit in a voter set.
     pub(crate) known: Option<Vec<NodeId>>,
@@ -137,6 +135,7 @@ impl Vote {
 
 impl VotePacket {
     /// A packet without trailing fields.
+    #[cfg(test)]
     pub(super) fn bare(cluster: ClusterTag, vote: Vote) -> Self {
         Self {
             cluster,
@@ -145,15 +144,21 @@ impl VotePacket {
             handover: None,
             rules: None,
             clock: None,
-            introduction: None,
             known: None,
+        }
+    }
+
+    /// The identity of the sender's cluster, if it has one.
+    pub(crate) fn identity(&self) -> Option<Identity> {
+        match &self.vote.body {
+            Body::Chosen(set) => set.version.identity(),
+            _ => self.vote.sender.version.identity(),
         }
     }
 
     /// How the packet must be carried.
     pub fn class(&self) -> Class {
         match &self.vote.body {
-            _ if self.is_introduction_request() || self.introduction.is_some() => Class::Reliable,
             Body::Query(_) | Body::Status(_) | Body::Fetch => Class::Datagram,
             Body::Lease(message) if !message.needs_stream() => Class::Datagram,
             _ => Class::Reliable,

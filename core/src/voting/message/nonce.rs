@@ -14,8 +14,6 @@ pub(in crate::voting) enum Nonce {
     Plain(u64),
     /// The sender is about to join another cluster, and must not be seated again.
     Moving(u32),
-    /// The sender asks for an [`Introduction`](crate::voting::Introduction).
-    Introduction,
 }
 
 impl Nonce {
@@ -29,9 +27,7 @@ impl Nonce {
 
 impl From<u64> for Nonce {
     fn from(number: u64) -> Self {
-        if number == u64::MAX {
-            Self::Introduction
-        } else if number >> 32 == MOVING {
+        if number >> 32 == MOVING {
             Self::Moving(number as u32)
         } else {
             Self::Plain(number)
@@ -44,7 +40,6 @@ impl From<Nonce> for u64 {
         match nonce {
             Nonce::Plain(number) => number,
             Nonce::Moving(round) => MOVING << 32 | Self::from(round),
-            Nonce::Introduction => Self::MAX,
         }
     }
 }

@@ -20,7 +20,7 @@ pub(super) struct Scope {
     pub(super) successors: Option<&'static [Nodes]>,
     /// The nodes that may lose their record. At most one of them does.
     pub(super) may_lose: Nodes,
-    /// Whether a successor may also outrank a rival, by a higher generation.
+    /// Whether a successor may also have a higher generation, as 0.1.11 can propose.
     pub(super) outranks: bool,
     pub(super) defect: Option<Defect>,
 }
@@ -78,7 +78,11 @@ impl Scope {
         for nodes in (1..=self.everyone()).filter(allowed) {
             for renewed in [None, lost] {
                 let next = set.version.next();
-                let outranking = self.outranks.then(|| next.outranking(next));
+                let outranking = self.outranks.then(|| {
+                    let mut raised = next;
+                    raised.generation += 1;
+                    raised
+                });
                 for version in std::iter::once(next).chain(outranking) {
                     let voters = each(nodes).map(|node| voter(node, renewed == Some(node)));
                     sets.push(VoterSet::new(version, keep_oldest, voters.collect()));

@@ -30,16 +30,15 @@ pub struct VoteRecord {
     origin: Origin,
 }
 
-/// How a node got its history.
+/// Whether a node without a voted set knows that its cluster has one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(in crate::voting) enum Origin {
     /// It has heard of no other node's set, or an earlier release wrote the record.
     #[default]
     Unknown,
-    /// It voted on the first set, with discovery enabled, and still has the seeds of that time.
-    Founded,
-    /// It heard of an existing set, or formed its set at an operator's command or with different seeds.
+    /// It has heard of a set. Earlier releases also wrote `founded`.
+    #[serde(alias = "founded")]
     Joined,
 }
 
@@ -144,6 +143,7 @@ impl VoteRecord {
     }
 
     /// Identifies the history of the voter set.
+    #[cfg(feature = "sim")]
     pub(crate) fn founded(&self) -> Option<crate::Instance> {
         self.version().founded
     }
@@ -179,20 +179,9 @@ impl VoteRecord {
         sets.any(|set| set.seat(id).is_some())
     }
 
-    /// Whether the node has had a voted set, or has granted a lease alone.
-    pub(in crate::voting) fn has_acted(&self) -> bool {
-        self.version().epoch > 0 || self.ledger.has_tokens()
-    }
-
-    /// Whether it has acted, or has taken part in a vote.
-    pub(in crate::voting) fn has_voted(&self) -> bool {
-        self.promised().round > 0 || self.has_acted()
-    }
-
-    /// Whether `me` is a voter of `set`, and was voted in after this record was created.
-    pub(in crate::voting) fn is_known_to(&self, set: &VoterSet, me: NodeId) -> bool {
-        set.voter(me)
-            .is_some_and(|voter| voter.life.incarnation >= self.since)
+    /// Whether the node has taken part in a vote, has a voted set, or has granted a lease alone.
+    pub(crate) fn has_voted(&self) -> bool {
+        self.promised().round > 0 || self.version().epoch > 0 || self.ledger.has_tokens()
     }
 
     /// Answers a `Prepare` or an `Accept` for this record's version. `None` for other messages.

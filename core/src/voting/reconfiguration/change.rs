@@ -31,8 +31,6 @@ pub(in crate::voting) struct Change<'a> {
     pub(in crate::voting) bootstrap: &'a Bootstrap,
     pub(in crate::voting) disks: &'a Disks,
     pub(in crate::voting) removals: &'a Removals,
-    /// A version of another history that the next set must outrank.
-    pub(in crate::voting) rival: Option<Version>,
     /// The node is about to join another cluster.
     pub(in crate::voting) resigning: bool,
     /// The other members that are about to do so.
@@ -66,9 +64,6 @@ impl Change<'_> {
             version if version.epoch > 0 => version.next(),
             version => version.found(self.clocks.median(fleet), random).next(),
         };
-        let version = self
-            .rival
-            .map_or(version, |rival| version.outranking(rival));
         let seat = |voters| VoterSet::new(version, keep_oldest, voters);
         let set = match current {
             Some(current) => selection::successor(self, current, seat),
@@ -79,7 +74,6 @@ impl Change<'_> {
         let is_needed = self.renewing
             || !self.removals.is_empty()
             || (is_joined && self.record.version().epoch == 0)
-            || self.rival.is_some()
             || current.is_none_or(|current| self.differs(current, &set));
         let is_viable = !set.voters.is_empty()
             && set.is_quorum(self.healthy(&set), set.all(), fleet.config.quorum_tie);
@@ -121,7 +115,6 @@ impl Change<'_> {
         !self.renewing
             && !self.resigning
             && self.removals.is_empty()
-            && self.rival.is_none()
             && self.record.set().is_some_and(|set| {
                 set.keep_oldest == (policy == SplitBrain::KeepOldest)
                     && set.voters.iter().all(is_sound)

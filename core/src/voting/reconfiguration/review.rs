@@ -6,9 +6,6 @@
 
 use crate::sizes::FOUNDERS_AT_ONCE_MAX;
 
-/// Caps the rank of a node that has met a rival, so that it proposes early.
-const RIVAL_RANK_MAX: usize = 4;
-
 /// What a node knows when it compares its voter set with the member list.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::voting) struct Facts {
@@ -31,8 +28,6 @@ pub(in crate::voting) struct Facts {
     pub(in crate::voting) is_commanded: bool,
     /// The node is about to join another cluster, or only it knows that elections need a new set.
     pub(in crate::voting) has_own_need: bool,
-    /// It has refused a set of another history, which the next set must outrank.
-    pub(in crate::voting) has_rival: bool,
     /// The vote is on a first set.
     pub(in crate::voting) is_first_vote: bool,
     /// The node is new, or elections need a new range of tokens.
@@ -63,8 +58,6 @@ pub(in crate::voting) enum Reason {
 pub(in crate::voting) enum Turn {
     /// No other node knows of the need.
     First,
-    /// The nodes ranked before this one may not know of the rival.
-    AgainstRival,
     /// It may be the only one of a few new nodes that is allowed to found a cluster.
     Founder,
     /// The nodes ranked before this one may not know of the need, or may only be allowed to join.
@@ -83,7 +76,7 @@ pub(in crate::voting) fn decide(facts: &Facts) -> Review {
 pub(in crate::voting) fn restraint(facts: &Facts) -> Option<Reason> {
     if facts.is_renewing {
         None
-    } else if facts.is_unshared_lone_voter && !facts.is_commanded && !facts.has_rival {
+    } else if facts.is_unshared_lone_voter && !facts.is_commanded {
         Some(Reason::LoneVoter)
     } else {
         facts.is_unconfirmed.then_some(Reason::Unconfirmed)
@@ -104,8 +97,6 @@ fn obstacle(facts: &Facts) -> Option<Reason> {
 fn turn(facts: &Facts) -> Turn {
     if facts.is_commanded || facts.has_own_need {
         Turn::First
-    } else if facts.has_rival {
-        Turn::AgainstRival
     } else if facts.is_first_vote && facts.members <= FOUNDERS_AT_ONCE_MAX {
         Turn::Founder
     } else if facts.is_vote_unfinished || facts.is_need_hidden {
@@ -120,7 +111,6 @@ impl Turn {
     pub(in crate::voting) fn place(self, rank: usize) -> usize {
         match self {
             Self::First => 0,
-            Self::AgainstRival => rank.min(RIVAL_RANK_MAX),
             Self::Founder => rank.min(1),
             Self::Early => (rank + 1).ilog2() as usize,
             Self::ByRank => rank,
@@ -140,7 +130,7 @@ mod tests {
     fn each_situation_has_its_outcome() {
         type Row = (&'static str, fn(&mut Facts), Review);
         #[rustfmt::skip]
-        let table: [Row; 14] = [
+        let table: [Row; 13] = [
             ("a member has joined", |_| (), Propose(ByRank)),
             ("a member cannot vote", |it| it.is_suspended = true, Rest(Suspended)),
             ("nothing has changed", |it| it.wants_change = false, Rest(Unchanged)),
@@ -151,7 +141,6 @@ mod tests {
             ("only a vote can confirm it", |it| (it.is_unconfirmed, it.is_renewing) = (true, true), Propose(ByRank)),
             ("most voters are silent", |it| it.can_decide = false, Rest(TooFewVoters)),
             ("the node changes clusters", |it| it.has_own_need = true, Propose(First)),
-            ("another history has appeared", |it| it.has_rival = true, Propose(AgainstRival)),
             ("a few new nodes", |it| (it.is_first_vote, it.members) = (true, 16), Propose(Founder)),
             ("many new nodes", |it| (it.is_first_vote, it.is_need_hidden) = (true, true), Propose(Early)),
             ("elections need tokens", |it| it.is_need_hidden = true, Propose(Early)),
@@ -170,7 +159,7 @@ mod tests {
 
     #[test]
     fn earlier_turns_shorten_the_wait_of_a_late_rank() {
-        let places = [First, Founder, AgainstRival, Early, ByRank].map(|turn| turn.place(100));
-        assert_eq!(places, [0, 1, 4, 6, 100]);
+        let places = [First, Founder, Early, ByRank].map(|turn| turn.place(100));
+        assert_eq!(places, [0, 1, 6, 100]);
     }
 }

@@ -36,7 +36,8 @@ pub(crate) fn any_message() -> impl Strategy<Value = Message> {
         rumor().prop_map(Message::Rumor),
         joining(),
         reconciling(),
-        Just(Message::WrongCluster),
+        prop::option::of(any::<u64>())
+            .prop_map(|it| Message::WrongCluster(it.map(|it| convoke_core::Instance::new(it, it)))),
     ]
 }
 
@@ -96,6 +97,7 @@ fn joining() -> impl Strategy<Value = Message> {
                     size,
                     admitted,
                     profile,
+                    side: admitted.then(Default::default),
                 }
             },
         );
@@ -118,6 +120,7 @@ fn joining() -> impl Strategy<Value = Message> {
                 size,
                 quorum,
                 members,
+                side: quorum.then(Default::default),
             },
         );
     let refused = (seq(), refusal()).prop_map(|(seq, refusal)| JoinRefused { seq, refusal });

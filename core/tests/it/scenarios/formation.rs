@@ -5,9 +5,9 @@ use std::iter::repeat;
 use convoke_core::config::QuorumRule;
 use convoke_core::sim::chaos::quorum::{Haste, formation};
 use convoke_core::voting::{Bootstrap, NoQuorum};
-use convoke_core::{ClusterId, Config, Engine, Hazard, SeedFault, Target, Uncertainty};
+use convoke_core::{ClusterId, Config, Hazard, SeedFault, Target, Uncertainty};
 
-use super::voting::{discover, start_discovering, voters, with_quorum};
+use super::voting::{discover, start_discovering, with_quorum};
 use super::{World, group, ms, s, seeded, settled};
 
 fn uncertainty(world: &World, node: usize) -> Option<Uncertainty> {
@@ -35,6 +35,12 @@ pub(super) fn start_new(world: &mut World, count: usize, bootstrap: &Bootstrap) 
         start_discovering(world, node, bootstrap.clone());
     }
     nodes
+}
+
+/// Adds a host on which no node runs.
+fn add_closed(world: &mut World) {
+    let host = world.add();
+    world.kill(host);
 }
 
 /// One discovery pass on each node.
@@ -144,7 +150,7 @@ fn a_first_start_waits_only_for_a_seed_that_is_missing() {
     for missing in [0, 1] {
         let mut world = seeded::new(1);
         let nodes = start_new(&mut world, 3 - missing, &Bootstrap::Expect(3));
-        (0..missing).for_each(|_| _ = world.add_down());
+        (0..missing).for_each(|_| add_closed(&mut world));
         list(&mut world, &nodes, &group(0, 3));
         // Each is one of its own seeds, and listens for a second.
         world.run_for(ms(990));
@@ -160,11 +166,14 @@ fn a_first_start_waits_only_for_a_seed_that_is_missing() {
 }
 
 #[test]
-fn silent_seeds_that_may_be_a_cluster_are_awaited_for_longer() {
+fn missing_seeds_that_may_be_a_cluster_are_awaited_for_longer() {
     for bootstrap in [Bootstrap::Alone, Bootstrap::Expect(3)] {
         let mut world = seeded::new(1);
         let nodes = start_new(&mut world, 5, &bootstrap);
-        (0..2).for_each(|_| _ = world.add_down());
+        (0..2).for_each(|_| match bootstrap {
+            Bootstrap::Alone => _ = world.add_down(),
+            _ => add_closed(&mut world),
+        });
         list(&mut world, &nodes, &group(0, 7));
         world.run_for(world.config.suspicion_max - s(1));
         assert!(with_quorum(&world).is_empty());
@@ -241,30 +250,6 @@ fn a_broken_link_does_not_keep_the_only_founder_from_forming() {
 }
 
 #[test]
-fn clusters_that_formed_behind_a_partition_merge_and_say_so_for_an_hour() {
-    for by_discovery in [true, false] {
-        let mut world = seeded::new(3);
-        form(&mut world, 3, by_discovery);
-        let new = start_new(&mut world, 2, &Bootstrap::Expect(3));
-        world.network.cut_into(&[group(0, 3), new.clone()]);
-        keep_listing(&mut world, &new, &group(0, 5), 4);
-        assert_eq!(
-            with_quorum(&world),
-            group(0, 5),
-            "new nodes cannot know of the cluster"
-        );
-        world.network.mend();
-        keep_listing(&mut world, &new, &group(0, 5), 3);
-        for node in new {
-            assert_eq!(voters(&world, node), 5);
-            assert!(matches!(hazards(&world, node), [Hazard::TwoHistories(_)]));
-        }
-        world.run_for(s(3600));
-        assert!((0..5).all(|node| hazards(&world, node).is_empty()));
-    }
-}
-
-#[test]
 fn a_node_with_seeds_in_two_clusters_stays_in_one_and_says_so() {
     let shapes = [(3, 3), (2, 5), (5, 2), (1, 3)];
     for (seed, (near, far)) in (0..).zip(shapes) {
@@ -272,6 +257,7 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_says_so() {
             let mut world = seeded::new(seed);
             let clusters = [(near, ways[0]), (far, ways[1])];
             let [a, b] = clusters.map(|(size, way)| form(&mut world, size, way));
+            world.run_for(s(60));
             let node = start_new(&mut world, 1, &Bootstrap::Expect(3))[0];
             keep_listing(&mut world, &[node], &a[..1], 1);
             for _ in 0..2 {
@@ -289,36 +275,19 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_says_so() {
 }
 
 #[test]
-fn new_nodes_that_have_met_enter_the_same_of_two_clusters() {
+fn new_nodes_that_have_met_do_not_merge_the_two_clusters_that_they_enter() {
     for seed in 0..8 {
         let mut world = seeded::new(seed);
         let [a, b] = [3, 3].map(|size| form(&mut world, size, true));
+        world.run_for(s(60));
         let new = start_new(&mut world, 2, &Bootstrap::JoinOnly);
         keep_listing(&mut world, &new, &new, 1);
         list(&mut world, &new[..1], &[a[0], b[0]]);
         list(&mut world, &new[1..], &[b[0], a[0]]);
         keep_listing(&mut world, &new, &[a[0], b[0]], 3);
-        let mut sizes = [a[0], b[0]].map(|node| world.nodes[node].engine().size());
-        sizes.sort_unstable();
-        assert_eq!(sizes, [3, 5], "seed {seed}");
-    }
-}
-
-#[test]
-fn a_founder_with_new_seeds_stays_in_its_cluster() {
-    for restarts in [false, true] {
-        let mut world = seeded::new(6);
-        let [a, b] = [3, 4].map(|size| form(&mut world, size, true));
-        if restarts {
-            world.kill(a[0]);
-            world.start(a[0]);
-        } else {
-            world.tell(a[0], Engine::handle_seeds_replaced);
-        }
-        keep_listing(&mut world, &a[..1], &[a[1], b[0]], 4);
-        let size = |node: usize| world.nodes[node].engine().size();
-        assert_eq!([a[0], b[0]].map(size), [3, 4]);
-        assert!(matches!(hazards(&world, a[0]), [Hazard::ForeignSeed(_)]));
+        let sizes = [a[0], b[0]].map(|node| world.nodes[node].engine().size());
+        assert_eq!(sizes[0] + sizes[1], 8, "seed {seed}");
+        assert_eq!(with_quorum(&world), group(0, 8), "seed {seed}");
     }
 }
 

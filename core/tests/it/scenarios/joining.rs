@@ -1,7 +1,7 @@
 //! Joins, and merges of clusters.
 
 use convoke_core::message::Refusal;
-use convoke_core::output::{Change, JoinError};
+use convoke_core::output::{Change, JoinError, Keys};
 use convoke_core::{ClusterId, Signal, Target};
 
 use super::voting::with_quorum;
@@ -73,7 +73,7 @@ fn a_program_is_asked_to_prepare_before_a_join_and_told_to_resume_after_it() {
     };
     let prepared = told(Signal::Prepare(Change::Join)).expect("prepare is signalled");
     let resumed = told(Signal::Resume(Change::Join, true)).expect("resume is signalled");
-    let ended = told(Signal::JoinEnded(Ok(()))).expect("the end is signalled");
+    let ended = told(Signal::JoinEnded(Ok(Keys::Replaced))).expect("the end is signalled");
     assert!(prepared < resumed && prepared < ended);
 }
 
@@ -284,7 +284,7 @@ fn a_storm_of_joins_on_one_seed_converges() {
         assert!(took.is_some(), "{size} nodes:\n{}", world.describe());
         world.run_for(s(15));
         for node in &world.nodes[1..] {
-            let well = |(_, s): &(_, Signal)| *s == Signal::JoinEnded(Ok(()));
+            let well = |(_, s): &(_, Signal)| *s == Signal::JoinEnded(Ok(Keys::Replaced));
             assert!(
                 node.signals.iter().any(well),
                 "{}: {:?}",
@@ -348,14 +348,14 @@ fn a_node_with_seeds_finds_a_founder_that_does_not_look_for_others() {
 }
 
 /// Clusters of five and of three, after half a minute in which each node has listed the first node of
-/// the other cluster, and that of its own if `lists_own`.
-fn two_clusters_with_discovery(lists_own: bool) -> World {
+/// both. They had run for `age` before that.
+fn two_clusters_with_discovery(age: std::time::Duration) -> World {
     let mut world = seeded::cluster(14, 5);
     let first = world.nodes.len();
     world.add_many(3);
     world.join(first + 1, first).expect("a join");
     world.join(first + 2, first).expect("a join");
-    world.run_for(s(3));
+    world.run_for(age);
     let since = world.now;
     for number in world.running() {
         world.tell(number, |engine, _| engine.set_discovery(true));
@@ -363,8 +363,7 @@ fn two_clusters_with_discovery(lists_own: bool) -> World {
     // Discovery repeats its proposals every 5 s.
     for _ in 0..6 {
         for number in world.running() {
-            let own = if number < first { 0 } else { first };
-            for seed in [0, first].into_iter().filter(|&it| lists_own || it != own) {
+            for seed in [0, first] {
                 let seed = Target::Address(world.nodes[seed].address);
                 world.tell(number, |engine, now| engine.propose(now, seed));
             }
@@ -376,21 +375,21 @@ fn two_clusters_with_discovery(lists_own: bool) -> World {
 }
 
 #[test]
-fn of_two_clusters_that_discovery_brings_together_the_smaller_one_joins_the_larger() {
-    let larger = seeded::cluster(14, 5).nodes[0]
+fn of_two_young_clusters_that_discovery_brings_together_the_later_one_joins_the_earlier() {
+    let earlier = seeded::cluster(14, 5).nodes[0]
         .engine()
         .membership()
         .cluster;
-    let world = two_clusters_with_discovery(false);
+    let world = two_clusters_with_discovery(s(3));
     assert!(world.is_converged(), "{}", world.describe());
     for node in &world.nodes {
-        assert_eq!(node.engine().membership().cluster, larger);
+        assert_eq!(node.engine().membership().cluster, earlier);
     }
 }
 
 #[test]
-fn the_only_seed_of_a_cluster_is_as_bound_as_the_members_that_list_it() {
-    let world = two_clusters_with_discovery(true);
+fn established_clusters_that_list_each_other_stay_apart() {
+    let world = two_clusters_with_discovery(s(60));
     for side in [group(0, 5), group(5, 8)] {
         assert!(world.agree(&side), "{}", world.describe());
     }

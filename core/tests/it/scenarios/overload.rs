@@ -4,7 +4,7 @@ use convoke_core::message::{Message, Suspect};
 use convoke_core::sim::report::{Contender, Cut, Net, Params, Resource, Scenario, Setup};
 use convoke_core::sim::{self, Health, Machine};
 use convoke_core::voting::NoQuorum;
-use convoke_core::{Class, Config, Instant, Packet};
+use convoke_core::{Class, Config, Instant};
 
 use super::limits::{With, Without, assert_means, limit};
 use super::voting::with_quorum;
@@ -161,11 +161,9 @@ fn a_slowed_node_refutes_a_closed_port_over_a_stream() {
         let (node, before) = (&world.nodes[0], world.nodes[0].sent.reliable);
         assert!(node.engine().slowdown() > 1);
         let (id, life) = (node.id(), node.engine().profile().life);
-        let packet = Packet {
-            cluster: node.engine().membership().cluster.tag(),
-            fingerprint: node.engine().fingerprint(),
-            messages: vec![Message::Suspect(Suspect { id, life, refused })].into(),
-        };
+        let packet = node
+            .engine()
+            .packet(vec![Message::Suspect(Suspect { id, life, refused })]);
         let reporter = world.nodes[1].contact();
         world.tell(0, |engine, now| {
             engine.handle_packet(now, &reporter, Class::Datagram, packet);

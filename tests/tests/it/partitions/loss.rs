@@ -21,7 +21,6 @@ pub(crate) fn fails_nobody(testbed: &Testbed, percent: u8) {
     throughout("nobody is failed", lasting(30, 60), nobody_fails);
     testbed.network.lose(0);
     throughout("nobody fails after the loss", AFTERMATH, nobody_fails);
-    eprintln!("DROPPED {}", testbed.network.dropped());
     assert!(testbed.network.dropped() > 100, "the loss was real");
     testbed.wait_until_one(Instant::now());
     testbed.expect_none_failed_among(&(1..=HOSTS), &marks);

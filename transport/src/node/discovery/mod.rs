@@ -263,12 +263,7 @@ impl Node {
     }
 
     async fn propose_seed(&self, strategy: &dyn Strategy, seed: &Seed) -> Result<(), ResolveError> {
-        let peers = self.peers_of(strategy, seed).await?;
-        if peers.is_empty() {
-            let skipped = Input::Command(Command::MemberListed);
-            self.0.started.shared.submit(skipped).await;
-        }
-        for peer in peers {
+        for peer in self.peers_of(strategy, seed).await? {
             self.propose(&peer).await?;
         }
         Ok(())

@@ -111,7 +111,6 @@ impl KvLog {
     ) -> Result<(), StoreError> {
         self.has_failed = true;
         self.unwritten_backups.extend(backups);
-        self.unwritten_backups.truncate(kv_backup::BACKUPS_MAX);
         let mut file = self.file.take();
         self.require_files()?;
         while let Some(backup) = self.unwritten_backups.first() {

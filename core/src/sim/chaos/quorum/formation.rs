@@ -8,7 +8,7 @@
 //!    has its data and the rule lets it serve alone. If that cluster was healthy,
 //!    the node lists all of the members that kept running.
 //!
-//! After each episode, every node serves and is certain, and none reports a merge.
+//! After each episode, every node serves and is certain, and none reports a hazard.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -134,6 +134,11 @@ impl Run {
         let dead = self.trial.rng.usize(..4) / 3;
         let listed = [nodes.clone(), self.add_hosts(dead)].concat();
         let bootstrap = self.draw_bootstrap(&listed);
+        // Where a silent host is awaited for good, its port is closed instead.
+        let world = &mut self.trial.world;
+        for &host in &listed[nodes.len()..] {
+            world.nodes[host].refuses = bootstrap.awaits_silent_seeds(&world.config);
+        }
         let founder = self.trial.rng.bool().then_some(nodes[0]);
         for &node in &nodes {
             let may_found = founder.is_none_or(|founder| founder == node);

@@ -1,7 +1,7 @@
 //! Rules that keep healthy members from being suspected or marked failed.
 
+use convoke_core::Class;
 use convoke_core::message::{Failed, Message, Rumor, Suspect};
-use convoke_core::{Class, Packet};
 
 use super::super::group;
 use super::*;
@@ -211,11 +211,9 @@ fn declare_failed(world: &mut World, receivers: &[usize], doubtful: bool) {
         refused: true,
         heard: false,
     };
-    let packet = Packet {
-        cluster: author.engine().membership().cluster.tag(),
-        fingerprint: author.engine().fingerprint(),
-        messages: vec![Message::Rumor(Rumor::Failed(failed))].into(),
-    };
+    let packet = author
+        .engine()
+        .packet(vec![Message::Rumor(Rumor::Failed(failed))]);
     let from = author.contact();
     for &receiver in receivers {
         world.tell(receiver, |engine, now| {

@@ -1,0 +1,49 @@
+//! Which of the singletons that it lists a node without an identity follows.
+//!
+//! A key binds the first two that meet, so two pairs would stay apart for good. All therefore follow the
+//! highest of a whole discovery pass. The highest itself may be listed by nobody. If it is still alone
+//! after another pass, it follows the next highest.
+
+use std::time::Duration;
+
+use super::{Grant, side};
+use crate::context::Context;
+use crate::identity::{Precedence, Rank};
+use crate::message::Contact;
+use crate::time::Instant;
+
+/// The default discovery interval with its jitter, and the time for a dial.
+const NEXT_PASS: Duration = Duration::from_secs(7);
+
+#[derive(Debug, Default)]
+pub(super) struct Choice {
+    /// When the first singleton answered, and the highest so far.
+    best: Option<(Instant, Precedence, Contact)>,
+}
+
+impl Choice {
+    pub(super) fn offer(&mut self, now: Instant, grant: &Grant) {
+        let offered = grant.side.precedence(grant.message.cluster);
+        let (_, best, seed) = (self.best).get_or_insert_with(|| (now, offered, grant.seed.clone()));
+        if offered > *best {
+            (*best, *seed) = (offered, grant.seed.clone());
+        }
+    }
+
+    /// The singleton to follow now. `is_asking` is true while other seeds may still answer.
+    pub(super) fn take(&mut self, cx: &Context<'_>, is_asking: bool) -> Option<Contact> {
+        let is_due = |(since, best, _): &mut (Instant, Precedence, Contact)| {
+            let own = side::own(cx);
+            // A new node is unready while it waits.
+            let wait = match (own.rank, is_asking) {
+                _ if *best < own.precedence(cx.local.cluster()) => NEXT_PASS,
+                (Rank::New, false) => Duration::ZERO,
+                (Rank::New, true) => cx.config.probe_interval,
+                (_, false) => cx.config.gossip_interval,
+                (_, true) => cx.config.suspicion_min,
+            };
+            cx.now.since(*since) >= wait
+        };
+        self.best.take_if(is_due).map(|(.., seed)| seed)
+    }
+}

@@ -1,0 +1,82 @@
+//! The rank of the local node, and whether another node is in its cluster.
+
+use std::time::Duration;
+
+use crate::config::QuorumRule;
+use crate::context::Context;
+use crate::formation::claim;
+use crate::identity::{Identity, Rank, Side};
+use crate::local::Footing;
+use crate::message::ClusterId;
+use crate::name::NodeId;
+
+/// How long an identity stays young if it has neither keys nor leases.
+const YOUNG_FOR: Duration = Duration::from_secs(60);
+
+/// What the node says about its side.
+pub(crate) fn own(cx: &Context<'_>) -> Side {
+    let local = cx.local;
+    if let Some(side) = local.borrowed_side() {
+        return side;
+    }
+    let singleton = match local.has_discovery() {
+        true => Rank::Singleton,
+        false => Rank::Standalone,
+    };
+    let (rank, founded) = match local.footing() {
+        Footing::New => (Rank::New, None),
+        Footing::Voted(identity) => (rank_of_member(cx, Some(identity)), Some(identity.0)),
+        Footing::Counting if local.is_admitted() => (rank_of_member(cx, None), None),
+        Footing::Counting | Footing::Awaiting => (singleton, None),
+        // A node that has left returns when its discovery is enabled, whatever it has done since.
+        Footing::Alone(since) if local.has_lease() && !local.has_left_before() => {
+            (Rank::Bound, Some(since))
+        }
+        Footing::Alone(since) => (singleton, Some(since)),
+    };
+    Side {
+        rank,
+        identity: local.identity_tag(),
+        founded,
+        weight: claim(cx).weight(),
+    }
+}
+
+fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
+    let now_ms = cx.now.as_micros() / 1000;
+    let age = identity.map(|it| Duration::from_millis(it.0.started_ms().abs_diff(now_ms)));
+    // Programs that need no quorum have no operator to join two groups that have started apart.
+    let is_old = age >= Some(YOUNG_FOR) && cx.config.quorum != QuorumRule::None;
+    let has_keys = || (cx.roster.announcements()).any(|(_, said)| said.words.holds_keys);
+    match is_old || !cx.local.has_discovery() || cx.local.has_lease() || has_keys() {
+        true => Rank::Bound,
+        false => Rank::Young,
+    }
+}
+
+/// Whether a node that the local one does not list may draw it away.
+pub(crate) fn may_be_drawn(cx: &Context<'_>) -> bool {
+    !has_keys(cx) && own(cx).rank < Rank::Bound
+}
+
+pub(super) fn has_keys(cx: &Context<'_>) -> bool {
+    cx.local.profile().announcement().words.holds_keys
+}
+
+/// Whether a node is or was a member.
+pub(crate) fn is_known(cx: &Context<'_>, id: NodeId) -> bool {
+    let roster = cx.roster;
+    id != cx.me
+        && (roster.member(id).is_some()
+            || roster.acquaintance(id).is_some()
+            || roster.tombstone(id).is_some())
+}
+
+/// Whether a side is the local cluster. `None` if one of the two has no identity that would settle it.
+pub(crate) fn is_local(cx: &Context<'_>, cluster: ClusterId, side: Side) -> Option<bool> {
+    match (cx.local.identity_tag(), side.identity) {
+        _ if cluster != cx.local.cluster() => Some(false),
+        (Some(ours), Some(theirs)) => Some(ours == theirs),
+        _ => cx.local.trusts_cluster_id().then_some(true),
+    }
+}
