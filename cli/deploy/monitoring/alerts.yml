@@ -61,29 +61,19 @@ groups:
             See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokedowned
 
+      # Separate clusters can share an ID. A node has no identity before its first vote, or if it runs 0.1.11.
       - alert: ConvokeSeparateClusters
-        expr: count by (job) (group by (job, cluster_id) (convoke_node_info)) > 1
+        expr: |
+          count by (job) (group by (job, cluster_id) (convoke_node_info)) > 1
+          or count by (job) (group by (job, identity) (convoke_node_info{identity!=""})) > 1
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: >-
             The nodes of {{ $labels.job }} form {{ $value }} clusters.
-            {{- range printf "topk(1, convoke_node_info{job=%[1]q} and on (cluster_id) bottomk(1, count by (cluster_id) (convoke_node_info{job=%[1]q})))" $labels.job | query }}
+            {{- range printf "topk(1, convoke_node_info{job=%[1]q} and on (cluster_id, identity) bottomk(1, count by (cluster_id, identity) (convoke_node_info{job=%[1]q})))" $labels.job | query }}
             {{ .Labels.instance }} is in the smallest.{{ end }}
           runbook: cli/docs/runbook.md#convokeseparateclusters
-
-      - alert: ConvokeTwoHistories
-        expr: |
-          count by (job) (
-            convoke_condition{id="two_histories"} == 1 or on (job, instance) convoke_hazard{kind="two_histories"} == 1
-          )
-        labels: {severity: critical}
-        annotations:
-          summary: >-
-            Two separately formed clusters have met in {{ $labels.job }}.
-            {{- range printf "topk(1, convoke_hazard{job=%q, kind='two_histories'} == 1)" $labels.job | query }}
-            See the status of {{ .Labels.instance }}.{{ end }}
-          runbook: cli/docs/runbook.md#convoketwohistories
 
       - alert: ConvokeHazard
         expr: |
@@ -92,7 +82,7 @@ groups:
               convoke_condition{id=~"foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"} == 1,
               "kind", "$1", "id", "(.+)"
             )
-            or on (job, instance, kind) convoke_hazard{kind!="two_histories"} == 1
+            or on (job, instance, kind) convoke_hazard == 1
           )
         for: 15m
         labels: {severity: warning}
@@ -457,7 +447,7 @@ groups:
         expr: |
           count by (job, id, severity) (
             convoke_condition{severity!="info"} == 1
-            unless convoke_condition{id=~"no_quorum|partition|downed|two_histories|discovery_failing|engine_stalled|timers_late"}
+            unless convoke_condition{id=~"no_quorum|partition|downed|discovery_failing|engine_stalled|timers_late"}
             unless convoke_condition{id=~"storage_failing|keys_out_of_sync|certificate_expiring|certificate_invalid|crl_ineffective|crl_outdated"}
             unless convoke_condition{id=~"credentials_not_reloading|members_failed|members_unready|check_failing|no_margin|members_missing"}
             unless convoke_condition{id=~"links_blocked|foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"}

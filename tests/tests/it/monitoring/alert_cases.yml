@@ -30,12 +30,6 @@ tests:
   - interval: 1m
     input_series:
       - *up
-      - {series: 'convoke_hazard{kind="two_histories"}', values: '1x40'}
-    promql_expr_test:
-      - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokeTwoHistories"}', value: 1}]}
-  - interval: 1m
-    input_series:
-      - *up
       - {series: 'convoke_hazard{kind="foreign_seed"}', values: '1x40'}
     promql_expr_test:
       - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokeHazard"}', value: 1}]}
@@ -52,6 +46,18 @@ tests:
       - {series: 'convoke_node_info{cluster_id="b"}', values: '1x40'}
     promql_expr_test:
       - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokeSeparateClusters"}', value: 1}]}
+  # Two identities are two clusters, even with one ID. A node without an identity is none.
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_node_info{job="two", cluster_id="a", identity="1"}', values: '1x6'}
+      - {series: 'convoke_node_info{job="two", cluster_id="a", identity="2"}', values: '1x6'}
+      - {series: 'convoke_node_info{job="one", cluster_id="a", identity="1"}', values: '1x6'}
+      - {series: 'convoke_node_info{job="one", cluster_id="a"}', values: '1x6'}
+    promql_expr_test:
+      - expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})'
+        eval_time: 6m
+        exp_samples: [{labels: '{alertname="ConvokeSeparateClusters", job="two"}', value: 1}]
   - interval: 1m
     input_series:
       - *up
@@ -611,8 +617,6 @@ tests:
       - {series: 'convoke_partition{job="convoke-fleet-shop-convoke", instance="b"}', values: '1x16'}
       - {series: 'convoke_downed{job="convoke-fleet-shop-convoke", instance="a"}', values: '0x16'}
       - {series: 'convoke_downed{job="convoke-fleet-shop-convoke", instance="b"}', values: '1x16'}
-      - {series: 'convoke_hazard{job="convoke-fleet-shop-convoke", instance="a", kind="two_histories"}', values: '0x16'}
-      - {series: 'convoke_hazard{job="convoke-fleet-shop-convoke", instance="b", kind="two_histories"}', values: '1x16'}
       - {series: 'convoke_hazard{job="convoke-fleet-shop-convoke", instance="a", kind="foreign_seed"}', values: '0x16'}
       - {series: 'convoke_hazard{job="convoke-fleet-shop-convoke", instance="b", kind="foreign_seed"}', values: '1x16'}
       - {series: 'convoke_members{job="convoke-fleet-shop-convoke", instance="a", state="failed"}', values: '0x16'}
@@ -666,13 +670,6 @@ tests:
             exp_annotations:
               summary: The nodes of convoke-fleet-shop-convoke form 2 clusters. b is in the smallest.
               runbook: cli/docs/runbook.md#convokeseparateclusters
-      - alertname: ConvokeTwoHistories
-        eval_time: 16m
-        exp_alerts:
-          - exp_labels: {job: convoke-fleet-shop-convoke, severity: critical}
-            exp_annotations:
-              summary: Two separately formed clusters have met in convoke-fleet-shop-convoke. See the status of b.
-              runbook: cli/docs/runbook.md#convoketwohistories
       - alertname: ConvokeHazard
         eval_time: 16m
         exp_alerts:
