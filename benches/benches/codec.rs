@@ -2,7 +2,7 @@
 
 use std::hint::black_box;
 
-use convoke_benches::crowd::{CLUSTER, news, ping};
+use convoke_benches::crowd::{CLUSTER, IDENTITY, news, ping};
 use convoke_core::codec::{decode, encode_into};
 use convoke_core::message::{Ack, Message, SeqNo};
 use convoke_core::{Fingerprint, Packet};
@@ -11,7 +11,7 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 fn packet(message: Message) -> Packet {
     Packet {
         cluster: CLUSTER.tag(),
-        identity: Default::default(),
+        identity: IDENTITY,
         fingerprint: Fingerprint(0x9b1d_22aa_0f3c_7710),
         messages: [message].into(),
     }

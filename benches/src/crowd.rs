@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::codec::encode_into;
+use convoke_core::identity::{IdentityTag, Stated};
 use convoke_core::message::{
     ClusterId, Contact, Failed, Message, Messages, Packet, Ping, Rumor, SeqNo,
 };
@@ -16,6 +17,8 @@ use crate::{life, profile};
 
 /// The cluster id of all fixtures.
 pub const CLUSTER: ClusterId = ClusterId(7);
+/// The identity in the packets that are only encoded and decoded.
+pub const IDENTITY: Stated = Stated::Identity(Some(IdentityTag(0x51c3_9e07)));
 /// The number of pending updates in the engine that [`informed`] returns.
 pub const NEWS: u32 = 10;
 /// The engine sends its pending updates within this time.
@@ -98,7 +101,7 @@ pub fn news() -> Packet {
     }));
     Packet {
         cluster: CLUSTER.tag(),
-        identity: Default::default(),
+        identity: IDENTITY,
         fingerprint: Fingerprint(0x9b1d_22aa_0f3c_7710),
         messages: rumors.into_iter().map(Message::Rumor).collect(),
     }
@@ -112,12 +115,7 @@ pub fn tell(engine: &mut Engine, profile: Arc<Profile>) {
 
 /// A packet from a node with the same member list as the engine.
 pub fn packet(engine: &Engine, messages: impl Into<Messages>) -> Packet {
-    Packet {
-        cluster: CLUSTER.tag(),
-        identity: Default::default(),
-        fingerprint: engine.fingerprint(),
-        messages: messages.into(),
-    }
+    engine.packet(messages)
 }
 
 /// The name and address of member `n`.

@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use convoke_core::message::{ClusterId, Message, Ping, Rumor};
+use convoke_core::message::{ClusterId, Message, Messages, Ping, Rumor};
 use convoke_core::voting::Bootstrap;
 use convoke_core::{
     Class, Config, Contact, Engine, Fingerprint, Instant, Membership, NodeName, Output, Packet,
@@ -193,12 +193,8 @@ impl Cluster {
     }
 
     fn packet(&self, rumors: impl IntoIterator<Item = Rumor>) -> Packet {
-        Packet {
-            cluster: self.engine.membership().cluster.tag(),
-            identity: Default::default(),
-            fingerprint: self.engine.fingerprint(),
-            messages: rumors.into_iter().map(Message::Rumor).collect(),
-        }
+        let messages: Messages = rumors.into_iter().map(Message::Rumor).collect();
+        self.engine.packet(messages)
     }
 
     /// Returns the engine's outgoing packets, encoded. Sets `turn` in each ack, because the engine

@@ -49,7 +49,7 @@ impl Subject for Convoke {
         match joined {
             // After these errors the node is a member, and learns the rest of the member list later.
             Err(JoinError::Cluster(Refused::AlreadyInCluster | Refused::Incomplete(_))) => Ok(()),
-            joined => Ok(joined?),
+            joined => Ok(joined.map(drop)?),
         }
     }
 

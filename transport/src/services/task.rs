@@ -354,7 +354,7 @@ impl Task {
         while let Some(output) = self.machine.poll_output() {
             match output {
                 Output::Send(to, message) => {
-                    self.links.send(to, (self.cluster, self.entries), &message)
+                    self.links.send(to, (self.cluster, self.entries), &message);
                 }
                 Output::Kv(change) => self.on_change(&change),
                 Output::Store => drop(self.disk.flush()),

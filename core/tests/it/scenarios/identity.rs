@@ -59,7 +59,7 @@ impl Fleet {
             ..Words::default()
         };
         (self.world).tell(node, |engine, now| {
-            engine.set_version(now, &words.version())
+            engine.set_version(now, &words.version());
         });
     }
 

@@ -118,7 +118,7 @@ fn mixed(seed: u64, defaults: usize) -> World {
     };
     for node in 0..4 {
         world.tell(node, |engine, now| {
-            engine.set_version(now, &words.version())
+            engine.set_version(now, &words.version());
         });
     }
     world.config = Config::lan();
