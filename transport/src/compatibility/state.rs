@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use convoke_core::member::Standing;
+use convoke_core::output::Keys;
 use convoke_core::{
     Acquaintance, Admission, ClusterId, Incarnation, Life, Membership, NodeName, State,
 };
@@ -85,8 +86,21 @@ fn the_released_mark_of_former_keys_is_read() {
     state["has_former_keys"] = true.into();
     let sum = checksum(&state.to_string());
     let marked = format!(r#"{{"format": 1, "sha256": "{sum}", "state": {state}}}"#);
-    assert!(open(&marked, 11).2.has_former_keys);
-    assert!(!open(MEMBER, 11).2.has_former_keys);
+    assert_eq!(open(&marked, 11).2.pending_keys, Keys::Replaced);
+    assert_eq!(open(MEMBER, 11).2.pending_keys, Keys::Kept);
+}
+
+/// 0.1.11 ignores unknown fields. It must not take keys that are only to lose conflicts for former ones.
+#[test]
+fn only_keys_that_are_to_be_replaced_get_the_released_mark() {
+    for keys in [Keys::Kept, Keys::Demoted, Keys::Replaced] {
+        let (folder, store, mut state) = open(MEMBER, 11);
+        state.pending_keys = keys;
+        store.write(&state).unwrap();
+        let text = fs::read_to_string(folder.path().join("state.json")).unwrap();
+        assert_eq!(text.contains("has_former_keys"), keys == Keys::Replaced);
+        assert_eq!(open(&text, 11).2, state);
+    }
 }
 
 fn checksum(state: &str) -> String {

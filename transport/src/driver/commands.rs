@@ -84,7 +84,7 @@ impl Driver {
                 self.local_state.keys = keys;
                 self.engine.set_version(now, &self.local_state.version());
             }
-            Command::KeysReplaced(count) => self.checkpointer.on_keys_replaced(&self.engine, count),
+            Command::KeysStored(entries) => self.checkpointer.on_keys_stored(&self.engine, entries),
             Command::ListMissing(seeds, reply) => {
                 answer(reply, reaped::missing_seeds(&self.engine, seeds));
             }

@@ -90,7 +90,6 @@ pub(crate) struct Driver {
     deadline: Option<Instant>,
     swept: Instant,
     replies: Replies,
-    /// Present during the first attempt of the application's join.
     /// Present from the first request of the application's join until its end.
     join_route: Option<JoinRoute>,
     beat: Beat,

@@ -173,9 +173,8 @@ impl Driver {
             Signal::Down(down) => self.caller.call(Call::Down(down)),
             Signal::Entered(keys) => {
                 self.publisher.on_entered(keys);
-                if keys == Keys::Replaced {
-                    self.checkpointer.on_keys_outdated(&self.engine);
-                }
+                let holds_keys = self.local_state.keys.holds_keys;
+                self.checkpointer.on_entered(&self.engine, keys, holds_keys);
                 let cluster = self.engine.membership().cluster;
                 (self.absent).on_cluster(&self.engine, cluster, keys > Keys::Merged);
             }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use convoke_core::output::Keys;
 use convoke_core::release::Pause;
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::future::BoxFuture;
@@ -154,7 +155,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     local_state.pause = Pause::of(&options.engine);
     local_state.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
     let mut checkpointer = Checkpointer::new(&options, remembered.as_ref());
-    let has_former_keys = remembered.as_ref().is_some_and(|it| it.has_former_keys);
+    let pending_keys = remembered.as_ref().map_or(Keys::Kept, |it| it.pending_keys);
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, local_state);
     let may_enable_discovery = !(options.discovery || stopped || engine.membership().withdrawn);
     checkpointer.on_credentials(&engine, &shared.credential_store);
@@ -193,7 +194,8 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         &published,
         options.services.clone(),
         kv,
-        has_former_keys,
+        checkpointer.writer(),
+        pending_keys,
     );
     let calls = rpc::serve(shared.clone(), published.clone(), services.acceptor());
     spawn_acceptor(&shared, "RPC port", calls);

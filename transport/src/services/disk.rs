@@ -2,6 +2,9 @@
 //!
 //! Local writes that arrive during an fsync share the next one. Replicated writes have no caller
 //! waiting for them, and are stored in larger batches.
+//!
+//! After a change of cluster, the log waits for the state file. A crash could otherwise return the node to
+//! its former cluster with the keys of the new one.
 
 use std::future::pending;
 use std::time::Duration;
@@ -18,11 +21,14 @@ use crate::shared::Shared;
 use crate::storage::health::DataFile;
 use crate::storage::kv_backup::Backup;
 use crate::storage::kv_log::KvLog;
+use crate::storage::writer::StateWriter;
 
 /// Minimum time between two disk writes, unless a caller is waiting for the second.
 const BATCH_INTERVAL: Duration = Duration::from_millis(200);
 /// Time between two attempts while the disk fails.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two looks at a write of the state file that the log waits for.
+const STATE_POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How long a caller waits for the disk.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -44,6 +50,9 @@ enum State {
 #[derive(Debug)]
 pub(super) struct Disk {
     state: State,
+    state_file: StateWriter,
+    /// The number of the state that has the node's latest change of cluster.
+    moved_in: u64,
     /// Former states that must be stored before the log is overwritten.
     backups: Vec<Backup>,
     is_awaited: bool,
@@ -58,9 +67,11 @@ pub(super) struct Disk {
 pub(super) struct Flush(Option<(u64, watch::Receiver<Outcome>)>);
 
 impl Disk {
-    pub(super) fn new(log: Option<KvLog>) -> Self {
+    pub(super) fn new(log: Option<KvLog>, state_file: StateWriter) -> Self {
         Self {
             state: log.map_or(State::Absent, State::Idle),
+            state_file,
+            moved_in: 0,
             backups: Vec::new(),
             is_awaited: false,
             is_stale: false,
@@ -72,6 +83,11 @@ impl Disk {
 
     pub(super) fn is_failing(&self) -> bool {
         self.outcome.borrow().failure.is_some()
+    }
+
+    /// Call when the view shows a change of cluster. The driver has submitted its state by then.
+    pub(super) fn on_moved(&mut self) {
+        self.moved_in = self.state_file.submitted();
     }
 
     pub(super) fn back_up(&mut self, former: Backup) {
@@ -98,12 +114,21 @@ impl Disk {
         if machine.is_merging() || (now < self.not_before && !self.is_awaited) {
             return;
         }
+        let Some(moved) = self.state_file.result(self.moved_in) else {
+            return self.not_before = now + STATE_POLL_INTERVAL;
+        };
         let mut log = match std::mem::replace(&mut self.state, State::Absent) {
             State::Idle(log) => log,
             other => return self.state = other,
         };
         (self.is_stale, self.is_awaited) = (false, false);
         self.started += 1;
+        if let Err(error) = moved {
+            self.state = State::Idle(log);
+            self.is_stale = true;
+            self.not_before = now + RETRY_INTERVAL;
+            return self.finish(Some(error.to_string()));
+        }
         if log.needs_snapshot(cluster) {
             machine.request_snapshot();
         }

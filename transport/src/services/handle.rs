@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::NodeName;
+use convoke_core::output::Keys;
 use convoke_core::services::{Payload, Rejected, Services, ServicesConfig, UserEvent};
 use tokio::sync::{OnceCell, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
@@ -23,6 +24,7 @@ use crate::runtime::random;
 use crate::shared::Shared;
 use crate::stats::ServiceStats;
 use crate::storage::kv_log::Opened;
+use crate::storage::writer::StateWriter;
 use crate::view::publish::Published;
 
 /// Inputs that wait for the task. Further senders wait for room.
@@ -45,7 +47,8 @@ impl Handle {
         published: &Arc<Published>,
         config: ServicesConfig,
         stored: Option<Opened>,
-        has_former_keys: bool,
+        state_file: StateWriter,
+        pending_keys: Keys,
     ) -> Self {
         let (sender, inputs) = mpsc::channel(INPUTS_MAX);
         let links = Arc::new(Links::new(shared.clone(), published.clone(), sender));
@@ -67,12 +70,13 @@ impl Handle {
         if is_damaged {
             machine.recover_owned_keys();
         }
-        let mut task = Task::new(machine, Disk::new(log), feeds.clone(), links.clone());
-        // Drop keys that were stored for another cluster. This happens if the node changed cluster just
-        // before a crash, or if release 0.1.0 last wrote its state.
-        if has_former_keys
-            || stored_cluster.is_some_and(|cluster| cluster != links.view().cluster_id())
-        {
+        let disk = Disk::new(log, state_file);
+        let mut task = Task::new(machine, disk, feeds.clone(), links.clone());
+        // Complete a change of cluster that a crash has interrupted.
+        let is_foreign = stored_cluster.is_some_and(|it| it != links.view().cluster_id());
+        if pending_keys == Keys::Demoted {
+            task.demote_kv();
+        } else if pending_keys == Keys::Replaced || is_foreign {
             task.clear_kv();
         }
         task.turn(Vec::new());

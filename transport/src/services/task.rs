@@ -70,8 +70,8 @@ pub(super) struct Task {
     pub(super) links: Arc<Links>,
     cluster: ClusterId,
     entries: Entries,
-    /// The write that replaces the keys, and the number of that replacement.
-    replacing: Option<(Flush, u32)>,
+    /// The write that stores the keys as the latest entry has left them.
+    entering: Option<Flush>,
     /// Whether the node has yet to belong to any cluster.
     is_new: bool,
     /// The view that the machine's peer list was built from, and the earliest time for the next rebuild.
@@ -100,7 +100,7 @@ impl Task {
             links,
             cluster: view.cluster_id(),
             entries: view.entries,
-            replacing: None,
+            entering: None,
             is_new: is_new(&view),
             members_of: Weak::new(),
             members_due: Instant::ORIGIN,
@@ -150,10 +150,9 @@ impl Task {
                 let announce = Command::AnnounceKeys(keys);
                 shared.submit(DriverInput::Command(announce)).await;
             }
-            if let Some((_, count)) = self.replacing.take_if(|(write, _)| write.has_succeeded()) {
-                shared
-                    .submit(DriverInput::Command(Command::KeysReplaced(count)))
-                    .await;
+            if (self.entering.take_if(|write| write.has_succeeded())).is_some() {
+                let stored = Command::KeysStored(self.entries);
+                shared.submit(DriverInput::Command(stored)).await;
             }
             let timer = async {
                 match wake.into_iter().chain(fetch.due()).min() {
@@ -238,7 +237,13 @@ impl Task {
         if let Some(former) = self.machine.clear_kv(self.now()) {
             self.disk.back_up(self.replacements.push(count, former));
         }
-        self.replacing = Some((self.disk.flush(), count));
+        self.entering = Some(self.disk.flush());
+    }
+
+    /// Makes the values from before the node's first cluster lose every conflict.
+    pub(super) fn demote_kv(&mut self) {
+        self.machine.demote_kv(self.now());
+        self.entering = Some(self.disk.flush());
     }
 
     pub(super) fn query(
@@ -298,12 +303,13 @@ impl Task {
         let has_moved = (self.cluster, self.entries) != (view.cluster_id(), view.entries);
         if has_moved {
             self.change_cluster();
+            self.disk.on_moved();
             let before = std::mem::replace(&mut self.entries, view.entries);
             self.cluster = view.cluster_id();
             if before.replaced != self.entries.replaced {
                 self.clear_kv();
             } else if before.demoted != self.entries.demoted {
-                self.machine.demote_kv(self.now());
+                self.demote_kv();
             }
             self.disk.flush();
         }

@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 
 use crate::reaped::{Absentees, ReapedMember};
 use crate::storage::writer::StateWriter;
+use crate::view::Entries;
 use crate::view::serving::{KeyState, NotServing};
 
 /// Where the outcome of a command goes.
@@ -65,8 +66,8 @@ pub(crate) enum Command {
     SetAddress(SocketAddr),
     /// Announce whether this node holds keys of the key-value state, or has long lacked them.
     AnnounceKeys(KeyState),
-    /// The keys from before this many [moves](convoke_core::Engine::moves) are no longer stored.
-    KeysReplaced(u32),
+    /// The disk has the keys as these entries have left them.
+    KeysStored(Entries),
     /// List those of these seeds that are not running. Each has its node, if known.
     ListMissing(Vec<(Seed, Option<NodeId>)>, Reply<AbsentSeeds>),
     /// Give up the name to the process that answers at the advertised address.

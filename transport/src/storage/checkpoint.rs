@@ -7,6 +7,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use convoke_core::output::Keys;
 use convoke_core::{Engine, Incarnation, Instant, Membership, NodeName};
 
 use crate::credentials::store::CredentialStore;
@@ -15,6 +16,7 @@ use crate::security::Mode;
 use crate::storage::cadence;
 use crate::storage::file::StoredState;
 use crate::storage::writer::StateWriter;
+use crate::view::Entries;
 
 /// How far the stored ceiling is above the current incarnation.
 pub(crate) const RESERVE: u64 = 1024;
@@ -34,10 +36,9 @@ pub(crate) struct Checkpointer {
     /// See [`StoredState::secrets`].
     secrets: Vec<String>,
     secret_file: Option<Arc<PathBuf>>,
-    /// How often the engine has had the keys replaced.
-    replacements: u32,
-    /// The replacement after which the stored keys were written. `None` if they are even older.
-    keys_after: Option<u32>,
+    entries: Entries,
+    /// See [`StoredState::pending_keys`].
+    pending_keys: Keys,
     written: Option<Membership>,
     /// The revision of the vote record that was last given to the writer, if it was not yet on disk at
     /// that time.
@@ -64,10 +65,8 @@ impl Checkpointer {
                 .map(|state| state.secrets.clone())
                 .unwrap_or_default(),
             secret_file: None,
-            replacements: 0,
-            keys_after: stored
-                .is_none_or(|state| !state.has_former_keys)
-                .then_some(0),
+            entries: Entries::default(),
+            pending_keys: stored.map_or(Keys::Kept, |state| state.pending_keys),
             written: None,
             votes: None,
             due: None,
@@ -135,15 +134,19 @@ impl Checkpointer {
         self.write(engine);
     }
 
-    /// The keys in `kv.log` are to be replaced. The mark goes to the disk with the new membership.
-    pub(crate) fn on_keys_outdated(&mut self, engine: &Engine) {
-        self.replacements += 1;
-        self.write(engine);
+    /// Marks `kv.log` as outdated if the entry changes it. The mark goes to the disk with the new membership.
+    pub(crate) fn on_entered(&mut self, engine: &Engine, keys: Keys, holds_keys: bool) {
+        self.entries.count(keys);
+        if keys == Keys::Replaced || (keys == Keys::Demoted && holds_keys) {
+            self.pending_keys = self.pending_keys.max(keys);
+            self.write(engine);
+        }
     }
 
-    /// This many replacements have reached `kv.log`.
-    pub(crate) fn on_keys_replaced(&mut self, engine: &Engine, count: u32) {
-        if self.keys_after.replace(count) != Some(count) {
+    /// `kv.log` has the keys as these entries have left them.
+    pub(crate) fn on_keys_stored(&mut self, engine: &Engine, entries: Entries) {
+        if entries == self.entries && self.pending_keys != Keys::Kept {
+            self.pending_keys = Keys::Kept;
             self.write(engine);
         }
     }
@@ -225,7 +228,7 @@ impl Checkpointer {
             votes: engine.vote_record().cloned(),
             secrets: self.secrets.clone(),
             secret_file: (self.secret_file.as_ref()).map(|it| it.to_string_lossy().into()),
-            has_former_keys: self.keys_after != Some(self.replacements),
+            pending_keys: self.pending_keys,
         }
     }
 }

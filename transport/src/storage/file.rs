@@ -12,6 +12,7 @@ use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
+use convoke_core::output::Keys;
 use convoke_core::remedy::Step;
 use convoke_core::voting::VoteRecord;
 use convoke_core::{Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName};
@@ -53,9 +54,9 @@ pub(crate) struct StoredState {
     pub(crate) secrets: Vec<String>,
     /// The canonical path of their file, if a rotation can rewrite it.
     pub(crate) secret_file: Option<String>,
-    /// The node has moved, and `kv.log` may still have its former keys. That file names only the cluster
-    /// id, which a move need not change.
-    pub(crate) has_former_keys: bool,
+    /// What the node's entry into its cluster has made of its keys, while `kv.log` may not show that yet.
+    /// Otherwise `Kept`. That file names only the cluster id, which a move need not change.
+    pub(crate) pending_keys: Keys,
 }
 
 impl StoredState {
@@ -249,6 +250,8 @@ struct Content<'a> {
     secret_file: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_former_keys: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_lone_keys: bool,
 }
 
 enum Unreadable {
@@ -268,7 +271,7 @@ fn to_text(remembered: &StoredState) -> String {
         votes,
         secrets,
         secret_file,
-        has_former_keys,
+        pending_keys,
     } = remembered;
     let content = Content {
         node: node.clone(),
@@ -290,7 +293,8 @@ fn to_text(remembered: &StoredState) -> String {
         votes: votes.clone(),
         secret_fingerprints: secrets.clone(),
         secret_file: secret_file.clone(),
-        has_former_keys: *has_former_keys,
+        has_former_keys: *pending_keys == Keys::Replaced,
+        has_lone_keys: *pending_keys == Keys::Demoted,
     };
     let state = serde_json::to_string_pretty(&content).expect("the content is plain data");
     let sum = checksum(&state);
@@ -336,7 +340,11 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
         votes: content.votes,
         secrets: content.secret_fingerprints,
         secret_file: content.secret_file,
-        has_former_keys: content.has_former_keys,
+        pending_keys: match (content.has_former_keys, content.has_lone_keys) {
+            (true, _) => Keys::Replaced,
+            (false, true) => Keys::Demoted,
+            (false, false) => Keys::Kept,
+        },
     })
 }
 
@@ -405,7 +413,7 @@ mod tests {
             votes: None,
             secrets: Vec::new(),
             secret_file: None,
-            has_former_keys: false,
+            pending_keys: Keys::Kept,
         }
     }
 

@@ -94,6 +94,20 @@ impl StateWriter {
         }
     }
 
+    /// The number of the last state that was submitted.
+    pub(crate) fn submitted(&self) -> u64 {
+        (self.0.as_ref()).map_or(0, |open| open.newest.borrow().number)
+    }
+
+    /// The result of writing that state or a later one. `None` until the first attempt has ended.
+    pub(crate) fn result(&self, number: u64) -> Option<Result<(), StoreError>> {
+        let Some(open) = &self.0 else {
+            return Some(Ok(()));
+        };
+        let progress = open.progress.borrow();
+        (progress.attempted >= number).then(|| progress.result(number))
+    }
+
     /// Waits for the write of the last state that was submitted before this call, and returns the
     /// result. Cancel safe.
     pub(crate) fn written(&self) -> impl Future<Output = Result<(), StoreError>> + use<> {
@@ -107,10 +121,16 @@ impl StateWriter {
             };
             let attempted = progress.wait_for(|progress| progress.attempted >= number);
             let progress = attempted.await.map_err(|_| StoreError::Stopped)?;
-            match &progress.error {
-                Some(error) if progress.written < number => Err(duplicate(error)),
-                _ => Ok(()),
-            }
+            progress.result(number)
+        }
+    }
+}
+
+impl Progress {
+    fn result(&self, number: u64) -> Result<(), StoreError> {
+        match &self.error {
+            Some(error) if self.written < number => Err(duplicate(error)),
+            _ => Ok(()),
         }
     }
 }
@@ -227,7 +247,7 @@ mod tests {
             votes: None,
             secrets: Vec::new(),
             secret_file: None,
-            has_former_keys: false,
+            pending_keys: Default::default(),
         }
     }
 

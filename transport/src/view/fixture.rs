@@ -37,6 +37,7 @@ impl History {
             members: Members::new(),
             changes: Default::default(),
             identity: None,
+            stated: Default::default(),
             entries: Default::default(),
         };
         let rng = fastrand::Rng::with_seed(seed);

@@ -121,6 +121,7 @@ impl Publisher {
             members: Members::new(),
             changes: Changes::default(),
             identity: engine.identity(),
+            stated: engine.packet(Vec::new()).identity,
             entries: Entries::default(),
         };
         let (notices, subscriptions) = Notices::new();
@@ -221,8 +222,7 @@ impl Publisher {
     }
 
     pub(crate) fn on_entered(&mut self, keys: Keys) {
-        self.entries.demoted += u32::from(keys == Keys::Demoted);
-        self.entries.replaced += u32::from(keys == Keys::Replaced);
+        self.entries.count(keys);
         self.changed = true;
     }
 
@@ -369,6 +369,7 @@ impl Publisher {
             members: self.members.clone(),
             changes: self.changes.clone(),
             identity: engine.identity(),
+            stated: engine.packet(Vec::new()).identity,
             entries: self.entries,
         }
     }
