@@ -1,17 +1,14 @@
 //! What joins and leaves report when the node and its cluster have missed each other's news.
 
-use convoke::engine::output;
+use convoke::engine::output::{self, Keys};
 use convoke::testing::Cluster;
 use convoke::{JoinError, MemberState, Node, Peer, Received};
 use tokio::time::sleep;
 
 use crate::common::*;
 
-const RETRY: &str = "has interrupted a join";
-
 #[tokio::test(start_paused = true)]
 async fn a_removed_host_returns_with_its_first_join() {
-    let log = Log::capture();
     for (size, link_delay) in [(2, 500), (3, 0), (3, 500), (3, 1500)] {
         let (cluster, nodes) = stored_fleet(size).await;
         nodes[1].kv().put("db", "kept").await.unwrap();
@@ -27,10 +24,13 @@ async fn a_removed_host_returns_with_its_first_join() {
         };
         let target = address(&nodes[1]);
         let (joined, ()) = tokio::join!(node.join(&target), link);
-        assert_eq!(joined, Ok(()), "{size} members, {link_delay} ms");
+        assert_eq!(
+            joined,
+            Ok(Keys::Replaced),
+            "{size} members, {link_delay} ms"
+        );
         voted(secs(5), &cluster.nodes()).await;
     }
-    assert!(log.text().contains(RETRY));
 }
 
 /// Three members, and the address of a running node that they cannot reach.
@@ -55,8 +55,7 @@ async fn a_retried_join_keeps_its_time_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_that_stops_retries_no_join() {
-    let log = Log::capture();
+async fn a_node_that_stops_aborts_its_join() {
     for is_removed in [false, true] {
         let (_cluster, nodes, target) = trio_and_silent_target().await;
         let stop = async {
@@ -72,7 +71,6 @@ async fn a_node_that_stops_retries_no_join() {
         let aborted = [output::JoinError::Busy.into(), JoinError::Stopped];
         assert!(aborted.contains(&joined.unwrap_err()));
     }
-    assert!(!log.text().contains(RETRY));
 }
 
 #[tokio::test(start_paused = true)]
@@ -100,13 +98,24 @@ async fn only_a_leave_that_nobody_heard_is_unconfirmed() {
 async fn a_member_that_is_found_in_another_cluster_is_logged_once() {
     let (cluster, nodes) = stored_fleet(2).await;
     let log = Log::capture();
+    cluster.cut_off([1]);
+    nodes[1].leave().await.unwrap();
+    sleep(secs(30)).await;
+    cluster.heal();
+    let moved = nodes[1].name();
+    all_hold(secs(30), &nodes[..1], moved, Some(MemberState::Left)).await;
+    sleep(secs(120)).await;
+    let words = "has answered from another cluster";
+    log.says(&[words, moved.as_str()]).await;
+    assert_eq!(log.text().matches(words).count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_that_has_crashed_and_lost_its_disk_has_not_left() {
+    let (cluster, nodes) = stored_fleet(2).await;
     cluster[1].power_off().await;
     cluster[1].erase();
     cluster[1].start().await.unwrap();
-    let erased = nodes[1].name();
-    all_hold(secs(30), &nodes[..1], erased, Some(MemberState::Left)).await;
-    sleep(secs(120)).await;
-    let words = "has answered from another cluster";
-    log.says(&[words, erased.as_str()]).await;
-    assert_eq!(log.text().matches(words).count(), 1);
+    sleep(secs(60)).await;
+    assert_eq!(state(nodes[1].name(), &nodes[0]), Some(MemberState::Failed));
 }

@@ -160,12 +160,11 @@ fn the_guides_commands_replay_a_failure_and_seed_nothing_but_tests() {
     }
     let run = |line: &str| {
         let mut shell = Command::new("sh");
-        for variable in [
-            "TESTS_SEED",
-            "TESTS_SEEDS",
-            "TESTS_COMMAND",
-            "CARGO_TARGET_DIR",
-        ] {
+        let of_cargo = env::vars_os().map(|(variable, _)| variable);
+        for variable in of_cargo.filter(|it| it.to_string_lossy().starts_with("CARGO_TARGET_")) {
+            shell.env_remove(variable);
+        }
+        for variable in ["TESTS_SEED", "TESTS_SEEDS", "TESTS_COMMAND"] {
             shell.env_remove(variable);
         }
         shell.args(["-c", line]).current_dir(&app).output().unwrap()

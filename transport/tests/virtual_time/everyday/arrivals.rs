@@ -54,7 +54,7 @@ impl Way {
         }
         within(PATIENCE, node.wait_for(is_withdrawn)).await;
         match self {
-            Self::Join => node.join(&address(member)).await.unwrap(),
+            Self::Join => _ = node.join(&address(member)).await.unwrap(),
             _ => node.set_discovery(true).await,
         }
     }

@@ -3,7 +3,7 @@
 //! 1. Enough correctly configured nodes that can reach each other are ready within [`READY_WITHIN`]. A
 //!    node that has its data never waits for formation.
 //! 2. A ready node answers. Under `none` and `static:1`, a node that has its data is ready by itself.
-//! 3. A removed node with discovery is unready, and says how to rejoin, even if all of its peers were
+//! 3. A removed node is unready, and says how to rejoin, even if all of its peers were
 //!    once removed themselves.
 //! 4. Whoever arrives, the running nodes keep their cluster ID, quorum, keys and leader, and no arrival
 //!    is ready without the keys.
@@ -32,6 +32,7 @@ const READY_WITHIN: Duration = secs(15);
 /// What is wrong with one of the hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fault {
+    /// It is off. If the first cluster would wait for it, its ports are closed until that has formed.
     Absent,
     OtherSecret,
     RestartsEvery(Duration),
@@ -88,7 +89,13 @@ impl History {
     /// Never returns.
     async fn run_faulty_host(&self) {
         match self.faulty {
-            Some((n, Fault::Absent)) => self.cluster[n].power_off().await,
+            Some((n, Fault::Absent)) => {
+                let has_formed = |node: &Node| node.view().identity().is_some();
+                while self.setup.awaits_silent_seeds() && !self.nodes().iter().any(has_formed) {
+                    sleep(ms(50)).await;
+                }
+                self.cluster[n].power_off().await;
+            }
             Some((n, Fault::OtherSecret)) => {
                 self.cluster[n].configure(|options| options.secret = Secret::generate());
                 self.cluster[n].start().await.unwrap();

@@ -64,6 +64,11 @@ impl Setup {
         !Self::AVAILABLE.contains(&self)
     }
 
+    /// Whether no cluster forms while the host of a seed is silent.
+    fn awaits_silent_seeds(self) -> bool {
+        matches!(self, Self::Seeds | Self::Expect | Self::StaticOne)
+    }
+
     /// Hosts with this setup, on which no node runs yet.
     fn hosts(self, size: usize) -> Cluster {
         let cluster = Cluster::new(size);
@@ -80,7 +85,8 @@ impl Setup {
             Self::Founder if options.name != founder => options.bootstrap = Bootstrap::JoinOnly,
             Self::NoRule => options.engine.quorum = QuorumRule::None,
             Self::StaticOne => options.engine.quorum = QuorumRule::Static(1),
-            Self::Seeds | Self::Founder => {}
+            Self::Founder => options.engine.has_founder = true,
+            Self::Seeds => {}
         });
     }
 

@@ -54,7 +54,7 @@ async fn a_removed_node_with_discovery_is_unready_until_it_joins_again() {
         assert_shut_out(&node);
         match setup {
             Setup::Expect | Setup::NoRule => node.set_discovery(true).await,
-            _ => node.join(&address(&cluster[0].node())).await.unwrap(),
+            _ => _ = node.join(&address(&cluster[0].node())).await.unwrap(),
         }
         cluster.converged(secs(2)).await.unwrap();
     }
@@ -85,21 +85,24 @@ async fn a_removed_node_refuses_writes_and_stops_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_removed_node_runs_alone_once_it_has_no_discovery() {
+async fn a_removed_node_stays_unready_once_it_has_no_discovery() {
     let cluster = Setup::Seeds.running(3).await;
     remove_and_return(&cluster).await;
     cluster[2].stop().await;
     cluster.set_seeds([]);
-    cluster[2].start().await.unwrap();
-    cluster.wait_for(secs(1), is_ready).await.unwrap();
-    assert_eq!(cluster[2].node().view().size(), 1);
+    let node = cluster[2].start().await.unwrap();
+    sleep(secs(15)).await;
+    assert_shut_out(&node);
 }
 
 #[tokio::test(start_paused = true)]
-async fn without_discovery_a_node_that_left_or_was_removed_runs_alone() {
+async fn without_discovery_a_node_runs_alone_once_it_has_left_even_after_a_removal() {
     let (cluster, nodes) = stored_fleet(3).await;
     nodes[0].remove_member(nodes[2].name()).await.unwrap();
     nodes[1].leave().await.unwrap();
+    sleep(secs(15)).await;
+    assert_shut_out(&nodes[2]);
+    nodes[2].leave().await.unwrap();
     let serves_alone = |node: &Node| is_ready(node) && node.view().size() == 1;
     cluster.wait_for(secs(2), serves_alone).await.unwrap();
     cluster.stop().await;

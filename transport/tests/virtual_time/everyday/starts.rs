@@ -122,7 +122,10 @@ async fn a_first_start_without_one_seed() {
         let mut sheet = Sheet::new(operation);
         for case @ (size, setup) in cases(&[3, 13]) {
             let cluster = setup.hosts(size);
-            cluster[2].power_off().await;
+            // Otherwise the host runs, and its port is closed.
+            if !resolves || !setup.awaits_silent_seeds() {
+                cluster[2].power_off().await;
+            }
             if !resolves {
                 resolve_only_started_names(&cluster);
             }

@@ -120,17 +120,18 @@ async fn nodes_that_may_only_join_wait_through_a_complete_partition() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_cluster_that_formed_behind_a_partition_is_reported_when_it_merges() {
+async fn new_nodes_behind_a_partition_wait_for_their_seeds_and_name_them() {
     let testbed = Testbed::new(5, short_timers);
     for n in 3..5 {
         testbed[n].configure(|options| options.bootstrap = Bootstrap::Expect(3));
     }
     form(&testbed).await;
     scale_out_cut_off(&testbed).await;
-    testbed.wait_until_settled(secs(12), 3..5).await;
+    sleep(secs(120)).await;
+    expect_unreached(&testbed, 3..5).await;
+    let names_seeds = |_, view: &View| matches!(view.quorum_status().reason(), Some(NoQuorum::Seeds(seeds)) if seeds.len() == 3);
+    testbed.keep(Duration::ZERO, 3..5, names_seeds).await;
     expect_one_cluster(&testbed).await;
-    let warns = |_, view: &View| has_hazard(view, "two_histories", "separately formed");
-    testbed.wait(secs(3), [4], warns).await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -173,7 +174,7 @@ async fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
         let (seeds, with_new) = (testbed.names([0, 2]), |hosts: &[usize]| {
             [hosts, &[4]].concat()
         });
-        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "from the seeds");
+        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "from its seeds");
         testbed[4].configure(short_timers);
         testbed.start_seeded(4..5, &seeds, SHORT_INTERVAL).await;
         testbed.wait(secs(8), [4], warns).await;
@@ -227,16 +228,14 @@ async fn the_remedy_for_seeds_in_two_clusters_makes_them_one() {
         testbed.start_seeded(n..n + 1, &seeds, SHORT_INTERVAL).await;
         sleep(secs(2)).await;
     }
-    let remedy = "move aside everything in the data directory on each";
+    let remedy = "call Node::join on this node";
     let advises = |_, view: &View| has_hazard(view, "foreign_seed", remedy);
     testbed.wait(secs(8), 0..4, advises).await;
-    for n in 2..4 {
-        testbed[n].stop().await;
-        testbed[n].erase();
-    }
-    testbed.start_seeded(2..4, &seeds, SHORT_INTERVAL).await;
+    testbed.join(2..4, 0).await;
     testbed.wait_until_settled(secs(8), 0..4).await;
     wait_for_entries(&testbed, 0..4, &[("kept", "v")]).await;
+    let is_calm = |_, view: &View| view.hazards().is_empty();
+    testbed.wait(secs(2), 0..4, is_calm).await;
 }
 
 /// Forms a cluster of host `first` and the next.

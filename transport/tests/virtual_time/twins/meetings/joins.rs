@@ -26,7 +26,7 @@ async fn join_at_once(
         sleep(delay).await;
         let (node, target) = (testbed.node(from), Peer::Name(testbed[to].name()));
         match node.join(&target).await {
-            Ok(()) => Ok(node.view().size()),
+            Ok(_) => Ok(node.view().size()),
             Err(_) if node.view().running().any(|it| *it == testbed[to].name()) => Ok(2),
             Err(error) => Err(error.to_string()),
         }

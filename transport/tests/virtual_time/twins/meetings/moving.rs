@@ -67,15 +67,16 @@ async fn expect_cluster(testbed: &Testbed, hosts: Range<usize>, value: &str) {
     }
 }
 
-/// Lets 15 minutes pass, in which the host and then each node of staging restarts.
+/// Lets five minutes pass, in which the host and then each node of staging restarts.
 async fn expect_lasting_move(testbed: &Testbed) {
     for restarted in [HOST, 0, 1, 2] {
-        sleep(secs(205)).await;
+        sleep(secs(55)).await;
         restart(testbed, restarted, STAGING).await;
         expect_cluster(testbed, STAGING, "staging").await;
         expect_cluster(testbed, HOST..PRODUCTION.end, "production").await;
     }
-    assert!(!testbed.node(HOST).discovery_enabled());
+    let view = testbed.node(HOST).view();
+    assert!(matches!(view.hazards(), [Hazard::ForeignSeed(_)]));
 }
 
 #[tokio::test(start_paused = true)]
@@ -98,7 +99,7 @@ async fn a_join_moves_one_node_and_replaces_its_keys() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn former_members_that_missed_the_move_learn_of_it_from_the_restarted_host() {
+async fn former_members_that_missed_the_move_do_not_draw_the_restarted_host_back() {
     for is_stopped in [false, true] {
         let testbed = two_clusters(false, |_| ()).await;
         testbed.cut_off(STAGING);
@@ -111,7 +112,7 @@ async fn former_members_that_missed_the_move_learn_of_it_from_the_restarted_host
         if is_stopped {
             start(&testbed, STAGING, STAGING).await;
         }
-        testbed.wait_until_settled(secs(40), STAGING).await;
+        testbed.wait_until_one(secs(40), STAGING).await;
         expect_lasting_move(&testbed).await;
     }
 }
@@ -181,13 +182,12 @@ async fn a_moved_host_and_a_former_member_that_list_each_other_both_say_so() {
         let testbed = two_clusters(by_hand, |_| ()).await;
         join(&testbed, HOST, PRODUCTION.start).await;
         restart(&testbed, 0, HOST..HOST + 1).await;
-        testbed.node(HOST).set_discovery(true).await;
         testbed
             .wait(secs(30), [0, HOST], |_, view| {
                 matches!(view.hazards(), [Hazard::ForeignSeed(_)])
             })
             .await;
-        sleep(secs(205)).await;
+        sleep(secs(70)).await;
         expect_cluster(&testbed, STAGING, "staging").await;
         expect_cluster(&testbed, HOST..PRODUCTION.end, "production").await;
     }
@@ -212,11 +212,11 @@ async fn a_host_with_a_replaced_secret_stays_out_until_it_is_joined() {
             (4, HOST..7),
         ] {
             restart(&testbed, restarted, seeds).await;
-            sleep(secs(205)).await;
+            sleep(secs(70)).await;
             expect_cluster(&testbed, PRODUCTION, "production").await;
             let view = testbed.node(HOST).view();
             assert!(
-                matches!(view.hazards(), [Hazard::ForeignKeys(_)]),
+                matches!(view.hazards(), [Hazard::ForeignSeed(_)]),
                 "{:?}",
                 view.hazards()
             );

@@ -1,178 +1,221 @@
 //! What a side can have been through before it meets another.
+//!
+//! Each side lives through its [`Past`] behind a cut. A side with keys has one under its own name, and
+//! has written its name to the key `db`.
 
-use convoke::engine::ClusterId;
+use convoke::engine::{ClusterId, Identity};
 use convoke::{Bootstrap, View};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
 use super::super::settings::DEFAULT_INTERVAL;
-use super::{Side, Testbed};
+use super::{Testbed, is_ready, keys, listed_by};
 use crate::common::secs;
 
 /// The most hosts that belong to one side.
-pub(super) const HOSTS: usize = 5;
+pub(super) const HOSTS: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Past {
     /// It waits for its other seeds.
     New,
-    /// It may only join.
-    Joiner,
-    /// A host that runs with the defaults.
-    Fresh,
-    /// The same with a key.
-    Keyed,
-    /// A deliberate cluster of one, which is its own seed.
+    /// A singleton that is its own seed. Its keys are later writes than those of any other past.
     Solo,
-    /// The last of three, after two graceful stops.
-    Last,
-    /// Three that formed through discovery, and have restarted since.
-    Three,
-    /// Three that have just formed, with their present seeds.
+    /// A singleton without discovery.
+    Fresh,
+    /// The same with keys.
+    Keyed,
+    /// Two without keys that have just formed.
     Young,
-    /// The same for two, without a key. Under `static:3` they are still forming.
-    Couple,
-    /// Three that were joined by hand, and given seeds later.
+    /// The same after more than a minute.
+    Aged,
+    /// Two with keys and discovery.
+    Seeded,
+    /// Two with keys that were joined by hand, and have no discovery.
     Manual,
-    /// Three that were joined by hand, and have no discovery.
-    Unlisted,
-    /// Two of three.
-    Most,
-    /// One of two.
-    Half,
-    /// One of three.
-    Survivor,
-    /// Two of five.
-    Pair,
-    /// It was removed by `force-leave`.
+    /// One of three, with keys.
+    Stale,
+    /// It has left a cluster with keys, and has restarted with discovery.
+    Left,
+    /// The same after a removal.
     Removed,
 }
 
 use Past::*;
 
+/// A group of hosts with one past.
+#[derive(Clone, Debug)]
+pub(super) struct Side {
+    pub(super) name: &'static str,
+    pub(super) past: Past,
+    /// Its other hosts follow this one.
+    pub(super) first: usize,
+    /// The hosts of other sides that are among its seeds.
+    pub(super) lists: Vec<usize>,
+}
+
+/// Where a node stands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Standing {
+    pub(super) identity: Option<Identity>,
+    pub(super) members: Vec<usize>,
+    pub(super) keys: String,
+    pub(super) is_ready: bool,
+}
+
 impl Past {
-    pub(super) const ALL: [Self; 16] = [
-        New, Joiner, Fresh, Keyed, Solo, Last, Three, Young, Couple, Manual, Unlisted, Most, Half,
-        Survivor, Pair, Removed,
+    pub(super) const ALL: [Self; 11] = [
+        New, Solo, Fresh, Keyed, Young, Aged, Seeded, Manual, Stale, Left, Removed,
     ];
 
     /// The number of hosts that run, and the number that belong to it.
     fn sizes(self) -> (usize, usize) {
         match self {
-            Fresh | Keyed | Solo => (1, 1),
-            Joiner | Half => (1, 2),
-            New | Last | Survivor | Removed => (1, 3),
-            Couple => (2, 2),
-            Most => (2, 3),
-            Pair => (2, 5),
-            Three | Young | Manual | Unlisted => (3, 3),
+            Solo | Fresh | Keyed => (1, 1),
+            Left | Removed => (1, 2),
+            New | Stale => (1, 3),
+            Young | Aged | Seeded | Manual => (2, 2),
         }
-    }
-
-    pub(super) fn running(self) -> usize {
-        self.sizes().0
-    }
-
-    pub(super) fn size(self) -> usize {
-        self.sizes().1
     }
 
     pub(super) fn has_discovery(self) -> bool {
-        !matches!(self, Fresh | Keyed | Unlisted)
+        !matches!(self, Fresh | Keyed | Manual)
     }
 
-    pub(super) fn has_random_id(self) -> bool {
-        matches!(self, Fresh | Keyed | Manual | Unlisted)
+    pub(super) fn has_keys(self) -> bool {
+        !matches!(self, New | Fresh | Young | Aged)
     }
 
-    pub(super) fn has_key(self) -> bool {
-        !matches!(self, New | Joiner | Fresh | Couple)
+    pub(super) fn is_bound(self) -> bool {
+        matches!(self, Aged | Seeded | Manual | Stale)
     }
 
-    pub(super) fn is_new(self) -> bool {
-        matches!(self, New | Joiner)
+    pub(super) fn is_out(self) -> bool {
+        matches!(self, Left | Removed)
+    }
+}
+
+impl Side {
+    pub(super) fn running(&self) -> Vec<usize> {
+        (self.first..).take(self.past.sizes().0).collect()
     }
 
-    pub(super) fn has_voted(self) -> bool {
-        !matches!(self, New | Joiner | Fresh | Keyed | Solo)
+    fn hosts(&self) -> Vec<usize> {
+        (self.first..).take(self.past.sizes().1).collect()
     }
 
-    /// Whether it lacks a majority of its voters.
-    pub(super) fn is_stale(self) -> bool {
-        matches!(self, Half | Survivor | Pair)
+    pub(super) async fn standings(&self, testbed: &Testbed) -> Vec<Standing> {
+        let standing = async |host| {
+            let node = testbed.node(host);
+            Standing {
+                identity: node.view().identity(),
+                members: listed_by(testbed, host),
+                keys: keys(&node).await,
+                is_ready: is_ready(&node),
+            }
+        };
+        join_all(self.running().into_iter().map(standing)).await
     }
 
-    pub(super) fn has_lost_members(self) -> bool {
-        self.is_stale() || self == Most
-    }
-
-    pub(super) fn is_founder(self) -> bool {
-        matches!(self, Young | Couple)
-    }
-
-    /// Whether its seeds include another member of its cluster.
-    pub(super) fn lists_own_member(self) -> bool {
-        self.has_lost_members() || self.is_founder() || matches!(self, Three | Manual)
-    }
-
-    fn bootstrap(self) -> Bootstrap {
-        match self {
-            Joiner => Bootstrap::JoinOnly,
-            Solo | Young | Couple => Bootstrap::Expect(self.size() as u32),
+    /// Leaves the side's past on the disks of its hosts, and powers them off.
+    async fn live(&self, testbed: &Testbed) {
+        let hosts = self.hosts();
+        let bootstrap = match self.past {
+            Solo => Bootstrap::Expect(1),
+            Young | Aged => Bootstrap::Expect(2),
             _ => Bootstrap::Alone,
+        };
+        for &n in &hosts {
+            testbed[n].erase();
+            testbed[n].configure(|options| {
+                options.discovery = false;
+                options.bootstrap = bootstrap.clone();
+            });
+        }
+        match self.past {
+            New | Solo | Young => return,
+            Fresh | Keyed | Manual => {
+                testbed.start(hosts.clone()).await;
+                testbed.join(hosts[1..].to_vec(), self.first).await;
+            }
+            Aged | Seeded | Stale | Left | Removed => start_seeded(testbed, &hosts, &hosts).await,
+        }
+        wait_for_vote(testbed, &hosts).await;
+        self.write_keys(testbed, &hosts).await;
+        let first = testbed.node(self.first);
+        if self.past == Left {
+            first.leave().await.unwrap();
+        } else if self.past == Removed {
+            let peer = testbed.node(hosts[1]);
+            peer.remove_member(first.name()).await.unwrap();
+        }
+        // The nodes store each other's addresses.
+        sleep(secs(if self.past == Aged { 60 } else { 6 })).await;
+        join_all(hosts.iter().map(|&n| testbed[n].power_off())).await;
+    }
+
+    /// Starts the nodes that run at the meeting, and waits until they are in their state.
+    async fn resume(&self, testbed: &Testbed) {
+        let running = self.running();
+        if self.past.has_discovery() {
+            start_seeded(
+                testbed,
+                &running,
+                &[self.hosts(), self.lists.clone()].concat(),
+            )
+            .await;
+        } else {
+            testbed.start(running.clone()).await;
+        }
+        if self.past == Solo {
+            wait_for_vote(testbed, &running).await;
+            self.write_keys(testbed, &running).await;
+        }
+        // Longer than a restarted node waits for its other members.
+        sleep(secs(16)).await;
+        let is_one = |_, view: &View| testbed.is_one(running.clone(), view);
+        testbed.wait(secs(10), running.clone(), is_one).await;
+    }
+
+    async fn write_keys(&self, testbed: &Testbed, hosts: &[usize]) {
+        if self.past.has_keys() {
+            for key in [self.name, "db"] {
+                let first = testbed.node(self.first);
+                first.kv().put(key, self.name).await.unwrap();
+            }
+            let has_keys = |n, _: &View| testbed.node(n).stats().services.kv_keys == 2;
+            testbed.wait(secs(10), hosts.to_vec(), has_keys).await;
         }
     }
 }
 
-/// Leaves the side's past on the disks of its hosts, and powers them off.
-pub(super) async fn live(testbed: &Testbed, side: &Side) {
-    let (past, hosts) = (side.past, &side.hosts[..]);
-    for &n in hosts {
-        testbed[n].erase();
-        testbed[n].configure(|it| (it.discovery, it.bootstrap) = (false, past.bootstrap()));
+/// Brings the sides into their states, and leaves them cut off from each other. A side may use the lost
+/// hosts of an earlier one.
+pub(super) async fn prepare(testbed: &Testbed, sides: &[Side]) {
+    for host in testbed.hosts() {
+        host.power_off().await;
     }
-    if past.is_new() || past.is_founder() {
-        return;
+    for side in sides {
+        side.live(testbed).await;
     }
-    if past.has_random_id() {
-        start_with_id(testbed, hosts[0], side.has_low_id).await;
-        testbed.start(hosts[1..].to_vec()).await;
-        testbed.join(hosts[1..].to_vec(), hosts[0]).await;
-    } else {
-        start_seeded(testbed, hosts, hosts).await;
-    }
-    wait_for_vote(testbed, hosts).await;
-    write_key(testbed, side, hosts).await;
-    if past == Last {
-        for left in [2, 1] {
-            testbed[hosts[left]].stop().await;
-            wait_for_vote(testbed, &hosts[..left]).await;
-        }
-    } else if past == Removed {
-        let name = testbed[hosts[0]].name();
-        testbed.node(hosts[1]).remove_member(&name).await.unwrap();
-    }
-    // The nodes store each other's addresses.
-    sleep(secs(6)).await;
-    join_all(hosts.iter().map(|&n| testbed[n].power_off())).await;
-}
-
-/// Starts the nodes that run at the meeting, and waits until they are in their state.
-pub(super) async fn resume(testbed: &Testbed, side: &Side) {
-    let running = side.running();
-    if side.past.has_discovery() {
-        start_seeded(testbed, running, &[&side.hosts[..], &side.lists].concat()).await;
-    } else {
-        testbed.start(running.to_vec()).await;
-    }
-    if side.past.is_founder() {
-        wait_for_vote(testbed, running).await;
-        write_key(testbed, side, running).await;
-    }
-    // Longer than a restarted node waits for its other members.
-    sleep(secs(16)).await;
-    let is_one = |_, view: &View| testbed.is_one(running.to_vec(), view);
-    testbed.wait(secs(10), running.to_vec(), is_one).await;
+    let addresses = |side: &Side| {
+        side.running()
+            .iter()
+            .map(|&n| testbed[n].address())
+            .collect()
+    };
+    let groups: Vec<_> = sides.iter().map(addresses).collect();
+    testbed.faults().cut(&groups);
+    // A cluster does not form while a listed host is silent, so it gets its further seeds afterwards.
+    let form = async |side: &Side| {
+        let hosts = side.hosts();
+        start_seeded(testbed, &hosts, &hosts).await;
+        wait_for_vote(testbed, &hosts).await;
+        sleep(secs(2)).await;
+        join_all(hosts.iter().map(|&n| testbed[n].power_off())).await;
+    };
+    join_all(sides.iter().filter(|side| side.past == Young).map(form)).await;
+    join_all(sides.iter().map(|side| side.resume(testbed))).await;
 }
 
 pub(super) async fn start_seeded(testbed: &Testbed, hosts: &[usize], seeds: &[usize]) {
@@ -181,6 +224,7 @@ pub(super) async fn start_seeded(testbed: &Testbed, hosts: &[usize], seeds: &[us
     join_all(hosts.iter().map(start)).await;
 }
 
+/// Starts a node whose random cluster ID is below or above the one that discovery derives.
 pub(super) async fn start_with_id(testbed: &Testbed, host: usize, is_low: bool) {
     let derived = ClusterId::from_name(&testbed[host].options().cluster_name);
     loop {
@@ -196,13 +240,4 @@ pub(super) async fn start_with_id(testbed: &Testbed, host: usize, is_low: bool) 
 pub(super) async fn wait_for_vote(testbed: &Testbed, hosts: &[usize]) {
     let has_voted = |_, view: &View| view.quorum_status().voters().count() == hosts.len();
     testbed.wait(secs(20), hosts.to_vec(), has_voted).await;
-}
-
-async fn write_key(testbed: &Testbed, side: &Side, hosts: &[usize]) {
-    if side.past.has_key() {
-        let first = testbed.node(hosts[0]);
-        first.kv().put(side.key, "v").await.unwrap();
-        let has_key = |n, _: &View| testbed.node(n).stats().services.kv_keys == 1;
-        testbed.wait(secs(10), hosts.to_vec(), has_key).await;
-    }
 }

@@ -4,15 +4,15 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use convoke::elections::{LEASE_DEFAULT, Leadership};
+use convoke::elections::LEASE_DEFAULT;
 use convoke::engine::ClusterId;
-use convoke::engine::config::QuorumRule;
-use convoke::{JoinError, Node, Peer};
-use futures_util::future::{join_all, pending};
+use convoke::engine::output::Keys;
+use convoke::{JoinError, Peer};
+use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use super::super::pasts::{start_seeded, start_with_id, wait_for_vote};
-use super::super::{Testbed, is_ready};
+use super::pasts::{start_seeded, start_with_id, wait_for_vote};
+use super::{Testbed, is_ready, listed_by};
 use crate::common::secs;
 
 /// The host on which the operator types the command.
@@ -22,8 +22,6 @@ const TARGET_HOSTS: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Asker {
-    /// It runs with the defaults.
-    Single,
     /// Its cluster was joined by hand, and has no discovery.
     Manual,
     Seed,
@@ -37,14 +35,10 @@ pub(super) enum Asker {
 pub(super) enum Target {
     /// It runs with the defaults.
     Fresh,
-    /// It has left the asker's cluster, or another one if the asker is single.
+    /// It has left the asker's cluster.
     Left,
     /// The last of two that were joined by hand.
     Last,
-    /// The same, but it has since become its own seed.
-    Seeded,
-    /// The same, with its peer as a seed too. It accepts an invitation, and then finds that it is bound.
-    Bound,
     /// It is its own seed, and so has the cluster ID that discovery derives.
     Solo,
     /// It waits for its seeds.
@@ -55,11 +49,10 @@ pub(super) enum Target {
     Cluster,
 }
 
-/// Both sides write the same key, if they have one. The target's write is the later one.
+/// The asker's side has a key. If the target has one, it is a later write of the same key.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Cast {
     pub(super) asker: Asker,
-    pub(super) asker_has_key: bool,
     pub(super) target: Target,
     pub(super) target_has_key: bool,
     /// Whether a random cluster ID of the target is below the asker's ID.
@@ -72,37 +65,17 @@ pub(super) struct Scene {
     pub(super) target: usize,
 }
 
-/// The terms of one job, for which every node of the asker's side campaigns.
-#[derive(Debug, Default)]
-pub(super) struct Terms {
-    pub(super) count: Cell<usize>,
-    pub(super) have_overlapped: Cell<bool>,
-    running: Cell<usize>,
-}
-
-impl Asker {
-    pub(super) fn usual_size(self) -> usize {
-        match self {
-            Self::Single => 1,
-            Self::Manual | Self::Seed => 3,
-            Self::Member | Self::Worker => 4,
-        }
-    }
-}
-
 impl Scene {
     /// `size` is that of the asker's cluster.
-    pub(super) async fn new(cast: Cast, size: usize, rule: QuorumRule) -> Self {
+    pub(super) async fn new(cast: Cast, size: usize) -> Self {
         let scene = Self {
-            testbed: Testbed::new(size + TARGET_HOSTS, |options| options.engine.quorum = rule),
+            testbed: Testbed::new(size + TARGET_HOSTS, |_| ()),
             target: size,
         };
         scene.start_askers(cast).await;
         scene.start_target(cast).await;
-        for (has_key, host, value) in [
-            (cast.asker_has_key, ASKER, "a"),
-            (cast.target_has_key, scene.target, "b"),
-        ] {
+        for (has_key, host, value) in [(true, ASKER, "a"), (cast.target_has_key, scene.target, "b")]
+        {
             if has_key {
                 let node = scene.testbed.node(host);
                 node.kv().put("db", value).await.unwrap();
@@ -120,7 +93,7 @@ impl Scene {
         let testbed = &self.testbed;
         let hosts: Vec<_> = self.members().collect();
         match cast.asker {
-            Asker::Single | Asker::Manual => self.join_by_hand(&hosts, !cast.is_low).await,
+            Asker::Manual => self.join_by_hand(&hosts, !cast.is_low).await,
             Asker::Seed => {
                 start_seeded(testbed, &hosts, &hosts).await;
                 wait_for_vote(testbed, &hosts).await;
@@ -141,21 +114,9 @@ impl Scene {
         let side: Vec<_> = (target..target + TARGET_HOSTS).collect();
         match cast.target {
             Target::Fresh => start_with_id(testbed, target, cast.is_low).await,
-            Target::Left | Target::Removed if cast.asker == Asker::Single => {
-                testbed.form(side[1]..side[2] + 1).await;
-                self.enter_and_exit(cast, side[1]).await;
-                testbed.kill(side[1]..side[2] + 1).await;
-            }
             Target::Left | Target::Removed => self.enter_and_exit(cast, target - 1).await,
-            Target::Last | Target::Seeded | Target::Bound => {
+            Target::Last => {
                 self.join_by_hand(&side[..2], cast.is_low).await;
-                if cast.target != Target::Last {
-                    let seeds = if cast.target == Target::Bound { 2 } else { 1 };
-                    testbed[target].stop().await;
-                    start_seeded(testbed, &[target], &side[..seeds]).await;
-                    // One discovery pass.
-                    sleep(secs(7)).await;
-                }
                 testbed[side[1]].stop().await;
             }
             Target::Solo => {
@@ -166,6 +127,8 @@ impl Scene {
             Target::Cluster => {
                 start_seeded(testbed, &side, &side).await;
                 wait_for_vote(testbed, &side).await;
+                // While it is young, the asker's seeds would draw the asker back.
+                sleep(secs(60)).await;
             }
         }
     }
@@ -206,45 +169,39 @@ impl Scene {
         }
     }
 
-    pub(super) async fn join(&self, from: usize, to: usize) -> Result<(), JoinError> {
+    pub(super) async fn join(&self, from: usize, to: usize) -> Result<Keys, JoinError> {
         let peer = Peer::Name(self.testbed[to].name());
         self.testbed.node(from).join(&peer).await
     }
 
-    /// Runs `action` while the last member leads a job, and the others wait for it.
-    pub(super) async fn with_job<T>(&self, action: impl Future<Output = T>) -> (T, Terms) {
-        let terms = Terms::default();
+    /// Runs `action` while the last member leads a job, and the others wait for it. Returns the
+    /// number of terms.
+    pub(super) async fn with_job(&self, action: impl Future<Output = ()>) -> usize {
+        let terms = Cell::new(0);
         let campaign = async |host: usize| {
             sleep(secs(u64::from(host + 1 < self.target))).await;
             let (node, job) = (self.testbed.node(host), "job".parse().unwrap());
             while let Ok(leadership) = node.campaign(&job, LEASE_DEFAULT).await {
-                terms.serve(leadership).await;
+                terms.set(terms.get() + 1);
+                leadership.lost().await;
             }
-            // The quorum rule allows no elections.
-            pending::<()>().await;
         };
         let act = async {
             sleep(secs(2)).await;
-            action.await
+            action.await;
         };
-        let result = tokio::select! {
+        tokio::select! {
             _ = join_all(self.members().map(campaign)) => unreachable!("campaigns never end"),
-            result = act => result,
-        };
-        (result, terms)
+            () = act => terms.get(),
+        }
     }
 
     /// The clusters, as in `Aa=a aB=-`: each has its members, and their values of the key. `A` is the asker,
     /// `B` the target, and small letters are their former peers. `!` marks a cluster with an unready node.
     pub(super) async fn clusters(&self) -> String {
         let testbed = &self.testbed;
-        let running = || testbed.all().filter(|&n| testbed[n].running().is_some());
-        let listed_by = |node: &Node| {
-            let view = node.view();
-            let is_listed = |&n: &usize| view.running().any(|name| *name == testbed[n].name());
-            running().filter(is_listed).collect()
-        };
-        let clusters: BTreeSet<Vec<_>> = testbed.nodes().iter().map(listed_by).collect();
+        let running = testbed.all().filter(|&n| testbed[n].running().is_some());
+        let clusters: BTreeSet<_> = running.map(|n| listed_by(testbed, n)).collect();
         let words = join_all(clusters.iter().map(|hosts| self.describe(hosts))).await;
         words.join(" ")
     }
@@ -268,16 +225,5 @@ impl Scene {
             }
         }
         format!("{members}={}{mark}", values.iter().collect::<String>())
-    }
-}
-
-impl Terms {
-    async fn serve(&self, leadership: Leadership) {
-        self.count.set(self.count.get() + 1);
-        if self.running.replace(self.running.get() + 1) > 0 {
-            self.have_overlapped.set(true);
-        }
-        leadership.lost().await;
-        self.running.set(self.running.get() - 1);
     }
 }

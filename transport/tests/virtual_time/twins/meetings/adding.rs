@@ -3,21 +3,19 @@
 use std::time::Duration;
 
 use convoke::JoinError;
-use convoke::engine::config::QuorumRule::Majority;
 use convoke::engine::output::JoinError::{AlreadyInCluster, Busy, Refused};
 use fastrand::Rng;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
-use super::super::Testbed;
-use super::super::joins::degrade;
-use super::super::pasts::{start_seeded, wait_for_vote};
+use super::Testbed;
+use super::joins::degrade;
+use super::pasts::{start_seeded, wait_for_vote};
 use super::scene::{ASKER, Asker, Cast, Scene, Target};
 use crate::common::{history_seeds, ms, secs, within};
 
 const NEW_HOST: Cast = Cast {
     asker: Asker::Seed,
-    asker_has_key: true,
     target: Target::Fresh,
     target_has_key: false,
     is_low: true,
@@ -30,10 +28,10 @@ async fn expect_added(scene: &Scene, case: &str, joins: impl Future<Output = ()>
         joins.await;
         sleep(secs(8)).await;
     };
-    let ((), terms) = scene.with_job(action).await;
+    let terms = scene.with_job(action).await;
     let expected = format!("A{}B=a", "a".repeat(scene.target - 1));
     assert_eq!(scene.clusters().await, expected, "{case}");
-    assert_eq!((id(), terms.count.get()), (before, 1), "{case}");
+    assert_eq!((id(), terms), (before, 1), "{case}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -46,7 +44,7 @@ async fn any_member_adds_a_host_within_a_few_round_trips() {
         (Asker::Worker, 4, 25),
         (Asker::Seed, 3, 250),
     ] {
-        let scene = Scene::new(Cast { asker, ..NEW_HOST }, size, Majority).await;
+        let scene = Scene::new(Cast { asker, ..NEW_HOST }, size).await;
         let (testbed, target) = (&scene.testbed, scene.target);
         testbed
             .faults()
@@ -64,11 +62,10 @@ async fn any_member_adds_a_host_within_a_few_round_trips() {
 
 #[tokio::test(start_paused = true)]
 async fn a_refused_join_changes_nothing_and_the_opposite_join_works() {
-    for (target, target_has_key, limit) in [
-        (Target::Fresh, true, ms(100)),
-        (Target::Left, false, ms(100)),
-        (Target::Last, false, ms(100)),
-        (Target::Bound, false, ms(3_500)),
+    for (target, target_has_key) in [
+        (Target::Fresh, true),
+        (Target::Left, false),
+        (Target::Solo, true),
     ] {
         let scene = Scene::new(
             Cast {
@@ -77,12 +74,11 @@ async fn a_refused_join_changes_nothing_and_the_opposite_join_works() {
                 ..NEW_HOST
             },
             3,
-            Majority,
         )
         .await;
         let joins = async {
             let before = scene.clusters().await;
-            let error = within(limit, scene.join(ASKER, scene.target))
+            let error = within(ms(100), scene.join(ASKER, scene.target))
                 .await
                 .unwrap_err();
             assert!(
@@ -110,14 +106,14 @@ async fn joins_that_cross_add_the_host() {
             is_low: rng.bool(),
             ..NEW_HOST
         };
-        let scene = Scene::new(cast, 3, Majority).await;
+        let scene = Scene::new(cast, 3).await;
         let case = format!("seed {seed}: {cast:?}");
         let join = async |(from, to), delay: Duration| {
             sleep(delay).await;
             let began = Instant::now();
             let accepts = cast.target == Target::Fresh && !cast.target_has_key;
             match scene.join(from, to).await {
-                Ok(()) | Err(JoinError::Cluster(AlreadyInCluster)) => {}
+                Ok(_) | Err(JoinError::Cluster(AlreadyInCluster)) => {}
                 // The member has not seen the host's join.
                 Err(JoinError::Cluster(Refused { .. })) if to == scene.target && !accepts => {}
                 // The host is already following an invitation.
@@ -139,7 +135,7 @@ async fn joins_that_cross_add_the_host() {
 #[tokio::test(start_paused = true)]
 async fn a_host_that_dies_at_any_point_of_the_join_moves_no_member() {
     for lifetime in (10..110).step_by(20) {
-        let scene = Scene::new(NEW_HOST, 3, Majority).await;
+        let scene = Scene::new(NEW_HOST, 3).await;
         let host = &scene.testbed[scene.target];
         scene.testbed.faults().set_delay_at(host.address(), ms(10));
         let die = async {
@@ -161,7 +157,6 @@ async fn a_member_that_has_just_started_protects_the_keys() {
                 ..NEW_HOST
             },
             3,
-            Majority,
         )
         .await;
         let testbed = &scene.testbed;
@@ -204,7 +199,6 @@ async fn a_member_moves_after_it_has_left_or_lost_its_cluster() {
                 ..NEW_HOST
             },
             4,
-            Majority,
         )
         .await;
         if has_left {
