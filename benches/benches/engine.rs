@@ -1,6 +1,6 @@
 //! The engine's hot paths: the work for every packet and every update.
 
-use convoke_benches::crowd::{contact, drain, engine, flush, informed, packet, ping, renewed};
+use convoke_benches::crowd::{contact, drain, engine, flush, informed, ping, renewed};
 use convoke_core::message::{Message, Rumor};
 use convoke_core::{Class, Instant};
 use criterion::{BatchSize, BenchmarkId, Criterion, criterion_group, criterion_main};
@@ -12,7 +12,7 @@ fn handle_ping(c: &mut Criterion) {
     let mut group = c.benchmark_group("handle a ping");
     for members in SIZES {
         let mut engine = engine(members);
-        let (prober, ping) = (contact(1), packet(&engine, [ping()]));
+        let (prober, ping) = (contact(1), engine.packet([ping()]));
         group.bench_function(BenchmarkId::from_parameter(members), |b| {
             b.iter_batched(
                 || ping.clone(),
@@ -39,7 +39,7 @@ fn accept_update(c: &mut Criterion) {
             told += 1;
             let n = 2 + u32::try_from(told % others).expect("fewer than the members");
             let news = Message::Rumor(Rumor::Alive(renewed(n, 1 + told / others)));
-            packet(&other, [news])
+            other.packet([news])
         };
         group.bench_function(BenchmarkId::from_parameter(members), |b| {
             b.iter_batched(

@@ -5,7 +5,7 @@ use convoke_core::message::{Compare, Message};
 use convoke_core::reconcile::opening;
 use convoke_core::{Class, Engine, Instant, NodeId, Output};
 
-use crate::crowd::{CLUSTER, contact, drain, engine, packet, renewed, tell};
+use crate::crowd::{CLUSTER, contact, drain, engine, renewed, tell};
 use crate::{life, profile};
 
 /// The state of every member in a cluster of size `members`, sorted by id.
@@ -41,7 +41,7 @@ pub fn compare(engines: &mut [Engine; 2], question: Message) {
     let (mut to, mut asked) = (0, vec![question]);
     let other = contact(1);
     while !asked.is_empty() {
-        let said = packet(&engines[to], std::mem::take(&mut asked));
+        let said = engines[to].packet(std::mem::take(&mut asked));
         engines[to].handle_packet(Instant::ORIGIN, &other, Class::Reliable, said);
         asked = answers(&mut engines[to]);
         to = 1 - to;

@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use convoke_core::codec::encode_into;
 use convoke_core::identity::{IdentityTag, Stated};
-use convoke_core::message::{
-    ClusterId, Contact, Failed, Message, Messages, Packet, Ping, Rumor, SeqNo,
-};
+use convoke_core::message::{ClusterId, Contact, Failed, Message, Packet, Ping, Rumor, SeqNo};
 use convoke_core::{
     Class, Config, Engine, Fingerprint, Incarnation, Instant, Membership, Output, Profile, Start,
 };
@@ -109,13 +107,8 @@ pub fn news() -> Packet {
 
 /// Delivers a member's profile to the engine, as a rumor from member 1.
 pub fn tell(engine: &mut Engine, profile: Arc<Profile>) {
-    let news = packet(engine, [Message::Rumor(Rumor::Alive(profile))]);
+    let news = engine.packet([Message::Rumor(Rumor::Alive(profile))]);
     engine.handle_packet(Instant::ORIGIN, &contact(1), Class::Datagram, news);
-}
-
-/// A packet from a node with the same member list as the engine.
-pub fn packet(engine: &Engine, messages: impl Into<Messages>) -> Packet {
-    engine.packet(messages)
 }
 
 /// The name and address of member `n`.

@@ -136,7 +136,7 @@ pub enum What {
         /// The suspecting node, if known.
         by: Option<NodeName>,
     },
-    /// An older process has this node's name, so this node continues alone. The entry is about the
+    /// Another process has this node's name, so this node continues alone. The entry is about the
     /// local node.
     #[doc(alias = "name conflict")]
     GaveWay,

@@ -47,6 +47,8 @@ pub(crate) struct LocalNode {
     carried_until: Instant,
     /// The side that the node has entered, while its voter set is on its way, and until when at most.
     borrowed: Option<(Side, Instant)>,
+    /// Whether an earlier process got its admission.
+    has_stored_admission: bool,
     /// Whether the cluster ID is the one that new nodes derive from the cluster name.
     has_derived_id: bool,
 }
@@ -57,6 +59,7 @@ impl LocalNode {
             id: profile.id(),
             profile: Arc::new(profile),
             has_derived_id: membership.cluster == ClusterId::from_name(&cluster_name),
+            has_stored_admission: membership.admitted,
             cluster_name,
             cluster: membership.cluster,
             admitted: membership.admitted,
@@ -170,6 +173,12 @@ impl LocalNode {
     /// just discovered other new nodes is not enough.
     pub(crate) fn was_member(&self, now: Instant) -> bool {
         self.admitted && (now >= self.new_until.max(self.carried_until) || !self.discovery)
+    }
+
+    /// Whether this node was admitted after `other` had started. A member that knew nothing of `other` may
+    /// then have given it the lower admission.
+    pub(crate) fn succeeds(&self, other: &Profile) -> bool {
+        !self.has_stored_admission && other.instance < self.profile.instance
     }
 
     /// Returns whether the identity has changed.
@@ -291,6 +300,7 @@ impl LocalNode {
 
     fn move_to(&mut self, cluster: ClusterId, admission: Admission, floor: Incarnation) {
         self.cluster = cluster;
+        self.has_stored_admission = false;
         self.has_derived_id = cluster == ClusterId::from_name(&self.cluster_name);
         (self.borrowed, self.carried_until) = (None, Instant::ORIGIN);
         // Voting sets it again at once, but the packets that it sends meanwhile must not state the old one.

@@ -10,7 +10,7 @@ use convoke_core::{Class, Engine, Instant};
 use quinn::ClientConfig;
 
 use crate::comparison::{self, apart, question};
-use crate::crowd::{contact, drain, engine, flush, informed, news, packet, ping, renewed};
+use crate::crowd::{contact, drain, engine, flush, informed, news, ping, renewed};
 use crate::pair::Pair;
 use crate::profile;
 
@@ -105,7 +105,7 @@ fn measured(turn: &mut dyn FnMut()) {
 }
 
 fn a_ping() -> Packet {
-    packet(&engine(2), [ping()])
+    engine(2).packet([ping()])
 }
 
 fn decode_packet(turns: u32, packet: &Packet) {
@@ -127,11 +127,11 @@ fn encode_packet(turns: u32, packet: &Packet) {
 fn handle_ping(turns: u32) {
     let (mut engine, prober) = (engine(MEMBERS), contact(1));
     // Not measured: the first ping makes the engine look up its neighbours.
-    let first = packet(&engine, [ping()]);
+    let first = engine.packet([ping()]);
     engine.handle_packet(Instant::ORIGIN, &prober, Class::Datagram, first);
     drain(&mut engine);
     for _ in 0..turns {
-        let ping = packet(&engine, [ping()]);
+        let ping = engine.packet([ping()]);
         handle(&mut engine, &prober, ping);
     }
 }
@@ -140,7 +140,7 @@ fn accept_update(turns: u32, members: u32) {
     let (mut engine, teller) = (engine(members), contact(1));
     for n in 0..turns {
         let update = Rumor::Alive(renewed(2 + n, 1));
-        let news = packet(&engine, [Message::Rumor(update)]);
+        let news = engine.packet([Message::Rumor(update)]);
         handle(&mut engine, &teller, news);
     }
 }

@@ -192,9 +192,8 @@ pub(crate) enum ClusterCommand {
     /// Run it on the node that is to move: to add a host, run it on that host. The node leaves its
     /// current cluster, and the keys of NODE's cluster replace its own, of which it keeps a backup.
     ///
-    /// A member that has a seed in its own cluster may add a single NODE instead, or fail to protect the
-    /// cluster's keys. A NODE that already runs discovery merges its keys with the cluster's, and the later
-    /// write of each wins. "Explicit joins" in the manual's core/docs/meetings.md has the rule.
+    /// A member with quorum, a peer and discovery adds a single NODE instead, unless that is ready and has
+    /// keys. Within one cluster, as when a partition is healed by hand, the keys merge.
     ///
     /// Several nodes are tried in order, until one of them can be joined.
     Join {

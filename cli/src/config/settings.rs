@@ -339,6 +339,7 @@ impl Settings {
     pub(crate) fn engine(&self) -> EngineConfig {
         EngineConfig {
             autoclean: self.cluster.autoclean.0,
+            has_founder: matches!(self.cluster.founder, Founder::Node(_)),
             split_brain: self.split_brain(),
             stable_after: self.cluster.stable_after,
             ..self.engine.clone()

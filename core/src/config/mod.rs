@@ -58,6 +58,10 @@ macro_rules! declare_config {
             /// Which side of an even split of the voters has majority quorum. Use the same value on
             /// all nodes. Default [`QuorumTie::None`].
             pub quorum_tie: QuorumTie,
+            /// Whether one node is named to form the cluster, and all others are
+            /// [`Bootstrap::JoinOnly`](crate::voting::Bootstrap::JoinOnly). That node then waits for silent
+            /// seeds only for a time, whatever its bootstrap condition. Default `false`.
+            pub has_founder: bool,
             /// Which side of a partition stays up. Use the same value on all nodes. Default
             /// [`SplitBrain::Off`].
             pub split_brain: SplitBrain,
@@ -159,6 +163,7 @@ impl Config {
             autoclean: Some(ms(300_000)),
             quorum: QuorumRule::Majority,
             quorum_tie: QuorumTie::None,
+            has_founder: false,
             split_brain: SplitBrain::Off,
             stable_after: ms(20_000),
             cut_window: ms(6000),

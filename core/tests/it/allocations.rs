@@ -39,12 +39,7 @@ fn contact(n: u32) -> Contact {
 }
 
 fn packet(engine: &Engine, message: Message) -> Packet {
-    Packet {
-        cluster: engine.membership().cluster.tag(),
-        identity: Default::default(),
-        fingerprint: engine.fingerprint(),
-        messages: [message].into(),
-    }
+    engine.packet([message])
 }
 
 /// The engine of member 0, which has learned all other members from member 1.

@@ -4,6 +4,7 @@ use convoke_core::codec::{
     DecodeError, HEADER_BYTES, MESSAGES_MAX, PACKET_BYTES_MAX, decode, encode, encode_into,
     message_bytes,
 };
+use convoke_core::identity::{IdentityTag, Stated};
 use convoke_core::member::Standing;
 use convoke_core::message::{
     Ack, ClusterTag, Intent, JoinRequest, Message, Packet, Ping, Range, Rumor, SeqNo, Summaries,
@@ -16,7 +17,7 @@ use crate::messages::{any_message, profile};
 fn packet(messages: Vec<Message>) -> Packet {
     Packet {
         cluster: ClusterTag(7),
-        identity: Default::default(),
+        identity: Stated::Nothing,
         fingerprint: Fingerprint(9),
         messages: messages.into(),
     }
@@ -47,15 +48,28 @@ fn any_packet() -> impl Strategy<Value = Packet> {
     let messages = prop::collection::vec(any_message(), 0..6);
     (any::<u32>(), any::<u64>(), messages).prop_map(|(tag, fingerprint, messages)| Packet {
         cluster: ClusterTag(tag),
-        identity: Default::default(),
+        identity: Stated::Nothing,
         fingerprint: Fingerprint(fingerprint),
         messages: messages.into(),
     })
 }
 
+#[test]
+fn the_identity_ends_a_packet_in_the_form_of_a_message() {
+    for (tag, body) in [(None, &[][..]), (Some(0x0403_0201), &[1, 2, 3, 4])] {
+        let stated = Packet {
+            identity: Stated::Identity(tag.map(IdentityTag)),
+            ..packet(Vec::new())
+        };
+        assert_eq!(encode(&stated), raw(19, body));
+        assert_eq!(decode(&raw(19, body)), Ok(stated));
+    }
+}
+
 proptest! {
     #[test]
-    fn what_is_encoded_decodes_to_the_same(packet in any_packet()) {
+    fn what_is_encoded_decodes_to_the_same(mut packet in any_packet(), tag: Option<Option<u32>>) {
+        packet.identity = tag.map_or(Stated::Nothing, |tag| Stated::Identity(tag.map(IdentityTag)));
         let bytes = encode(&packet);
         prop_assert_eq!(decode(&bytes), Ok(packet));
     }

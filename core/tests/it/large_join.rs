@@ -69,12 +69,7 @@ fn drain(engine: &mut Engine, now: Instant) -> (Vec<Transmit>, Option<Instant>) 
 fn cluster(members: u32) -> Engine {
     let mut seed = engine(1);
     let records = (2..=members).map(|number| Rumor::Alive(Arc::new(profile(number))));
-    let packet = Packet {
-        cluster: seed.membership().cluster.tag(),
-        identity: Default::default(),
-        fingerprint: seed.fingerprint(),
-        messages: [Message::Records(records.collect())].into_iter().collect(),
-    };
+    let packet = seed.packet([Message::Records(records.collect())]);
     seed.handle_packet(Instant::ORIGIN, &contact(2), Class::Reliable, packet);
     drain(&mut seed, Instant::ORIGIN);
     seed

@@ -72,7 +72,7 @@ pub(crate) fn describe(found: &Found) -> String {
             Some(by) => format!("refuted a suspicion raised by {by}"),
             None => "refuted a suspicion about itself".to_owned(),
         },
-        "gave_way" => "gave up its name: an older process has the same name".to_owned(),
+        "gave_way" => "gave up its name: another process has the same name".to_owned(),
         "replaced" => replaced(found),
         "missed" => format!(
             "marked it failed: listed in the saved state but not seen since startup{}",

@@ -98,7 +98,9 @@ impl Bootstrap {
     /// Whether no cluster may form while a listed node may be running unheard. A founder, and a node that
     /// may run alone, wait only for a time.
     pub(crate) fn awaits_silent_seeds(&self, config: &Config) -> bool {
-        matches!(self, Self::Seeds(_) | Self::Expect(2..)) && config.quorum != QuorumRule::None
+        matches!(self, Self::Seeds(_) | Self::Expect(2..))
+            && !config.has_founder
+            && config.quorum != QuorumRule::None
     }
 
     /// How many seeds that do not answer may be a cluster, in the view of `met` nodes that have met.

@@ -57,20 +57,21 @@ fn a_ledger_adds_one_key_to_the_record() {
 }
 
 #[test]
-fn a_merged_history_adds_keys_to_the_ledger() {
+fn a_floor_and_a_date_add_keys_to_the_ledger() {
     let (mut ledger, claim) = (Ledger::new(), super::lease());
     ledger
         .consent(&claim, set_of(2).version.tokens(), 0)
         .unwrap();
     ledger.remove(|_| true);
-    ledger.leave_history(300);
+    ledger.raise_floor(300);
     ledger.forget_tokens();
     ledger.date(Some(9));
-    let expected = json!({
-        "tokens": {}, "leases": [], "incomplete": false,
-        "used": true, "dated": 9, "floor": 300, "foreign": {"job": claim.token}
+    let mut expected = json!({
+        "tokens": {}, "leases": [], "incomplete": false, "used": true, "dated": 9, "floor": 300
     });
     assert_eq!(json!(ledger), expected);
+    // 0.1.11 also stores the tokens of a merged cluster, which the floor covers.
+    expected["foreign"] = json!({"job": claim.token});
     assert_eq!(serde_json::from_value::<Ledger>(expected).unwrap(), ledger);
 }
 

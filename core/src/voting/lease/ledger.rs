@@ -34,9 +34,6 @@ pub(in crate::voting) struct Ledger {
     /// A bound on the tokens of the histories that the node was in before.
     #[serde(default, skip_serializing_if = "is_default")]
     floor: u64,
-    /// The highest known tokens of the last history that was merged into this one.
-    #[serde(default, skip_serializing_if = "is_default")]
-    foreign: BTreeMap<ElectionName, u64>,
     /// `None` if only the start of the set's range bounds the earlier tokens, as in a record from
     /// before 0.1.4.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -129,10 +126,6 @@ impl Ledger {
         self.floor = self.floor.max(floor.min(DERIVED_FLOOR_MAX));
     }
 
-    pub(in crate::voting) fn foreign(&self, name: &ElectionName) -> u64 {
-        self.foreign.get(name).copied().unwrap_or(0)
-    }
-
     pub(in crate::voting) fn last_token(&self, name: &ElectionName) -> u64 {
         let token = self.tokens.as_ref().and_then(|tokens| tokens.get(name));
         token.copied().unwrap_or(0)
@@ -222,16 +215,6 @@ impl Ledger {
         self.used = self.is_used();
         (self.dated, self.is_dated, self.earlier) = Default::default();
         self.tokens = Some(BTreeMap::new());
-    }
-
-    /// This node's history, whose tokens are below `end`, is being merged into another history.
-    pub(in crate::voting) fn leave_history(&mut self, end: u64) {
-        self.raise_floor(end);
-        self.foreign = self.tokens.clone().unwrap_or_default();
-        for lease in &self.leases {
-            let token = self.foreign.entry(lease.name.clone()).or_default();
-            *token = lease.token.max(*token);
-        }
     }
 
     /// A new ledger that keeps only this ledger's floor and the leases of `holder`.

@@ -259,7 +259,8 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_says_so() {
             let [a, b] = clusters.map(|(size, way)| form(&mut world, size, way));
             world.run_for(s(60));
             let node = start_new(&mut world, 1, &Bootstrap::Expect(3))[0];
-            keep_listing(&mut world, &[node], &a[..1], 1);
+            // A singleton and this node are a young cluster at first.
+            keep_listing(&mut world, &[node], &a[..1], 13);
             for _ in 0..2 {
                 keep_listing(&mut world, &[node], &[b[0], a[0]], 3);
                 let size = |node: usize| world.nodes[node].engine().size();

@@ -231,6 +231,8 @@ fn singletons_become_one_cluster_and_keep_their_keys() {
         let late = fleet.rng.usize(..3);
         all.extend(fleet.add(late, &Bootstrap::Expect(size as u32 * 2)));
         fleet.list(&all, &all);
+        // Discovery begins with a pass.
+        all[size..].iter().for_each(|&node| fleet.pass(node));
         let spread = [5000, 3, 30][fleet.rng.usize(..3)];
         fleet.run_in_step(6, spread);
         fleet.expect_cluster(&all, (seed, size, holders, late, spread));

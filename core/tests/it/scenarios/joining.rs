@@ -389,7 +389,7 @@ fn of_two_young_clusters_that_discovery_brings_together_the_later_one_joins_the_
 
 #[test]
 fn established_clusters_that_list_each_other_stay_apart() {
-    let world = two_clusters_with_discovery(s(60));
+    let world = two_clusters_with_discovery(s(61));
     for side in [group(0, 5), group(5, 8)] {
         assert!(world.agree(&side), "{}", world.describe());
     }

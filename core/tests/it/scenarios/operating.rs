@@ -177,7 +177,7 @@ fn a_removal_is_announced_only_after_the_vote() {
     assert_eq!(world.nodes[0].engine().tombstones().len(), 1);
     assert_eq!(remove_without_quorum(&mut world, 0, 3), Removal::Asserted);
     world.run_for(s(2));
-    assert_eq!(with_quorum(&world), [0, 1, 4]);
+    assert_eq!(with_quorum(&world), [0, 1]);
 }
 
 #[test]

@@ -78,7 +78,8 @@ fn half_of_the_voters_are_not_outvoted_after_a_power_cut() {
     world.run_for(s(8));
     assert_eq!(outvoted(&world), [0]);
     (1..3).for_each(|node| world.start(node));
-    world.run_for(s(10));
+    // The first stays isolated until it has looked for a majority for twice `suspicion_max`.
+    world.run_for(s(30));
     assert_eq!(outvoted(&world), [0; 0]);
     assert_eq!(remove(&mut world, 0, 5), Ok(Removal::Asserted));
 }

@@ -322,9 +322,9 @@ fn lone_nodes_that_discover_a_minority_do_not_give_it_quorum() {
     world.run_for(s(20));
     (0..4).for_each(|node| discover(&mut world, node, 4));
     world.run_for(s(20));
-    // They stay clusters of one. With them, the minority would be the larger side.
-    assert_eq!(with_quorum(&world), [group(0, 4), group(6, 9)].concat());
-    assert!((0..4).all(|node| world.agree(&[node])));
+    // With them, the minority is the larger side.
+    assert_eq!(world.nodes[0].engine().size(), 6);
+    assert_eq!(with_quorum(&world), group(6, 9));
 }
 
 #[test]
