@@ -191,13 +191,16 @@ impl Engine {
         let local = &self.shared.local;
         let has_same_id = cluster == local.cluster().tag();
         // A node without an identity may be about to get that of the other.
-        let have_identities =
-            local.identity_tag().is_some() && matches!(identity, Stated::Identity(Some(_)));
+        let is_from_cluster = matches!(identity, Stated::Identity(Some(_)));
+        let have_identities = local.identity_tag().is_some() && is_from_cluster;
+        // Members that still list the host's previous process do not dial a new node as their seed.
+        let may_be_drawn = (has_same_id && (have_identities || local.identity_tag().is_none()))
+            || (is_from_cluster && local.is_forming());
         if !has_same_id || have_identities {
             let answer = Message::WrongCluster(Some(local.profile().instance));
             self.notify(now, from, Class::Datagram, answer);
         }
-        if has_same_id && (have_identities || self.shared.local.identity_tag().is_none()) {
+        if may_be_drawn {
             self.ask_stranger(now, from);
         }
     }
