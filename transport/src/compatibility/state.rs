@@ -19,6 +19,8 @@ use crate::storage::file::{Store, StoredState};
 const MEMBER: &str = include_str!("state.json");
 const REMOVED: &str = include_str!("state-removed.json");
 const WITH_ADDRESS: &str = include_str!("state-address.json");
+/// As 0.1.7 wrote it.
+const SEPARATION: &str = r#"{"former": {"life": {"admission": 1, "incarnation": 1798833228458}, "members": [[42, 11, 186, 31, 123, 249, 2, 17]]}, "has_replaced_secret": false}"#;
 
 #[test]
 fn the_released_state_of_a_member_is_read() {
@@ -84,9 +86,7 @@ fn rewritten_state_keeps_the_format_checksum_and_released_fields() {
 fn the_released_mark_of_former_keys_is_read() {
     let mut state = MEMBER.parse::<Value>().unwrap()["state"].take();
     state["has_former_keys"] = true.into();
-    let sum = checksum(&state.to_string());
-    let marked = format!(r#"{{"format": 1, "sha256": "{sum}", "state": {state}}}"#);
-    assert_eq!(open(&marked, 11).2.pending_keys, Keys::Replaced);
+    assert_eq!(open(&frame(&state), 11).2.pending_keys, Keys::Replaced);
     assert_eq!(open(MEMBER, 11).2.pending_keys, Keys::Kept);
 }
 
@@ -101,6 +101,22 @@ fn only_keys_that_are_to_be_replaced_get_the_released_mark() {
         assert_eq!(text.contains("has_former_keys"), keys == Keys::Replaced);
         assert_eq!(open(&text, 11).2, state);
     }
+}
+
+/// Releases up to 0.1.11 stored these for rules of meetings that no longer exist.
+#[test]
+fn a_released_state_with_a_separation_and_a_founded_origin_is_read() {
+    let mut state = WITH_ADDRESS.parse::<Value>().unwrap()["state"].take();
+    state["votes"]["origin"] = "joined".into();
+    let expected = open(&frame(&state), 17).2;
+    state["votes"]["origin"] = "founded".into();
+    state["separation"] = SEPARATION.parse().unwrap();
+    assert_eq!(open(&frame(&state), 17).2, expected);
+}
+
+fn frame(state: &Value) -> String {
+    let sum = checksum(&state.to_string());
+    format!(r#"{{"format": 1, "sha256": "{sum}", "state": {state}}}"#)
 }
 
 fn checksum(state: &str) -> String {

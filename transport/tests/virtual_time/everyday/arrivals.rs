@@ -15,7 +15,7 @@ use tokio::time::{sleep, timeout};
 
 use super::removal::is_withdrawn;
 use super::{PATIENCE, Setup, is_ready, job, settle};
-use crate::common::{address, bind, ms, secs, within};
+use crate::common::{address, bind, ms, secs, stored_fleet, within};
 
 /// The documented ways in which a removed host comes back.
 #[derive(Clone, Copy, Debug)]
@@ -112,7 +112,8 @@ pub(super) async fn undisturbed(
             {
                 assert!(
                     node.stats().services.kv_keys > 0,
-                    "{node:?} is ready without the key"
+                    "{node:?} is ready without the key, and lists {:?}",
+                    node.view().running().collect::<Vec<_>>()
                 );
             }
             sleep(ms(10)).await;
@@ -210,6 +211,20 @@ async fn a_replaced_first_node_without_seeds_joins_those_that_list_it() {
         undisturbed(&cluster, &cluster.nodes(), Setup::Seeds, arrival).await;
         assert!(cluster[0].node().kv().get("k").await.unwrap().is_some());
     }
+}
+
+/// The members still list the crashed process, so they do not dial its successor as their seed.
+#[tokio::test(start_paused = true)]
+async fn the_only_seed_returns_at_once_on_an_empty_disk_to_a_cluster_with_a_random_id() {
+    let (cluster, nodes) = stored_fleet(4).await;
+    Setup::ExpectOne.apply(&cluster, 1);
+    cluster[0].power_off().await;
+    cluster[0].erase();
+    let arrival = async {
+        cluster[0].start().await.unwrap();
+        cluster.converged(secs(2)).await.unwrap();
+    };
+    undisturbed(&cluster, &nodes[1..], Setup::ExpectOne, arrival).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -318,8 +318,9 @@ impl History {
             let serves = is_ready(node) && lists_all;
             assert!(
                 serves || began.elapsed() < READY_WITHIN,
-                "{node:?} is not ready: {:?}, {awaited:?}",
-                node.lifecycle()
+                "{node:?} is not ready: {:?}, {awaited:?}, lists {:?}",
+                node.lifecycle(),
+                view.running().collect::<Vec<_>>()
             );
             serves
         };

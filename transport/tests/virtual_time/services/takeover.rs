@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use convoke::testing::Cluster;
-use convoke::{Call, CallError, HeldTags, Node, View};
+use convoke::{Call, CallError, HeldTags, Node, Uncertainty, View};
 use futures_util::future::try_join_all;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -116,8 +116,11 @@ async fn a_returning_rack_is_reported_to_the_owners_and_its_data_merges() {
             }
         }
         sleep(secs(60)).await;
-        let owned = nodes[..4].iter().map(|node| mine(&node.view()).len());
-        assert_eq!(owned.sum::<usize>(), 64, "{cut}: the rack owns all shards");
+        for view in nodes[..4].iter().map(Node::view) {
+            assert_eq!(view.size(), 4, "{cut}: the rack lists only itself");
+            let owners = view.try_owners([0], 1, &workers());
+            assert_eq!(owners.err(), Some(Uncertainty::Outvoted), "{cut}");
+        }
         let mut watches: Vec<_> = nodes[..10]
             .iter()
             .map(|node| node.watch_owners(&workers()))

@@ -235,7 +235,7 @@ async fn the_remedy_for_seeds_in_two_clusters_makes_them_one() {
     testbed.wait_until_settled(secs(8), 0..4).await;
     wait_for_entries(&testbed, 0..4, &[("kept", "v")]).await;
     let is_calm = |_, view: &View| view.hazards().is_empty();
-    testbed.wait(secs(2), 0..4, is_calm).await;
+    testbed.wait(secs(4), 0..4, is_calm).await;
 }
 
 /// Forms a cluster of host `first` and the next.

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::future::ready;
 
-use convoke::{CallError, Node, Payload, Peer, QueryOptions, RpcError, StreamExt as _};
+use convoke::{CallError, Node, Payload, Peer, QueryOptions, RpcError};
 use futures_util::FutureExt as _;
 use tokio::time::sleep;
 
