@@ -3,13 +3,11 @@
 //! New nodes with discovery derive their [`ClusterId`](crate::ClusterId) from the cluster name, so separate
 //! clusters can share it. They never share the [`Identity`] that their first vote draws.
 
-use std::cmp::Reverse;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use crate::member::Instance;
-use crate::message::ClusterId;
 
 /// Tells a cluster from every other. Its first vote draws it, and it never changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -59,9 +57,6 @@ pub(crate) enum Rank {
     Bound,
 }
 
-/// Of two sides, the lesser is the one to move.
-pub(crate) type Precedence = (Rank, Option<Reverse<Instance>>, u32, Reverse<ClusterId>);
-
 impl Identity {
     #[doc(hidden)]
     pub fn tag(self) -> IdentityTag {
@@ -77,11 +72,6 @@ impl fmt::Display for Identity {
 }
 
 impl Side {
-    pub(crate) fn precedence(self, cluster: ClusterId) -> Precedence {
-        let founded = self.founded.map(Reverse);
-        (self.rank, founded, self.weight, Reverse(cluster))
-    }
-
     /// Whether it is an unbound cluster of one that votes.
     pub(crate) fn is_singleton(self) -> bool {
         matches!(self.rank, Rank::Singleton | Rank::Standalone) && self.founded.is_some()

@@ -23,8 +23,14 @@ pub(super) async fn run(
         ClusterCommand::Join { targets } => {
             let client = wanted.client().await?;
             warn_that_it_continues("join")?;
-            let done = join::run(&client, targets).await?;
-            report(&client, out, &done, "Join the cluster successfully.").await
+            let (done, status) = join::run(&client, targets).await?;
+            print(
+                &client,
+                out,
+                &done,
+                &status,
+                "Join the cluster successfully.",
+            )
         }
         ClusterCommand::Leave => {
             let client = wanted.client().await?;
@@ -72,12 +78,21 @@ async fn report(
     done: &Done,
     line: &str,
 ) -> anyhow::Result<()> {
+    let status = client.get("/v1/status").await?;
+    print(client, out, done, &status, line)
+}
+
+fn print(
+    client: &Client,
+    out: &mut dyn Write,
+    done: &Done,
+    status: &Status,
+    line: &str,
+) -> anyhow::Result<()> {
     if !done.changed {
         return Ok(writeln!(out, "Ignore.")?);
     }
-    writeln!(out, "{line}")?;
-    let status: Status = client.get("/v1/status").await?;
-    writeln!(out, "{}", status::line(&status))?;
+    writeln!(out, "{line}\n{}", status::line(status))?;
     notes(out, done)?;
     if !done.notes.is_empty() {
         footer::write(out, client.channel(), client.name())?;

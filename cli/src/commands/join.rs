@@ -14,7 +14,7 @@ use crate::client::Client;
 use crate::exit::{Code, Exit, problem};
 use crate::host::logging::print_error;
 use crate::model::diagnosis::Diagnosis;
-use crate::model::{Done, NodeRequest};
+use crate::model::{Done, NodeRequest, Status};
 use crate::text::target::Target;
 
 /// A join that takes this long is diagnosed while it continues, so that a silent target is
@@ -22,8 +22,35 @@ use crate::text::target::Target;
 const DIAGNOSE_AFTER: Duration = Duration::from_secs(5);
 /// After a failed join, how long to wait for the diagnosis, which usually takes at most 3 s.
 const DIAGNOSIS_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a join follows a target that has moved on.
+const FOLLOWS_MAX: usize = 3;
+const LEFT_ALONE: &str = "the join took effect, but its target has left since, so this node is alone: \
+    join a member of the cluster";
 
-pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
+/// Returns the result, and the status after it. A target that runs a join of its own can leave just after
+/// it has admitted the node, which then follows it.
+pub(super) async fn run(client: &Client, targets: &[Target]) -> anyhow::Result<(Done, Status)> {
+    let mut done = attempt(client, targets).await?;
+    for _ in 0..FOLLOWS_MAX {
+        let status: Status = client.get("/v1/status").await?;
+        if !done.changed || status.running_nodes.len() > 1 {
+            return Ok((done, status));
+        }
+        match attempt(client, targets).await {
+            Ok(again) => done.notes.extend(again.notes),
+            Err(error) if is_already_member(&error) => {}
+            Err(error) => {
+                done.notes.push(error.to_string());
+                break;
+            }
+        }
+    }
+    let mut lines = vec![LEFT_ALONE.to_owned()];
+    lines.extend(done.notes);
+    Err(Exit::error(Code::Refused, lines.join("\n")))
+}
+
+async fn attempt(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     let [target] = targets else {
         return join_any(client, targets).await;
     };
@@ -114,7 +141,7 @@ fn is_failed_attempt(error: &anyhow::Error) -> bool {
 }
 
 fn has_taken_effect(error: &anyhow::Error) -> bool {
-    matches!(problem(error), Some("incomplete" | "not-persisted"))
+    problem(error) == Some("not-persisted")
 }
 
 pub(super) fn is_already_member(error: &anyhow::Error) -> bool {

@@ -11,12 +11,12 @@
 pub(crate) mod fixture;
 mod outbox;
 mod requests;
+pub(crate) mod side;
 mod timers;
 
 use crate::case::{DecisionLog, Finding, What};
 use crate::config::Config;
 use crate::local::LocalNode;
-use crate::meeting::side;
 use crate::member::{Life, Member};
 use crate::members::{Rings, Roster, distinct};
 use crate::message::{Claim, Contact, Intent, JoinRequest, Message, Messages, Ping, SeqNo};

@@ -4,8 +4,8 @@ use crate::codec::{MESSAGES_MAX, REFUTATIONS_MAX, VERDICTS_MAX, message_bytes};
 use crate::message::compact::SHORT_BYTES;
 use crate::message::{Message, Refutations, Rumor, Short};
 
-/// Maximum rumors per packet: the smallest list limit of the codec.
-const RUMORS_MAX: usize = least([MESSAGES_MAX - 1, VERDICTS_MAX, REFUTATIONS_MAX]);
+/// Maximum rumors per packet: the smallest list limit of the codec. A probe and the identity count as messages.
+const RUMORS_MAX: usize = least([MESSAGES_MAX - 2, VERDICTS_MAX, REFUTATIONS_MAX]);
 
 const fn least([a, b, c]: [usize; 3]) -> usize {
     let least = if a < b { a } else { b };

@@ -1,8 +1,8 @@
 //! The driver's side of [markers](crate::marker).
 
 use super::Engine;
+use crate::context::side;
 use crate::marker::{Marker, MarkerPacket};
-use crate::meeting::side;
 use crate::message::Contact;
 use crate::time::Instant;
 

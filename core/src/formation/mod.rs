@@ -61,7 +61,7 @@ use certainty::Certainty;
 use decision::NewNode;
 use requests::Requests;
 pub use requests::SeedFault;
-pub(crate) use requests::{Cause, Proposal, claim, is_joinable, is_member};
+pub(crate) use requests::{Cause, Proposal, is_joinable, is_member};
 use restarts::Restarts;
 
 /// A seed that discovery has not named for this long is taken to be no longer listed.

@@ -8,6 +8,7 @@ use super::faults::SeedFaults;
 use super::seeds::Seeds;
 use super::{ATTACH_WAIT, Formation};
 use crate::context::Context;
+use crate::context::side::claim;
 use crate::member::State;
 use crate::message::{Claim, Contact, Intent, JoinRefused, Refusal, SeqNo};
 use crate::output::Target;
@@ -298,17 +299,6 @@ impl Cause {
             Self::Yielded => cx.local.has_discovery() || has_no_ties,
             Self::Stranded => true,
         }
-    }
-}
-
-/// What the local node says about its side in a request.
-pub(crate) fn claim(cx: &Context<'_>) -> Claim {
-    if !cx.local.is_forming() {
-        Claim::Members(cx.size_on_wire())
-    } else if cx.local.is_admitted() && cx.local.has_moved() {
-        Claim::Entered
-    } else {
-        Claim::New
     }
 }
 

@@ -6,12 +6,14 @@
 
 use std::time::Duration;
 
-use super::{Grant, side};
-use crate::context::Context;
-use crate::identity::{Precedence, Rank};
+use super::{Grant, Precedence};
+use crate::context::{Context, Timer, side};
+use crate::identity::Rank;
 use crate::message::Contact;
 use crate::time::Instant;
 
+/// The time in which a pass proposes its seeds.
+const PASS_TIME: Duration = Duration::from_millis(50);
 /// The default discovery interval with its jitter, and the time for a dial.
 const NEXT_PASS: Duration = Duration::from_secs(7);
 
@@ -31,19 +33,21 @@ impl Choice {
     }
 
     /// The singleton to follow now. `is_asking` is true while other seeds may still answer.
-    pub(super) fn take(&mut self, cx: &Context<'_>, is_asking: bool) -> Option<Contact> {
-        let is_due = |(since, best, _): &mut (Instant, Precedence, Contact)| {
-            let own = side::own(cx);
-            // A new node is unready while it waits.
-            let wait = match (own.rank, is_asking) {
-                _ if *best < own.precedence(cx.local.cluster()) => NEXT_PASS,
-                (Rank::New, false) => Duration::ZERO,
-                (Rank::New, true) => cx.config.probe_interval,
-                (_, false) => cx.config.gossip_interval,
-                (_, true) => cx.config.suspicion_min,
-            };
-            cx.now.since(*since) >= wait
+    pub(super) fn take(&mut self, cx: &mut Context<'_>, is_asking: bool) -> Option<Contact> {
+        let (since, best, _) = self.best.as_ref()?;
+        let own = side::own(cx);
+        let wait = match (own.rank, is_asking) {
+            _ if *best < own.precedence(cx.local.cluster()) => NEXT_PASS,
+            // A new node knows when its first pass has ended, and is unready while it waits.
+            (Rank::New, false) => Duration::ZERO,
+            (Rank::New, true) => cx.config.probe_interval,
+            (_, false) => PASS_TIME,
+            (_, true) => cx.config.suspicion_min,
         };
-        self.best.take_if(is_due).map(|(.., seed)| seed)
+        if cx.now < *since + wait {
+            cx.timers.set(Timer::Choice, *since + wait);
+            return None;
+        }
+        self.best.take().map(|(.., seed)| seed)
     }
 }

@@ -3,8 +3,7 @@
 //! One that is known here is taken to be in the local cluster. The side of any other is estimated from
 //! its message.
 
-use super::side;
-use crate::context::Context;
+use crate::context::{Context, side};
 use crate::identity::{Rank, Side};
 use crate::message::{JoinGranted, JoinRequest};
 

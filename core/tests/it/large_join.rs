@@ -8,7 +8,7 @@ use std::time::Duration;
 use convoke_core::message::{ClusterId, Message, Rumor};
 use convoke_core::{
     Admission, Class, Config, Contact, Engine, Incarnation, Instance, Instant, Life, Membership,
-    Output, Packet, Profile, Start, Target, Transmit, codec,
+    Output, Profile, Start, Target, Transmit, codec,
 };
 
 const MEMBERS: u32 = 30_000;

@@ -154,8 +154,7 @@ async fn a_seed_list_joins_hosts_and_does_not_keep_its_node_running() {
     list.replace(vec![seed("n0")], false);
     assert_eq!(list.unresolved(), []);
     let name = b.name().clone();
-    // A singleton first compares the answers of a whole discovery pass.
-    all_hold(secs(2), &a, &name, Some(MemberState::Alive)).await;
+    all_hold(ms(500), &a, &name, Some(MemberState::Alive)).await;
     drop(b);
     all_hold(secs(8), &a, &name, Some(MemberState::Failed)).await;
 }

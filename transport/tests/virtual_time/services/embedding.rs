@@ -20,8 +20,7 @@ async fn one_line_attaches_discovery_which_merges_data_and_obeys_a_leave() {
     });
     a.discover(Static::new(vec![Seed::Address(b.gossip_address())]));
     let discovery = b.discover(Static::new(vec![Seed::Address(a.gossip_address())]));
-    // A singleton first compares the answers of a whole discovery pass.
-    assert!(within(secs(2), joins.next()).await.is_some());
+    assert!(within(ms(100), joins.next()).await.is_some());
     assert!(
         within(ms(100), b.wait_for(|view| view.size() == 2))
             .await

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use crate::config::QuorumRule;
 use crate::context::Context;
-use crate::formation::claim;
 use crate::identity::{Identity, Rank, Side};
 use crate::local::Footing;
-use crate::message::ClusterId;
+use crate::message::{Claim, ClusterId};
 use crate::name::NodeId;
 
 /// How long an identity stays young if it has neither keys nor leases.
@@ -42,6 +41,17 @@ pub(crate) fn own(cx: &Context<'_>) -> Side {
     }
 }
 
+/// The size that the node gives its side.
+pub(crate) fn claim(cx: &Context<'_>) -> Claim {
+    if !cx.local.is_forming() {
+        Claim::Members(cx.size_on_wire())
+    } else if cx.local.is_admitted() && cx.local.has_moved() {
+        Claim::Entered
+    } else {
+        Claim::New
+    }
+}
+
 fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
     let now_ms = cx.now.as_micros() / 1000;
     let age = identity.map(|it| Duration::from_millis(it.0.started_ms().abs_diff(now_ms)));
@@ -59,7 +69,7 @@ pub(crate) fn may_be_drawn(cx: &Context<'_>) -> bool {
     !has_keys(cx) && own(cx).rank < Rank::Bound
 }
 
-pub(super) fn has_keys(cx: &Context<'_>) -> bool {
+pub(crate) fn has_keys(cx: &Context<'_>) -> bool {
     cx.local.profile().announcement().words.holds_keys
 }
 
