@@ -26,6 +26,9 @@ pub struct Cluster {
     pub name: String,
     /// Its id.
     pub id: String,
+    /// Its identity, once it has voted.
+    #[serde(default)]
+    pub identity: Option<String>,
     /// Number of running members.
     pub size: usize,
     /// A hash that is equal on two nodes exactly when they list the same running members.

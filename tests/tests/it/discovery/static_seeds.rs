@@ -114,7 +114,7 @@ fn the_seed_flag_takes_the_lines_of_a_file() {
 }
 
 #[test]
-fn adding_a_waiting_host_warns_of_merged_keys_only_if_it_had_any() {
+fn the_writes_of_a_waiting_host_lose_to_the_cluster_that_adds_it() {
     let fleet = Fleet::new();
     let members = start_at_once((1..=2).map(|n| launch(&fleet, n, 2)).collect());
     Node::wait_until_voters(&members);
@@ -140,7 +140,9 @@ fn adding_a_waiting_host_warns_of_merged_keys_only_if_it_had_any() {
             host.restart();
         }
         let said = members[0].join(&host.name).stdout;
-        assert_eq!(said.contains("has merged"), !history.is_empty(), "{said}");
+        assert!(!said.contains("merged"), "{said}");
+        crate::services::wait_for_output(&host, &["kv", "get", "db"], "production");
+        crate::services::wait_for_output(&members[0], &["kv", "get", "db"], "production");
         host.terminate();
     }
 }

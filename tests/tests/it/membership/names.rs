@@ -166,7 +166,7 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
     wait_until_apart(&twin, &cluster);
     let place = format!("{}:4373", fleet.address(3));
     twin.wait_for_log(&[&place]);
-    let log = twin.wait_for_log(&["an older process"]);
+    let log = twin.wait_for_log(&["name conflict: another process"]);
     assert!(!log.contains("force-leave"), "{log}");
     let merged = [&one[0], &one[1], &four, &five];
     Node::wait_until_one(&merged);
@@ -179,9 +179,9 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
 }
 
 #[test]
-fn a_paused_node_gets_its_name_back_after_a_takeover() {
+fn a_paused_node_does_not_get_its_name_back_after_a_takeover() {
     let fleet = Fleet::new();
-    let mut members = fleet.start_cluster(4);
+    let members = fleet.start_cluster(4);
     let (name, cluster) = (members[3].name.clone(), members[0].view().cluster.id);
     members[3].freeze();
     for other in &members[..3] {
@@ -193,19 +193,11 @@ fn a_paused_node_gets_its_name_back_after_a_takeover() {
     Node::wait_until_one(&[&members[0], &members[1], &members[2], &newcomer]);
 
     members[3].thaw();
-    wait_until_apart(&newcomer, &cluster);
-    newcomer.wait_for_log(&["an older process"]);
-    let all: Vec<&Node> = members.iter().collect();
+    wait_until_apart(&members[3], &cluster);
+    let all = [&members[0], &members[1], &members[2], &newcomer];
+    wait_until_found_at(&all, &name, &elsewhere(&fleet, 30));
     Node::wait_until_one(&all);
-    wait_until_found_at(&all, &name, &format!("{}:4374", fleet.address(4)));
-    assert_eq!(members[3].view().cluster.id, cluster);
-
-    // The manual's way back.
-    members[3].kill();
-    let manual = replacement_manual(&name, &members[0].name);
-    run_printed(&members[0], &manual, "convoke cluster force-leave");
-    run_printed(&newcomer, &manual, "convoke cluster join");
-    Node::wait_until_one(&[&members[0], &members[1], &members[2], &newcomer]);
+    assert_eq!(newcomer.view().cluster.id, cluster);
 }
 
 fn replacement_manual(name: &str, member: &str) -> String {

@@ -4,7 +4,7 @@ use std::fs;
 
 use convoke_tests::{Fleet, Node, TIMEOUT, eventually, run_within};
 
-use super::slips::{hanging_join, seeded_pair};
+use super::slips::hanging_join;
 use crate::services::{output, wait_for_output};
 
 /// Starts a node that is its own seed, and writes a key.
@@ -30,26 +30,28 @@ fn a_join_that_took_effect_but_was_not_stored_tries_no_further_target() {
 }
 
 #[test]
-fn a_join_that_merges_keys_names_the_command_that_lists_the_lost_values() {
-    let fleet = Fleet::new();
-    let members = seeded_pair(&fleet, [1, 2]);
-    output(&members[0], &["kv", "put", "db", "production"]);
-    let host = own_seed(&fleet, 3);
-    let said = members[0].join(&host.name).stdout;
-    assert!(said.contains("`convoke kv conflicts`"), "{said}");
-    wait_for_output(&members[0], &["kv", "get", "db"], "trial");
-    let conflicts = output(&members[0], &["kv", "conflicts"]);
-    assert!(conflicts.contains("production"), "{conflicts}");
-
-    let said = own_seed(&fleet, 4).join(&members[0].name).stdout;
-    assert!(
-        said.contains("has replaced") && !said.contains("merged"),
-        "{said}"
-    );
+fn no_join_of_a_ring_reports_success_for_a_lone_node() {
+    for _ in 0..4 {
+        let fleet = Fleet::new();
+        let nodes = Node::start_all((1..=4).map(|n| fleet.launch(n)));
+        let join = |n: usize| {
+            let target = &nodes[(n + 1) % 4].name;
+            nodes[n].convoke_in_background(&["cluster", "join", target])
+        };
+        for (node, join) in nodes.iter().zip([0, 1, 2, 3].map(join)) {
+            let said = join.wait_with_output().unwrap().stdout;
+            let said = String::from_utf8_lossy(&said);
+            let alone = format!("running_nodes: [{}]", node.name);
+            assert!(!said.contains(&alone), "{said}");
+        }
+        for node in &nodes {
+            eventually("the node is ready", || node.ready());
+        }
+    }
 }
 
 #[test]
-fn a_failed_join_names_the_backup_of_the_keys_that_it_replaced() {
+fn a_failed_join_changes_no_key() {
     let fleet = Fleet::new();
     let node = own_seed(&fleet, 1);
     let peer = own_seed(&fleet, 2);
@@ -58,10 +60,9 @@ fn a_failed_join_names_the_backup_of_the_keys_that_it_replaced() {
     let failed = join.wait_with_output().unwrap();
     let said = String::from_utf8_lossy(&failed.stderr);
     assert_eq!(failed.status.code(), Some(1), "{said}");
-    assert!(
-        said.contains("has replaced") && said.contains("kv-backup-1.json"),
-        "{said}"
-    );
+    assert!(!said.contains("replaced"), "{said}");
+    wait_for_output(&node, &["kv", "get", "db"], "trial");
+    assert!(!node.data_dir().join("kv-backup-1.json").exists());
 }
 
 #[test]

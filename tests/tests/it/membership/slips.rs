@@ -79,18 +79,6 @@ fn a_member_with_discovery_adds_a_host_or_names_the_join_that_does() {
 }
 
 #[test]
-fn a_cluster_with_only_owned_keys_adds_a_host_with_its_keys() {
-    let fleet = Fleet::new();
-    let members = seeded_pair(&fleet, [1, 2]);
-    let new = fleet.start(3);
-    output(&members[0], &["kv", "put", "load", "1", "--owned"]);
-    output(&new, &["kv", "put", "db", "production"]);
-    let said = members[0].join(&new.name).stdout;
-    assert_eq!(said.lines().count(), 2, "{said}");
-    expect_one_with_key(&[&members[0], &members[1], &new]);
-}
-
-#[test]
 fn a_member_that_has_left_and_returned_protects_the_keys_again() {
     let fleet = Fleet::new();
     let members = seeded_pair(&fleet, [1, 2]);

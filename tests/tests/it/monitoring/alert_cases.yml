@@ -50,14 +50,17 @@ tests:
   - interval: 1m
     input_series:
       - *up
-      - {series: 'convoke_node_info{job="two", cluster_id="a", identity="1"}', values: '1x6'}
-      - {series: 'convoke_node_info{job="two", cluster_id="a", identity="2"}', values: '1x6'}
-      - {series: 'convoke_node_info{job="one", cluster_id="a", identity="1"}', values: '1x6'}
-      - {series: 'convoke_node_info{job="one", cluster_id="a"}', values: '1x6'}
+      - {series: 'convoke_node_info{cluster_id="a", identity="1"}', values: '1x40'}
+      - {series: 'convoke_node_info{cluster_id="a", identity="2"}', values: '1x40'}
     promql_expr_test:
-      - expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})'
-        eval_time: 6m
-        exp_samples: [{labels: '{alertname="ConvokeSeparateClusters", job="two"}', value: 1}]
+      - {<<: *steady, exp_samples: [{labels: '{alertname="ConvokeSeparateClusters"}', value: 1}]}
+  - interval: 1m
+    input_series:
+      - *up
+      - {series: 'convoke_node_info{cluster_id="a", identity="1"}', values: '1x40'}
+      - {series: 'convoke_node_info{cluster_id="a"}', values: '1x40'}
+    promql_expr_test:
+      - {<<: *steady, exp_samples: []}
   - interval: 1m
     input_series:
       - *up

@@ -3,8 +3,6 @@
 use convoke_tests::{Fleet, Node, eventually};
 use serde_json::Value;
 
-use crate::services::{output, wait_for_output};
-
 fn account(of: &str, by: &Node) -> Value {
     let run = by.convoke(&["why", of, "--json"]);
     run.expect_code(0);
@@ -177,23 +175,16 @@ fn an_unknown_name_has_no_explanation() {
 fn a_move_to_another_cluster_is_not_taken_for_a_force_leave() {
     let fleet = Fleet::new();
     let nodes = Node::start_all((1..=5).map(|n| fleet.launch(n)));
-    // A member moves alone only between clusters that have both voted, and both have keys.
     for cluster in [&nodes[..3], &nodes[3..]] {
         Node::form_cluster(cluster);
         Node::wait_until_voters(cluster);
-        output(&cluster[0], &["kv", "put", "key", "value"]);
-        for node in cluster {
-            wait_for_output(node, &["kv", "get", "key"], "value");
-        }
     }
     let [mover, target] = [2, 3].map(|n| &nodes[n]);
     mover.join(&target.name);
     eventually("both former peers know of the move", || {
         let told = account(&mover.name, &nodes[0]);
-        let removed = of_kind(&told, "removed").len();
-        (removed >= 2)
-            .then_some(())
-            .ok_or_else(|| format!("{told:#}"))
+        let left = of_kind(&told, "left").len();
+        (left >= 2).then_some(()).ok_or_else(|| format!("{told:#}"))
     });
     let words = nodes[0].convoke(&["why", &mover.name]);
     assert!(!words.stdout.contains("force-leave"), "{words:#?}");

@@ -84,9 +84,14 @@ fn without_autoheal_a_single_node_waits_as_well() {
     };
     eventually("each side declares the other failed", apart);
     throughout("they stay apart during the cut", UNDER_WAY, apart);
+    output(&nodes[4], &["kv", "put", "db", "first"]);
+    output(&nodes[0], &["kv", "put", "db", "second"]);
     network.mend();
     throughout("they stay apart", HEALS, apart);
-    nodes[4].join(&nodes[0].name);
+    let said = nodes[4].join(&nodes[0].name).stdout;
+    assert!(said.contains("`convoke kv conflicts`"), "{said}");
+    wait_for_output(&nodes[4], &["kv", "get", "db"], "second");
+    assert!(output(&nodes[4], &["kv", "conflicts"]).contains("first"));
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }
 

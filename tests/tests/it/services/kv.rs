@@ -193,8 +193,9 @@ fn a_join_between_two_clusters_with_keys_says_that_one_node_has_moved() {
     });
     let said = staging[1].join(&production[0].name).stdout;
     for words in [
-        "only this node has moved",
-        "Discovery (static) is off. Replace its seeds",
+        "This node has left the cluster of",
+        "Replace any of those nodes among its seeds",
+        "has replaced this node's 1 cluster-wide key",
     ] {
         assert!(said.contains(words), "{said}");
     }

@@ -47,9 +47,11 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "core",
         &[
-            &["release", "setting_names", "sizes"],
+            &["setting_names", "sizes"],
             &["config", "dial_policy", "limit", "name", "stats", "time"],
+            &["release"],
             &["hazard", "id_map", "member", "overload", "uncertainty"],
+            &["identity"],
             &["case", "dial_budget", "message"],
             &["marker", "output", "anti_entropy::reconcile"],
             &["local", "members"],

@@ -1,11 +1,10 @@
-//! New nodes join the existing cluster. If they could not reach it and formed their own, they report
-//! that when the two clusters merge.
+//! New nodes join the existing cluster, and form none of their own while they cannot reach it.
 
 use std::time::Duration;
 
 use convoke_tests::{Cut, Launch, Network, Node, eventually};
 
-use super::{expect_no_hazard, expect_unreached, form, launch, wait_for_hazard, wait_for_value};
+use super::{expect_no_hazard, expect_unreached, form, launch, wait_for_value};
 use crate::partitions::voting::support::{wait_for_explanation, wait_until_settled};
 
 /// Starts nodes 4 and 5, partitioned from nodes 1 to 3, and waits until the two have found each other.
@@ -29,11 +28,7 @@ fn expect_one_cluster(network: &Network, mut nodes: Vec<Node>, new: Vec<Node>) -
 fn new_nodes_that_meet_first_wait_for_the_seeds_that_answer_late() {
     let network = Network::new(5);
     let nodes = form(&network, |launch| launch);
-    let new = scale_out_cut_off(&network, |it| {
-        let timeout = "CONVOKE_DETECTOR_SUSPICION_MAX";
-        it.env(timeout, "5m")
-            .env("CONVOKE_CLUSTER_STABLE_AFTER", "5m")
-    });
+    let new = scale_out_cut_off(&network, |launch| launch);
     wait_for_explanation(&new[0], &["waiting for these seeds", "10.77.0.1:"]);
     expect_unreached(&new);
     expect_no_hazard(&expect_one_cluster(&network, nodes, new));
@@ -57,17 +52,6 @@ fn nodes_that_may_only_join_wait_through_a_complete_partition() {
     // Check three times, to outlast the time for which a new node normally waits for silent seeds.
     (0..3).for_each(|_| expect_unreached(&new));
     expect_no_hazard(&expect_one_cluster(&network, nodes, new));
-}
-
-#[test]
-#[ignore = "long: twin is twins::formation::a_cluster_that_formed_behind_a_partition_is_reported_when_it_merges"]
-fn a_cluster_that_formed_behind_a_partition_is_reported_when_it_merges() {
-    let network = Network::new(5);
-    let nodes = form(&network, |launch| launch);
-    let new = scale_out_cut_off(&network, |launch| launch);
-    wait_until_settled(&new);
-    let nodes = expect_one_cluster(&network, nodes, new);
-    wait_for_hazard(&nodes[4], "two_histories", "separately formed");
 }
 
 #[test]

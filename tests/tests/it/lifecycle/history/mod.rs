@@ -213,7 +213,7 @@ impl History<'_> {
         }
         wait_until_settled(&self.nodes);
         for mut node in self.nodes.split_off(NODES) {
-            self.check_one_history(&node);
+            self.check_identity(&node);
             Stop::Sigterm.apply(&mut node);
         }
         wait_until_settled(&self.nodes);
@@ -235,12 +235,13 @@ impl History<'_> {
         self.network.mend();
     }
 
-    fn check_one_history(&self, node: &Node) {
-        let log = node.log();
-        let reports = log.lines().filter(|line| line.contains("two_histories"));
+    fn check_identity(&self, node: &Node) {
+        let [first, own] = [&self.nodes[0], node].map(|it| it.view().cluster.identity);
+        let is_shared = own.is_some() && own == first;
+        let differs = (!is_shared).then(|| format!("{own:?} instead of {first:?}"));
         self.expect(
-            "there is one history",
-            none_of("reports", reports.map(Into::into)),
+            "there is one identity",
+            none_of("nodes", differs.into_iter()),
         );
     }
 
@@ -308,7 +309,7 @@ impl History<'_> {
             );
             self.check_memory(node.resident_peak().expect("the node is running"));
             self.check_no_event_repeats(n);
-            self.check_one_history(&self.nodes[n]);
+            self.check_identity(&self.nodes[n]);
         }
         self.expect("no query runs twice", no_repeats(runs.lines()));
         let writes = self.clients.iter().map(|it| lock(it).writes_acknowledged);

@@ -103,7 +103,7 @@ pub(super) fn seed_of_another_cluster() -> Incident {
     incident[1].restart_as(|launch| with_seeds(launch, &[1, 2, 3]));
     let remedies = incident.remedies(1, &["foreign_seed"]);
     assert!(!remedies.contains("cluster.name"), "{remedies}");
-    incident.follow(1, &remedies, &[DISPENSABLE]);
+    incident.follow(1, &remedies, &["is in the cluster that you keep"]);
     incident[1].terminate();
     incident[1].restart_as(|launch| with_seeds(launch, &[1, 2]));
     incident.kill(&[3, 4]);

@@ -43,6 +43,7 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
                 joins::diagnosis_on_a_member,
                 joins::diagnosis_on_a_member_without_quorum,
                 joins::leave_through_a_url,
+                data::seed_of_another_cluster,
             ],
         ),
         Step::Reunite { .. } => (
@@ -80,7 +81,7 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
         ),
         Step::Erase { .. } => (
             &[data::host_of_another_cluster],
-            &[data::mistyped_cluster_name, data::seed_of_another_cluster],
+            &[data::mistyped_cluster_name],
         ),
     }
 }

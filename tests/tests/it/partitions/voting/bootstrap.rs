@@ -8,18 +8,35 @@ use super::support::{
 };
 
 #[test]
-fn a_new_node_that_reaches_no_other_seed_is_not_ready() {
+fn a_named_founder_forms_the_cluster_without_a_silent_seed() {
+    let network = Network::new(3);
+    network.cut(&Cut::sides(&[1..=2, 3..=3]));
+    let seeds = [1, 2, 3].map(Network::name).join(",");
+    let launch = |host| {
+        let launch = network.launch(host).args(&["--seed", &seeds]);
+        launch.env("CONVOKE_CLUSTER_FOUNDER", Network::name(1))
+    };
+    wait_until_settled(&Node::start_all((1..=2).map(launch)));
+}
+
+#[test]
+fn new_nodes_wait_for_a_silent_seed() {
     let network = Network::new(3);
     network.cut(&Cut::sides(&[1..=2, 3..=3]));
     let [a, b, c] = [1, 2, 3].map(Network::name);
     let seeds = ["--seed", &a, "--seed", &b, "--seed", &c];
     let nodes =
         Node::start_all((1..=3).map(|host| keep_majority(network.launch(host)).args(&seeds)));
-    observe("the lone node has no quorum", || {
-        all(&nodes[2..], lacks_quorum)
-    });
-    wait_until_settled(&nodes[..2]);
-    wait_for_explanation(&nodes[2], &["met 1, need 2", &a, &b]);
+    // For the pair, the silent seed may be a running cluster.
+    wait_for_explanation(
+        &nodes[0],
+        &["waiting for these seeds", "10.77.0.3:", "gone for good"],
+    );
+    wait_for_explanation(
+        &nodes[2],
+        &["waiting for these seeds", "10.77.0.1:", "10.77.0.2:"],
+    );
+    observe("no node has quorum", || all(&nodes, lacks_quorum));
     network.mend();
     wait_until_settled(&nodes);
 }

@@ -21,7 +21,7 @@ fn wait_until_unsafe_to_stop(node: &Node, words: &str) {
 }
 
 #[test]
-fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one() {
+fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one_by_command() {
     let fleet = Fleet::new();
     let start = |hosts: &[u8]| {
         let launch = |&n: &u8| with_seeds(keep_majority(fleet.launch(n)), &fleet, hosts);
@@ -34,10 +34,12 @@ fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one() {
         node.terminate();
     }
     let mut nodes = start(&[4, 5, 6, 7, 8]);
-    // Restart node 1 on its old data directory, with only a new seed. If it also had its old seeds,
-    // it would stay in its old cluster.
+    // Restart node 1 on its old data directory, with only a new seed.
     drop(old);
     nodes.push(with_seeds(keep_majority(fleet.launch(1)), &fleet, &[4]).start());
+    nodes[5].wait_for_status_line(&["foreign_seed:"]);
+    wait_until_settled(&nodes[..5]);
+    nodes[5].join(&nodes[0].name);
     wait("all six vote", &nodes, |status| {
         serves(status) && status.cluster.voting.voters == 6
     });
@@ -46,8 +48,8 @@ fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one() {
 
 #[test]
 fn the_last_voter_of_an_earlier_cluster_does_not_displace_a_rebuilt_one() {
-    let (fleet, disk) = (Fleet::new(), Disk::new());
-    let launch = |n| with_seeds(fleet.launch(n).on_disk(&disk), &fleet, &[1, 2]);
+    let fleet = Fleet::new();
+    let launch = |n| with_seeds(fleet.launch(n), &fleet, &[1, 2]);
     let mut old = Node::start_all((1..=2).map(launch));
     wait_until_settled(&old);
     for node in &mut old {
@@ -56,13 +58,8 @@ fn the_last_voter_of_an_earlier_cluster_does_not_displace_a_rebuilt_one() {
     let launch = |n| with_seeds(fleet.launch(n), &fleet, &[3, 4, 5]);
     let nodes = Node::start_all((3..=5).map(launch));
     wait_until_settled(&nodes);
-    disk.slow(Duration::from_millis(500));
-    let epoch = nodes[0].view().cluster.voting.epoch;
     old[1].restart_as(|launch| with_seeds(launch, &fleet, &[3]));
-    wait("the voter set changes", &nodes[..1], |status| {
-        let voting = &status.cluster.voting;
-        voting.epoch != epoch || voting.voters != 3
-    });
+    old[1].wait_for_status_line(&["foreign_seed:"]);
     old[1].kill();
     wait("the others serve", &nodes, |status| {
         serves(status) && status.cluster.size == 3

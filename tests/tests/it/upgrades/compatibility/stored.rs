@@ -280,7 +280,7 @@ fn the_released_record_of_a_reaped_worker_is_listed_and_tokens_rise() {
 }
 
 #[test]
-fn the_released_move_secret_fingerprints_and_voters_are_kept_and_tokens_rise() {
+fn the_released_secret_fingerprints_and_voters_are_kept_and_tokens_rise() {
     let fleet = Fleet::new();
     let launch = launch(&fleet, "0.1.7").args(&["--secret-file", "secret"]);
     let text = |file| fs::read_to_string(fleet.folder().join(file)).expect(file);
@@ -289,11 +289,7 @@ fn the_released_move_secret_fingerprints_and_voters_are_kept_and_tokens_rise() {
             ["data/state.json", "data/absent.json"].map(|it| text(it).parse::<Value>().unwrap());
         let voters = absent["voters"]["members"].as_array().expect("the voters");
         let names: Vec<_> = voters.iter().map(|voter| &voter["name"]).collect();
-        json!([
-            file["state"]["separation"],
-            file["state"]["secret_fingerprints"],
-            names
-        ])
+        json!([file["state"]["secret_fingerprints"], names])
     };
     let released = added();
     let mut node = launch.start();

@@ -34,7 +34,7 @@ fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
 }
 
 #[test]
-fn a_stale_host_of_the_release_joins_a_rebuilt_cluster() {
+fn a_stale_host_of_the_release_joins_a_rebuilt_cluster_by_command() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let start = |hosts: &[u8], binary: Option<&Path>| {
         let launch = |&n: &u8| with_seeds(keep_majority(launch(&fleet, n, binary)), &fleet, hosts);
@@ -49,10 +49,12 @@ fn a_stale_host_of_the_release_joins_a_rebuilt_cluster() {
     let mut nodes = start(&[4, 5, 6], None);
     let mut stale = old.remove(0);
     stale.restart_as(|_| {
-        // A node that still has seeds in its old cluster stays in that cluster.
         let launch = keep_majority(launch(&fleet, 1, Some(&released)));
         with_seeds(launch, &fleet, &[4])
     });
+    stale.wait_for_status_line(&["foreign_seed:"]);
+    wait_until_settled(&nodes);
+    stale.join(&nodes[0].name);
     nodes.push(stale);
     wait("all four vote", &nodes, |status| {
         serves(status) && status.cluster.voting.voters == 4
