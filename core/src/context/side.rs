@@ -66,7 +66,8 @@ fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
 
 /// Whether a node that the local one does not list may draw it away.
 pub(crate) fn may_be_drawn(cx: &Context<'_>) -> bool {
-    !has_keys(cx) && own(cx).rank < Rank::Bound
+    let rank = own(cx).rank;
+    rank == Rank::New || (rank < Rank::Bound && !has_keys(cx))
 }
 
 pub(crate) fn has_keys(cx: &Context<'_>) -> bool {

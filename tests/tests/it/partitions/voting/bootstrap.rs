@@ -32,10 +32,7 @@ fn new_nodes_wait_for_a_silent_seed() {
         &nodes[0],
         &["waiting for these seeds", "10.77.0.3:", "gone for good"],
     );
-    wait_for_explanation(
-        &nodes[2],
-        &["waiting for these seeds", "10.77.0.1:", "10.77.0.2:"],
-    );
+    wait_for_explanation(&nodes[2], &["met 1, need 2", &a, &b]);
     observe("no node has quorum", || all(&nodes, lacks_quorum));
     network.mend();
     wait_until_settled(&nodes);

@@ -5,7 +5,8 @@ use std::time::Duration;
 use convoke_tests::{Disk, Fleet, Launch, Node, eventually};
 
 use super::support::{
-    expect_no_lapse, keep_majority, serves, short_timers, wait, wait_until_settled, with_seeds,
+    bind, expect_no_lapse, keep_majority, serves, short_timers, wait, wait_until_settled,
+    with_seeds,
 };
 
 fn safe_to_stop(node: &Node) -> Result<(), String> {
@@ -27,6 +28,7 @@ fn a_host_of_an_earlier_cluster_joins_a_rebuilt_one_by_command() {
         let launch = |&n: &u8| with_seeds(keep_majority(fleet.launch(n)), &fleet, hosts);
         let nodes = Node::start_all(hosts.iter().map(launch));
         wait_until_settled(&nodes);
+        bind(&nodes);
         nodes
     };
     let mut old = start(&[1, 2, 3]);
@@ -52,12 +54,14 @@ fn the_last_voter_of_an_earlier_cluster_does_not_displace_a_rebuilt_one() {
     let launch = |n| with_seeds(fleet.launch(n), &fleet, &[1, 2]);
     let mut old = Node::start_all((1..=2).map(launch));
     wait_until_settled(&old);
+    bind(&old);
     for node in &mut old {
         node.terminate();
     }
     let launch = |n| with_seeds(fleet.launch(n), &fleet, &[3, 4, 5]);
     let nodes = Node::start_all((3..=5).map(launch));
     wait_until_settled(&nodes);
+    bind(&nodes);
     old[1].restart_as(|launch| with_seeds(launch, &fleet, &[3]));
     old[1].wait_for_status_line(&["foreign_seed:"]);
     old[1].kill();

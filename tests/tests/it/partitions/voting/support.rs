@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Launch, Node, Status, eventually, throughout};
 
+use crate::services::{output, wait_for_output};
+
 /// Longer than `stable_after` and `autoclean` together.
 const OBSERVATION: Duration = Duration::from_secs(8);
 
@@ -100,4 +102,12 @@ pub(crate) fn wait_for_explanation(node: &Node, words: &[&str]) {
         has_words(node.convoke(&["cluster", "status"]).stdout)?;
         has_words(node.convoke(&["cluster", "status", "--json"]).stdout)
     });
+}
+
+/// Stores a key, so that only a command moves these nodes to another cluster.
+pub(crate) fn bind(nodes: &[Node]) {
+    output(&nodes[0], &["kv", "put", "db", &nodes[0].name]);
+    for node in nodes {
+        wait_for_output(node, &["kv", "get", "db"], &nodes[0].name);
+    }
 }

@@ -7,8 +7,8 @@ use convoke_tests::{Cut, Disk, Fleet, Network, Node};
 
 use super::{launch, released_binary, start_joined};
 use crate::partitions::voting::support::{
-    all, expect_no_lapse, keep_majority, lacks_quorum, observe, serves, wait, wait_until_settled,
-    with_seeds,
+    all, bind, expect_no_lapse, keep_majority, lacks_quorum, observe, serves, wait,
+    wait_until_settled, with_seeds,
 };
 
 #[test]
@@ -34,12 +34,13 @@ fn no_node_loses_quorum_during_an_upgrade_and_a_rollback() {
 }
 
 #[test]
-fn a_stale_host_of_the_release_joins_a_rebuilt_cluster_by_command() {
+fn a_stale_host_of_the_release_stays_out_of_a_rebuilt_cluster_until_it_is_upgraded_and_joined() {
     let (released, fleet) = (released_binary(), Fleet::new());
     let start = |hosts: &[u8], binary: Option<&Path>| {
         let launch = |&n: &u8| with_seeds(keep_majority(launch(&fleet, n, binary)), &fleet, hosts);
         let nodes = Node::start_all(hosts.iter().map(launch));
         wait_until_settled(&nodes);
+        bind(&nodes);
         nodes
     };
     let mut old = start(&[1, 2, 3], Some(&released));
@@ -54,6 +55,8 @@ fn a_stale_host_of_the_release_joins_a_rebuilt_cluster_by_command() {
     });
     stale.wait_for_status_line(&["foreign_seed:"]);
     wait_until_settled(&nodes);
+    stale.terminate();
+    stale.restart_as(|_| with_seeds(keep_majority(launch(&fleet, 1, None)), &fleet, &[4]));
     stale.join(&nodes[0].name);
     nodes.push(stale);
     wait("all four vote", &nodes, |status| {
