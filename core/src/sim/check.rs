@@ -9,7 +9,7 @@ use std::fmt;
 
 use super::protocol::Protocol;
 use super::world::World;
-use crate::member::{Life, Standing, State};
+use crate::member::{Admission, Life, Standing, State};
 use crate::name::NodeId;
 use crate::output::{Change, JoinError, Signal};
 use crate::time::Instant;
@@ -61,11 +61,14 @@ impl fmt::Display for Violation {
     }
 }
 
+/// A cluster ID, and a node's admission to that cluster.
+type Place = (u128, Option<Admission>);
+
 /// The state and results of the invariant checks: see [`World::checks`].
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     /// For each node, its cluster and its last record of each member.
-    held: BTreeMap<usize, (u128, BTreeMap<NodeId, Held>)>,
+    held: BTreeMap<usize, (Place, BTreeMap<NodeId, Held>)>,
     /// The highest version that each member has given itself, by cluster.
     owned: BTreeMap<(u128, NodeId), Life>,
     /// Nodes that left or were removed, and have not been told to join since.
@@ -144,6 +147,7 @@ impl Checks {
 impl<P: Protocol> World<P> {
     /// Checks a process's record of a member after it has changed.
     pub(super) fn check_changed(&mut self, observer: usize, id: NodeId) {
+        let own = self.nodes[observer].id();
         let Some(process) = &mut self.nodes[observer].process else {
             return;
         };
@@ -151,8 +155,10 @@ impl<P: Protocol> World<P> {
         let is_retracted = engine.is_some_and(|engine| engine.has_retracted(id));
         let cluster = process.engine.cluster();
         let held = self.checked.held.entry(observer).or_default();
-        if held.0 != cluster {
-            *held = (cluster, BTreeMap::default());
+        // A removed node that joins again forgets its members, although it keeps the cluster ID.
+        let admission = process.engine.standing_of(own).map(|it| it.life.admission);
+        if held.0 != (cluster, admission) {
+            *held = ((cluster, admission), BTreeMap::default());
         }
         let Some(standing) = process.engine.standing_of(id) else {
             if let Some(held) = held.1.get_mut(&id) {
@@ -160,7 +166,7 @@ impl<P: Protocol> World<P> {
             }
             return;
         };
-        if self.nodes[observer].id() == id {
+        if own == id {
             let owned = self.checked.owned.entry((cluster, id)).or_default();
             *owned = (*owned).max(standing.life);
             return;

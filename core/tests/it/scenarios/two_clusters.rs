@@ -60,6 +60,10 @@ impl Trial {
                 let any = fleet.rng.usize(1..5) + 5 * fleet.rng.usize(..2);
                 fleet.world.kill(any);
                 fleet.world.start(any);
+                // A member has its cluster's keys on disk.
+                if fleet.identity(any).is_some() {
+                    fleet.store_key(any);
+                }
             }
             "join" => _ = fleet.world.tell(node, |it, now| it.join(now, target)),
             "remove" => _ = fleet.world.tell(side[2], |it, now| it.remove(now, &name)),
