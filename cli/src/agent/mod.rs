@@ -332,6 +332,9 @@ impl Agent {
             || reloaded.cluster.discovery == running.cluster.discovery
         {
             self.node.set_bootstrap(reloaded.bootstrap()).await;
+            self.node
+                .set_has_founder(reloaded.engine().has_founder)
+                .await;
             self.api.expected().send_replace(reloaded.cluster.expect);
         }
         Ok(())

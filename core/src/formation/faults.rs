@@ -37,6 +37,10 @@ impl SeedFaults {
         }
     }
 
+    pub(super) fn forget_foreign_seeds(&mut self) {
+        self.foreign.clear();
+    }
+
     pub(super) fn sweep(&mut self, cx: &Context<'_>) {
         let is_recent = |at: Instant| cx.now.since(at) < LISTED_FOR;
         self.same_name.take_if(|(_, at)| !is_recent(*at));

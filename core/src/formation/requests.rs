@@ -104,6 +104,7 @@ impl Formation {
 
     pub(crate) fn on_seeds_replaced(&mut self, now: Instant) {
         self.requests.seeds.expire_within(now, ATTACH_WAIT);
+        self.requests.faults.forget_foreign_seeds();
     }
 
     pub(crate) fn on_port_closed(&mut self, address: SocketAddr) {

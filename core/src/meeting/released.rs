@@ -1,11 +1,12 @@
 //! Nodes of 0.1.11, which state neither their identity nor their side.
 //!
-//! One that is known here is taken to be in the local cluster. The side of any other is estimated from
-//! its message.
+//! One that is known here is taken to be in the local cluster. Any other is asked for the identity of its
+//! voter set, and until it has answered, its side is estimated from its message.
 
 use crate::context::{Context, side};
 use crate::identity::{Rank, Side};
 use crate::message::{JoinGranted, JoinRequest};
+use crate::name::NodeId;
 
 pub(crate) fn side_of_request(cx: &Context<'_>, request: &JoinRequest) -> Side {
     match request.size {
@@ -16,12 +17,12 @@ pub(crate) fn side_of_request(cx: &Context<'_>, request: &JoinRequest) -> Side {
     }
 }
 
-pub(crate) fn side_of_grant(cx: &Context<'_>, granted: &JoinGranted) -> Side {
+pub(crate) fn side_of_grant(cx: &Context<'_>, seed: NodeId, granted: &JoinGranted) -> Side {
     let mut members = granted.members.iter();
     // A host that has lost its data has the name of a member, but does not know this node.
-    let is_own = granted.cluster == cx.local.cluster()
-        && granted.knows_joiner()
-        && members.any(|member| side::is_known(cx, member.id()));
+    let is_known = granted.knows_joiner() && members.any(|it| side::is_known(cx, it.id()));
+    let is_own =
+        granted.cluster == cx.local.cluster() && (is_known || cx.local.has_shown_identity(seed));
     match (granted.quorum, granted.size) {
         _ if is_own => side::own(cx),
         (false, _) => of_rank(Rank::New),

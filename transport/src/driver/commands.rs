@@ -40,6 +40,10 @@ impl Driver {
                 self.engine.set_autoclean(now, autoclean);
                 answer(reply, ());
             }
+            Command::SetHasFounder(has_founder, reply) => {
+                self.engine.set_has_founder(now, has_founder);
+                answer(reply, ());
+            }
             Command::SetBootstrap(bootstrap, reply) => {
                 self.bootstrap.set(bootstrap);
                 self.update_bootstrap(now);

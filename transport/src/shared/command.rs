@@ -44,6 +44,8 @@ pub(crate) enum Command {
     SetDiscovery(bool, Reply<()>),
     /// Change how long failed and left members are kept.
     SetAutoclean(Option<Duration>, Reply<()>),
+    /// Change whether one node is named to form the cluster.
+    SetHasFounder(bool, Reply<()>),
     /// Replace the bootstrap condition.
     SetBootstrap(Bootstrap, Reply<()>),
     /// Report the progress of discovery, which a new node waits for.

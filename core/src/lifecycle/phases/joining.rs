@@ -92,7 +92,8 @@ impl Lifecycle {
             joining.on_declined(cx);
             return None;
         }
-        let side = (message.side).unwrap_or_else(|| released::side_of_grant(cx, &message));
+        let side =
+            (message.side).unwrap_or_else(|| released::side_of_grant(cx, from.id(), &message));
         if let Phase::Joining(joining) = &self.phase
             && joining.seq() == message.seq
             && joining.has_moved()

@@ -113,7 +113,7 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
         wait_for_hazard(
             &node,
             "foreign_seed",
-            "move aside everything in the data directory",
+            "If this node is in the right cluster",
         );
         let (own, value) = eventually("the node is in one of the clusters", || {
             let is_with = |nodes: &[Node]| Node::check_one(&[&nodes[0], &nodes[1], &node]).is_ok();

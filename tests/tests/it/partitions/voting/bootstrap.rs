@@ -12,11 +12,27 @@ fn a_named_founder_forms_the_cluster_without_a_silent_seed() {
     let network = Network::new(3);
     network.cut(&Cut::sides(&[1..=2, 3..=3]));
     let seeds = [1, 2, 3].map(Network::name).join(",");
-    let launch = |host| {
-        let launch = network.launch(host).args(&["--seed", &seeds]);
-        launch.env("CONVOKE_CLUSTER_FOUNDER", Network::name(1))
-    };
-    wait_until_settled(&Node::start_all((1..=2).map(launch)));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("convoke.toml");
+    std::fs::write(
+        &file,
+        "# No settings
+",
+    )
+    .unwrap();
+    let args = ["--seed", &seeds, "--config", file.to_str().unwrap()];
+    let nodes = Node::start_all((1..=2).map(|host| network.launch(host).args(&args)));
+    wait_for_explanation(&nodes[0], &["cluster.founder"]);
+    let named = format!(
+        "cluster.founder = {:?}
+",
+        nodes[0].name
+    );
+    std::fs::write(&file, named).unwrap();
+    for node in &nodes {
+        node.reload();
+    }
+    wait_until_settled(&nodes);
 }
 
 #[test]

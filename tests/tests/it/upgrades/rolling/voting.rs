@@ -118,3 +118,26 @@ fn either_version_recovers_quorum_for_both() {
         wait("both serve again", &nodes, serves);
     }
 }
+
+/// Neither of the two has heard of the other, and one does not state its identity.
+#[test]
+fn a_stopped_member_reunites_with_a_later_member_of_the_other_release() {
+    let released = released_binary();
+    for [returning, added] in [[None, Some(&*released)], [Some(&*released), None]] {
+        let fleet = Fleet::new();
+        let seeded = |n, binary, seeds: &[u8]| with_seeds(launch(&fleet, n, binary), &fleet, seeds);
+        let mut nodes = Node::start_all((1..=3).map(|n| seeded(n, returning, &[1, 2, 3])));
+        wait_until_settled(&nodes);
+        bind(&nodes);
+        let mut stopped = nodes.remove(2);
+        stopped.terminate();
+        nodes.push(seeded(4, added, &[1, 2, 3]).start());
+        wait_until_settled(&nodes);
+        nodes[0].terminate();
+        nodes[1].terminate();
+        stopped.restart();
+        wait("the two serve", &[stopped, nodes.remove(2)], |status| {
+            serves(status) && status.cluster.size == 2
+        });
+    }
+}
