@@ -75,6 +75,8 @@ pub struct Checks {
     gone: BTreeSet<usize>,
     /// Nodes that were in `gone` and whose join is in progress.
     asked: BTreeSet<usize>,
+    /// Nodes whose join is in progress.
+    joining: BTreeSet<usize>,
     /// The first 20 violations.
     pub violations: Vec<Violation>,
 }
@@ -105,11 +107,19 @@ impl Held {
 impl Checks {
     /// Records that `joiner` was told to join `target`.
     pub(super) fn note_join(&mut self, joiner: usize, target: usize) {
+        self.joining.insert(joiner);
         if self.gone.remove(&joiner) {
             self.asked.insert(joiner);
         }
         // The target may now gain a member without a join command of its own, which is no violation.
         self.gone.remove(&target);
+    }
+
+    /// Records that a join has not begun. A busy node may still run an earlier one.
+    pub(super) fn note_not_begun(&mut self, joiner: usize, error: &JoinError) {
+        if *error != JoinError::Busy {
+            self.joining.remove(&joiner);
+        }
     }
 
     /// Records that a node lost its stored state.
@@ -120,6 +130,7 @@ impl Checks {
 
     /// Records a restart, after which the node has only its stored state.
     pub(super) fn note_start(&mut self, node: usize) {
+        self.joining.remove(&node);
         let held = self.held.get_mut(&node).into_iter();
         for held in held.flat_map(|(_, held)| held.values_mut()) {
             held.forgotten = true;
@@ -128,7 +139,14 @@ impl Checks {
 
     /// Tracks departures and join results from a process's signals.
     pub(super) fn note_signal(&mut self, node: usize, signal: &Signal) {
+        if matches!(signal, Signal::JoinEnded(_)) {
+            self.joining.remove(&node);
+        }
         match signal {
+            // A node that learns of its removal during a join goes on with that join.
+            Signal::Resume(Change::Removed, true) if self.joining.contains(&node) => {
+                self.asked.insert(node);
+            }
             Signal::Resume(Change::Leave | Change::Removed, true) => {
                 self.gone.insert(node);
                 self.asked.remove(&node);

@@ -56,6 +56,7 @@ impl Runner {
             .world
             .tell(node, |engine, now| engine.join(now, target));
         if let Err(error) = begun {
+            self.world.checked.note_not_begun(node, &error);
             self.log(format!("not started: {error}"));
             self.joining.remove(&node);
             self.rejoining.remove(&node);

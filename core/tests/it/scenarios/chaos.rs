@@ -76,6 +76,11 @@ fn a_node_that_was_blocked_comes_to_rest() {
     }
 }
 
+#[test]
+fn a_join_continues_when_the_node_learns_of_its_removal() {
+    assert_eq!(run(&Schedule::draw(6178)).violations, []);
+}
+
 fn force_leave(world: &mut World, by: usize, subject: usize) {
     let name = world.nodes[subject].name.clone();
     let done = world.tell(by, |engine, now| engine.remove(now, &name));
