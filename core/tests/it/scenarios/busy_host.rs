@@ -321,7 +321,7 @@ fn a_rolling_boot_needs_few_syncs() {
 
 #[test]
 fn a_busy_host_keeps_two_copies_of_a_waves_updates() {
-    let packets = limit("packets per wave", 230.0, With(218.0), Without(241.0));
+    let packets = limit("packets per wave", 207.0, With(187.0), Without(228.0));
     assert_means(8, [packets], |seed| {
         let mut world = fleet(seed, 100, 6);
         world.run_for(s(20));
