@@ -12,7 +12,8 @@ fn handle_ping(c: &mut Criterion) {
     let mut group = c.benchmark_group("handle a ping");
     for members in SIZES {
         let mut engine = engine(members);
-        let (prober, ping) = (contact(1), engine.packet([ping()]));
+        let prober = contact(1);
+        let ping = engine.packet([ping()]);
         group.bench_function(BenchmarkId::from_parameter(members), |b| {
             b.iter_batched(
                 || ping.clone(),

@@ -18,9 +18,10 @@ pub(crate) fn own(cx: &Context<'_>) -> Side {
     if let Some(side) = local.borrowed_side() {
         return side;
     }
-    let singleton = match local.has_discovery() {
-        true => Rank::Singleton,
-        false => Rank::Standalone,
+    let singleton = if local.has_discovery() {
+        Rank::Singleton
+    } else {
+        Rank::Standalone
     };
     let (rank, founded) = match local.footing() {
         Footing::New => (Rank::New, None),
@@ -58,9 +59,10 @@ fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
     // Programs that need no quorum have no operator to join two groups that have started apart.
     let is_old = age >= Some(YOUNG_FOR) && cx.config.quorum != QuorumRule::None;
     let has_keys = || (cx.roster.announcements()).any(|(_, said)| said.words.holds_keys);
-    match is_old || !cx.local.has_discovery() || cx.local.has_lease() || has_keys() {
-        true => Rank::Bound,
-        false => Rank::Young,
+    if is_old || !cx.local.has_discovery() || cx.local.has_lease() || has_keys() {
+        Rank::Bound
+    } else {
+        Rank::Young
     }
 }
 

@@ -75,9 +75,10 @@ impl Seeds {
     pub(super) fn unmet(&self) -> Vec<SocketAddr> {
         let unheard: Vec<_> = self.unheard().collect();
         let unmet = self.seeds.iter().filter(|(_, it)| it.state != State::Met);
-        match unheard.is_empty() {
-            true => unmet.map(|(&address, _)| address).collect(),
-            false => unheard,
+        if unheard.is_empty() {
+            unmet.map(|(&address, _)| address).collect()
+        } else {
+            unheard
         }
     }
 

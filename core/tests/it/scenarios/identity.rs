@@ -277,9 +277,10 @@ fn a_first_start_goes_on_without_a_host_that_is_closed_or_no_longer_listed() {
     for is_closed in [true, false] {
         let mut fleet = Fleet::new(1, Config::lan());
         let nodes = fleet.add(3, &Bootstrap::Expect(3));
-        match is_closed {
-            true => fleet.world.kill(2),
-            false => fleet.world.crash(2),
+        if is_closed {
+            fleet.world.kill(2);
+        } else {
+            fleet.world.crash(2);
         }
         keep_listing(
             &mut fleet.world,
