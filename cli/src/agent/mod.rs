@@ -433,7 +433,7 @@ impl Agent {
         drop(self.checks);
         let drained = async {
             if is_graceful {
-                self.node.drain().await;
+                self.api.report_drain(self.node.drain().await.has_only_copy);
             }
         };
         tokio::join!(drained, self.holders.record_clients(self.data_dir));

@@ -77,6 +77,9 @@ pub(crate) enum Command {
     #[command(args = hidden_selectors())]
     Start(Box<StartArgs>),
     /// Stop a node gracefully, as SIGTERM does, and wait until it has exited
+    ///
+    /// Exit code 0 means that another member has stored the node's writes, or that all others have
+    /// stopped. Otherwise the node still stops, and the command exits with 1: keep its data directory.
     Stop(StopArgs),
     /// Check whether a node is ready, serving or live; exits 0 if so and 1 if not
     Health(HealthArgs),
@@ -205,7 +208,11 @@ pub(crate) enum ClusterCommand {
     ///
     /// The node stays out after a restart. To stop or restart a member, use `convoke stop`. To remove
     /// another node, use `convoke cluster force-leave NODE`.
-    Leave,
+    Leave {
+        /// Leave even if no member has stored this node's latest writes; the cluster loses them
+        #[arg(long)]
+        force: bool,
+    },
     /// Remove NODE from the cluster, whether or not it is running
     ///
     /// Several nodes are removed together. The command fails if any of them could not be removed.

@@ -32,12 +32,12 @@ pub(super) async fn run(
                 "Join the cluster successfully.",
             )
         }
-        ClusterCommand::Leave => {
+        ClusterCommand::Leave { force } => {
             let client = wanted.client().await?;
             warn_that_it_continues("leave")?;
-            let done = client
-                .post("/v1/cluster/leave", &serde_json::json!({}))
-                .await?;
+            let query = if *force { "?force=true" } else { "" };
+            let path = format!("/v1/cluster/leave{query}");
+            let done = client.post(&path, &serde_json::json!({})).await?;
             report(&client, out, &done, "Leave the cluster successfully.").await
         }
         ClusterCommand::ForceLeave {

@@ -9,9 +9,9 @@ use tokio::time::{sleep, timeout};
 
 use super::Wanted;
 use crate::args::StopArgs;
-use crate::client::Channel;
-use crate::exit::{Code, Exit};
-use crate::model::{Details, Done};
+use crate::client::{Channel, Url};
+use crate::exit::{self, Code, Exit};
+use crate::model::Details;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -23,20 +23,27 @@ pub(super) async fn run(
     let client = wanted.client().await?;
     let Details { name, pid, .. } = client.get("/v1/node").await?;
     let process = client.channel().local_pid().await;
-    let accepted = client.post::<_, Done>("/v1/stop", &()).await;
-    accepted.with_context(|| format!("cannot stop {name} (pid {pid})"))?;
-    let exited = async {
+    let stopped = async {
+        let url = Url::new("/v1/stop", &[]).with("wait", [true]);
+        let drained = client.post_bytes(&url, Vec::new(), args.timeout).await;
+        let drained = match drained {
+            Err(error) if exit::problem(&error) != Some("only-copy") => {
+                return Err(error.context(format!("cannot stop {name} (pid {pid}) gracefully")));
+            }
+            drained => drained,
+        };
         while is_running(client.channel(), process).await {
             sleep(POLL_INTERVAL).await;
         }
+        drained.with_context(|| format!("{name} is stopped, but do not erase it"))
     };
-    timeout(args.timeout, exited).await.map_err(|_| {
+    timeout(args.timeout, stopped).await.map_err(|_| {
         let message = format!(
             "{name} (pid {pid}) is still shutting down after {:?}",
             args.timeout
         );
         Exit::error(Code::Timeout, message)
-    })?;
+    })??;
     Ok(writeln!(out, "Node {name} is stopped.")?)
 }
 

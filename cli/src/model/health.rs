@@ -18,7 +18,8 @@ pub(crate) struct Health {
     /// Why the node cannot write to its data directory; null while it can.
     #[serde(default)]
     pub(crate) storage: Option<String>,
-    /// Describes the problem once the node's keys have been out of sync for 30 s; otherwise null.
+    /// Describes the problem if the node lacks keys that no running member has, or its keys have been
+    /// out of sync for 30 s; otherwise null.
     #[serde(default)]
     pub(crate) keys: Option<String>,
     pub(crate) log_lines_dropped: u64,
@@ -41,10 +42,7 @@ impl Health {
             engine: engine.to_owned(),
             reason: Fault::of_engine(health).map(|fault| fault.to_string()),
             storage: node.storage_problem(),
-            keys: node
-                .lifecycle()
-                .out_of_sync
-                .map(|span| Fault::of_keys(span).to_string()),
+            keys: Fault::of_keys(node).map(|fault| fault.to_string()),
             log_lines_dropped: logging::dropped_lines(),
             timer_lateness_ms: node.stats().timer_lateness.as_millis() as u64,
         }
@@ -103,8 +101,15 @@ impl Fault {
         Some(Self::new(node.storage_observation()?, remedy))
     }
 
+    pub(crate) fn of_keys(node: &Node) -> Option<Self> {
+        match node.missing_keys() {
+            Some(missing) => Some(Self::new(missing.cause(), missing.remedy(node.name()))),
+            None => node.lifecycle().out_of_sync.map(Self::of_stale_keys),
+        }
+    }
+
     /// Behind NAT, the checks pass on the affected node, and fail only towards it.
-    pub(crate) fn of_keys(out_of_sync: Duration) -> Self {
+    pub(crate) fn of_stale_keys(out_of_sync: Duration) -> Self {
         Self::new(
             format!("this node's keys have not matched those of any member for {out_of_sync:?}"),
             "check the RPC ports with `convoke diagnose --all`, both on this node and on another \

@@ -29,7 +29,14 @@ impl Lifecycle {
             Some(uncertainty @ Uncertainty::NotReached) if is_early => {
                 Some(uncertainty.to_string())
             }
-            _ => reason(&lifecycle),
+            _ => match node.missing_keys() {
+                Some(missing) => Some(format!(
+                    "{}. {}",
+                    missing.cause(),
+                    missing.remedy(node.name())
+                )),
+                None => reason(&lifecycle),
+            },
         };
         Self {
             phase: lifecycle.phase.to_string(),

@@ -71,8 +71,10 @@ pub enum Source<'a> {
     Agent {
         /// Its name.
         name: &'a NodeName,
-        /// The command that starts it beside this node.
-        start: &'a str,
+        /// Its cluster's name.
+        cluster: &'a str,
+        /// The directory.
+        dir: &'a Path,
     },
 }
 
@@ -277,12 +279,27 @@ fn import(source: Source<'_>, node: Option<&NodeName>) -> String {
                 format!("write the entries of {file} again"),
             )
         }
-        Source::Agent { name, start } => {
+        Source::Agent { name, cluster, dir } => {
             let agent = select(name);
-            format!(
-                "start the old node with `{start}`, and pipe `{agent} kv list --json --stale` into \
-                 `{program} kv import -`"
-            )
+            let name = quoted(name.as_str());
+            let cluster = quoted(cluster);
+            let dir = dir.to_string_lossy();
+            let moved = quoted(&format!("{dir}.old"));
+            let dir = quoted(&dir);
+            // The host's file has the running node's ports, certificate, checks and handlers. The
+            // listeners are also given as flags, because the environment may set them.
+            let for_agent = format!(
+                "start the old node with `convoke start --config /dev/null --node-name {name} \
+                 --cluster-name={cluster} --data-dir {dir} --listen 127.0.0.1:0 --discovery manual \
+                 --rpc-listen 127.0.0.1:0 --http-listen off --set dns.listen=off`, run \
+                 `{agent} kv list --json --stale > keys.json`, stop the old node, and run \
+                 `mv {dir} {moved}` and `{program} kv import keys.json`"
+            );
+            let for_library = format!(
+                "list the keys with a node named {name} on {dir}, move that directory away, and \
+                 write the keys again"
+            );
+            either(for_agent, for_library)
         }
     }
 }

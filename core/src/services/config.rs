@@ -24,8 +24,7 @@ pub struct ServicesConfig {
     /// Default 16,384.
     pub tombstones_max: usize,
     /// Number of past writer processes that are remembered after their last value is gone. A
-    /// replica can bring deleted keys back if a quarter as many writers came and went while it was
-    /// away. From 1 to 65,536. Default 8,192.
+    /// replica that was away while more came and went moves its outdated values to a backup. From 1 to 65,536. Default 8,192.
     pub writers_max: usize,
     /// How long the keys that a node owns are kept, hidden, while that node is not running. Default 1
     /// hour.

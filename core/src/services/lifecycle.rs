@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::uncertainty::Uncertainty;
 
 /// A node's phase. A node returns from `Ready` to an earlier phase when it moves to another
-/// cluster, or first meets a member that holds keys.
+/// cluster, or learns of keys that it cannot fetch within 10 s.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Phase {
@@ -14,7 +14,7 @@ pub enum Phase {
     /// has keys.
     #[default]
     Starting,
-    /// The node is fetching the cluster's keys.
+    /// The node is fetching the cluster's keys, or waits for a member that has them.
     Synchronizing,
     /// The node holds the cluster's keys. It stays in this phase if it loses quorum.
     Ready,
@@ -66,6 +66,8 @@ pub struct Outstanding {
     /// Whether this node has keys, and no member, running or stopping, has confirmed the current
     /// handoff. False also if the cluster that the node has left confirmed them, and none was written since.
     pub is_only_copy: bool,
+    /// Whether this node may hold a write that no other member has ever stored.
+    pub owes_writes: bool,
     /// Whether the current handoff still has members to ask.
     pub is_handing_off: bool,
 }

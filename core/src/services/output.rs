@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use super::kv::KvChange;
+use super::kv::{KvChange, Record};
 use super::query::{Query, QueryId, QueryUpdate};
 use super::user_event::{Gap, UserEvent};
 use super::wire::Message;
@@ -34,6 +34,9 @@ pub enum Output {
     Progress(QueryId, QueryUpdate),
     /// A peer is waiting for this node to store its key-value state.
     Store,
+    /// These values were dropped, because this node was away for so long that the cluster cannot tell
+    /// whether it has deleted them. Keep a backup before you store the next record.
+    SetAside(Record),
 }
 
 /// Why a request was refused. Nothing was changed or sent.

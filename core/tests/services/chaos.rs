@@ -73,11 +73,6 @@ fn run_aging(seed: u64) {
         let restarts = cluster.rng.usize(writers_max / 4..writers_max);
         crash_loop(&mut cluster, restarts, overwrite);
         disturb_and_heal(&mut cluster, &mut history, round * 40..(round + 1) * 40);
-        if overflows_tombstones {
-            // Beyond both limits, a node that has missed a deletion may bring an old value back.
-            history.replaced.clear();
-            history.owned.retain(|_, value| value.is_some());
-        }
         check_map(&cluster, &history);
     }
     check_events(&cluster, &history);

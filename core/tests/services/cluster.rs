@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use convoke_core::release::Words;
 use convoke_core::services::{
     Conflict, Gap, Key, KvChange, Message, Now, Output, Payload, Peer, Phase, Query, QueryReply,
-    QueryUpdate, Record, Services, ServicesConfig, UserEvent, announced_version,
+    QueryUpdate, Record, Services, ServicesConfig, UserEvent,
 };
 use convoke_core::{Instance, Instant, NodeName};
 
@@ -34,10 +35,13 @@ pub(crate) struct Node {
     pub(crate) bytes_received: usize,
     instance: Instance,
     announces_keys: bool,
+    is_new: bool,
+    /// The values that the node has moved to backups.
+    pub(crate) set_aside: Vec<Vec<u8>>,
     pub(crate) disk: Vec<Vec<u8>>,
     pub(crate) is_disk_hung: bool,
     /// A watcher's copy of the state, built by applying every reported change.
-    watched: Map,
+    pub(crate) watched: Map,
     pub(crate) conflicts: Vec<Conflict>,
     /// Kept across restarts.
     pub(crate) events: Vec<Arc<UserEvent>>,
@@ -86,6 +90,8 @@ impl Cluster {
             bytes_received: 0,
             instance: Instance::new(0, 0),
             announces_keys: false,
+            is_new: true,
+            set_aside: Vec::new(),
             disk: Vec::new(),
             is_disk_hung: false,
             watched: Map::new(),
@@ -127,6 +133,8 @@ impl Cluster {
         services.confirm_stored();
         node.watched = visible(&services);
         node.instance = Instance::new(now.wall_ms, seed);
+        node.is_new = node.disk.is_empty();
+        services.set_peers(now, [node.as_peer()], false);
         node.services = Some(services);
         self.act(index, |_, _| ());
         self.detect();
@@ -330,6 +338,9 @@ impl Cluster {
                 assert!(node.watched.remove(&key).is_some(), "{key} had no value");
             }
             Output::Kv(KvChange::Conflict(conflict)) => node.conflicts.push(conflict),
+            Output::SetAside(record) => {
+                (node.set_aside).extend(record.values().map(|it| it.value().to_vec()));
+            }
             Output::Event(event) => node.events.push(event),
             Output::Gap(gap) => node.gaps.push(gap),
             Output::Query(query) => node.asked.push(query),
@@ -367,8 +378,12 @@ impl Cluster {
 
 impl Node {
     pub(crate) fn as_peer(&self) -> Peer {
-        let version = announced_version(env!("CARGO_PKG_VERSION"), self.announces_keys);
-        Peer::new(self.name.id(), self.instance, &version, false).unwrap()
+        let words = Words {
+            holds_keys: self.announces_keys,
+            is_new: self.is_new,
+            ..Words::default()
+        };
+        Peer::new(self.name.id(), self.instance, &words.version(), false).unwrap()
     }
 }
 

@@ -1,6 +1,6 @@
 //! When a node becomes ready, and what a graceful stop does.
 
-use convoke_core::services::{Phase, QueryReply, QueryUpdate, Rejected};
+use convoke_core::services::{Key, Phase, QueryReply, QueryUpdate, Rejected};
 
 use crate::cluster::{Cluster, secs};
 
@@ -25,12 +25,16 @@ fn a_cluster_without_keys_is_ready_with_quorum_and_without_a_message() {
 }
 
 #[test]
-fn the_first_write_takes_readiness_from_nobody_and_a_blocked_node_reports_it() {
+fn the_first_write_takes_readiness_only_from_a_blocked_node_and_only_after_a_while() {
     let mut cluster = Cluster::new(5, 2, |_| ());
     cluster.broken = (0..4).map(|node| [node, 4]).collect();
     cluster.put(0, "first", "");
-    let is_unready = |cluster: &Cluster| (0..5).any(|node| cluster.phase(node) != Phase::Ready);
-    assert!(!cluster.run_until(secs(40), is_unready));
+    let is_unready =
+        |cluster: &Cluster, nodes| (0..nodes).any(|it| cluster.phase(it) != Phase::Ready);
+    assert!(!cluster.run_until(secs(9), |it| is_unready(it, 5)));
+    assert!(!cluster.services(4).lifecycle().is_synchronized);
+    assert!(!cluster.run_until(secs(31), |it| is_unready(it, 4)));
+    assert_eq!(cluster.phase(4), Phase::Synchronizing);
     let out_of_sync = |cluster: &Cluster| -> Vec<_> {
         let is_out = |node: &usize| cluster.services(*node).lifecycle().out_of_sync.is_some();
         (0..5).filter(is_out).collect()
@@ -39,6 +43,7 @@ fn the_first_write_takes_readiness_from_nobody_and_a_blocked_node_reports_it() {
     cluster.broken.clear();
     cluster.run(secs(10));
     assert_eq!(out_of_sync(&cluster), [0; 0]);
+    assert!(!is_unready(&cluster, 5));
 }
 
 #[test]
@@ -112,16 +117,104 @@ fn a_node_that_stops_without_a_peer_knows_that_it_may_have_the_only_copy() {
 }
 
 #[test]
-fn nodes_are_ready_without_the_last_holder_and_synchronize_if_it_returns() {
+fn nodes_that_know_of_no_holder_are_ready_and_synchronize_if_it_returns() {
     let mut cluster = with_keys(3, 5, 100);
     (0..3).for_each(|node| cluster.kill(node));
     (1..3).for_each(|node| cluster.replace(node));
     assert!(cluster.await_ready(1, secs(4)) && cluster.await_ready(2, secs(4)));
     cluster.nodes[1].rate = Some(10_000);
     cluster.start(0);
-    assert!(cluster.run_until(secs(4), |it| it.phase(1) == Phase::Synchronizing));
-    assert!(cluster.await_ready(1, secs(60)));
+    let is_synchronized = |it: &Cluster| it.services(1).lifecycle().is_synchronized;
+    assert!(cluster.run_until(secs(4), |it| !is_synchronized(it)));
+    assert!(cluster.run_until(secs(60), is_synchronized));
     assert_eq!(cluster.services(1).usage().keys, 100);
+}
+
+#[test]
+fn a_node_that_knows_of_missing_keys_waits_for_a_holder_or_the_end_of_the_evidence() {
+    let mut cluster = with_keys(3, 14, 1);
+    (0..3).for_each(|node| cluster.kill(node));
+    for node in 1..3 {
+        cluster.replace(node);
+        cluster.act(node, |it, _| it.set_keys_missing(true));
+        cluster.put(node, Key::owned(&cluster.nodes[node].name, "load"), "1");
+    }
+    assert!(!cluster.await_ready(1, secs(60)));
+    assert_eq!(
+        [1, 2].map(|it| cluster.phase(it)),
+        [Phase::Synchronizing; 2]
+    );
+    cluster.act(2, |it, _| it.set_keys_missing(false));
+    assert!(cluster.await_ready(2, secs(1)) && cluster.await_ready(1, secs(4)));
+}
+
+#[test]
+fn a_member_that_has_seen_the_last_key_deleted_ends_the_wait() {
+    let mut cluster = with_keys(3, 15, 1);
+    cluster.delete(0, "k0");
+    cluster.run(secs(60));
+    cluster.kill(2);
+    cluster.replace(2);
+    cluster.act(2, |it, _| it.set_keys_missing(true));
+    assert!(cluster.await_ready(2, secs(10)));
+}
+
+#[test]
+fn the_old_keys_of_an_erased_owner_never_show() {
+    for seed in 0..20 {
+        let mut cluster = Cluster::new(3, seed, |_| ());
+        let [old, same] = ["old", "same"].map(|key| Key::owned(&cluster.nodes[2].name, key));
+        cluster.nodes[2].skew_ms = 5000;
+        cluster.put(2, old.clone(), "1");
+        cluster.put(2, same.clone(), "1");
+        cluster.kill(2);
+        cluster.run(secs(4));
+        cluster.nodes[2].skew_ms = -5000;
+        cluster.replace(2);
+        cluster.put(2, same.clone(), "1");
+        let shows = |it: &Cluster| it.nodes.iter().any(|node| node.watched.contains_key(&old));
+        assert!(!cluster.run_until(secs(20), shows), "seed {seed}");
+        assert_eq!(Vec::from_iter(cluster.converged().into_keys()), [same]);
+    }
+}
+
+#[test]
+fn a_cut_off_node_owes_only_the_writes_that_no_member_is_known_to_have() {
+    let owes = |it: &Cluster| it.services(1).outstanding().owes_writes;
+    let mut cluster = with_keys(3, 16, 1);
+    cluster.put(1, "shared", "");
+    cluster.run(secs(5));
+    cluster.cut(&[1]);
+    cluster.run(secs(4));
+    assert!(!owes(&cluster));
+
+    let receipt = cluster.services(1).receipt().unwrap();
+    let restart = |it: &mut Cluster| {
+        it.kill(1);
+        it.start(1);
+        assert!(owes(it));
+        it.act(1, |it, _| it.restore_receipt(receipt));
+    };
+    restart(&mut cluster);
+    assert!(!owes(&cluster));
+    cluster.put(1, "unshared", "");
+    assert!(owes(&cluster));
+    restart(&mut cluster);
+    assert!(owes(&cluster));
+    cluster.cut(&[]);
+    assert!(cluster.run_until(secs(10), |it| !owes(it)));
+}
+
+#[test]
+fn a_node_owes_the_writes_that_were_handed_to_it_alone() {
+    let mut cluster = with_keys(3, 17, 1);
+    cluster.broken = vec![[0, 2], [1, 2]];
+    cluster.put(0, "handed", "");
+    assert!(cluster.stop(0));
+    cluster.run(secs(4));
+    cluster.act(1, |it, now| it.drain(now));
+    cluster.run(secs(15));
+    assert!(cluster.services(1).outstanding().owes_writes);
 }
 
 #[test]

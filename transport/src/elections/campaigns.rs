@@ -87,6 +87,10 @@ impl Campaigns {
         })
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.running.available_permits() == QUEUED_MAX as usize
+    }
+
     /// Starts a campaign. Dropping the receiver ends it.
     pub(crate) fn begin(
         self: &Arc<Self>,

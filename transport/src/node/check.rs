@@ -54,8 +54,8 @@ impl Options {
     }
 
     /// Reads the state file of [`Options::data_dir`], even if a running node has locked the
-    /// directory. Returns a warning if a start would set the file aside as damaged, would set the
-    /// keys aside for a new cluster name, or would leave out stored tags. Blocks.
+    /// directory. Returns a warning if a start would set the file aside as damaged or would
+    /// leave out stored tags. Blocks.
     ///
     /// # Errors
     /// If the file is unreadable, belongs to another node, cluster or program, or was written by a

@@ -12,7 +12,7 @@ use crate::elections::Loss;
 use crate::error::StoreError;
 use crate::health::Health;
 use crate::quic::link::Close;
-use crate::services::{Abandoned, Lifecycle, Phase, Unreplicated};
+use crate::services::{Abandoned, Lifecycle, MissingKeys, Phase, Unreplicated};
 use crate::shared::command::Command;
 
 /// How long a shutdown waits for the engine's leave after `leave_max` has passed.
@@ -36,6 +36,12 @@ impl Node {
             lifecycle.phase = Phase::Stopped;
         }
         lifecycle
+    }
+
+    /// Why the node cannot tell which keys exist, while no running member has any.
+    #[doc(hidden)]
+    pub fn missing_keys(&self) -> Option<MissingKeys> {
+        self.0.started.services.missing_keys()
     }
 
     /// Waits until the node holds the cluster's keys: [`Phase::Ready`]. Returns `false` if the node
@@ -141,7 +147,7 @@ impl Node {
     pub async fn halt(&self) {
         let services = timeout(LAST_WRITE_TIMEOUT, async {
             self.0.started.services.report_undrained().await;
-            self.0.started.services.flush().await;
+            self.0.started.services.flush_last().await;
         });
         let absent = timeout(LAST_WRITE_TIMEOUT, self.command(Command::PersistAbsent));
         let (state, keys, absent) =

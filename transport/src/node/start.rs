@@ -147,10 +147,9 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         .as_ref()
         .is_some_and(|remembered| remembered.discovery_stopped);
     let resumed_discovery = options.discovery && remembered.is_some();
-    let state = kv.as_ref().and_then(|kv| kv.state.as_ref());
-    let has_keys = state.is_some_and(|state| state.values().next().is_some());
     let mut local_state = LocalState::default();
-    local_state.keys.holds_keys = has_keys;
+    local_state.keys.holds_keys = kv.as_ref().is_some_and(Opened::holds_keys);
+    local_state.is_new = !kv.as_ref().is_some_and(Opened::has_past);
     local_state.is_worker = !options.voter;
     local_state.pause = Pause::of(&options.engine);
     local_state.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
@@ -336,6 +335,9 @@ struct Stored {
 async fn open_files(options: &Options, tasks: &Tasks) -> Result<Stored, StartError> {
     let (dir, configured) = (options.data_dir.clone(), options.tags.clone());
     let (name, cluster_name) = (options.name.clone(), options.cluster_name.clone());
+    let named_cluster = options
+        .discovery
+        .then(|| ClusterId::from_name(&cluster_name));
     let open = move || {
         let (mut store, remembered) = match &dir {
             Some(dir) => Store::open(dir, &name, &cluster_name)
@@ -343,8 +345,11 @@ async fn open_files(options: &Options, tasks: &Tasks) -> Result<Stored, StartErr
             None => (None, None),
         };
         let (mut tags, warning) = StoredTags::open(dir.as_deref(), configured)?;
-        let kv = dir.as_deref().map(KvLog::open).transpose()?;
-        let mut warnings = Vec::from_iter(kv.as_ref().and_then(|kv| kv.warning.clone()));
+        let mut kv = dir.as_deref().map(KvLog::open).transpose()?;
+        if let Some(kv) = kv.as_mut().filter(|_| remembered.is_none()) {
+            kv.note_lost_state(&name, &cluster_name, named_cluster)?;
+        }
+        let mut warnings: Vec<_> = kv.iter().flat_map(|kv| kv.warnings.clone()).collect();
         warnings.extend(warning);
         let reaped = dir.as_deref().map(StoredAbsentees::read).transpose()?;
         let (reaped, warning) = reaped.unwrap_or_default();

@@ -21,6 +21,7 @@ use crate::shared::Shared;
 use crate::storage::health::DataFile;
 use crate::storage::kv_backup::Backup;
 use crate::storage::kv_log::KvLog;
+use crate::storage::kv_notes::Notes;
 use crate::storage::writer::StateWriter;
 
 /// Minimum time between two disk writes, unless a caller is waiting for the second.
@@ -49,6 +50,8 @@ enum State {
 
 #[derive(Debug)]
 pub(super) struct Disk {
+    /// Each round stores them if they have changed.
+    pub(super) notes: Notes,
     state: State,
     state_file: StateWriter,
     /// The number of the state that has the node's latest change of cluster.
@@ -69,6 +72,7 @@ pub(super) struct Flush(Option<(u64, watch::Receiver<Outcome>)>);
 impl Disk {
     pub(super) fn new(log: Option<KvLog>, state_file: StateWriter) -> Self {
         Self {
+            notes: log.as_ref().map(KvLog::notes).cloned().unwrap_or_default(),
             state: log.map_or(State::Absent, State::Idle),
             state_file,
             moved_in: 0,
@@ -132,15 +136,17 @@ impl Disk {
         if log.needs_snapshot(cluster) {
             machine.request_snapshot();
         }
-        let Some(record) = machine.take_record() else {
+        let record = machine.take_record();
+        if record.is_none() && *log.notes() == self.notes {
             self.state = State::Idle(log);
             return self.finish(None);
-        };
+        }
+        let notes = self.notes.clone();
         self.not_before = now + BATCH_INTERVAL;
         let backups = std::mem::take(&mut self.backups);
         let write = shared.disk.begin(&shared.tasks, DataFile::Keys);
         self.state = State::Writing(shared.tasks.spawn_blocking(move || {
-            let result = log.write(cluster, backups, &record);
+            let result = log.write(cluster, backups, record.as_ref(), notes);
             write.end(&result);
             (log, result)
         }));

@@ -26,7 +26,7 @@ pub enum ServiceError {
     /// The data directory cannot be written. Nothing has changed.
     #[error("{0}")]
     Storage(String),
-    /// The node cannot answer a read, because it did not obtain the cluster's keys within 15 s.
+    /// The node did not obtain the cluster's keys within 15 s. Nothing has changed.
     #[error("this node does not have the cluster's keys yet: retry when it is ready")]
     Synchronizing,
     /// The node was removed from its cluster, and joining again would drop the write or the event. Nothing has changed.

@@ -58,7 +58,8 @@ impl Handle {
             queries: Feed::new(),
             observed: Feed::new(),
         });
-        let is_damaged = stored.as_ref().is_some_and(|it| it.warning.is_some());
+        let is_damaged = stored.as_ref().is_some_and(|it| it.is_damaged);
+        let is_backed_up = stored.as_ref().is_some_and(|it| it.is_backed_up);
         let (log, state) = stored.map(|stored| (stored.log, stored.state)).unzip();
         let stored_cluster = log.as_ref().and_then(|log| log.cluster());
         let (seed, now) = (u64::from_le_bytes(random()), task::now(shared));
@@ -71,24 +72,35 @@ impl Handle {
             machine.recover_owned_keys();
         }
         let disk = Disk::new(log, state_file);
+        if !disk.notes.missing.is_empty() {
+            machine.distrust_stored_keys();
+        }
+        if let Some(receipt) = disk.notes.receipt {
+            machine.restore_receipt(receipt);
+        }
         let mut task = Task::new(machine, disk, feeds.clone(), links.clone());
         // Complete a change of cluster that a crash has interrupted.
         let is_foreign = stored_cluster.is_some_and(|it| it != links.view().cluster_id());
-        if pending_keys == Keys::Demoted {
+        if is_backed_up {
+            task.machine.clear_kv(now);
+        } else if pending_keys == Keys::Demoted {
             task.demote_kv();
         } else if pending_keys == Keys::Replaced || is_foreign {
             task.clear_kv();
         }
+        task.note_holders(&links.view());
         task.turn(Vec::new());
         shared
             .tasks
             .spawn_lasting("services", Box::new(task).run(inputs));
-        Self {
+        let handle = Self {
             links,
             feeds,
             drain_timeout,
             drained: Arc::default(),
-        }
+        };
+        shared.tasks.spawn(handle.clone().follow_missing_keys());
+        handle
     }
 
     /// Takes over the connections that peers open for the services.
@@ -162,6 +174,17 @@ impl Handle {
     /// Stores the key-value state. A failure is logged by the task.
     pub(crate) async fn flush(&self) {
         if let Ok(flush) = self.run(|task| task.disk.flush()).await {
+            let _ = flush.done().await;
+        }
+    }
+
+    /// Like [`Handle::flush`] at a stop. The next run then knows whether other members have the writes.
+    pub(crate) async fn flush_last(&self) {
+        let noted = self.run(|task| {
+            task.disk.notes.receipt = task.machine.receipt();
+            task.disk.flush()
+        });
+        if let Ok(flush) = noted.await {
             let _ = flush.done().await;
         }
     }

@@ -20,8 +20,8 @@ use super::task::Task;
 /// [rejected](super::Rejected::Draining) while it drains.
 ///
 /// Until the node is [ready](crate::Node::ready), it cannot know that a key does not exist. Until
-/// then, `list`, `watch` and a `get` of a missing key wait for readiness, and fail with
-/// [`ServiceError::Synchronizing`] after 15 s.
+/// then, `list`, `watch`, a `get` of a missing key and a write of a cluster-wide key wait for readiness.
+/// After 15 s they fail with [`ServiceError::Synchronizing`], and have no effect.
 #[derive(Clone, Copy, Debug)]
 pub struct Kv<'a> {
     services: &'a Handle,
@@ -49,7 +49,7 @@ impl<'a> Kv<'a> {
     ///
     /// # Errors
     /// If the key is invalid or another node's, a size limit would be exceeded, the disk fails, or the node
-    /// was removed and waits to be joined again.
+    /// lacks the cluster's keys, or was removed and waits to be joined again.
     pub async fn put(
         self,
         key: impl Into<Key>,
@@ -61,7 +61,8 @@ impl<'a> Kv<'a> {
     /// Deletes a key, as durably as [`Kv::put`] sets one. Returns whether it had a value on this node.
     ///
     /// # Errors
-    /// If the key is invalid or another node's, the disk fails, or the node was removed.
+    /// If the key is invalid or another node's, the disk fails, or the node lacks the cluster's keys or was
+    /// removed.
     pub async fn delete(self, key: impl Into<Key>) -> Result<bool, ServiceError> {
         self.write(key.into(), None).await
     }
@@ -70,9 +71,11 @@ impl<'a> Kv<'a> {
     pub async fn get(self, key: impl Into<Key>) -> Result<Option<Arc<Entry>>, ServiceError> {
         let key = key.into();
         let allows_stale = self.allows_stale;
-        let get = self.services.read(move |task, is_synchronized| {
+        let get = self.services.with_keys(move |task, knows_keys| {
             let entry = task.machine.get(&key).cloned();
-            (entry.is_some() || is_synchronized || allows_stale).then_some(entry)
+            // A damaged log can hold a value that this node has deleted itself.
+            let is_trusted = key.owner.is_some() || task.disk.notes.missing.files.is_empty();
+            ((entry.is_some() && is_trusted) || knows_keys || allows_stale).then_some(entry)
         });
         get.await
     }
@@ -108,20 +111,25 @@ impl<'a> Kv<'a> {
         read: impl FnOnce(&mut Task) -> T + Clone + Send + 'static,
     ) -> Result<T, ServiceError> {
         let allows_stale = self.allows_stale;
-        let read = move |task: &mut Task, is_synchronized| {
-            (is_synchronized || allows_stale).then(|| read(task))
-        };
-        self.services.read(read).await
+        let read =
+            move |task: &mut Task, knows_keys| (knows_keys || allows_stale).then(|| read(task));
+        self.services.with_keys(read).await
     }
 
     async fn write(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
-        let write = self.services.run(move |task| {
+        let write = move |task: &mut Task, knows_keys: bool| {
             if task.links.view().is_removed() {
                 return Err(ServiceError::Removed);
             }
+            task.machine.check_write(&key, value.as_ref())?;
+            if !knows_keys && key.owner.is_none() {
+                return Ok(None);
+            }
             let existed = task.machine.write(task.now(), key, value)?;
-            Ok((existed, task.disk.flush()))
-        });
+            Ok(Some((existed, task.disk.flush())))
+        };
+        let write =
+            (self.services).with_keys(|task, knows_keys| write(task, knows_keys).transpose());
         let (existed, flush) = write.await??;
         flush.done().await?;
         Ok(existed)

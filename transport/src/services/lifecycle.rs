@@ -24,8 +24,9 @@ use super::handle::Handle;
 use super::lock;
 use super::task::Task;
 use crate::shared::command::Command;
+use crate::storage::missing_keys::MissingKeys;
 
-/// How long a read waits for the cluster's keys.
+/// How long a read or a write waits for the cluster's keys.
 const READ_WAIT: Duration = Duration::from_secs(15);
 /// Time limit of each of the two waits in a change of cluster: for the handoff of the old cluster's
 /// data, and for the new cluster's keys.
@@ -38,6 +39,9 @@ const HANDOFF_SHARE: u32 = 5;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Status {
     pub(super) lifecycle: Lifecycle,
+    /// Whether the node has reached its cluster, and so knows which owners of keys are running.
+    pub(super) has_reached: bool,
+    pub(super) missing: MissingKeys,
     /// The outstanding work. It is filled in only during a drain or a handoff.
     pub(super) work: Outstanding,
     /// Whether the cluster has or may have other members, reachable or not.
@@ -66,6 +70,9 @@ pub struct Abandoned {
     /// The number of unreachable members, which may lack this node's keys and events. Zero if a
     /// member that keeps running has confirmed that it holds them.
     pub unreachable: usize,
+    /// True if this node may hold a write that no other member has stored, and some member has not stopped
+    /// gracefully. Erasing the data directory could then lose that write.
+    pub has_only_copy: bool,
 }
 
 /// No other member has confirmed that it holds this node's keys and events.
@@ -92,34 +99,34 @@ impl Handle {
 
     /// Returns whether the node became ready before it began to stop.
     pub(crate) async fn ready(&self) -> bool {
-        let is_early = |phase| matches!(phase, Phase::Starting | Phase::Synchronizing);
         let _ = self.run(Task::publish).await;
-        let status = self.wait_for(|status| !is_early(status.lifecycle.phase));
+        let status = self.wait_for(|it| it.lifecycle.is_synchronized || it.is_draining());
         status.await.lifecycle.phase == Phase::Ready
     }
 
-    /// Repeats a read until it has a result. The second argument of `read` is whether the node has
-    /// the cluster's keys.
-    pub(super) async fn read<T: Send + 'static>(
+    /// Repeats a request until it has a result. Its second argument is [`Status::knows_keys`].
+    pub(super) async fn with_keys<T: Send + 'static>(
         &self,
-        read: impl FnOnce(&mut Task, bool) -> Option<T> + Clone + Send + 'static,
+        request: impl FnOnce(&mut Task, bool) -> Option<T> + Clone + Send + 'static,
     ) -> Result<T, ServiceError> {
         let deadline = Instant::now() + READ_WAIT;
         loop {
-            let read = read.clone();
+            let request = request.clone();
             let attempt = self.run(|task| {
-                let is_synchronized = task.publish().is_synchronized;
-                read(task, is_synchronized)
+                let knows_keys = task.publish();
+                request(task, knows_keys)
             });
             if let Some(found) = attempt.await? {
                 return Ok(found);
             }
-            match timeout_at(deadline, self.ready()).await {
-                Ok(true) => {}
-                Ok(false) if self.lifecycle().phase == Phase::Stopped => {
-                    return Err(ServiceError::Stopped);
-                }
-                Ok(false) => return Err(Rejected::Draining.into()),
+            let known = self.wait_for(|status| status.knows_keys() || status.is_draining());
+            match timeout_at(deadline, known)
+                .await
+                .map(|it| it.lifecycle.phase)
+            {
+                Ok(Phase::Stopped) => return Err(ServiceError::Stopped),
+                Ok(Phase::Draining) => return Err(Rejected::Draining.into()),
+                Ok(_) => {}
                 Err(_) => return Err(ServiceError::Synchronizing),
             }
         }
@@ -137,26 +144,42 @@ impl Handle {
     }
 
     pub(crate) async fn confirm_replicated(&self, limit: Duration) -> Result<(), Unreplicated> {
-        let handoff = async {
-            let _ticket = self.run(Task::hand_off).await;
-            self.wait_for(|status| !status.work.is_handing_off).await
-        };
-        match timeout(limit, handoff).await {
-            Ok(status) if status.lifecycle.phase == Phase::Stopped => Err(Unreplicated::Stopped),
-            Ok(status) if status.work.is_replicated => Ok(()),
-            Ok(_) => Err(Unreplicated::NoMember),
-            Err(_) => Err(Unreplicated::Timeout(limit)),
-        }
+        self.hand_off(limit).await.1
     }
 
-    /// Hands this node's keys and events to a member before the node moves to another cluster.
-    pub(crate) async fn before_change(&self) {
-        let error = match self.confirm_replicated(CHANGE_WAIT).await {
+    /// Returns the status at the end of a handoff, and its result.
+    async fn hand_off(&self, limit: Duration) -> (Status, Result<(), Unreplicated>) {
+        let mut _ticket = None;
+        let handoff = async {
+            _ticket = Some(self.run(Task::hand_off).await);
+            self.wait_for(|status| !status.work.is_handing_off).await
+        };
+        let Ok(status) = timeout(limit, handoff).await else {
+            let status = self.links.status.borrow().clone();
+            return (status, Err(Unreplicated::Timeout(limit)));
+        };
+        let result = match status.lifecycle.phase {
+            Phase::Stopped => Err(Unreplicated::Stopped),
+            _ if status.work.is_replicated => Ok(()),
+            _ => Err(Unreplicated::NoMember),
+        };
+        (status, result)
+    }
+
+    /// Hands this node's keys and events to a member before the node moves to another cluster. Returns
+    /// false if it is left with [the only copy](Abandoned::has_only_copy) of a write, unless `is_forced`.
+    pub(crate) async fn before_change(&self, is_forced: bool) -> bool {
+        let (status, result) = self.hand_off(CHANGE_WAIT).await;
+        let error = match result {
             Err(error @ Unreplicated::Timeout(_)) => error,
             Err(error @ Unreplicated::NoMember) if self.count_unreachable().await > 0 => error,
-            _ => return,
+            _ => return true,
         };
+        if status.work.owes_writes && !is_forced {
+            return false;
+        }
         tracing::warn!(node = %self.links.shared.name(), "abandoned the handoff, so the cluster may miss the latest writes and events: {error}");
+        true
     }
 
     /// Logs a warning if events may be lost because the node stops without a drain.
@@ -231,6 +254,8 @@ impl Handle {
             abandoned.unreachable = self.count_unreachable().await;
             abandoned.is_copy_unconfirmed |=
                 abandoned.unreachable > 0 || (status.is_uncertain && status.work.holds_events);
+            abandoned.has_only_copy = status.work.owes_writes
+                && (abandoned.unreachable > 0 || status.work.is_handing_off);
         }
         if abandoned != Abandoned::default() {
             let count = abandoned.writes + abandoned.events + abandoned.queries + abandoned.calls;
@@ -241,7 +266,7 @@ impl Handle {
     }
 
     /// Also returns when the node has stopped.
-    async fn wait_for(&self, condition: impl Fn(&Status) -> bool) -> Status {
+    pub(super) async fn wait_for(&self, condition: impl Fn(&Status) -> bool) -> Status {
         let mut status = self.links.status.subscribe();
         let is_met =
             |status: &Status| condition(status) || status.lifecycle.phase == Phase::Stopped;
@@ -251,6 +276,15 @@ impl Handle {
 }
 
 impl Status {
+    /// Whether a key that the node does not show can be taken not to exist.
+    pub(super) fn knows_keys(&self) -> bool {
+        self.lifecycle.is_synchronized && self.has_reached
+    }
+
+    fn is_draining(&self) -> bool {
+        self.lifecycle.phase == Phase::Draining
+    }
+
     /// What the node would abandon if it stopped now. The writes and events of a cluster's last member
     /// do not count, because there is nobody to send them to.
     fn abandoned(&self, calls: usize) -> Abandoned {
@@ -262,6 +296,7 @@ impl Status {
             calls: calls as u64,
             is_copy_unconfirmed: self.work.is_handing_off || self.work.is_only_copy,
             unreachable: 0,
+            has_only_copy: false,
         }
     }
 }

@@ -23,6 +23,7 @@ mod lifecycle;
 mod link;
 mod links;
 mod listener;
+mod missing;
 mod query;
 mod replaced;
 mod task;
@@ -43,6 +44,9 @@ pub use kv::Kv;
 pub use lifecycle::{Abandoned, Unreplicated};
 pub use listener::{Listener, Missed};
 pub use query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
+
+#[doc(hidden)]
+pub use crate::storage::missing_keys::MissingKeys;
 
 /// Every critical section here leaves its value consistent, so poisoning is ignored.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -31,11 +31,9 @@ impl Replacements {
             .values()
             .filter(|entry| entry.key().owner.is_none())
             .count();
-        let path = Arc::default();
-        let backup = Backup {
-            state,
-            path: Arc::clone(&path),
-        };
+        let cause = "the key-value state was replaced by that of another cluster";
+        let backup = Backup::new(state, cause);
+        let path = backup.path.clone();
         if self.0.len() == REMEMBERED_MAX {
             self.0.pop_front();
         }

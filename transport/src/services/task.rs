@@ -31,6 +31,8 @@ use super::undialed::Mark;
 use crate::shared::Shared;
 use crate::shared::command::Command;
 use crate::shared::input::Input as DriverInput;
+use crate::storage::kv_backup::Backup;
+use crate::storage::missing_keys::MissingKeys;
 use crate::view::serving::KeyState;
 use crate::view::{Entries, MemberState, View};
 
@@ -80,6 +82,8 @@ pub(super) struct Task {
     /// Whether the node had reached its cluster and had quorum in that view, and whether the view had
     /// other members. If either changes, the peer list is rebuilt at once.
     outline: (bool, bool),
+    /// Whether the node had reached its cluster in that view, so that the list has every running owner.
+    has_reached: bool,
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
     overflow_log_due: Instant,
@@ -105,6 +109,7 @@ impl Task {
             members_of: Weak::new(),
             members_due: Instant::ORIGIN,
             outline: (false, false),
+            has_reached: false,
             handoff: Weak::new(),
             overflow_log_due: Instant::ORIGIN,
             asking: BTreeMap::new(),
@@ -178,9 +183,12 @@ impl Task {
         }
     }
 
-    /// Brings the published status up to date, and returns its lifecycle.
-    pub(super) fn publish(&mut self) -> Lifecycle {
+    /// Brings the published status up to date. Returns [`Status::knows_keys`].
+    pub(super) fn publish(&mut self) -> bool {
         self.execute_outputs();
+        if self.machine.has_copy() {
+            self.disk.notes.missing = MissingKeys::default();
+        }
         // Update the counts first, so that a node that reports being ready also reports its keys.
         {
             let (usage, mut stats) = (self.machine.usage(), lock(&self.links.stats));
@@ -188,6 +196,8 @@ impl Task {
         }
         let mut status = Status {
             lifecycle: self.machine.lifecycle(),
+            has_reached: self.has_reached,
+            missing: self.disk.notes.missing.clone(),
             ..Status::default()
         };
         if status.lifecycle.phase == Phase::Draining || self.handoff.strong_count() > 0 {
@@ -202,12 +212,16 @@ impl Task {
         } else {
             self.machine.cancel_handoff();
         }
-        let lifecycle = status.lifecycle.clone();
+        let knows_keys = status.knows_keys();
         self.links.status.send_if_modified(|published| {
-            log_change(self.links.shared.name(), &published.lifecycle, &lifecycle);
+            log_change(
+                self.links.shared.name(),
+                &published.lifecycle,
+                &status.lifecycle,
+            );
             std::mem::replace(published, status) != *published
         });
-        lifecycle
+        knows_keys
     }
 
     /// Starts a handoff, which goes on until the returned ticket is dropped.
@@ -304,6 +318,7 @@ impl Task {
         if has_moved {
             self.change_cluster();
             self.disk.on_moved();
+            self.disk.notes.missing.holders.clear();
             let before = std::mem::replace(&mut self.entries, view.entries);
             self.cluster = view.cluster_id();
             if before.replaced != self.entries.replaced {
@@ -317,10 +332,12 @@ impl Task {
         self.is_new &= is_new(&view);
         let has_reached = view.uncertainty != Some(Uncertainty::NotReached);
         let outline = (view.quorum() && has_reached, view.size() > 1);
-        if !is_due && !has_moved && outline == self.outline {
+        if !is_due && !has_moved && (outline, has_reached) == (self.outline, self.has_reached) {
             return false;
         }
         (self.machine).set_peers(self.now(), view.serving(), outline.0);
+        self.has_reached = has_reached;
+        self.note_holders(&view);
         let interval = match self.machine.deadline() {
             Some(_) => Duration::ZERO,
             None => UNUSED_INTERVAL_PER_MEMBER.mul_f64(view.size() as f64),
@@ -364,6 +381,10 @@ impl Task {
                 }
                 Output::Kv(change) => self.on_change(&change),
                 Output::Store => drop(self.disk.flush()),
+                Output::SetAside(values) => {
+                    let cause = "this node was away for so long that the cluster may have deleted some of its keys, so they were set aside";
+                    self.disk.back_up(Backup::new(values, cause));
+                }
                 Output::Overflow => self.on_overflow(),
                 Output::Event(event) => {
                     lock(&self.links.stats).user_events += 1;

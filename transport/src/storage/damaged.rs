@@ -44,7 +44,8 @@ pub(super) fn copy(dir: &Path, name: &str, bytes: &[u8]) -> Result<String, Store
     Ok(aside)
 }
 
-fn name_for(dir: &Path, name: &str, bytes: &[u8]) -> String {
+/// The name under which a damaged file with this content is kept.
+pub(super) fn name_for(dir: &Path, name: &str, bytes: &[u8]) -> String {
     let is_usable = |aside: &String| {
         let path = dir.join(aside);
         let Ok(file) = fs::symlink_metadata(&path) else {

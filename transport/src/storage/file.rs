@@ -23,7 +23,8 @@ use serde_json::value::RawValue;
 use crate::error::{StoreError, failed};
 use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode, require_claimed};
 use crate::storage::health::DataFile;
-use crate::storage::{damaged, renaming, whole_file};
+use crate::storage::kv_log::KvLog;
+use crate::storage::{damaged, whole_file};
 use crate::warning::Warning;
 
 const FORMAT: u32 = 1;
@@ -68,9 +69,9 @@ impl StoredState {
                 wanted: name.clone(),
             });
         }
-        // A node that has never had a peer may change its cluster name.
+        // A node that has never had a peer may change its cluster name, unless it would lose keys.
         let alone = !self.membership.admitted && self.contacts.is_empty();
-        if self.cluster_name != cluster && !alone {
+        if self.cluster_name != cluster && (!alone || KvLog::has_cluster_keys(dir)) {
             return Err(StoreError::OtherCluster {
                 dir: dir.to_owned(),
                 found: self.cluster_name.clone(),
@@ -134,15 +135,7 @@ impl Store {
         Self::refuse_foreign(dir)?;
         match Self::read(dir)? {
             Found::Nothing => Ok(None),
-            Found::State(state) => {
-                state.check_owner(dir, name, cluster_name)?;
-                Ok(renaming::warning(
-                    dir,
-                    name,
-                    &state.cluster_name,
-                    cluster_name,
-                ))
-            }
+            Found::State(state) => state.check_owner(dir, name, cluster_name).map(|()| None),
             Found::Damaged { cause, .. } => Ok(Some(format!(
                 "{} is damaged ({cause}): a start sets it aside, and the node loses its cluster",
                 dir.join(FILE).display()

@@ -1,4 +1,4 @@
-//! Writes `kv-backup-<n>.json`: the key-value state that a join replaced.
+//! Writes `kv-backup-<n>.json`: keys that the node has given up, as in a join.
 //!
 //! The file is a JSON array of entries, in the form of the HTTP API. Only an operator deletes it.
 
@@ -19,22 +19,26 @@ use crate::error::{StoreError, failed};
 #[derive(Debug)]
 pub(crate) struct Backup {
     pub(crate) state: Record,
+    /// For the log.
+    cause: &'static str,
     /// Set once the file is on the disk.
     pub(crate) path: Arc<OnceLock<PathBuf>>,
 }
 
+impl Backup {
+    pub(crate) fn new(state: Record, cause: &'static str) -> Self {
+        let path = Arc::default();
+        Self { state, cause, path }
+    }
+}
+
 /// Blocks.
-pub(super) fn write(dir: &Path, Backup { state, path }: &Backup) -> Result<(), StoreError> {
+pub(super) fn write(dir: &Path, Backup { state, cause, path }: &Backup) -> Result<(), StoreError> {
     let new = next_name(&numbers(dir)?);
     whole_file::replace(dir, &new, to_text(state))?;
     let path = path.get_or_init(|| dir.join(new));
-    tracing::warn!(keys = state.values().count(), backup = %path.display(), "the key-value state was replaced by that of another cluster");
+    tracing::warn!(keys = state.values().count(), backup = %path.display(), "{cause}");
     Ok(())
-}
-
-/// The file that the next backup would be written to. Blocks.
-pub(super) fn next_file(dir: &Path) -> Result<PathBuf, StoreError> {
-    Ok(dir.join(next_name(&numbers(dir)?)))
 }
 
 /// The numbers of the existing backups, oldest first.

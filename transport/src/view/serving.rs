@@ -13,7 +13,7 @@ use convoke_core::release::{Announcement, Pause, Status, Words};
 pub enum NotServing {
     /// It is in [maintenance](crate::Node::enable_maintenance).
     Maintenance,
-    /// It has been fetching the cluster's keys for 30 s, for example because its RPC port is blocked.
+    /// It has lacked the cluster's keys for 30 s, for example because its RPC port is blocked.
     Unready,
     /// It has withdrawn tags because their [check fails](crate::HeldTags::set_failing).
     CheckFailing,
@@ -60,6 +60,8 @@ pub(crate) struct LocalState {
     /// The opposite of [`Options::voter`](crate::Options::voter).
     pub(crate) is_worker: bool,
     pub(crate) pause: Pause,
+    /// See [`Words::is_new`].
+    pub(crate) is_new: bool,
 }
 
 /// The part of a [`LocalState`] that the services decide.
@@ -77,6 +79,7 @@ impl LocalState {
             status: reason.map(NotServing::status),
             is_worker: self.is_worker,
             pause: self.pause,
+            is_new: self.is_new,
             holds_keys: self.keys.holds_keys,
         };
         words.version()
@@ -112,6 +115,7 @@ mod tests {
                     withdrawal,
                     is_worker: nonvoter,
                     pause: Pause::of(&Config::wan()),
+                    is_new: is_unready,
                 }
                 .version();
                 assert_eq!(Announcement::parse(&version).words.is_worker, nonvoter);

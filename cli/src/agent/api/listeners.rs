@@ -95,6 +95,11 @@ impl Api {
         self.service.stop_requested().await;
     }
 
+    /// Answers the requests to stop that wait for the drain.
+    pub(crate) fn report_drain(&self, has_only_copy: bool) {
+        self.service.report_drain(has_only_copy);
+    }
+
     /// Closes the listeners and their connections, and unregisters the node.
     pub(crate) async fn close(self) {
         for server in self.servers {

@@ -49,6 +49,8 @@ pub(crate) struct Service {
     pub(crate) unused_directories: UnusedDirectories,
     pub(super) warnings: Warnings,
     stop: Arc<Notify>,
+    /// Once the node has drained: whether it is left with the only copy of a write.
+    has_only_copy: watch::Sender<Option<bool>>,
     changes: Arc<AtomicUsize>,
 }
 
@@ -82,6 +84,7 @@ impl Service {
             unused_directories: UnusedDirectories::default(),
             warnings: Warnings::default(),
             stop: Arc::default(),
+            has_only_copy: watch::Sender::default(),
             changes: Arc::default(),
         }
     }
@@ -93,6 +96,17 @@ impl Service {
 
     pub(super) fn request_stop(&self) {
         self.stop.notify_one();
+    }
+
+    pub(crate) fn report_drain(&self, has_only_copy: bool) {
+        self.has_only_copy.send_replace(Some(has_only_copy));
+    }
+
+    /// Waits for [`Service::report_drain`], and returns its argument.
+    pub(super) async fn drained(&self) -> bool {
+        let mut reports = self.has_only_copy.subscribe();
+        let report = reports.wait_for(Option::is_some).await;
+        report.is_ok_and(|it| *it == Some(true))
     }
 
     /// Marks a join or leave as in progress until the guard is dropped.

@@ -110,7 +110,9 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::StaticQuorum => hazard(Hazard::StaticQuorum { least: 2 }),
         Kind::VotingSuspended => hazard(Hazard::VotingSuspended(peer)),
         Kind::KeysOutOfSync => {
-            let fault = facts.keys.insert(Fault::of_keys(Duration::from_secs(30)));
+            let fault = facts
+                .keys
+                .insert(Fault::of_stale_keys(Duration::from_secs(30)));
             health.keys = Some(fault.to_string());
         }
         Kind::Overloaded => facts.is_overloaded = true,

@@ -132,7 +132,7 @@ impl Kind {
         CATALOGUE.iter().map(|entry| entry.0)
     }
 
-    pub(super) fn named(id: &str) -> Option<Self> {
+    pub(crate) fn named(id: &str) -> Option<Self> {
         Self::all().find(|kind| kind.id() == id)
     }
 

@@ -15,7 +15,7 @@ const LATENESS_HIGH_MS: u64 = 10;
 pub(super) fn conditions(status: &Status, facts: &Facts) -> Vec<Condition> {
     let mut all = credentials(facts);
     all.extend(health(&status.health, facts));
-    all.extend(phase(&status.lifecycle));
+    all.extend(phase(&status.lifecycle).filter(|_| !facts.are_keys_missing));
     all.extend((status.maintenance.iter()).map(|it| Kind::Maintenance.with(it.to_string())));
     // A service that is stopped for maintenance fails its check.
     all.extend(checks(&status.checks).filter(|_| status.maintenance.is_none()));

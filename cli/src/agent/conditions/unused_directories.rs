@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::NodeName;
-use convoke_core::remedy::{Source, Step, quoted};
+use convoke_core::remedy::{Source, Step};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -30,7 +30,7 @@ const INTERVAL: Duration = Duration::from_secs(2);
 pub(crate) struct UnusedDirectory {
     pub(super) name: NodeName,
     pub(super) path: PathBuf,
-    /// Its stored `cluster.name`, if that is readable. A start under another one would set its keys aside.
+    /// Its stored `cluster.name`, if that is readable. A start under another one is refused.
     pub(super) cluster: Option<String>,
     /// This node's name.
     pub(super) local: NodeName,
@@ -73,25 +73,16 @@ impl UnusedDirectory {
 
     /// How to copy its keys into this node's cluster.
     fn copy(&self) -> Option<String> {
-        let name = quoted(self.name.as_str());
-        let cluster = quoted(self.cluster.as_ref()?);
-        let dir = quoted(&self.path.to_string_lossy());
-        // The host's file has the running node's ports, certificate, checks and handlers. The
-        // listeners are also given as flags, because the environment may set them.
-        let start = &format!(
-            "convoke start --config /dev/null --node-name {name} --cluster-name={cluster} \
-             --data-dir {dir} --listen 127.0.0.1:0 --discovery manual --rpc-listen 127.0.0.1:0 \
-             --http-listen off --set dns.listen=off"
-        );
         let import = Step::Import {
             source: Source::Agent {
                 name: &self.name,
-                start,
+                cluster: self.cluster.as_ref()?,
+                dir: &self.path,
             },
             node: Some(&self.local),
         };
         Some(format!(
-            "The directory may have keys. {}. Stop the old node afterwards",
+            "The directory may have keys. {}",
             import.sentence()
         ))
     }

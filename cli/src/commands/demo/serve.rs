@@ -67,7 +67,7 @@ pub(super) async fn run(args: &DemoArgs, out: &mut dyn Write) -> anyhow::Result<
     };
     tokio::select! {
         () = serve => {}
-        () = service.stop_requested() => {}
+        () = service.stop_requested() => service.report_drain(false),
         _ = signals.next() => {}
     }
     controls.stop().await;

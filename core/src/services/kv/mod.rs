@@ -2,7 +2,8 @@
 //!
 //! Each write has a unique id, and a replica's version vector covers all writes that it has seen. That
 //! gives two things: a peer can send exactly the missing writes, and a deleted value does not come
-//! back, even from a replica that was away for a long time.
+//! back, even from a replica that was away for a long time. `horizon` covers the oldest writes, which the
+//! vector no longer lists.
 //!
 //! A node is the authority for the keys that it owns. If replication changes one of them, the node
 //! writes its own value again. The exception is a newer value that the node wrote itself and then lost
@@ -13,6 +14,7 @@
 mod clock;
 mod entry;
 mod fetch;
+mod horizon;
 mod names;
 mod pending;
 mod record;

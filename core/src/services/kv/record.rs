@@ -28,9 +28,22 @@ pub struct Record {
 }
 
 impl Record {
+    /// A record that is only for a backup.
+    pub(super) fn of_values(entries: Vec<Arc<Entry>>) -> Self {
+        Self {
+            entries,
+            ..Store::default().snapshot()
+        }
+    }
+
     /// Whether it holds the whole state, so that earlier records can be discarded.
     pub fn is_complete(&self) -> bool {
         self.is_complete
+    }
+
+    /// Whether it lists any write, even one whose entry is gone.
+    pub fn has_writes(&self) -> bool {
+        !self.runs.is_empty()
     }
 
     /// The entries that have a value, sorted by key.

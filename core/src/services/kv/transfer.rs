@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::clock::Stamp;
 use super::entry::Entry;
 use super::store::Store;
 use super::sync::{Cursor, Page, Part, Request, Step, Summary, send};
@@ -24,6 +25,14 @@ const PAGE_BYTES_MIN: usize = 8 << 10;
 const TRANSFERS_MAX: usize = 16;
 /// How long a transfer is kept without a request.
 const IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// The replica that answers a pull.
+#[derive(Clone, Copy)]
+pub(super) struct Source<'a> {
+    pub(super) store: &'a Store,
+    /// Whether it has once held all keys. If not, it cannot have deleted the values that it lacks.
+    pub(super) has_copy: bool,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Transfers(BTreeMap<NodeId, Transfer>);
@@ -43,7 +52,7 @@ impl Transfers {
     pub(super) fn on_pull(
         &mut self,
         cx: &mut Context,
-        store: &Store,
+        source: Source<'_>,
         (from, id): (NodeId, u32),
         request: &Request,
         cursor: Option<&Cursor>,
@@ -54,10 +63,10 @@ impl Transfers {
             return;
         }
         self.0.remove(&from);
-        if cursor.is_some_and(|cursor| !has_seen(store, cursor)) {
+        if cursor.is_some_and(|cursor| !has_seen(source.store, cursor)) {
             return send(cx, from, id, Step::CannotResume);
         }
-        let (parts, summary) = difference(store, request, cursor);
+        let (parts, summary) = difference(cx, source, request, cursor);
         let mut transfer = Transfer {
             id,
             unsent: parts.into_iter(),
@@ -129,10 +138,22 @@ fn has_seen(store: &Store, cursor: &Cursor) -> bool {
 }
 
 /// What the store has and the requester lacks.
-fn difference(store: &Store, request: &Request, cursor: Option<&Cursor>) -> (Vec<Part>, Summary) {
+fn difference(
+    cx: &Context,
+    Source { store, has_copy }: Source<'_>,
+    request: &Request,
+    cursor: Option<&Cursor>,
+) -> (Vec<Part>, Summary) {
     let mut runs = store.runs().clone();
     let missed_deletion = (runs.iter()).any(|(run, at)| !covers(&request.seen, *run, at.collected));
-    let lists_held = request.list_held || missed_deletion;
+    let has_forgotten_run = store.horizon(&cx.config).is_some_and(|horizon| {
+        let mut oldest = request
+            .seen
+            .keys()
+            .take_while(|run| horizon.is_after(**run));
+        oldest.any(|run| !runs.contains_key(run))
+    });
+    let lists_held = request.list_held || missed_deletion || has_forgotten_run;
     runs.retain(|run, at| lists_held || !covers(&request.seen, *run, at.seen));
     let part = |entry: &Arc<Entry>| {
         let is_in = |seen: &Seen| covers(seen, entry.dot.run, entry.dot.sequence);
@@ -146,7 +167,11 @@ fn difference(store: &Store, request: &Request, cursor: Option<&Cursor>) -> (Vec
     let parts = entries.filter_map(part).collect();
     let summary = Summary {
         runs,
-        floor: store.floor(),
+        floor: if has_copy {
+            store.floor()
+        } else {
+            Stamp::default()
+        },
         lists_held,
     };
     (parts, summary)

@@ -13,6 +13,8 @@ use ring::digest::{Context, SHA256};
 const LENGTH_BYTES: u64 = 8;
 const CHECKSUM_BYTES: u64 = 8;
 const CHUNK_BYTES: u64 = 32 << 10;
+/// So many zeros in a row are taken for a block that was never written. The fields of a record have fewer.
+const UNWRITTEN: [u8; 4] = [0; 4];
 
 pub(super) enum Frame {
     /// A record, and the size of its frame.
@@ -41,11 +43,9 @@ pub(super) fn read(input: &mut impl Read) -> io::Result<Frame> {
     let Ok(lengths) = read_up_to(input, LENGTH_BYTES)?.try_into() else {
         return Ok(Frame::Unfinished);
     };
-    let lengths = u64::from_le_bytes(lengths);
-    let (length, inverse) = (lengths as u32, (lengths >> 32) as u32);
-    if length != !inverse {
+    let Some(length) = length(lengths) else {
         return Ok(Frame::Damaged);
-    }
+    };
     let bytes = CHECKSUM_BYTES + u64::from(length);
     let mut rest = input.take(bytes);
     let expected = read_up_to(&mut rest, CHECKSUM_BYTES)?;
@@ -65,6 +65,22 @@ pub(super) fn read(input: &mut impl Read) -> io::Result<Frame> {
         Ok(record) if expected == checksum(hash) => Frame::Intact(record, LENGTH_BYTES + bytes),
         _ => Frame::Damaged,
     })
+}
+
+/// Whether the rest of a file, from a damaged frame on, is an append that a power loss has torn. Such a
+/// frame is the last, and has lost its header or has unwritten blocks.
+pub(super) fn is_torn(rest: &[u8]) -> bool {
+    let has_header = |bytes: &[u8]| bytes.first_chunk().copied().and_then(length).is_some();
+    let is_intact =
+        |mut bytes: &[u8]| has_header(bytes) && matches!(read(&mut bytes), Ok(Frame::Intact(..)));
+    (!has_header(rest) || rest.windows(UNWRITTEN.len()).any(|it| it == UNWRITTEN))
+        && !(1..rest.len()).any(|at| is_intact(&rest[at..]))
+}
+
+/// `None` if the length does not match its inverse.
+fn length(bytes: [u8; LENGTH_BYTES as usize]) -> Option<u32> {
+    let both = u64::from_le_bytes(bytes);
+    (both as u32 == !(both >> 32) as u32).then_some(both as u32)
 }
 
 /// Returns fewer bytes only at the end of the input.

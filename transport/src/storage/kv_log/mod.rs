@@ -9,6 +9,8 @@
 //! process and whenever the changes have outgrown the last snapshot. The file does not exist until
 //! the first key is written.
 //!
+//! The log also writes its [notes](super::kv_notes), in an order that never hides missing keys from a restart.
+//!
 //! An open file accepts writes after it was deleted, so each write also looks at the file's path.
 
 mod frame;
@@ -19,12 +21,14 @@ use std::iter::once;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use convoke_core::ClusterId;
 use convoke_core::services::Record;
+use convoke_core::{ClusterId, NodeName};
 
 use self::frame::Frame;
 use super::health::DataFile;
 use super::kv_backup::{self, Backup};
+use super::kv_notes::Notes;
+use super::missing_keys::{self, Kind, Trace};
 use super::{damaged, data_dir, whole_file};
 use crate::error::{StoreError, failed};
 use crate::filesystem;
@@ -49,6 +53,8 @@ pub(crate) struct KvLog {
     /// Bytes that may be appended before the next snapshot.
     room: usize,
     unwritten_backups: Vec<Backup>,
+    /// As they are on the disk.
+    notes: Notes,
 }
 
 /// A log and what it held.
@@ -56,7 +62,49 @@ pub(crate) struct Opened {
     pub(crate) log: KvLog,
     /// A complete record, unless there is no usable file.
     pub(crate) state: Option<Record>,
-    pub(crate) warning: Option<Warning>,
+    pub(crate) warnings: Vec<Warning>,
+    pub(crate) is_damaged: bool,
+    /// Whether `state` is in a backup already.
+    pub(crate) is_backed_up: bool,
+}
+
+impl Opened {
+    /// Notes the keys that a node without a state file must know of: those of its host's former names, and
+    /// its own, unless they belong to `cluster`. Blocks.
+    pub(crate) fn note_lost_state(
+        &mut self,
+        name: &NodeName,
+        cluster_name: &str,
+        cluster: Option<ClusterId>,
+    ) -> Result<(), StoreError> {
+        let dir = &self.log.dir;
+        let mut notes = self.log.notes.clone();
+        let files = &mut notes.missing.files;
+        match &self.state {
+            None => files.extend(missing_keys::former_directories(dir, name, cluster_name)),
+            Some(state) if self.log.cluster != cluster && has_cluster_keys(state) => {
+                let cause = "the keys were set aside, because the node has lost its cluster";
+                let backup = Backup::new(state.clone(), cause);
+                kv_backup::write(dir, &backup)?;
+                let kind = Kind::Backup;
+                files.extend(backup.path.get().cloned().map(|path| Trace { path, kind }));
+                self.is_backed_up = true;
+            }
+            Some(_) => {}
+        }
+        self.log.write_notes(notes)
+    }
+
+    /// Whether the node keeps the keys that it owned in its earlier runs.
+    pub(crate) fn has_past(&self) -> bool {
+        self.is_damaged || self.state.as_ref().is_some_and(Record::has_writes)
+    }
+
+    /// Whether the node starts as a holder of its cluster's keys.
+    pub(crate) fn holds_keys(&self) -> bool {
+        let has_values = |state: &Record| state.values().next().is_some();
+        self.log.notes.missing.is_empty() && self.state.as_ref().is_some_and(has_values)
+    }
 }
 
 impl KvLog {
@@ -68,29 +116,82 @@ impl KvLog {
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             opened => Some(read(&path, opened.map_err(failed("read", &path))?)?),
         };
-        let warning = found.as_ref().map(|found| keep_damaged(dir, found));
-        let warning = warning.transpose()?.flatten();
-        let (cluster, state) = found.and_then(|found| found.state).unzip();
-        let log = Self {
+        let dir = &std::path::absolute(dir).map_err(failed("read", dir))?;
+        let (notes, of_notes) = Notes::read(dir)?;
+        let mut log = Self {
             dir: dir.to_owned(),
-            cluster,
+            cluster: None,
             file: None,
             has_failed: false,
             room: usize::MAX,
             unwritten_backups: Vec::new(),
+            notes,
         };
+        let damage = found.as_ref().map(|found| log.keep_damaged(found));
+        let damage = damage.transpose()?.flatten();
+        let (cluster, state) = found.and_then(|found| found.state).unzip();
+        log.cluster = cluster;
         Ok(Opened {
             log,
             state,
-            warning,
+            is_damaged: damage.is_some(),
+            is_backed_up: false,
+            warnings: damage.into_iter().chain(of_notes).collect(),
         })
     }
 
-    /// What the log holds, if it is readable. A running node may have locked the directory. Blocks.
-    pub(super) fn peek(dir: &Path) -> Option<Record> {
+    /// Sets a damaged file aside, or copies it if a part stays in use. Returns the warning.
+    fn keep_damaged(&mut self, found: &Found) -> Result<Option<Warning>, StoreError> {
+        if found.state.is_some() && found.damage.is_none() {
+            return Ok(None);
+        }
+        let path = self.dir.join(FILE);
+        let bytes = whole_file::read(&path, FILE_BYTES_MAX)?.unwrap_or_default();
+        let offset = found.damage.filter(|_| found.state.is_some());
+        if offset
+            .and_then(|it| bytes.get(it as usize..))
+            .is_some_and(frame::is_torn)
+        {
+            return Ok(None);
+        }
+        // The note comes first, because a crash after the rename would leave no sign of the damage.
+        let copy = self.dir.join(damaged::name_for(&self.dir, FILE, &bytes));
+        let mut notes = self.notes.clone();
+        notes.missing.files.insert(Trace {
+            path: copy.clone(),
+            kind: Kind::DamagedLog,
+        });
+        self.write_notes(notes)?;
+        let Some(offset) = offset else {
+            let then = "the node waits for a member that has the keys";
+            return damaged::set_aside(&self.dir, FILE, &bytes, "no record is intact", then)
+                .map(Some);
+        };
+        // The next start must not find the same damage again.
+        self.room = 0;
+        let message = format!(
+            "{} is damaged at byte {offset}: the node waits for a member that has the later changes. The file was copied to {}",
+            path.display(),
+            damaged::copy(&self.dir, FILE, &bytes)?,
+        );
+        Ok(Some(Warning::DamagedFile { copy, message }))
+    }
+
+    pub(super) fn exists(dir: &Path) -> bool {
+        dir.join(FILE).is_file()
+    }
+
+    /// Whether the log is readable and has a cluster-wide key. A running node may have locked the
+    /// directory. Blocks.
+    pub(super) fn has_cluster_keys(dir: &Path) -> bool {
         let path = dir.join(FILE);
-        let (_, state) = read(&path, File::open(&path).ok()?).ok()?.state?;
-        Some(state)
+        let found = File::open(&path).ok().and_then(|it| read(&path, it).ok());
+        let state = found.and_then(|found| found.state);
+        state.is_some_and(|(_, state)| has_cluster_keys(&state))
+    }
+
+    pub(crate) fn notes(&self) -> &Notes {
+        &self.notes
     }
 
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
@@ -102,16 +203,38 @@ impl KvLog {
         self.has_failed || self.room == 0 || self.cluster.is_some_and(|stored| stored != cluster)
     }
 
-    /// Writes the backups and then the record. All are on the disk when it returns. Blocks.
+    /// Writes whatever has changed. All is on the disk when it returns. Blocks.
     pub(crate) fn write(
         &mut self,
         cluster: ClusterId,
         backups: Vec<Backup>,
-        record: &Record,
+        record: Option<&Record>,
+        notes: Notes,
     ) -> Result<(), StoreError> {
-        self.has_failed = true;
         self.unwritten_backups.extend(backups);
-        let mut file = self.file.take();
+        // If the notes fail, the record is lost too, and the next one must be a snapshot.
+        self.has_failed |= record.is_some();
+        if !notes.missing.is_empty() {
+            self.write_notes(notes.clone())?;
+        }
+        if let Some(record) = record {
+            self.write_record(cluster, record)?;
+        }
+        self.write_notes(notes)
+    }
+
+    fn write_notes(&mut self, notes: Notes) -> Result<(), StoreError> {
+        if notes != self.notes {
+            notes.write(&self.dir)?;
+            self.notes = notes;
+        }
+        Ok(())
+    }
+
+    /// Writes the backups and then the record.
+    fn write_record(&mut self, cluster: ClusterId, record: &Record) -> Result<(), StoreError> {
+        // A snapshot closes the old file first. SMB cannot replace an open file, and deletes it in the attempt.
+        let mut file = self.file.take().filter(|_| !record.is_complete());
         self.require_files()?;
         while let Some(backup) = self.unwritten_backups.first() {
             kv_backup::write(&self.dir, backup)?;
@@ -202,27 +325,9 @@ fn read(path: &Path, input: impl Read) -> Result<Found, StoreError> {
     })
 }
 
-/// Sets a damaged file aside, or copies it if a part stays in use. Returns the warning.
-fn keep_damaged(dir: &Path, found: &Found) -> Result<Option<Warning>, StoreError> {
-    let path = dir.join(FILE);
-    let bytes = || whole_file::read(&path, FILE_BYTES_MAX).map(Option::unwrap_or_default);
-    Ok(match (&found.state, found.damage) {
-        (Some(_), None) => None,
-        (Some(_), Some(offset)) => {
-            let copy = damaged::copy(dir, FILE, &bytes()?)?;
-            let message = format!(
-                "{} is damaged at byte {offset}: later changes are restored from other members if they have them. The file was copied to {copy}",
-                path.display(),
-            );
-            let copy = dir.join(copy);
-            Some(Warning::DamagedFile { copy, message })
-        }
-        (None, _) => {
-            let cause = "no record is intact";
-            let then = "the keys are restored from other members if they have them";
-            Some(damaged::set_aside(dir, FILE, &bytes()?, cause, then)?)
-        }
-    })
+/// The keys that a node owns do not count, because they stay with it.
+fn has_cluster_keys(state: &Record) -> bool {
+    state.values().any(|entry| entry.key().owner.is_none())
 }
 
 fn header(cluster: ClusterId) -> Vec<u8> {
@@ -301,8 +406,13 @@ mod tests {
             if log.needs_snapshot(cluster) {
                 machine.request_snapshot();
             }
-            log.write(cluster, Vec::new(), &machine.take_record().unwrap())
-                .unwrap();
+            log.write(
+                cluster,
+                Vec::new(),
+                machine.take_record().as_ref(),
+                Notes::default(),
+            )
+            .unwrap();
             std::fs::metadata(dir.join(FILE)).unwrap().len() as usize
         };
         values.map(write).collect()
@@ -341,7 +451,10 @@ mod tests {
             std::fs::write(&path, &bytes[..cut]).unwrap();
             let opened = KvLog::open(dir).unwrap();
             let whole = ends.iter().filter(|end| **end <= cut).count() as u8;
-            assert_eq!((stored(&opened), opened.warning), (Some(whole - 1), None));
+            assert_eq!(
+                (stored(&opened), opened.is_damaged),
+                (Some(whole - 1), false)
+            );
         }
         for (at, copy) in [
             (ends[0] + 1, "kv.log.damaged"),
@@ -353,11 +466,36 @@ mod tests {
             let opened = KvLog::open(dir).unwrap();
             assert_eq!(stored(&opened), Some(0));
             let offset = format!("at byte {}:", ends[0]);
-            assert!(opened.warning.unwrap().to_string().contains(&offset));
+            assert!(opened.warnings[0].to_string().contains(&offset));
             assert_eq!(std::fs::read(dir.join(copy)).unwrap(), damaged);
         }
         std::fs::write(&path, [MAGIC, &[2, 0, 0, 0]].concat()).unwrap();
         assert!(matches!(KvLog::open(dir), Err(StoreError::Newer { .. })));
+    }
+
+    #[test]
+    fn a_torn_append_is_no_damage_but_a_flipped_bit_in_the_last_record_is() {
+        let dir = tempfile::tempdir().unwrap();
+        let (dir, path) = (dir.path(), dir.path().join(FILE));
+        let ends = write_log(dir, (1..4).map(|n| vec![n; 2000]));
+        let bytes = std::fs::read(&path).unwrap();
+        let open = |change: &dyn Fn(&mut [u8])| {
+            let mut changed = bytes.clone();
+            change(&mut changed);
+            std::fs::write(&path, changed).unwrap();
+            let opened = KvLog::open(dir).unwrap();
+            (stored(&opened), opened.is_damaged)
+        };
+        for lost in [
+            ends[1]..ends[2],
+            ends[1]..ends[1] + 512,
+            ends[2] - 512..ends[2],
+        ] {
+            assert_eq!(open(&|it| it[lost.clone()].fill(0)), (Some(2), false));
+        }
+        assert_eq!(open(&|it| it[ends[1]..].fill(0xa5)), (Some(2), false));
+        assert_eq!(open(&|it| it[ends[2] - 500] ^= 1), (Some(2), true));
+        assert_eq!(open(&|it| it[ends[0]..][..512].fill(0)), (Some(1), true));
     }
 
     #[test]
@@ -370,7 +508,9 @@ mod tests {
         for damaged in cuts.chain([vec![0; bytes.len()]]) {
             std::fs::write(&path, &damaged).unwrap();
             let opened = KvLog::open(dir).unwrap();
-            assert!(opened.state.is_none() && opened.warning.is_some());
+            assert!(
+                opened.state.is_none() && opened.is_damaged && !opened.log.notes.missing.is_empty()
+            );
             assert!(opened.log.cluster().is_none() && !path.exists());
         }
     }
@@ -385,7 +525,9 @@ mod tests {
         body[key] = b'\n';
         std::fs::write(&path, fuzz_file(&[&body])).unwrap();
         let opened = KvLog::open(dir).unwrap();
-        assert!(opened.state.is_none() && opened.warning.is_some());
+        assert!(
+            opened.state.is_none() && opened.is_damaged && !opened.log.notes.missing.is_empty()
+        );
     }
 
     #[test]

@@ -1,12 +1,14 @@
 //! The local node: its view of the cluster, its details, and stopping it.
 
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, Uri};
 use axum::{Extension, Json};
 
+use super::parameters::Parameters;
 use crate::agent::api::access::Caller;
 use crate::agent::api::report;
 use crate::agent::api::service::Service;
+use crate::model::problem::Problem;
 use crate::model::{Details, Done, Status};
 
 /// Get the cluster as this node sees it
@@ -33,12 +35,25 @@ pub(in crate::agent::api) async fn node(State(service): State<Service>) -> Json<
 }
 
 /// Leave gracefully and exit, as on SIGTERM
-#[utoipa::path(post, path = "/v1/stop", responses(
+#[utoipa::path(post, path = "/v1/stop", params(
+    ("wait" = Option<bool>, Query, description = "Respond only when the node has handed its writes to another member, or has given up"),
+), responses(
     (status = 202, description = "The node is shutting down", body = Done),
+    (status = 409, description = "With `wait`: the node is shutting down, but its disk may have the only copy of some writes"),
 ))]
 pub(in crate::agent::api) async fn stop(
     State(service): State<Service>,
-) -> (StatusCode, Json<Done>) {
+    uri: Uri,
+) -> Result<(StatusCode, Json<Done>), Problem> {
+    let waits = Parameters::parse(&uri)?.one("wait", str::parse)? == Some(true);
     service.request_stop();
-    (StatusCode::ACCEPTED, super::cluster::done(true, Vec::new()))
+    if waits && service.drained().await {
+        let detail = format!(
+            "no other member has confirmed its writes, so {} may have the only copy: keep that \
+             directory, and start the node again when it can reach a member",
+            service.details.data_dir.display()
+        );
+        return Err(Problem::new(StatusCode::CONFLICT, "only-copy", detail));
+    }
+    Ok((StatusCode::ACCEPTED, super::cluster::done(true, Vec::new())))
 }

@@ -7,6 +7,8 @@ use super::{Replica, is_own, is_visible, report};
 use crate::services::context::Context;
 use crate::services::kv::entry::{Dot, Entry};
 use crate::services::kv::fetch::Difference;
+use crate::services::kv::horizon::Horizon;
+use crate::services::kv::record::Record;
 use crate::services::kv::sync::Summary;
 use crate::services::kv::{Conflict, KvChange};
 use crate::services::output::Output;
@@ -27,7 +29,14 @@ pub(super) struct Merging {
 impl Replica {
     pub(super) fn begin_merge(&mut self, cx: &mut Context, difference: Difference) {
         let mut entries = difference.entries;
-        entries.retain(|entry| !self.store.covers(entry.dot));
+        let horizon = self.store.horizon(&cx.config).filter(|_| self.has_copy);
+        let may_be_deleted = |entry: &Entry| {
+            horizon.is_some_and(|it| it.hides(entry))
+                && !entry.is_deletion()
+                && self.store.seen(entry.dot.run) == 0
+                && self.store.get(&entry.key).is_none()
+        };
+        entries.retain(|entry| !self.store.covers(entry.dot) && !may_be_deleted(entry));
         if self.has_room(cx, entries.iter()) {
             self.merging = Some(Merging {
                 size: (entries.len(), entries.iter().map(|it| it.bytes()).sum()),
@@ -44,7 +53,6 @@ impl Replica {
             return;
         };
         for entry in merging.unapplied.by_ref().take(STEP_ENTRIES) {
-            self.settle_returned(cx, &entry, &merging.summary);
             self.merge(cx, &entry);
         }
         if merging.unapplied.len() > 0 {
@@ -109,29 +117,14 @@ impl Replica {
         self.store.insert(entry.clone());
         let before = held.as_ref().and_then(|held| held.value.clone());
         if !is_own(cx, &entry.key) || self.was_lost(cx, entry, held.as_deref()) {
-            report(cx, entry, before.is_some());
-        } else if entry.value != before {
+            let was_visible = held.as_ref().is_some_and(|held| is_visible(cx, held));
+            report(cx, entry, was_visible);
+        } else if entry.value != before || (before.is_some() && !self.recovers_owned) {
+            // Members show only the values that a new owner has written itself.
             self.commit(cx, entry.key.clone(), before);
         }
         if let Some(held) = &held {
             report_conflict(cx, held, entry);
-        }
-    }
-
-    /// Beyond both `writers_max` and `tombstones_max`, a deleted value can return to a peer that has collected
-    /// its tombstone. That peer has seen the deletion, and never fetches it again. The tombstone must give way
-    /// here too, or the two would disagree for good. Only an owner knows that it may repeat the deletion.
-    fn settle_returned(&mut self, cx: &mut Context, entry: &Entry, peer: &Summary) {
-        if !peer.lists_held || entry.is_deletion() || self.run_count() < cx.config.writers_max {
-            return;
-        }
-        let has_returned = self.store.get(&entry.key).is_some_and(|held| {
-            held.is_deletion() && held.rank() > entry.rank() && has_seen(peer, held.dot)
-        });
-        if has_returned && is_own(cx, &entry.key) {
-            self.commit(cx, entry.key.clone(), None);
-        } else if has_returned {
-            self.store.remove(&entry.key);
         }
     }
 
@@ -142,17 +135,26 @@ impl Replica {
         entry.writer == cx.me && self.recovers_owned && held.is_none_or(is_older)
     }
 
-    /// Drops the values that the peer has seen and no longer holds.
+    /// Drops the values that the peer does not hold, and has seen or may have forgotten.
     fn drop_deleted(&mut self, cx: &mut Context, held: &BTreeSet<Dot>, summary: &Summary) {
-        let is_deleted = |dot: &Dot| has_seen(summary, *dot) && !held.contains(dot);
-        let deleted = self.store.values("").filter(|entry| is_deleted(&entry.dot));
-        for entry in deleted.cloned().collect::<Vec<_>>() {
+        let horizon = Horizon::of(&summary.runs, summary.floor, &cx.config);
+        let is_hidden = |entry: &Entry| horizon.is_some_and(|it| it.hides(entry));
+        let is_deleted = |entry: &&Arc<Entry>| {
+            let is_forgotten = is_hidden(entry) && !summary.runs.contains_key(&entry.dot.run);
+            (has_seen(summary, entry.dot) || is_forgotten) && !held.contains(&entry.dot)
+        };
+        let mut deleted: Vec<_> = self.store.values("").filter(is_deleted).cloned().collect();
+        for entry in &deleted {
             self.store.remove(&entry.key);
             if is_own(cx, &entry.key) {
                 self.commit(cx, entry.key.clone(), entry.value.clone());
-            } else if is_visible(cx, &entry.key) {
+            } else if is_visible(cx, entry) {
                 cx.emit(Output::Kv(KvChange::Deleted(entry.key.clone())));
             }
+        }
+        deleted.retain(|entry| entry.key.owner.is_none() && is_hidden(entry));
+        if !deleted.is_empty() {
+            cx.emit(Output::SetAside(Record::of_values(deleted)));
         }
     }
 }
