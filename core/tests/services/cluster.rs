@@ -35,7 +35,7 @@ pub(crate) struct Node {
     pub(crate) bytes_received: usize,
     instance: Instance,
     announces_keys: bool,
-    is_new: bool,
+    pub(crate) is_new: bool,
     /// The values that the node has moved to backups.
     pub(crate) set_aside: Vec<Vec<u8>>,
     pub(crate) disk: Vec<Vec<u8>>,

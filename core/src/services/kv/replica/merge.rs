@@ -58,6 +58,7 @@ impl Replica {
         if merging.unapplied.len() > 0 {
             return self.merging = Some(merging);
         }
+        self.has_fetched = true;
         self.store.raise_floor(merging.summary.floor);
         for (run, progress) in &merging.summary.runs {
             self.store.advance(*run, *progress);
