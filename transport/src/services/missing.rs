@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use convoke_core::NodeName;
+use convoke_core::release::Announcement;
 use convoke_core::services::{Phase, may_hold_keys};
 use tokio::time::sleep;
 
@@ -33,8 +34,29 @@ impl Task {
                 missing.holders.insert(holder.name.clone());
             }
         }
-        self.machine.set_keys_missing(!missing.is_empty());
+        let needs_witness = !self.machine.has_copy() && missing.holders.is_empty();
+        self.witness = needs_witness.then(|| witness(view)).flatten();
+        (self.machine).set_keys_missing(!missing.is_empty() || self.witness.is_some());
     }
+
+    /// Whether to announce that keys are missing. That lasts until the node has them, so that a member
+    /// sees no gap before it lists the returned holder. A witness is not passed on, or two nodes could wait
+    /// for each other.
+    pub(super) fn lacks_keys(&self, is_announced: bool) -> bool {
+        !self.disk.notes.missing.holders.is_empty()
+            && (is_announced || !self.links.view().has_holder())
+    }
+}
+
+/// Another running member that announces that it lacks keys.
+fn witness(view: &View) -> Option<NodeName> {
+    let is_witness = |it: &&MemberView| {
+        Announcement::parse(&it.profile().version).words.lacks_keys
+            && it.state.is_running()
+            && it.name != view.local
+    };
+    let witnesses = view.unordered_members().filter(is_witness);
+    witnesses.map(|it| &it.name).min().cloned()
 }
 
 impl Handle {
@@ -66,7 +88,7 @@ impl Handle {
     }
 
     async fn drop_removed_evidence(&self) -> Result<(), ServiceError> {
-        let MissingKeys { holders, files } = self.links.status.borrow().missing.clone();
+        let MissingKeys { holders, files, .. } = self.links.status.borrow().missing.clone();
         let shared = &self.links.shared;
         let view = self.links.view();
         let unlisted = holders.into_iter().filter(|it| view.member(it).is_none());

@@ -84,6 +84,8 @@ pub(super) struct Task {
     outline: (bool, bool),
     /// Whether the node had reached its cluster in that view, so that the list has every running owner.
     has_reached: bool,
+    /// See [`MissingKeys::witness`].
+    pub(super) witness: Option<NodeName>,
     /// Held by the callers that wait for a handoff.
     handoff: Weak<()>,
     overflow_log_due: Instant,
@@ -110,6 +112,7 @@ impl Task {
             members_due: Instant::ORIGIN,
             outline: (false, false),
             has_reached: false,
+            witness: None,
             handoff: Weak::new(),
             overflow_log_due: Instant::ORIGIN,
             asking: BTreeMap::new(),
@@ -149,6 +152,7 @@ impl Task {
             fetch.follow(shared.now(), self.machine.lifecycle().phase);
             let keys = KeyState {
                 holds_keys: self.machine.holds_keys(),
+                lacks_keys: self.lacks_keys(announced.is_some_and(|it: KeyState| it.lacks_keys)),
                 is_unready: fetch == Fetch::Overdue,
             };
             if announced.replace(keys) != Some(keys) {
@@ -188,6 +192,7 @@ impl Task {
         self.execute_outputs();
         if self.machine.has_copy() {
             self.disk.notes.missing = MissingKeys::default();
+            self.witness = None;
         }
         // Update the counts first, so that a node that reports being ready also reports its keys.
         {
@@ -197,7 +202,10 @@ impl Task {
         let mut status = Status {
             lifecycle: self.machine.lifecycle(),
             has_reached: self.has_reached,
-            missing: self.disk.notes.missing.clone(),
+            missing: MissingKeys {
+                witness: self.witness.clone(),
+                ..self.disk.notes.missing.clone()
+            },
             ..Status::default()
         };
         if status.lifecycle.phase == Phase::Draining || self.handoff.strong_count() > 0 {

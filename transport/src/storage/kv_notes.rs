@@ -68,3 +68,50 @@ impl Notes {
         self
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::missing_keys::Kind;
+
+    /// Every later version must read this.
+    const STORED: &str = concat!(
+        r#"{"missing":{"holders":["b@10.0.0.2"],"files":["#,
+        r#"{"path":"/volume/a@old","kind":{"directory":{"node":"a@old","cluster":"shop"}}},"#,
+        r#"{"path":"kv-backup-1.json","kind":"backup"},"#,
+        r#"{"path":"kv.log.damaged","kind":"damaged_log"}]},"#,
+        r#""receipt":18446744073709551615}"#,
+        "\n"
+    );
+
+    #[test]
+    fn the_stored_format_is_read_and_written_and_follows_its_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        let dir = dir.path();
+        let _lock = data_dir::lock(dir).unwrap();
+        fs::write(dir.join(FILE), STORED).unwrap();
+        let former = Kind::Directory {
+            node: "a@old".parse().unwrap(),
+            cluster: "shop".into(),
+        };
+        let files = [
+            ("/volume/a@old".into(), former),
+            (dir.join("kv-backup-1.json"), Kind::Backup),
+            (dir.join("kv.log.damaged"), Kind::DamagedLog),
+        ];
+        let notes = Notes {
+            missing: MissingKeys {
+                holders: ["b@10.0.0.2".parse().unwrap()].into(),
+                files: files.map(|(path, kind)| Trace { path, kind }).into(),
+                witness: None,
+            },
+            receipt: Some(u64::MAX),
+        };
+        assert_eq!(Notes::read(dir).unwrap(), (notes.clone(), None));
+
+        Notes::default().write(dir).unwrap();
+        assert!(!dir.join(FILE).exists());
+        notes.write(dir).unwrap();
+        assert_eq!(fs::read_to_string(dir.join(FILE)).unwrap(), STORED);
+    }
+}

@@ -25,6 +25,9 @@ pub struct MissingKeys {
     /// Some of the members that have announced keys.
     pub(crate) holders: BTreeSet<NodeName>,
     pub(crate) files: BTreeSet<Trace>,
+    /// A running member that waits for a holder which this node does not know.
+    #[serde(skip)]
+    pub(crate) witness: Option<NodeName>,
 }
 
 /// A file that shows that there were keys.
@@ -48,7 +51,13 @@ pub(super) enum Kind {
 
 impl MissingKeys {
     pub(crate) fn is_empty(&self) -> bool {
-        self.holders.is_empty() && self.files.is_empty()
+        self.holders.is_empty() && self.files.is_empty() && self.witness.is_none()
+    }
+
+    /// The members that the remedy advises removing.
+    #[doc(hidden)]
+    pub fn holders(&self) -> impl Iterator<Item = &NodeName> {
+        self.holders.iter()
     }
 
     /// What the node knows.
@@ -57,7 +66,10 @@ impl MissingKeys {
             let names: Vec<_> = self.holders.iter().map(NodeName::as_str).collect();
             format!("it has never received those of {}", names.join(", "))
         });
-        let causes: Vec<_> = self.files.iter().map(Trace::cause).chain(holders).collect();
+        let witness = self.witness.as_ref();
+        let witness = witness.map(|it| format!("{it} waits for those of a member that is down"));
+        let files = self.files.iter().map(Trace::cause);
+        let causes: Vec<_> = files.chain(holders).chain(witness).collect();
         format!(
             "this node cannot tell which keys exist: {}",
             causes.join(", and ")
@@ -76,6 +88,8 @@ impl MissingKeys {
             };
             steps.push(format!("To go on without them, {remove}"));
         }
+        let witness = self.witness.as_ref();
+        steps.extend(witness.map(|it| format!("To go on without them, follow the remedy on {it}")));
         steps.join(". ")
     }
 }

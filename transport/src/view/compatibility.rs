@@ -24,6 +24,7 @@ fn announced_versions_match_the_release() {
             keys: KeyState {
                 holds_keys,
                 is_unready,
+                ..KeyState::default()
             },
             withdrawal: (!is_unready).then_some(reason),
             ..LocalState::default()
@@ -54,7 +55,7 @@ fn the_versions_of_workers_match_the_release() {
         let local_state = LocalState {
             keys: KeyState {
                 holds_keys,
-                is_unready: false,
+                ..KeyState::default()
             },
             withdrawal,
             is_worker: true,

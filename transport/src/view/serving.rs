@@ -68,6 +68,8 @@ pub(crate) struct LocalState {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyState {
     pub(crate) holds_keys: bool,
+    /// See [`Words::lacks_keys`].
+    pub(crate) lacks_keys: bool,
     pub(crate) is_unready: bool,
 }
 
@@ -80,6 +82,7 @@ impl LocalState {
             is_worker: self.is_worker,
             pause: self.pause,
             is_new: self.is_new,
+            lacks_keys: self.keys.lacks_keys,
             holds_keys: self.keys.holds_keys,
         };
         words.version()
@@ -108,6 +111,7 @@ mod tests {
             {
                 let keys = KeyState {
                     holds_keys,
+                    lacks_keys: !holds_keys,
                     is_unready,
                 };
                 let version = LocalState {

@@ -73,8 +73,15 @@ pub(super) fn is_torn(rest: &[u8]) -> bool {
     let has_header = |bytes: &[u8]| bytes.first_chunk().copied().and_then(length).is_some();
     let is_intact =
         |mut bytes: &[u8]| has_header(bytes) && matches!(read(&mut bytes), Ok(Frame::Intact(..)));
-    (!has_header(rest) || rest.windows(UNWRITTEN.len()).any(|it| it == UNWRITTEN))
+    ((!has_header(rest) && !has_half_a_header(rest))
+        || rest.windows(UNWRITTEN.len()).any(|it| it == UNWRITTEN))
         && !(1..rest.len()).any(|at| is_intact(&rest[at..]))
+}
+
+/// Whether the length or its inverse fits a frame that ends with the file. A torn append loses both.
+fn has_half_a_header(rest: &[u8]) -> bool {
+    let length = (rest.len() as u64).wrapping_sub(LENGTH_BYTES + CHECKSUM_BYTES) as u32;
+    rest.starts_with(&length.to_le_bytes()) || rest.get(4..8) == Some(&(!length).to_le_bytes())
 }
 
 /// `None` if the length does not match its inverse.

@@ -494,7 +494,9 @@ mod tests {
             assert_eq!(open(&|it| it[lost.clone()].fill(0)), (Some(2), false));
         }
         assert_eq!(open(&|it| it[ends[1]..].fill(0xa5)), (Some(2), false));
-        assert_eq!(open(&|it| it[ends[2] - 500] ^= 1), (Some(2), true));
+        for at in [ends[1], ends[1] + 4, ends[1] + 8, ends[2] - 500] {
+            assert_eq!(open(&|it| it[at] ^= 1), (Some(2), true), "{at}");
+        }
         assert_eq!(open(&|it| it[ends[0]..][..512].fill(0)), (Some(1), true));
     }
 

@@ -3,6 +3,7 @@
 
 mod arrivals;
 mod histories;
+mod keys;
 mod removal;
 mod sheet;
 mod starts;

@@ -18,7 +18,7 @@ use super::{Setup, cases, is_ready, keep_restarting, settle};
 use crate::common::{address, ms, secs};
 
 /// A founder waits 0.5 s for its turn, and repeats its request if a member knows more than it does.
-const FIRST_START: Duration = secs(2);
+pub(super) const FIRST_START: Duration = secs(2);
 
 /// Resolves only the names of nodes that have started, as the DNS of Docker Compose does.
 #[derive(Debug, Default)]

@@ -1,16 +1,9 @@
 //! The key-value state: replication, storage and changes of cluster.
 
-use convoke::{Node, ServiceError};
+use convoke::ServiceError;
 
+use super::keys::keys;
 use crate::common::*;
-
-async fn keys(node: &Node) -> Vec<String> {
-    let entries = node.kv().list("").await.unwrap();
-    entries
-        .iter()
-        .map(|entry| entry.key().name.to_string())
-        .collect()
-}
 
 #[tokio::test(start_paused = true)]
 async fn unused_services_send_nothing_and_write_no_file() {

@@ -144,7 +144,7 @@ async fn a_stop_after_a_leave_reports_an_only_copy_only_if_the_former_cluster_ma
         })
         .await;
         nodes[1].kv().put("before", "").await.unwrap();
-        nodes[1].leave().await.unwrap();
+        nodes[1].leave_without_handoff().await.unwrap();
         if writes_later {
             nodes[1].kv().put("after", "").await.unwrap();
         }

@@ -5,9 +5,14 @@ mod calls;
 mod embedding;
 #[cfg(feature = "tower")]
 mod endpoints;
+mod key_histories;
+mod keys;
 mod kv;
 mod lifecycle;
 mod messages;
+mod missing_keys;
+mod only_copy;
 mod sharded_cache;
 mod sharding;
 mod takeover;
+mod whole_keys;

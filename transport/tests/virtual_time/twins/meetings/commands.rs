@@ -43,7 +43,7 @@ async fn a_member_without_discovery_moves_alone() {
         (Target::Left, true, "Replaced: AB=b aa=a"),
         (Target::Last, true, "Replaced: AB=b aa=a"),
         (Target::Solo, true, "Replaced: AB=b aa=a"),
-        (Target::Waiting, true, "Replaced: AB=b! aa=a"),
+        (Target::Waiting, false, "Replaced: AB=-! aa=a"),
         (Target::Cluster, true, "Replaced: ABbb=b aa=a"),
     ];
     check(Asker::Manual, &rows).await;
@@ -54,7 +54,7 @@ const WITH_DISCOVERY: [Row; 10] = [
     (Target::Fresh, true, "Refused: Aaa=a B=b"),
     (Target::Solo, false, "Kept: AaaB=a"),
     (Target::Solo, true, "Refused: Aaa=a B=b"),
-    (Target::Waiting, true, "Kept: AaaB=a"),
+    (Target::Waiting, false, "Kept: AaaB=a"),
     (Target::Left, true, "Refused: Aaa=a B=b"),
     (Target::Removed, false, "Refused: Aaa=a B=-!"),
     (Target::Last, true, "Replaced: AB=b aa=a"),
