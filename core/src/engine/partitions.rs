@@ -23,6 +23,10 @@ impl Engine {
             suspected: cx.requests.suspected_for(now),
             agreed: self.anti_entropy.do_most_agree(cx),
         };
+        // A policy that counts members restores the node when the partition ends.
+        if self.quorum.down().is_none() {
+            self.partitions.dismiss_straggler(cx);
+        }
         let assessment = self
             .partitions
             .assess(cx, connectivity, self.lifecycle.is_catching_up());

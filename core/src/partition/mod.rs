@@ -14,6 +14,7 @@ mod isolation;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use crate::config::SplitBrain;
 use crate::context::{Context, Timer};
 use crate::member::{Fingerprint, Instance, Profile};
 use crate::message::Failed;
@@ -281,6 +282,15 @@ impl Partitions {
             was_dirty,
             began_reach_check: classifier.is_checking_reach() && !was_checking,
         }
+    }
+
+    /// Ends a partition of which only one silent member remains. The split-brain policy decides first.
+    pub(crate) fn dismiss_straggler(&mut self, cx: &Context<'_>) {
+        let mut wait = cx.config.suspicion_max;
+        if cx.config.split_brain != SplitBrain::Off {
+            wait += cx.config.stable_after;
+        }
+        self.classifier.dismiss_straggler(wait, cx.now);
     }
 
     /// Reclassifies as crashed the lost members whose addresses other members have taken.

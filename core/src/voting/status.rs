@@ -19,6 +19,8 @@ const NAMES_SHOWN_MAX: usize = 8;
 pub struct QuorumStatus {
     pub(super) set: Option<Arc<VoterSet>>,
     pub(super) missing: Seats,
+    /// The voters that an operator has removed without quorum. They keep their seats until the next vote.
+    pub(super) removed: Seats,
     pub(super) unwritable: Seats,
     /// The voters that are healthy and can write.
     pub(super) working: Seats,
@@ -96,8 +98,16 @@ impl QuorumStatus {
             .map(|voter| &voter.name)
     }
 
-    /// The voters that are not on this node's side, sorted.
+    /// The voters that are not on this node's side, sorted. One that was removed without quorum is among
+    /// them until the others have voted it out.
     pub fn unreachable(&self) -> Vec<NodeName> {
+        let all = self.set.as_ref().map(|set| set.all()).unwrap_or_default();
+        self.names(all.without(all.without(self.missing).without(self.removed)))
+    }
+
+    /// The unreachable voters that still count towards quorum, sorted.
+    #[doc(hidden)]
+    pub fn missing(&self) -> Vec<NodeName> {
         self.names(self.missing)
     }
 

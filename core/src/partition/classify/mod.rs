@@ -14,7 +14,8 @@
 //!
 //! It is not reported if the member was reaped meanwhile, or if another partition had ended less than
 //! `suspicion_max` before it fell silent, because the others cannot tell that from a pause. A member
-//! whose address another has taken is an ordinary failure.
+//! whose address another has taken is an ordinary failure. So is the only member that is still silent
+//! `suspicion_max` after the others have returned: it has probably died during the partition.
 //!
 //! The first report of a partition waits for no agreement. More members may be lost afterwards, and the
 //! nodes of a side should all report the same ones. The report that a partition has grown therefore
@@ -369,6 +370,16 @@ impl Classifier {
         }
     }
 
+    /// Makes the last lost member an ordinary failure, once the others have been back for `wait`.
+    pub(crate) fn dismiss_straggler(&mut self, wait: Duration, now: Instant) {
+        let has_settled = |open: &Active| !open.back.is_empty() && now.since(open.changed) >= wait;
+        let is_due = !self.dirty && self.open.as_ref().is_some_and(has_settled);
+        if is_due && self.lost.len() == 1 && !self.is_isolated() {
+            self.lost.clear();
+            self.dirty = true;
+        }
+    }
+
     /// Records a packet from a failed member, which is then told to refute.
     pub(crate) fn on_packet(&mut self, id: NodeId, now: Instant) {
         if self.silent.contains_key(&id) && !self.heard.contains(&id) {
@@ -560,7 +571,9 @@ impl Classifier {
         let given_up = open.affected.len() - open.back.len();
         let transition = if was_alone || open.back.len() >= given_up {
             let others = open.sides.len().max(1);
-            let lasted = now.since(open.since);
+            // The wait for members that never returned is not part of the partition.
+            let ended = open.returned.filter(|_| given_up > 0).unwrap_or(now);
+            let lasted = ended.since(open.since);
             let sides = 1 + others;
             Transition::Healed { lasted, sides }
         } else {

@@ -108,7 +108,9 @@ impl VotingState {
         me: NodeId,
         awaited: Option<NoQuorum>,
     ) -> QuorumStatus {
+        let set = self.record.set().filter(|_| self.tally.is_overridden());
         let mut status = QuorumStatus {
+            removed: set.map_or_else(Seats::default, |set| set.all().without(self.tally.base())),
             set: self.record.set().cloned(),
             missing: self.outcome.missing,
             unwritable: self.outcome.unwritable,
@@ -130,9 +132,9 @@ impl VotingState {
             }
             Basis::Bootstrap | Basis::Joined => Some(NoQuorum::NoVoterSet),
             Basis::Voters(_) if self.outcome.doubtful => {
-                Some(NoQuorum::Unconfirmed(status.unreachable()))
+                Some(NoQuorum::Unconfirmed(status.missing()))
             }
-            Basis::Voters(_) => Some(NoQuorum::VotersUnreachable(status.unreachable())),
+            Basis::Voters(_) => Some(NoQuorum::VotersUnreachable(status.missing())),
         };
         status
     }

@@ -179,6 +179,32 @@ fn a_side_agrees_on_the_partition_and_on_the_number_of_sides() {
 }
 
 #[test]
+fn a_member_that_died_during_a_cut_neither_hides_nor_lengthens_the_heal() {
+    for seed in 0..4 {
+        let mut world = settled(seed, 6, Config::lan());
+        world.network.cut_into(&[group(0, 4), group(4, 6)]);
+        world.run_for(s(40));
+        world.crash(5);
+        let mended = world.now;
+        world.network.mend();
+        world.run_for(s(30));
+        (0..5).for_each(|n| assert!(world.nodes[n].engine().partition().is_none(), "n{n}"));
+        world.start(5);
+        world.run_for(s(30));
+        for n in 0..4 {
+            let events = world.nodes[n].events.iter().filter(|(at, _)| *at >= mended);
+            let heals = events.filter_map(|(_, event)| match event {
+                Event::PartitionHealed { lasted, sides } => Some((*lasted, *sides)),
+                _ => None,
+            });
+            let heals: Vec<_> = heals.collect();
+            let is_true = matches!(heals[..], [(lasted, 2)] if (s(28)..s(45)).contains(&lasted));
+            assert!(is_true, "seed {seed}, n{n}: {heals:?}");
+        }
+    }
+}
+
+#[test]
 fn two_isolated_nodes_that_meet_list_all_unreachable_members() {
     for seed in 0..40 {
         let mut world = settled(seed, 5, Config::lan());

@@ -548,3 +548,22 @@ fn a_scaled_down_side_goes_down_in_time_after_its_first_failure() {
     let report = partitions(1_000_000_000_553, Rule::Voting);
     assert_eq!(report.violation, None, "{}", report.log);
 }
+
+#[test]
+fn a_voter_that_was_removed_without_quorum_is_unreachable_but_not_awaited() {
+    let mut world = settled(1, 5, Config::lan());
+    (1..5).for_each(|node| world.crash(node));
+    world.run_for(s(30));
+    let removed = world.nodes[1].name.clone();
+    let removal = world.tell(0, |engine, now| {
+        engine.remove_without_quorum(now, &removed, None)
+    });
+    removal.unwrap();
+    world.run_for(s(5));
+    let status = world.nodes[0].engine().quorum_status();
+    assert_eq!(status.voters().count() - status.unreachable().len(), 1);
+    let Some(NoQuorum::VotersUnreachable(awaited)) = status.reason() else {
+        panic!("{status:?}");
+    };
+    assert!(awaited.len() == 3 && !awaited.contains(&removed));
+}
