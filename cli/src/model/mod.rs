@@ -34,7 +34,7 @@ pub(crate) use self::operations::{
     DID_YOU_MEAN, DiscoveryAction, DiscoveryRequest, Done, FingerprintOf, Fingerprints,
     NodeRequest, OUTVOTED, RemovalOutcome, RemovalsRequest, SeedStanding, SeedState, UNCONFIRMED,
 };
-pub(crate) use self::status::{Cluster, Forgotten, Member, Partition, Status};
+pub(crate) use self::status::{Cluster, Forgotten, Member, Partition, Place, Status, place};
 
 /// Formats a time in UTC, with milliseconds.
 pub(crate) fn rfc3339(at: SystemTime) -> String {

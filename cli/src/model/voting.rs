@@ -16,6 +16,7 @@ pub(crate) struct Voting {
     /// The version of the voter set; null while the node has none.
     pub(crate) epoch: Option<u64>,
     pub(crate) voters: usize,
+    /// Includes a voter that was removed without quorum, until the others have voted it out.
     #[schema(value_type = Vec<String>)]
     pub(crate) unreachable: Vec<NodeName>,
     /// The voters that have reported a failing disk.

@@ -217,7 +217,7 @@ impl Policy {
             Some(_) => Err(Problem::new(
                 StatusCode::UNAUTHORIZED,
                 "wrong-token",
-                "the bearer token matches neither http.token_file nor http.read_token_file nor http.service_token_file of this node",
+                "the token is wrong, so nothing has changed: it may have been replaced, or belong to another node",
             )),
         }
     }

@@ -8,7 +8,7 @@ use tracing::info;
 
 use crate::model::Interest;
 use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED, Leader};
-use crate::model::{Detail, EventObject};
+use crate::model::{Detail, EventObject, Place, place};
 
 /// Up to this size, every member that is not a worker has a vote, and so knows the leaders.
 const ALL_VOTING_MAX: usize = convoke_core::voting::VOTERS_MAX;
@@ -33,12 +33,15 @@ pub(crate) async fn observe(node: Node, interest: Interest) {
 
 /// The leader changes from now on, until the node stops.
 pub(super) fn changes(node: &Node, interest: Interest) -> BoxStream<'static, EventObject> {
-    let mut known = Leader::all(&node.elections().leaders);
+    let here = place(&node.view());
+    let leaders = Leader::all(&node.elections().leaders);
+    let mut known = leaders.into_iter().map(|leader| (leader, here)).collect();
     let observer = (interest != Interest::None)
         .then(|| AbortOnDropHandle::new(tokio::spawn(observe(node.clone(), interest))));
+    let local = node.clone();
     let events = node.election_changes().flat_map(move |now| {
         let _observer = &observer;
-        stream::iter(update(&mut known, &now))
+        stream::iter(update(&mut known, &now, &local.view()))
     });
     events.boxed()
 }
@@ -59,20 +62,33 @@ pub(crate) fn log(node: &Node) {
     ));
 }
 
-/// Updates `known` and returns the events for its changes. A leader that is missing from an
-/// incomplete list is not reported as ended.
-fn update(known: &mut Vec<Leader>, now: &Elections) -> Vec<EventObject> {
+/// Updates `known`, which has each leader with its cluster, and returns the events for its changes. A
+/// leader that is missing from an incomplete list is not reported as ended. Neither is one in a cluster
+/// that this node has left, because it goes on leading there.
+fn update(known: &mut Vec<(Leader, Place)>, now: &Elections, view: &View) -> Vec<EventObject> {
+    let here = place(view);
+    let is_running = |leader: &Leader| {
+        let holder = view.member(&leader.holder);
+        holder.is_some_and(|holder| holder.state.is_running())
+    };
+    known.retain_mut(|(leader, cluster)| {
+        // A join can also keep the node with its members, as when it merges two sides.
+        if is_running(leader) {
+            *cluster = here;
+        }
+        *cluster == here
+    });
     let listed = Leader::all(&now.leaders);
-    let has_ended = |leader: &mut Leader| {
+    let has_ended = |(leader, _): &mut (Leader, Place)| {
         let current = listed.iter().find(|it| it.name == leader.name);
         current.map_or(now.is_complete, |current| current != leader)
     };
     let ended = known.extract_if(.., has_ended);
-    let mut events = Vec::from_iter(ended.map(|leader| event(LEADER_ENDED, &leader)));
+    let mut events: Vec<_> = ended.map(|(it, _)| event(LEADER_ENDED, &it)).collect();
     for leader in listed {
-        if !known.contains(&leader) {
+        if !known.iter().any(|(it, _)| *it == leader) {
             events.push(event(LEADER_ELECTED, &leader));
-            known.push(leader);
+            known.push((leader, here));
         }
     }
     events

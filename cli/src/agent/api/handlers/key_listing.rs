@@ -32,6 +32,7 @@ pub(super) async fn respond(node: Node, uri: &Uri) -> Result<Response, Problem> 
         node,
         prefix: parameters.one("prefix", str::parse)?.unwrap_or_default(),
         owner: parameters.one("owner", local_name)?,
+        owned: parameters.one("owned", str::parse)?,
         after,
         last: None,
         rest: Vec::new().into_iter(),
@@ -56,6 +57,7 @@ struct KeyListing {
     node: Node,
     prefix: String,
     owner: Option<NodeName>,
+    owned: Option<bool>,
     after: Cursor,
     /// The last key of this page, if another page follows.
     last: Option<Key>,
@@ -83,6 +85,9 @@ impl KeyListing {
     async fn matching(&self, kv: Kv<'_>) -> Result<Vec<Arc<Entry>>, Problem> {
         let mut entries = kv.list(&self.prefix).await?;
         entries.retain(|entry| self.owner.is_none() || entry.key().owner == self.owner);
+        if let Some(owned) = self.owned {
+            entries.retain(|entry| entry.key().owner.is_some() == owned);
+        }
         Ok(entries)
     }
 }

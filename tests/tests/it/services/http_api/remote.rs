@@ -31,7 +31,7 @@ fn another_host_needs_a_token_for_everything_but_the_probes() {
         .expect_complaint(&["needs a bearer token", "--token-file"]);
     call(&private.http_token(), &["members"])
         .expect_code(1)
-        .expect_complaint(&["matches neither"]);
+        .expect_complaint(&["the token is wrong", "nothing has changed"]);
     call(&reader, &["stop"])
         .expect_code(1)
         .expect_complaint(&["read-only"]);
