@@ -1,10 +1,10 @@
 // Banners: a lost connection, and the conditions that the node reports.
 
-import { commandButton } from "./commands.js";
+import { canLeave, commandButton } from "./commands.js";
 import { conditionCards } from "./conditions.js";
 import { byId, html, render } from "./dom.js";
 import { sortNaturally } from "./fleet.js";
-import { clock, count, icon, memberLink, printable } from "./format.js";
+import { clock, count, icon, memberLink, printable, withCode } from "./format.js";
 
 /** @import { Member, Partition, Status } from "./api.js" */
 
@@ -24,6 +24,8 @@ export function renderConnection({ connection, reason, status, updatedAt }) {
   byId("connection", HTMLElement).className = `pill ${isLive ? "alive" : "failed"}`;
   const cluster = byId("cluster", HTMLElement);
   cluster.hidden = !status;
+  byId("join", HTMLElement).hidden = !status;
+  byId("leave", HTMLElement).hidden = !status || !canLeave(status);
   cluster.classList.toggle("stale", !isLive);
   document.title = `${isLive && status ? printable(status.cluster.name) : CONNECTIONS[connection]} · Convoke`;
 
@@ -52,7 +54,7 @@ function banner(title, text, extra) {
     "div",
     { class: "alert" },
     html("h2", { class: "failed" }, title),
-    html("p", {}, printable(text)),
+    html("p", {}, ...withCode(text)),
     extra,
   );
 }
@@ -65,7 +67,7 @@ function sides({ unreachable }, members) {
   );
   return html(
     "div",
-    { class: "sides" },
+    { class: "sides", "data-key": "sides" },
     side(
       "This side",
       "alive",

@@ -1,7 +1,8 @@
 // The node's HTTP API: response types, requests and the event stream.
 
 /**
- * @typedef {"alive" | "suspect" | "failed" | "left"} State
+ * @typedef {"alive" | "suspect" | "failed" | "left" | "absent"} State The page adds `absent`, for
+ *   a node in `absent_nodes`.
  *
  * @typedef {State | "maintenance" | "not-serving"} Mark A symbol, with its color.
  *
@@ -16,6 +17,7 @@
  * @property {number | null} rtt_ms
  * @property {string} version
  * @property {Record<string, string>} tags
+ * @property {string[]} [leads] Its elections, which the page adds.
  *
  * @typedef {{unreachable: string[]}} Partition
  *
@@ -43,7 +45,9 @@
  * @property {Cluster} cluster
  * @property {string} local
  * @property {Member[]} members
- * @property {{phase: string}} [lifecycle]
+ * @property {string[]} [absent_nodes]
+ * @property {{phase: string, uncertainty?: string | null}} [lifecycle]
+ * @property {Report["maintenance"]} [maintenance]
  * @property {Leader[]} [leaders]
  * @property {Check[]} [checks]
  * @property {Condition[]} conditions
@@ -59,6 +63,7 @@
  * @property {boolean} [refused]
  * @property {string[]} [unreachable]
  * @property {number} [lasted_ms]
+ * @property {number} [sides]
  * @property {string} [policy]
  * @property {number} [count]
  * @property {string} [name]
@@ -79,16 +84,27 @@
  */
 
 const READ_TIMEOUT_MS = 8_000;
-const COMMAND_TIMEOUT_MS = 30_000;
+/** A join waits for the cluster's keys, and only its response has the path of the backup. */
+const COMMAND_TIMEOUT_MS = 600_000;
 /** Three of the node's keep-alive intervals. */
 const STREAM_TIMEOUT_MS = 45_000;
 
+const NO_RESPONSE = "The node that serves this page did not respond.";
+/** By kind. The node's own words for these are meant for its configuration and the command line. */
+const TOKEN_PROBLEMS = new Map([
+  ["missing-token", "Run `convoke dashboard` on the node for a link with its token."],
+  ["wrong-token", "The token is wrong. Nothing has changed."],
+  ["read-only-token", "This token is read-only. Nothing has changed. Enter the operator token."],
+  ["service-token", "This token is for services. Nothing has changed. Enter the operator token."],
+]);
+
 /** An error response or, with the status 0, a command that got none. */
 export class ApiError extends Error {
-  /** @param {number} status @param {string} detail */
-  constructor(status, detail) {
-    super(detail);
+  /** @param {number} status @param {string} detail @param {string} kind The end of the problem's type. */
+  constructor(status, detail, kind = "") {
+    super(TOKEN_PROBLEMS.get(kind) ?? detail);
     this.status = status;
+    this.kind = kind;
   }
 }
 
@@ -99,13 +115,20 @@ export function isDenied(error) {
 
 /** @param {unknown} error */
 export function explain(error) {
-  return error instanceof ApiError ? error.message : "The node did not respond.";
+  return error instanceof ApiError ? error.message : NO_RESPONSE;
 }
 
 /** @template T @param {string} path @param {string} token @returns {Promise<T>} */
 export async function get(path, token) {
   const response = await send(path, token, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
   return response.json();
+}
+
+/** The number of cluster-wide keys that the node has. @param {string} token */
+export async function countKeys(token) {
+  const options = { method: "HEAD", signal: AbortSignal.timeout(READ_TIMEOUT_MS) };
+  const response = await send("v1/kv?owned=false&stale=true&limit=1", token, options);
+  return Number(response.headers.get("X-Total-Count"));
 }
 
 /**
@@ -120,7 +143,7 @@ export async function post(path, token, body) {
     signal: AbortSignal.timeout(COMMAND_TIMEOUT_MS),
   }).catch((error) => {
     if (error instanceof ApiError) throw error;
-    throw new ApiError(0, "The node did not respond. The change may still happen.");
+    throw new ApiError(0, `${NO_RESPONSE} The change may still happen.`);
   });
   return response.json();
 }
@@ -144,7 +167,7 @@ export async function* events(token, session) {
     if (done) return;
     const lines = (partial + value).split("\n");
     partial = lines.pop() ?? "";
-    const batch = lines.filter((line) => line.startsWith("data:"));
+    const batch = lines.filter((line) => /^data: ?\{/.test(line));
     if (batch.length > 0) yield batch.map((line) => JSON.parse(line.slice("data:".length)));
   }
 }
@@ -159,5 +182,6 @@ async function send(path, token, options) {
   if (response.ok) return response;
   // A reverse proxy's errors are not JSON.
   const problem = await response.json().catch(() => null);
-  throw new ApiError(response.status, problem?.detail ?? `HTTP status ${response.status}.`);
+  const detail = problem?.detail ?? `HTTP status ${response.status}.`;
+  throw new ApiError(response.status, detail, problem?.type?.split(":").at(-1));
 }

@@ -10,8 +10,9 @@ import { group } from "./fleet.js";
 import { count, printable } from "./format.js";
 import { renderLatency } from "./latency.js";
 import { Live } from "./live.js";
+import { ReportLookup } from "./lookup.js";
 import { MemberMap } from "./map.js";
-import { theme, token } from "./storage.js";
+import { notices, theme, token } from "./storage.js";
 import {
   renderChecks,
   renderCounts,
@@ -31,10 +32,9 @@ const forgetToken = byId("forget-token", HTMLElement);
 
 const live = new Live(renderAll);
 const map = new MemberMap(select);
-const detail = new Detail(live);
-const dialog = new CommandDialog(() =>
-  live.connection === "live" ? live.refresh() : live.connect(),
-);
+const lookup = new ReportLookup(renderView);
+const detail = new Detail(live, lookup);
+const dialog = new CommandDialog(live);
 
 /** What the user is looking at. The URL's fragment mirrors it, so that it can be shared. */
 let view = { search: "", state: "", group: "", member: "" };
@@ -43,6 +43,7 @@ let urlTimer = 0;
 function renderAll() {
   renderConnection(live);
   forgetToken.hidden = !token.get();
+  dialog.update();
   if (!live.status || !live.node) return;
   renderIdentity(live.status, live.node);
   renderAlerts(live.status, live.fleet.members);
@@ -58,7 +59,10 @@ function renderAll() {
 function renderView() {
   const { fleet, status } = live;
   if (!status) return;
-  const matches = fleet.search(view.search, view.state);
+  const local = fleet.members.find(({ name }) => name === status.local);
+  if (local) lookup.record(local, status);
+  if (view.search.trim() && live.connection === "live") lookup.request(fleet);
+  const matches = fleet.search(view.search, view.state, (member) => lookup.text(member));
   const total = fleet.members.length;
   render("matches", matches.length < total && `${count(matches.length)} of `, count(total));
   renderCounts(status, fleet, view.state);
@@ -91,14 +95,20 @@ function update(change) {
 
 /** Opens a member's details, or closes them if the name is empty. @param {string} member */
 function select(member) {
+  // The details have one entry in the history, so that Back closes them.
+  if (member && !view.member && !history.state?.hasDetails) {
+    writeUrl();
+    history.pushState({ hasDetails: true }, "");
+  }
   update({ member });
+  writeUrl();
   (member ? detail : map).focus();
 }
 
 function writeUrl() {
   const url = new URL(location.href);
   url.hash = new URLSearchParams(Object.entries(view).filter(([, value]) => value)).toString();
-  history.replaceState(null, "", url);
+  history.replaceState(history.state, "", url);
 }
 
 /** Also moves the token of a link from the address bar to the tab's storage. */
@@ -106,7 +116,9 @@ function openUrl() {
   const fragment = new URLSearchParams(location.hash.slice(1));
   /** @param {string} key */
   const read = (key) => fragment.get(key) ?? "";
-  if (/^[ -~]+$/.test(read("token"))) token.set(read("token"));
+  const hasToken = /^[ -~]+$/.test(read("token"));
+  if (hasToken) token.set(read("token"));
+  const closesDetails = view.member && !read("member");
   view = {
     search: read("search"),
     state: read("state"),
@@ -115,7 +127,10 @@ function openUrl() {
   };
   search.value = view.search;
   writeUrl();
-  live.connect();
+  // A new connection would lose the events about leaders, which the node does not replay.
+  if (hasToken || live.connection !== "live") live.connect();
+  renderView();
+  if (closesDetails) map.focus();
 }
 
 /** @param {KeyboardEvent} event */
@@ -141,7 +156,7 @@ onClick("data-demo", (action, button) =>
 );
 onClick("data-command", (command, button) => {
   const name = button.getAttribute("data-node") ?? live.status?.local ?? "This node";
-  dialog.confirm(COMMANDS[command](name, live.status?.cluster.quorum ?? false));
+  dialog.confirm((facts) => COMMANDS[command](name, facts));
 });
 search.addEventListener("input", () => update({ search: search.value }));
 grouping.addEventListener("change", () => update({ group: grouping.value }));
@@ -151,6 +166,7 @@ themes.addEventListener("change", () => {
 });
 forgetToken.addEventListener("click", () => {
   token.set("");
+  notices.set("");
   location.reload();
 });
 document.addEventListener("keydown", handleShortcut);

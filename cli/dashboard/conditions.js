@@ -1,7 +1,7 @@
 // Cards for the conditions that a node reports.
 
 import { html } from "./dom.js";
-import { icon, printable } from "./format.js";
+import { icon, printable, withCode } from "./format.js";
 
 /** @import { Condition, State } from "./api.js" */
 /** @import { Child } from "./dom.js" */
@@ -35,7 +35,12 @@ function card(related, extra) {
   for (const line of details) further.delete(line);
   return html(
     "div",
-    { class: "alert", "data-condition": ids.join(" "), "data-severity": severity },
+    {
+      class: "alert",
+      "data-key": ids[0],
+      "data-condition": ids.join(" "),
+      "data-severity": severity,
+    },
     html(
       "h2",
       { class: state },
@@ -43,19 +48,19 @@ function card(related, extra) {
       ` ${printable(title)} `,
       html("span", { class: "muted" }, printable(`${severity} · ${ids.join(", ")}`)),
     ),
-    html("p", {}, printable(message)),
-    ...details.map((line) => html("p", {}, printable(line))),
+    html("p", {}, ...withCode(message)),
+    ...details.map((line) => html("p", {}, ...withCode(line))),
     ...effects.map((effect) => html("p", {}, html("b", {}, printable(effect.title)))),
     labelled("Remedy", ...withCode(remedy)),
     effects.length > 0 &&
       html(
         "details",
-        {},
+        { "data-key": "further" },
         html("summary", {}, "Details and further remedies"),
         ...effects.map((effect) =>
-          labelled(effect.title, `${printable(effect.message)}. `, ...withCode(effect.remedy)),
+          labelled(effect.title, ...withCode(`${effect.message}. `), ...withCode(effect.remedy)),
         ),
-        ...Array.from(further, (line) => html("p", {}, printable(line))),
+        ...Array.from(further, (line) => html("p", {}, ...withCode(line))),
       ),
     extra,
   );
@@ -64,10 +69,4 @@ function card(related, extra) {
 /** @param {string} label @param {Child[]} content */
 function labelled(label, ...content) {
   return html("p", {}, html("b", {}, `${printable(label)}: `), ...content);
-}
-
-/** Turns the commands between backticks into code. @param {string} text */
-function withCode(text) {
-  const parts = printable(text).split("`");
-  return parts.map((part, index) => (index % 2 ? html("code", {}, part) : part));
 }

@@ -5,7 +5,7 @@ import { commandButton } from "./commands.js";
 import { demoMemberButton } from "./demo.js";
 import { byId, html, onClick, render } from "./dom.js";
 import { reasonMark, tags } from "./fleet.js";
-import { clock, empty, icon, printable } from "./format.js";
+import { clock, empty, icon, printable, withCode } from "./format.js";
 import { memberLatency } from "./latency.js";
 import { memberReport } from "./report.js";
 import { token } from "./storage.js";
@@ -13,6 +13,10 @@ import { eventList, timeline } from "./timeline.js";
 
 /** @import { Member, State, Why } from "./api.js" */
 /** @import { Live } from "./live.js" */
+/** @import { ReportLookup } from "./lookup.js" */
+
+const ABSENT =
+  "This node still misses it, but does not list it: it was reaped, or has not been seen since a restart.";
 
 /** The findings that each symbol stands for; the others show the member alive. @type {[State, string[]][]} */
 const FINDINGS = [
@@ -24,15 +28,17 @@ const FINDINGS = [
 export class Detail {
   #element = byId("detail", HTMLElement);
   #live;
+  #lookup;
   #name = "";
   /** The member and state that `#why` was requested for. A request queries up to 16 nodes. */
   #requested = "";
   /** The response, or the text to show instead. @type {Why | string} */
   #why = "";
 
-  /** @param {Live} live */
-  constructor(live) {
+  /** @param {Live} live @param {ReportLookup} lookup */
+  constructor(live, lookup) {
     this.#live = live;
+    this.#lookup = lookup;
     onClick("data-refresh-why", () => this.#request());
   }
 
@@ -67,11 +73,18 @@ export class Detail {
 
   async #request() {
     const subject = this.#requested;
-    const why = await get(`v1/members/${encodeURIComponent(this.#name)}/why`, token.get()).catch(
-      explain,
+    const path = `v1/members/${encodeURIComponent(this.#name)}/why`;
+    // An error is about the node that the page asks, and says nothing about the member.
+    /** @type {Why | string} */
+    const why = await get(path, token.get()).catch((error) =>
+      error.status === 404
+        ? "No queried node has a record of it."
+        : `This page could not ask the member. ${explain(error)}`,
     );
     if (subject !== this.#requested) return;
     this.#why = why;
+    const member = this.#live.fleet.members.find(({ name }) => name === this.#name);
+    if (member && typeof why !== "string" && why.report) this.#lookup.record(member, why.report);
     this.show(this.#name);
   }
 
@@ -81,32 +94,37 @@ export class Detail {
     const { demo, events, samples, status } = this.#live;
     const why = this.#why;
     const refresh = () => html("button", { class: "link", "data-refresh-why": "" }, "Refresh");
-    const isPeer = member && name !== status?.local;
+    const history = events.filter((event) => event.node === name);
+    const isListed = member && member.state !== "absent";
+    const isReaped = history.at(-1)?.event === "member_forgotten";
+    const isPeer = (member || isReaped) && name !== status?.local;
     render(
       "detail",
       html("header", {}, html("h2", {}, name), html("button", { "data-member": "" }, "Close")),
-      member ? attributes(member) : empty("Not in the cluster."),
-      member &&
+      isListed ? attributes(member) : empty(member ? ABSENT : "Not in the cluster."),
+      isListed &&
         html(
           "div",
           { id: "report" },
           html("h3", {}, "Its own report", refresh()),
           ...(typeof why === "string"
-            ? [html("p", { class: "muted" }, printable(why))]
+            ? [html("p", { class: "muted" }, ...withCode(why))]
             : memberReport(why)),
         ),
       html(
         "div",
-        { class: "actions" },
+        { class: "actions", "data-key": "actions" },
         isPeer && commandButton("force-leave", "Force leave…", name),
         isPeer && demo && demoMemberButton(demo, name),
       ),
       html("h3", {}, "Round-trip time"),
       memberLatency(samples, name),
       html("h3", {}, "History"),
-      eventList(events.filter((event) => event.node === name)),
+      eventList(history),
       html("h3", {}, "Why", refresh()),
-      ...(typeof why === "string" ? [empty(printable(why))] : decisions(why)),
+      ...(typeof why === "string"
+        ? [html("p", { class: "empty" }, ...withCode(why))]
+        : decisions(why)),
     );
   }
 }
@@ -120,6 +138,7 @@ function attributes(member) {
       "Not serving": [icon(reasonMark(member)), html("b", {}, ` ${printable(member.not_serving)}`)],
     }),
     ...(member.role && { Role: [printable(member.role)] }),
+    ...(member.leads && { Leads: [printable(member.leads.join(", "))] }),
     Address: [member.address],
     Version: [printable(member.version) || "unknown"],
     Incarnation: [String(member.incarnation)],

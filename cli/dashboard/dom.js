@@ -5,6 +5,9 @@
  * @typedef {Record<string, string | number | false | undefined>} Attributes
  */
 
+/** The attributes that identify an element among its siblings. */
+const KEYS = ["data-key", "data-member", "data-command", "id"];
+
 /** @param {string} namespace */
 function builder(namespace) {
   /** @param {string} tag @param {Attributes} attributes @param {Child[]} children */
@@ -30,7 +33,8 @@ export function byId(id, type) {
 
 /**
  * Sets an element's children, reusing the existing nodes so that focus, text selection and scroll
- * position survive live updates. Listeners are not copied: use `onClick`.
+ * position survive live updates. A child with one of the `KEYS` is reused only for the same value,
+ * and the others by position. Listeners are not copied: use `onClick`.
  * @param {string} id @param {Child[]} children
  */
 export function render(id, ...children) {
@@ -39,33 +43,50 @@ export function render(id, ...children) {
   restoreFocus();
 }
 
-/** Returns a function that focuses the panel of the element that has the focus now, if that is gone. */
+/** Returns a function that gives the focus back if it was lost: to its element, or else to that one's panel. */
 export function rememberFocus() {
   const focused = document.activeElement;
   const panel = focused?.closest("section, footer, main");
   return () => {
-    if (focused?.isConnected || !(panel instanceof HTMLElement)) return;
-    panel.tabIndex = -1;
-    panel.focus({ preventScroll: true });
+    if (!(focused instanceof HTMLElement) || !(panel instanceof HTMLElement)) return;
+    // Moving an element takes the focus from it.
+    if (focused.isConnected && document.activeElement !== document.body) return;
+    if (!focused.isConnected) panel.tabIndex = -1;
+    (focused.isConnected ? focused : panel).focus({ preventScroll: true });
   };
 }
 
 /** @param {Element} current @param {Element} wanted */
 function patchChildren(current, wanted) {
-  const [before, after] = [[...current.childNodes], [...wanted.childNodes]];
-  before.forEach((node, index) => (after[index] ? patch(node, after[index]) : node.remove()));
-  current.append(...after.slice(before.length));
+  const unused = Map.groupBy(current.childNodes, keyOf);
+  const children = [...wanted.childNodes].map((node) => {
+    const old = unused.get(keyOf(node))?.shift();
+    return old ? patch(old, node) : node;
+  });
+  for (const node of [...unused.values()].flat()) node.remove();
+  let next = current.firstChild;
+  for (const child of children) {
+    if (child === next) next = child.nextSibling;
+    else current.insertBefore(child, next);
+  }
 }
 
-/** @param {ChildNode} current @param {ChildNode} wanted */
+/** @param {ChildNode} node */
+function keyOf(node) {
+  if (!(node instanceof Element)) return "";
+  const name = KEYS.find((candidate) => node.hasAttribute(candidate));
+  return name ? `${name}=${node.getAttribute(name)}` : "";
+}
+
+/** Returns the node that is in the place of `current` afterwards. @param {ChildNode} current @param {ChildNode} wanted */
 function patch(current, wanted) {
-  if (current.isEqualNode(wanted)) return;
+  if (current.isEqualNode(wanted)) return current;
   if (
     !(current instanceof Element && wanted instanceof Element) ||
     current.tagName !== wanted.tagName
   ) {
     current.replaceWith(wanted);
-    return;
+    return wanted;
   }
   for (const name of current.getAttributeNames()) {
     // The user owns the `open` of a <details>.
@@ -75,6 +96,7 @@ function patch(current, wanted) {
     if (current.getAttribute(name) !== value) current.setAttribute(name, value);
   }
   patchChildren(current, wanted);
+  return current;
 }
 
 /**

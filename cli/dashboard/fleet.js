@@ -1,12 +1,12 @@
 // Sorts, searches and groups the member list. No DOM access.
 
-/** @import { Mark, Member, State } from "./api.js" */
+/** @import { Mark, Member, State, Status } from "./api.js" */
 /** @typedef {{title: string, members: Member[]}} Group */
 
 /** @type {State[]} */
 export const STATES = ["alive", "suspect", "failed", "left"];
 /** @type {Mark[]} */
-export const MARKS = [...STATES, "maintenance", "not-serving"];
+export const MARKS = [...STATES, "absent", "maintenance", "not-serving"];
 /** The filter that selects members by `not_serving` instead of their state. */
 export const NOT_SERVING = "not-serving";
 
@@ -27,8 +27,13 @@ const ROLE_TITLES = new Map([
 export class Fleet {
   #searchTexts;
 
-  /** @param {Member[]} members */
-  constructor(members) {
+  /** @param {Pick<Status, "local" | "members" | "absent_nodes" | "leaders">} status */
+  constructor({ local, members: listed, absent_nodes = [], leaders = [] }) {
+    const elections = Map.groupBy(leaders, ({ holder }) => holder);
+    const members = [...listed, ...absent_nodes.map(absentMember)].map((member) => {
+      const leads = elections.get(member.name)?.map(({ name }) => name);
+      return leads ? { ...member, leads } : member;
+    });
     this.members = sortNaturally(members, (member) => member.name);
     this.counts = countStates(members);
     /** Faults first, then planned work. */
@@ -37,23 +42,26 @@ export class Fleet {
       .sort((a, b) => Number(isInMaintenance(a)) - Number(isInMaintenance(b)));
     this.hasWorkers = members.some((member) => member.role === "worker");
     this.tagKeys = commonTagKeys(members);
-    this.#searchTexts = this.members.map((member) =>
-      [member.name, member.address, describe(member), member.role, member.version, ...tags(member)]
-        .join(" ")
-        .toLowerCase(),
-    );
+    this.#searchTexts = this.members.map((member) => {
+      const { name, address, role, version } = member;
+      const notes = [describe(member), leadership(member), name === local ? "this node" : ""];
+      return fold([name, address, role, version, ...notes, ...tags(member)].join(" "));
+    });
   }
 
   /**
    * The members that contain every word.
    * @param {string} query @param {string} state A state, `NOT_SERVING`, or empty for all.
+   * @param {(member: Member) => string} reported Further text, already folded.
    */
-  search(query, state) {
-    const words = query.toLowerCase().split(/\s+/);
+  search(query, state, reported) {
+    const words = fold(query).split(/\s+/);
     return this.members.filter(
       (member, index) =>
         (!state || (state === NOT_SERVING ? member.not_serving : member.state === state)) &&
-        words.every((word) => this.#searchTexts[index].includes(word)),
+        words.every(
+          (word) => this.#searchTexts[index].includes(word) || reported(member).includes(word),
+        ),
     );
   }
 
@@ -62,6 +70,22 @@ export class Fleet {
     if (key) return `tag:${key}`;
     return this.hasWorkers ? "role" : "none";
   }
+}
+
+/** Removes differences of case and of Unicode's composition. Upper case also equates ß with ss. @param {string} text */
+export function fold(text) {
+  return text.normalize("NFKC").toLowerCase().toUpperCase().normalize("NFC");
+}
+
+/** @param {string} name @returns {Member} */
+function absentMember(name) {
+  const unknown = { address: "", incarnation: 0, since: "", rtt_ms: null, version: "", tags: {} };
+  return { name, state: "absent", ...unknown };
+}
+
+/** Empty unless the member leads an election. @param {Member} member */
+export function leadership({ leads }) {
+  return leads ? `leads ${leads.join(", ")}` : "";
 }
 
 /** @param {Member} member */
@@ -91,7 +115,7 @@ function isInMaintenance(member) {
 
 /** @param {Member[]} members */
 function countStates(members) {
-  const counts = { alive: 0, suspect: 0, failed: 0, left: 0 };
+  const counts = { alive: 0, suspect: 0, failed: 0, left: 0, absent: 0 };
   for (const member of members) counts[member.state] += 1;
   return counts;
 }

@@ -34,6 +34,12 @@ export function printable(text) {
   );
 }
 
+/** Turns the commands between backticks into code. @param {string} text */
+export function withCode(text) {
+  const parts = printable(text).split("`");
+  return parts.map((part, index) => (index % 2 ? html("code", {}, part) : part));
+}
+
 /** @param {import("./api.js").Mark} mark */
 export function icon(mark) {
   return svg(

@@ -53,7 +53,7 @@ function slowest({ rtts }) {
   });
   return html(
     "figure",
-    {},
+    { "data-key": "slowest" },
     html("figcaption", {}, "Slowest peers"),
     html("div", { class: "bars" }, ...rows),
   );

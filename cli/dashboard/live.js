@@ -7,6 +7,7 @@
 import { ApiError, events, explain, get, isDenied } from "./api.js";
 import { Fleet } from "./fleet.js";
 import { token } from "./storage.js";
+import { isKnown } from "./timeline.js";
 
 /** @import { ClusterEvent, DemoFaults, NodeDetails, Status } from "./api.js" */
 /** @typedef {{at: number, rtts: Map<string, number>}} Sample */
@@ -20,6 +21,7 @@ const POLL_MS = 2_000;
 const POLL_MS_PER_MEMBER = 1;
 /** Minimum delay between status requests, as a fraction of the poll interval. */
 const THROTTLE = 0.1;
+const REFUSED = "This tab's token is wrong, or has been replaced.";
 
 export class Live {
   /** @type {"connecting" | "live" | "lost" | "denied"} */
@@ -33,13 +35,15 @@ export class Live {
   node = null;
   /** Set under `convoke demo --serve`. @type {DemoFaults | null} */
   demo = null;
-  fleet = new Fleet([]);
+  fleet = new Fleet({ local: "", members: [] });
   /** Oldest first. @type {ClusterEvent[]} */
   events = [];
   /** Oldest first. @type {Sample[]} */
   samples = [];
 
   #onChange;
+  /** Whether the node has refused the tab's token since it last answered. */
+  #wasRefused = false;
   #session = new AbortController();
   #wake = Promise.withResolvers();
 
@@ -54,6 +58,7 @@ export class Live {
     this.#session.abort();
     const session = (this.#session = new AbortController());
     if (document.hidden) return;
+    const used = token.get();
     const error = await Promise.race([this.#follow(session), this.#poll(session.signal)]).catch(
       (cause) => cause,
     );
@@ -61,9 +66,11 @@ export class Live {
     if (session !== this.#session) return;
 
     const staleToken = isDenied(error) && token.get() !== "";
-    if (staleToken) token.set("");
+    // A dialog may have stored the current token in the meantime.
+    if (staleToken && token.get() === used) token.set("");
+    this.#wasRefused ||= staleToken;
     this.connection = isDenied(error) ? "denied" : "lost";
-    this.reason = explain(error);
+    this.reason = isDenied(error) && this.#wasRefused ? REFUSED : explain(error);
     this.#onChange();
     if (isDenied(error) && !staleToken) return;
     await sleep(RETRY_MS);
@@ -80,7 +87,7 @@ export class Live {
     /** @type {ClusterEvent[]} */
     let history = [];
     for await (const batch of events(token.get(), session)) {
-      history = history.concat(batch).slice(-EVENTS_MAX);
+      history = history.concat(batch.filter(isKnown)).slice(-EVENTS_MAX);
       this.events = history;
       this.refresh();
     }
@@ -120,8 +127,9 @@ export class Live {
     }
     this.samples = [...this.samples.filter((sample) => at - sample.at < HISTORY_MS), { at, rtts }];
     this.status = status;
-    this.fleet = new Fleet(status.members);
+    this.fleet = new Fleet(status);
     this.connection = "live";
+    this.#wasRefused = false;
     this.updatedAt = at;
     this.#onChange();
   }

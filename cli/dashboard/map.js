@@ -4,7 +4,7 @@
 // In both forms the map is a single list box whose cursor moves with the arrow keys.
 
 import { byId, html, render, svg } from "./dom.js";
-import { MARKS, describe, markOf, reasonMark } from "./fleet.js";
+import { MARKS, describe, leadership, markOf, reasonMark } from "./fleet.js";
 import { count, empty, icon, milliseconds, printable } from "./format.js";
 
 /** @import { Mark, Member } from "./api.js" */
@@ -141,6 +141,7 @@ export class MemberMap {
       ),
       html("div", { class: "muted truncated" }, icon(state), ` ${state}`, note && ` · ${note}`),
       this.#isMarkedVoter(member) && html("span", { class: "voter" }, "voter"),
+      member.leads && html("div", { class: "leads" }, printable(leadership(member))),
       not_serving &&
         html("div", { class: "reason" }, icon(reasonMark(member)), ` ${printable(not_serving)}`),
     );
@@ -257,7 +258,8 @@ function optionId(name) {
 
 /** @param {Member} member */
 function label(member) {
-  return printable([member.name, describe(member), member.role].filter(Boolean).join(", "));
+  const parts = [member.name, describe(member), member.role, leadership(member)];
+  return printable(parts.filter(Boolean).join(", "));
 }
 
 /** Names the member under the pointer or cursor. @param {Member} [member] */

@@ -24,4 +24,6 @@ function stored(storage, key) {
 
 /** The bearer token, private to this tab. A proxy may serve several nodes on one origin. */
 export const token = stored(() => sessionStorage, `convoke.token:${location.pathname}`);
+/** The results that the user has not dismissed, as JSON. */
+export const notices = stored(() => sessionStorage, `convoke.notices:${location.pathname}`);
 export const theme = stored(() => localStorage, "convoke.theme");

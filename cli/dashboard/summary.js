@@ -94,7 +94,7 @@ export function renderNotServing(members, filter) {
     .map((member) =>
       html(
         "p",
-        {},
+        { "data-key": member.name },
         icon(reasonMark(member)),
         " ",
         memberLink(member.name),
@@ -104,6 +104,7 @@ export function renderNotServing(members, filter) {
   const more = members.length - entries.length;
   const toggle = {
     class: "link",
+    "data-key": "more",
     "data-state": NOT_SERVING,
     "aria-pressed": String(filter === NOT_SERVING),
   };
@@ -120,7 +121,7 @@ export function renderLeaders(leaders) {
   const entries = leaders.map(({ name, holder, token }) =>
     html(
       "p",
-      {},
+      { "data-key": name },
       html("b", {}, `${name} `),
       memberLink(holder),
       html("span", { class: "muted" }, ` token ${token}`),

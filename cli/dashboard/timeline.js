@@ -25,10 +25,10 @@ const KINDS = {
     "failed",
     `Partition detected: ${count(unreachable.length)} unreachable`,
   ],
-  partition_healed: ({ lasted_ms = 0 }) => [
-    "alive",
-    `Partition healed after ${duration(lasted_ms)}`,
-  ],
+  partition_healed: ({ lasted_ms = 0, sides }) =>
+    sides === 1
+      ? ["left", `Partition ended after ${duration(lasted_ms)}: most members did not return`]
+      : ["alive", `Partition healed after ${duration(lasted_ms)}`],
   quorum_lost: () => ["failed", "Quorum lost"],
   quorum_gained: () => ["alive", "Quorum gained"],
   downed: ({ policy }) => ["failed", `Downed by the ${policy} policy`],
@@ -39,21 +39,26 @@ const KINDS = {
     "left",
     event.count === 0
       ? "This node changed cluster"
-      : `${count(event.count ?? 0)} events are no longer available`,
+      : `${event.count ? count(event.count) : "Some"} events are no longer available`,
   ],
 };
 
-/** @param {ClusterEvent[]} events Oldest first. */
+/** The stream may have further kinds, which the page ignores. @param {ClusterEvent} event */
+export function isKnown({ event }) {
+  return Object.hasOwn(KINDS, event);
+}
+
+/** @param {ClusterEvent[]} events Oldest first, and all of known kinds. */
 export function eventList(events) {
   if (events.length === 0) return empty("No events yet.");
   return timeline(events, (event) => {
-    const [state, text] = KINDS[event.event]?.(event) ?? ["left", event.event.replaceAll("_", " ")];
+    const [state, text] = KINDS[event.event](event);
     return event.node ? [state, memberLink(event.node), ` ${text}`] : [state, html("b", {}, text)];
   });
 }
 
 /**
- * @template {{at: string}} T
+ * @template {{at: string, node?: string}} T
  * @param {T[]} entries Oldest first.
  * @param {(entry: T) => [State, ...Child[]]} describe Returns a row's symbol and content.
  */
@@ -61,7 +66,8 @@ export function timeline(entries, describe) {
   const rows = entries.slice(-ROWS_MAX).map((entry) => {
     const [state, ...content] = describe(entry);
     const time = html("time", { datetime: entry.at, title: entry.at }, clock(entry.at));
-    return html("li", {}, icon(state), html("span", {}, ...content), time);
+    const key = `${entry.at} ${entry.node}`;
+    return html("li", { "data-key": key }, icon(state), html("span", {}, ...content), time);
   });
   const older = entries.length - rows.length;
   const note =

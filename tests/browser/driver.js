@@ -9,7 +9,9 @@ import axe from "axe-core";
 import { generateMembers } from "../../benches/dashboard/server.mjs";
 import { openPage } from "./chromium.js";
 
-const { browser, page, problems } = await openPage();
+// Each test has a certificate authority of its own, which the browser does not know.
+const { browser, page, problems } = await openPage({ ignoreHTTPSErrors: true });
+let releaseCommands = () => {};
 
 let networkChanged = false;
 page.on("requestfailed", (request) => {
@@ -40,6 +42,24 @@ function liftRequestTimeouts() {
   AbortSignal.timeout = () => new AbortController().signal;
 }
 
+/** Runs in the page. Puts this text before that of the node's event stream. */
+function openStreamWith(text) {
+  const original = window.fetch;
+  window.fetch = async (path, options) => {
+    const response = await original(path, options);
+    if (!response.ok || !path.startsWith("v1/events")) return response;
+    const start = (stream) => stream.enqueue(new TextEncoder().encode(text));
+    return new Response(response.body.pipeThrough(new TransformStream({ start })));
+  };
+}
+
+/** Runs in the page. Resolves once it waits for a poll that never comes. */
+function stopPolling() {
+  return new Promise((resolve) => {
+    window.setTimeout = (_, ms) => ms === 2000 && resolve();
+  });
+}
+
 const actions = {
   // Chromium cancels its requests when a new namespace's IPv6 addresses come up.
   async open(url) {
@@ -49,6 +69,17 @@ const actions = {
       await page.goto(url).catch((error) => assert(networkChanged, error));
     } while (networkChanged);
   },
+  reload: () => page.reload(),
+  back: () => page.goBack(),
+  focus: (selector) => page.locator(selector).first().focus(),
+  value: async (selector, text) => assert.equal(await page.locator(selector).inputValue(), text),
+  stopPolling: () => page.evaluate(stopPolling),
+  streamOpening: (text) => page.addInitScript(openStreamWith, text),
+  async delayCommands() {
+    const released = new Promise((resolve) => (releaseCommands = resolve));
+    await page.route("**/v1/cluster/*", (route) => released.then(() => route.continue()));
+  },
+  releaseCommands: () => releaseCommands(),
   click: (selector) => page.locator(selector).click(),
   fill: (selector, text) => page.locator(selector).fill(text),
   choose: (selector, label) => page.locator(selector).selectOption({ label }),

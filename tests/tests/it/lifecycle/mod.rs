@@ -87,7 +87,7 @@ fn wipe(node: &Node) {
 }
 
 /// Drops all RPC traffic to host `n`, and passes its gossip.
-fn block_rpc(network: &Network, n: u8) {
+pub(crate) fn block_rpc(network: &Network, n: u8) {
     network.host(n).firewall(
         "table inet rpc {
             chain input {

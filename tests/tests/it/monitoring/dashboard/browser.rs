@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
-use convoke_tests::Host;
+use convoke_tests::{Host, Node};
 use serde_json::json;
 
 /// The selector of the banners that do not depend on the machine's load.
@@ -39,6 +39,21 @@ impl Browser {
     }
 
     #[track_caller]
+    pub(super) fn reload(&mut self) {
+        self.step(&["reload"]);
+    }
+
+    #[track_caller]
+    pub(super) fn back(&mut self) {
+        self.step(&["back"]);
+    }
+
+    #[track_caller]
+    pub(super) fn focus(&mut self, selector: &str) {
+        self.step(&["focus", selector]);
+    }
+
+    #[track_caller]
     pub(super) fn click(&mut self, selector: &str) {
         self.step(&["click", selector]);
     }
@@ -51,6 +66,18 @@ impl Browser {
     #[track_caller]
     pub(super) fn fill(&mut self, selector: &str, text: &str) {
         self.step(&["fill", selector, text]);
+    }
+
+    /// Fills a field, and presses Enter.
+    #[track_caller]
+    pub(super) fn submit(&mut self, field: &str, text: &str) {
+        self.fill(field, text);
+        self.press("Enter");
+    }
+
+    #[track_caller]
+    pub(super) fn has_value(&mut self, field: &str, text: &str) {
+        self.step(&["value", field, text]);
     }
 
     #[track_caller]
@@ -125,6 +152,29 @@ impl Browser {
         self.step(&["reports"]);
     }
 
+    /// Keeps the page at its present state of the cluster, until it is loaded again.
+    #[track_caller]
+    pub(super) fn stop_polling(&mut self) {
+        self.step(&["stopPolling"]);
+    }
+
+    /// From the next load on, puts `text` before the node's event stream.
+    #[track_caller]
+    pub(super) fn receives_stream_opening(&mut self, text: &str) {
+        self.step(&["streamOpening", text]);
+    }
+
+    /// Holds commands on their way to the node, until [`Self::release_commands`].
+    #[track_caller]
+    pub(super) fn delay_commands(&mut self) {
+        self.step(&["delayCommands"]);
+    }
+
+    #[track_caller]
+    pub(super) fn release_commands(&mut self) {
+        self.step(&["releaseCommands"]);
+    }
+
     /// Checks the page against axe-core's WCAG 2 A and AA rules, which include contrast.
     #[track_caller]
     pub(super) fn audit(&mut self) {
@@ -149,6 +199,15 @@ impl Drop for Browser {
         // `wait` closes the driver's stdin, which makes the driver close the browser.
         let _ = self.0.wait();
     }
+}
+
+/// The link to a node's dashboard, with the operator token.
+pub(super) fn operator_link(node: &Node) -> String {
+    format!(
+        "http://{}/#token={}",
+        node.http_address(),
+        node.http_token()
+    )
 }
 
 /// The selector of a member's tile on the map.

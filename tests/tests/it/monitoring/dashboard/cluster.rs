@@ -5,6 +5,8 @@ use convoke_tests::{Cut, Disk, Fleet, Host, Network, Node};
 use super::browser::{BANNERS, Browser, tile};
 
 const MARKUP: &str = "<img src=x onerror=alert(1)><s>text</s>";
+const UNKNOWN_EVENTS: &str =
+    ":\n\nevent: bare\ndata:\n\nevent: novel\ndata: {\"event\":\"novel\"}\n\ndata: {}\n\n";
 
 #[test]
 fn the_page_shows_join_partition_heal_and_kill() {
@@ -23,6 +25,10 @@ fn the_page_shows_join_partition_heal_and_kill() {
         node.join(&nodes[0].name);
         page.sees(&tile(&node.name), "alive");
         page.sees("#timeline", &format!("{} joined", node.name));
+        if node.name == nodes[1].name {
+            page.focus(&format!("#timeline [data-member='{}']", node.name));
+        }
+        page.sees("#timeline button:focus", &nodes[1].name);
     }
     Node::wait_until_voters(&nodes);
     page.sees("#quorum", "Yes 5 of 5");
@@ -56,10 +62,12 @@ fn the_page_shows_a_failing_disk_until_it_recovers() {
 }
 
 #[test]
-fn the_page_shows_a_leader_while_it_leads() {
+fn the_page_shows_a_leader_while_it_leads_and_ignores_unknown_events() {
     let network = Network::new(1);
     let node = network.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1").start();
     let page = &mut Browser::open(network.host(1), &node.dashboard_link());
+    page.receives_stream_opening(UNKNOWN_EVENTS);
+    page.reload();
     page.sees("#counts", "alive 1");
     page.lacks("#leaders");
     // The command ends when its input is closed.
@@ -67,6 +75,7 @@ fn the_page_shows_a_leader_while_it_leads() {
     let mut lead = lead.stdin(std::process::Stdio::piped()).spawn().unwrap();
     page.sees("#leaders", &format!("billing {} token", node.name));
     page.sees("#timeline", &format!("{} leads billing", node.name));
+    page.lacks("#timeline li:has-text('novel')");
     page.audit();
     assert!(lead.wait().unwrap().success());
     page.sees("#timeline", "no longer leads billing");
@@ -124,6 +133,12 @@ fn use_the_keyboard(page: &mut Browser, url: &str) {
     page.press("Escape");
     page.sees("#map:focus", &Network::name(4));
     page.lacks("#detail");
+    page.press("Enter");
+    page.sees("#detail:focus h2", &Network::name(5));
+    page.back();
+    page.sees("#map:focus", &Network::name(4));
+    page.lacks("#detail");
+    page.has_url(&format!("{url}#search=IMG"));
     page.fill("#search", "");
 }
 

@@ -3,7 +3,7 @@
 use convoke_tests::server::{Authority, Nginx};
 use convoke_tests::{Cut, Network, Node};
 
-use super::browser::{Browser, tile};
+use super::browser::{Browser, operator_link, tile};
 
 #[test]
 fn commands_need_the_operator_token_and_confirmation() {
@@ -18,10 +18,10 @@ fn commands_need_the_operator_token_and_confirmation() {
 
     page.sees("#lost", "requires a token");
     page.click_button("Enter token…");
-    submit(page, "#dialog-token", "not-the-token-of-this-node");
-    page.sees("#dialog-error", "token");
+    page.submit("#dialog-token", "not-the-token-of-this-node");
+    page.sees("#dialog-error", "The token is wrong. Nothing has changed.");
     page.lacks("#cluster");
-    submit(page, "#dialog-token", &node.http_read_token());
+    page.submit("#dialog-token", &node.http_read_token());
     page.sees("#counts", "alive 1");
     for theme in ["Light", "Dark"] {
         page.choose("#theme", theme);
@@ -30,11 +30,11 @@ fn commands_need_the_operator_token_and_confirmation() {
 
     page.click_button("Join…");
     page.sees("#dialog-text", &format!("{} will leave", node.name));
-    page.sees("#dialog-text", "keys replace its own");
-    submit(page, "#dialog-node", &peer.name);
+    page.sees("#dialog-text", "no cluster-wide keys");
+    page.submit("#dialog-node", &peer.name);
     page.sees("#dialog-error", "read-only");
     node.expect_alone();
-    submit(page, "#dialog-token", &node.http_token());
+    page.submit("#dialog-token", &node.http_token());
     page.lacks("#dialog");
     Node::wait_until_one(&[&node, &peer]);
 
@@ -51,13 +51,18 @@ fn commands_need_the_operator_token_and_confirmation() {
     page.lacks(&tile(&peer.name));
     page.sees("#detail:focus-within", "Not in the cluster");
 
-    page.click_button("Leave…");
-    page.click_button("Leave");
-    page.sees("#dialog-error", "not in a cluster");
-    page.sees("#dialog :focus", "Cancel");
-    page.press("Escape");
+    page.lacks("#leave");
     page.click_button("Forget token");
     page.sees("#lost", "requires a token");
+
+    // The removed node is alone too, but only a leave makes it a cluster of one.
+    page.visit(&operator_link(&peer));
+    page.sees("#alerts", "out of its cluster");
+    page.sees("#counts", "alive 1");
+    page.click_button("Leave…");
+    page.click_button("Leave");
+    page.sees("#results", "Left the cluster");
+    page.lacks("#leave");
 }
 
 #[test]
@@ -81,18 +86,14 @@ fn a_minority_lists_the_other_side_in_natural_order_and_warns_before_a_removal()
         "permanently gone and the cluster runs nowhere else",
     );
     page.sees("#dialog-text", "even if they are the majority");
-    page.click_button("Remove");
-    page.sees("#dialog-error", "read-only");
-    submit(page, "#dialog-token", &nodes[0].http_token());
-    page.sees("#dialog-error", "nobody was removed");
+    page.sees("#dialog-assertion:invalid", "");
     page.click("#dialog-assertion");
     page.click_button("Remove");
+    page.sees("#dialog-error", "read-only");
+    page.submit("#dialog-token", &nodes[0].http_token());
     page.sees("#detail", "was removed");
-}
-
-fn submit(page: &mut Browser, field: &str, text: &str) {
-    page.fill(field, text);
-    page.press("Enter");
+    page.lacks(&tile(&nodes[2].name));
+    page.sees("#quorum", "1 of");
 }
 
 #[test]
@@ -107,10 +108,10 @@ fn the_page_works_behind_nginx_under_a_sub_path_and_over_tls() {
     let page = &mut Browser::open(network.host(2), &nginx.url);
 
     page.click_button("Enter token…");
-    submit(page, "#dialog-token", &node.http_token());
+    page.submit("#dialog-token", &node.http_token());
     page.sees("#counts", "alive 1");
     page.click_button("Join…");
-    submit(page, "#dialog-node", &peer.name);
+    page.submit("#dialog-node", &peer.name);
     page.lacks("#dialog");
     page.sees("#counts", "alive 2");
     page.sees("#events", "joined");

@@ -3,7 +3,7 @@
 use convoke_tests::{Network, Node};
 use serde_json::json;
 
-use super::browser::{BANNERS, Browser, tile};
+use super::browser::{BANNERS, Browser, operator_link, tile};
 use crate::monitoring::conditions::{examples, text};
 
 #[test]
@@ -23,7 +23,7 @@ fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
         page.sees(&format!("{banner} h2"), id);
         let details = condition["details"].as_array().into_iter().flatten();
         for part in details.chain([&condition["title"], &condition["message"]]) {
-            page.sees(&banner, text(part));
+            page.sees(&banner, &text(part).replace('`', ""));
         }
         let remedy = text(&condition["remedy"]).replace('`', "");
         page.sees(&format!("{banner} p"), &remedy);
@@ -56,9 +56,9 @@ fn a_dead_host_has_one_card() {
 }
 
 #[test]
-fn the_summary_warns_of_a_dead_host_after_it_is_reaped() {
+fn a_dead_host_is_reported_and_can_be_removed_after_it_is_reaped() {
     let network = Network::new(3);
-    let (mut page, _nodes) = watch_a_host_die(&network, "1s");
+    let (mut page, mut nodes) = watch_a_host_die(&network, "1s");
     page.sees("#timeline", "was reaped");
     page.sees(
         "#quorum:has(.icon.suspect)",
@@ -66,6 +66,24 @@ fn the_summary_warns_of_a_dead_host_after_it_is_reaped() {
     );
     page.sees(BANNERS, "warning · members_missing, no_margin");
     page.lacks(&format!("{BANNERS} >> nth=1"));
+
+    let dead = tile(&nodes[2].name);
+    page.fill("#search", &nodes[2].name);
+    page.sees("#matches", "1 of 3");
+    page.sees(&dead, "absent");
+    page.click(&dead);
+    page.audit();
+    page.click_button("Force leave…");
+    page.click_button("Remove");
+    page.lacks("#dialog");
+    page.lacks(&dead);
+    page.lacks("#alerts:has-text('force-leave')");
+
+    // A member is not blamed for the silence of the node that serves the page.
+    page.fill("#search", "");
+    page.click(&tile(&nodes[1].name));
+    nodes[0].kill();
+    page.sees("#report", "The node that serves this page did not respond");
 }
 
 /// Opens the page of the first of three nodes, and kills the third.
@@ -75,7 +93,7 @@ fn watch_a_host_die(network: &Network, autoclean: &str) -> (Browser, Vec<Node>) 
         launch.env("CONVOKE_CLUSTER_AUTOCLEAN", autoclean)
     }));
     Node::form_cluster(&nodes);
-    let url = nodes[0].dashboard_link();
+    let url = operator_link(&nodes[0]);
     let mut page = Browser::open(network.host(1), &url);
     page.sees("#quorum:has(.icon.alive)", "Yes 3 of 3");
     nodes[2].kill();

@@ -46,15 +46,21 @@ fn the_controls_partition_heal_kill_and_restart() {
     page.sees("#map [aria-label='zone=c']", "failed");
     page.sees("#counts", "failed 2");
     page.sees("button:focus[aria-disabled]", "Partition");
-    page.click_button("Heal");
-    page.sees("#counts", "alive 6");
+    page.sees("#timeline", "Partition detected");
 
+    // The node that dies is on the far side, and must not hide the heal.
     let last = tile("n6@127.77.0.6");
     page.click_button("Kill a node");
+    page.sees("#demo", "1 killed, 2 cut off");
+    page.click_button("Heal");
+    page.sees("#counts", "alive 5");
+    page.sees("#timeline", "Partition healed");
     page.sees(&last, "failed");
     page.click(&last);
     page.click_button("Restart");
     page.sees(&last, "alive");
+    page.click_button("Kill");
+    page.sees(&last, "failed");
 
     kill_process(Pid::from_child(&demo.0), Signal::INT).unwrap();
     page.sees("#connection", "Disconnected");

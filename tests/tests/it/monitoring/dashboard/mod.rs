@@ -5,6 +5,7 @@ mod cluster;
 mod commands;
 mod conditions;
 mod demo;
+mod incidents;
 mod not_serving;
 mod roles;
 

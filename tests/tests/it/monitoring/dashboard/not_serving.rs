@@ -6,7 +6,7 @@ use serde_json::json;
 use super::browser::{Browser, tile};
 
 const LIST: &str = "#not-serving-list";
-const REASON: &str = "<s>new disk</s>";
+const REASON: &str = "<s>Größe prüfen</s>";
 const CHECKS: &str =
     "{billing-api = {command = 'ls /<s>absent', interval = '500ms', timeout = '2m'}}";
 const OUTPUT: &str = "/<s>absent";
@@ -54,8 +54,20 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
     }
     page.click("#counts [data-state=not-serving]");
     page.sees("#matches", "2 of 100");
-    page.fill("#search", "maintenance");
-    page.sees("#matches", "1 of 100");
+    // A new page has seen no report.
+    page.click_button("Close");
+    page.reload();
+    for (query, found, other) in [
+        ("BILLING-api", failing, paused),
+        ("GRO\u{308}SSE pru\u{308}fen", paused, failing),
+        ("check-failing", failing, paused),
+        ("maintenance", paused, failing),
+    ] {
+        page.fill("#search", query);
+        page.sees(&tile(&found.name), "");
+        page.lacks(&tile(&other.name));
+        page.sees("#matches", "1 of 100");
+    }
 
     only_the_operator_sees_the_output(page, peer, failing);
 
@@ -110,8 +122,8 @@ fn open_from_the_list(page: &mut Browser, member: &Node, word: &str) {
     page.click(&format!("{LIST} [data-member='{}']", member.name));
 }
 
-/// Expects the details of `failing` to be open.
 fn only_the_operator_sees_the_output(page: &mut Browser, peer: &Node, failing: &Node) {
+    page.click(&format!("{LIST} [data-member='{}']", failing.name));
     page.sees("#report", "billing-api failing");
     page.lacks(&format!("#report:has-text('{OUTPUT}')"));
     let (address, token) = (peer.http_address(), peer.http_token());

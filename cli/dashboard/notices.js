@@ -1,0 +1,83 @@
+// The results of commands. One with instructions stays until it is dismissed, also after a reload.
+
+import { byId, html, onClick, render } from "./dom.js";
+import { printable, withCode } from "./format.js";
+import { notices } from "./storage.js";
+
+/** @typedef {{id: string, title: string, lines: string[], isPending?: boolean}} Notice */
+
+const FLASH_MS = 5_000;
+
+export class Notices {
+  /** Newest first. @type {Notice[]} */
+  #kept = JSON.parse(notices.get() || "[]");
+  #flashTimer = 0;
+
+  constructor() {
+    onClick("data-dismiss", (id) => this.#remove(id));
+    onClick("data-copy", (_, button) => this.#copy(button.previousElementSibling));
+    this.#draw();
+  }
+
+  /** Shows a short result for a few seconds. @param {string} text */
+  flash(text) {
+    render("notice", printable(text));
+    clearTimeout(this.#flashTimer);
+    this.#flashTimer = setTimeout(() => render("notice"), FLASH_MS);
+  }
+
+  /** @param {string} title @param {string[]} lines */
+  keep(title, lines) {
+    this.#add({ title, lines });
+  }
+
+  /** Returns a function that withdraws the notice. @param {string} title @param {string} text */
+  pending(title, text) {
+    const id = this.#add({ title, lines: [text], isPending: true });
+    return () => this.#remove(id);
+  }
+
+  /** @param {Omit<Notice, "id">} notice */
+  #add(notice) {
+    const id = String(Math.random());
+    this.#kept.unshift({ id, ...notice });
+    this.#draw();
+    byId("results", HTMLElement).scrollTop = 0;
+    return id;
+  }
+
+  /** @param {string} id */
+  #remove(id) {
+    this.#kept = this.#kept.filter((notice) => notice.id !== id);
+    this.#draw();
+  }
+
+  #draw() {
+    notices.set(JSON.stringify(this.#kept.filter(({ isPending }) => !isPending)));
+    render("results", ...this.#kept.map(card));
+  }
+
+  /** `navigator.clipboard` needs HTTPS or localhost. @param {Element | null} code */
+  #copy(code) {
+    if (code) getSelection()?.selectAllChildren(code);
+    if (document.execCommand("copy")) this.flash("Copied.");
+  }
+}
+
+/** @param {Notice} notice */
+function card({ id, title, lines }) {
+  const dismiss = html("button", { "data-dismiss": id }, "Dismiss");
+  return html(
+    "div",
+    { class: "card", "data-key": id },
+    html("header", {}, html("h2", {}, printable(title)), dismiss),
+    ...lines.map((line) => html("p", {}, ...withCode(line).flatMap(copyable))),
+  );
+}
+
+/** @param {string | Element} part @returns {(string | Element)[]} */
+function copyable(part) {
+  if (typeof part === "string") return [part];
+  const label = `Copy ${part.textContent}`;
+  return [part, html("button", { class: "link", "data-copy": "", "aria-label": label }, "Copy")];
+}
