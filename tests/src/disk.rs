@@ -18,6 +18,7 @@ use crate::program::run;
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -71,6 +72,19 @@ int statx(int dir, const char *path, int flags, unsigned mask, struct statx *fil
     return result;
 }
 
+/* SMB cannot replace an open file, and deletes it in the attempt. */
+int rename(const char *from, const char *to) {
+    struct stat target, open;
+    int is_at_risk = delay_ms() == -2 && !stat(to, &target);
+    for (int fd = 0; is_at_risk && fd < 1024; fd++) {
+        if (fstat(fd, &open) || open.st_dev != target.st_dev || open.st_ino != target.st_ino) continue;
+        unlink(to);
+        errno = EACCES;
+        return -1;
+    }
+    return renameat(AT_FDCWD, from, AT_FDCWD, to);
+}
+
 int fsync(int fd) { return flush(SYS_fsync, fd); }
 int fdatasync(int fd) { return flush(SYS_fdatasync, fd); }
 "#;
@@ -117,7 +131,7 @@ impl Disk {
         self.set("-1");
     }
 
-    /// Acts like a network share, which can neither flush a directory nor hold `control.sock`.
+    /// Acts like a network share, which cannot flush a directory, hold `control.sock` or replace an open file.
     pub fn share(&self) {
         self.set("-2");
     }

@@ -76,7 +76,9 @@ fn every_command_in_a_remedy_parses() {
     }
     assert!(commands.len() > 15, "{commands:#?}");
     for command in commands {
-        let parsed = Cli::try_parse_from(shlex::split(&command).unwrap());
+        // The shell handles a redirection.
+        let words = shlex::split(&command).unwrap().into_iter();
+        let parsed = Cli::try_parse_from(words.take_while(|word| word != ">"));
         assert!(parsed.is_ok(), "{command}: {parsed:?}");
     }
 }

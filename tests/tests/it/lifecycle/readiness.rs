@@ -8,6 +8,7 @@ use super::{
     Keys, Stop, block_rpc, fill, form, holds, launch, lifecycle, unblock_rpc, wait_for_keys,
     wait_until_ready, wait_until_settled, wipe,
 };
+use crate::monitoring::advice::operator::run_printed;
 
 #[test]
 fn a_rolling_replacement_that_waits_for_readiness_keeps_every_key() {
@@ -133,10 +134,16 @@ fn a_cluster_becomes_ready_when_its_last_holder_has_crashed_and_is_removed() {
 }
 
 #[test]
-fn a_cluster_becomes_ready_when_its_last_holder_has_left() {
+fn a_cluster_waits_for_its_stopped_last_holder_until_the_printed_removal() {
     let network = Network::new(3);
     let (mut nodes, _) = beside_an_unreachable_holder(&network, 3);
     Stop::Sigterm.apply(&mut nodes[0]);
+    let remedy = eventually("the node cannot tell", || {
+        let health = nodes[1].convoke(&["health"]);
+        let is_stranded = health.code == Some(1) && health.stderr.contains("cannot tell");
+        (is_stranded.then(|| health.stderr.clone())).ok_or(health.stderr)
+    });
+    run_printed(&nodes[1], &remedy, "convoke cluster force-leave");
     expect_ready_and_empty(&nodes[1..]);
 }
 

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::Duration;
 
-use convoke_tests::{Api, Fleet, Network, eventually, run};
+use convoke_tests::{Api, Fleet, Network, Node, eventually, run};
 use rustix::process::Signal;
 
 use super::{
@@ -94,6 +94,37 @@ fn a_stop_that_cannot_hand_over_ends_at_its_limit_and_logs_what_it_abandoned() {
     unblock_rpc(&network, 1);
     nodes[1].restart();
     wait_for_keys(&nodes, &Keys::from([("key".into(), "1".into())]));
+}
+
+#[test]
+fn a_stop_and_a_leave_fail_with_the_only_copy_of_a_write() {
+    let network = Network::new(2);
+    let mut nodes = form(&network, 2, |_, launch| {
+        launch.env("CONVOKE_NODE_DRAIN_TIMEOUT", "1s")
+    });
+    block_rpc(&network, 1);
+    send(&nodes[1].api(), "PUT /v1/kv/key", "1");
+    let refused = nodes[1].convoke(&["cluster", "leave"]);
+    (refused.expect_code(1)).expect_complaint(&["only copy", "--force"]);
+    Node::check_one(&[&nodes[0], &nodes[1]]).unwrap();
+
+    let dir = nodes[1].data_dir().display().to_string();
+    let stop = nodes[1].convoke(&["stop"]);
+    stop.expect_code(1).expect_complaint(&["only copy", &dir]);
+    assert_eq!(nodes[1].wait_until_ended(), Some(0));
+    unblock_rpc(&network, 1);
+    nodes[1].restart();
+    let keys = Keys::from([("key".into(), "1".into())]);
+    wait_for_keys(&nodes, &keys);
+    wait_until_settled(&nodes);
+
+    block_rpc(&network, 1);
+    send(&nodes[1].api(), "PUT /v1/kv/lost", "1");
+    (nodes[1].convoke(&["cluster", "leave", "--force"])).expect_code(0);
+    wait_for_keys(&nodes[..1], &keys);
+    for node in &nodes {
+        node.convoke(&["stop"]).expect_code(0);
+    }
 }
 
 /// Sends events and writes until the node is gone, and returns those that it acknowledged.

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use convoke_tests::cluster::{HOSTS, Marks, Testbed, rounds};
-use convoke_tests::{Cut, Launch, Network, figures, lasting, throughout};
+use convoke_tests::{Cut, Launch, Network, Node, eventually, figures, lasting, throughout};
 
 use super::splits;
 
@@ -43,6 +43,24 @@ fn a_failed_link_between_a_single_pair_causes_no_suspicion() {
     let pairs = pairs.map(|n| Cut::between(&(n..=n), &(n + 1..=n + 1)));
     let pairs = pairs.fold(Cut::default(), |all, pair| all.and(&pair));
     suspects_nobody(&testbed, &pairs);
+}
+
+#[test]
+fn the_only_relay_between_two_voters_is_not_safe_to_stop() {
+    let network = Network::new(3);
+    let nodes = network.start_cluster();
+    Node::wait_until_voters(&nodes);
+    let relay = &nodes[2];
+    let check = ["health", "--safe-to-stop", "--wait", "3m"];
+    relay.convoke(&check).expect_code(0);
+    network.cut(&Cut::between(&(1..=1), &(2..=2)));
+    eventually("the relay must keep running", || {
+        let run = relay.convoke(&check[..2]);
+        let is_refused = run.code == Some(1) && run.stderr.contains("only relay");
+        is_refused.then_some(()).ok_or(format!("{run:?}"))
+    });
+    network.mend();
+    relay.convoke(&check).expect_code(0);
 }
 
 /// A silent member is declared failed after about 4 s, and a node collects failures for another 0.5

@@ -132,20 +132,6 @@ fn a_node_recovers_from_each_empty_or_damaged_file() {
 }
 
 #[test]
-fn keys_that_outlive_their_state_file_are_backed_up() {
-    let fleet = Fleet::new();
-    let mut node = fleet.start(1);
-    output(&node, &["kv", "put", "key", "value"]);
-    node.kill();
-    fs::write(node.data_dir().join("state.json"), "").expect("our directory");
-    node.restart();
-    node.wait_for_log(&["kv-backup-1.json"]);
-    let backup = node.data_dir().join("kv-backup-1.json");
-    output(&node, &["kv", "import", &backup.display().to_string()]);
-    assert_eq!(json(&node, &["kv", "list", "--json"])[0]["value"], "value");
-}
-
-#[test]
 fn the_advice_for_deleted_files_saves_the_keys() {
     for deleted in ["data/*", "data"] {
         let fleet = Fleet::new();
@@ -249,6 +235,24 @@ fn a_share_without_sockets_or_directory_flushes_keeps_the_keys() {
         assert_eq!(run.expect_code(0).stdout, expected);
         assert!(!launch.data_dir().join("control.sock").exists());
     }
+}
+
+#[test]
+fn a_compaction_keeps_the_keys_where_an_open_file_cannot_be_replaced() {
+    const WRITES: u64 = 40;
+    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let mut node = fleet.launch(1).on_disk(&disk).start();
+    disk.share();
+    let value = "v".repeat(60_000);
+    for _ in 0..WRITES {
+        output(&node, &["kv", "put", "key", &value]);
+    }
+    let bytes = fs::metadata(node.data_dir().join("kv.log")).unwrap().len();
+    assert!(bytes < WRITES * value.len() as u64, "it was compacted");
+    node.kill();
+    disk.heal();
+    node.restart();
+    assert_eq!(output(&node, &["kv", "get", "key"]), value);
 }
 
 #[test]

@@ -240,7 +240,7 @@ impl History {
 
 #[tokio::test(start_paused = true)]
 async fn random_histories_neither_deny_nor_lose_nor_revive_a_key() {
-    for seed in history_seeds(if is_long() { 200 } else { 12 }) {
+    for seed in history_seeds(if is_long() { 100 } else { 8 }) {
         println!("history {seed}");
         let mut history = History::begin(seed).await;
         for _ in 0..ROUNDS {

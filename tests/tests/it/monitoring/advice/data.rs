@@ -1,5 +1,7 @@
 //! Backups and data directories that may or may not hold the only copy of the keys.
 
+use std::fs;
+
 use convoke_tests::{Launch, Network};
 
 use super::Incident;
@@ -47,6 +49,56 @@ pub(super) fn renamed_single_node() -> Incident {
     });
     incident.follow_status(1, &["unused_data_directory"], &[]);
     incident
+}
+
+/// A host comes back under another address, with the same volume.
+pub(super) fn moved_single_node() -> Incident {
+    let mut incident = Incident::new(1, "majority");
+    let name = Network::name(1);
+    let (local, _) = name.split_once('@').expect("a node name");
+    let first = (incident.network).launch_named(1, &format!("{local}@127.0.0.1"));
+    incident.nodes.insert(1, first.start());
+    incident.write_new_keys(1);
+    incident[1].terminate();
+    incident.start(1);
+    follow_health(&mut incident);
+    incident
+}
+
+pub(super) fn single_node_with_a_damaged_state_file() -> Incident {
+    damaged_single_node("state.json", |bytes| bytes.truncate(1))
+}
+
+/// The damage is in the record of a third key.
+pub(super) fn single_node_with_a_damaged_log() -> Incident {
+    damaged_single_node("kv.log", |bytes| *bytes.last_mut().expect("a log") ^= 1)
+}
+
+fn damaged_single_node(file: &str, damage: fn(&mut Vec<u8>)) -> Incident {
+    let mut incident = Incident::new(1, "majority");
+    incident.start(1);
+    incident.write_new_keys(1);
+    output(&incident[1], &["kv", "put", "last", "1"]);
+    incident[1].terminate();
+    let path = incident[1].data_dir().join(file);
+    let mut bytes = fs::read(&path).expect("the node has written it");
+    damage(&mut bytes);
+    fs::write(path, bytes).expect("the directory is ours");
+    incident[1].restart();
+    follow_health(&mut incident);
+    // The warning about a damaged file lasts until its copy is deleted.
+    let _ = fs::remove_file(incident[1].data_dir().join(format!("{file}.damaged")));
+    incident
+}
+
+/// Follows the remedy of a node that cannot tell which keys exist, as `health` prints it.
+fn follow_health(incident: &mut Incident) {
+    let remedies = incident.remedies(1, &["keys_out_of_sync"]);
+    let health = incident[1].convoke(&["health"]);
+    health.expect_code(1).expect_complaint(&["cannot tell"]);
+    let command = health.stderr.split('`').nth(1).expect("a command");
+    assert!(remedies.contains(command), "{remedies}");
+    incident.follow(1, &health.stderr, &[]);
 }
 
 pub(super) fn renamed_member() -> Incident {

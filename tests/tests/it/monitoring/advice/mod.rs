@@ -76,7 +76,13 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
             ],
         ),
         Step::Import { .. } => (
-            &[data::backup_with_the_only_copy, data::renamed_single_node],
+            &[
+                data::backup_with_the_only_copy,
+                data::renamed_single_node,
+                data::moved_single_node,
+                data::single_node_with_a_damaged_state_file,
+                data::single_node_with_a_damaged_log,
+            ],
             &[data::outdated_backup, data::renamed_member],
         ),
         Step::Erase { .. } => (

@@ -7,7 +7,7 @@ use std::path::Path;
 use convoke_tests::{Node, eventually, run};
 
 use super::incident::{Incident, RULE};
-use crate::services::elections::Process;
+use crate::services::elections::{Process, wrapped};
 use crate::services::output;
 
 pub(super) const GONE: &str = "permanently gone";
@@ -72,31 +72,36 @@ impl Incident {
             move_aside(&self[n].data_dir());
         } else if let Some(dir) = between("move aside everything in ", " on ") {
             move_aside(Path::new(dir));
-        } else if sentence.contains("`convoke start ") {
-            self.copy_keys(n, sentence);
+        } else if sentence.contains("`mv ") {
+            self.run_each(n, sentence);
         }
         String::new()
     }
 
-    fn copy_keys(&self, n: u8, sentence: &str) {
-        let mut commands = sentence.split('`').skip(1).step_by(2).map(|printed| {
-            let mut command = self.launch(n).command(&[]);
-            command.args(arguments(printed));
+    /// Runs the sentence's commands in a shell, as they are printed. One that starts a node keeps running
+    /// until the next has succeeded.
+    fn run_each(&self, n: u8, sentence: &str) {
+        let shell = |printed: &str| {
+            let script = format!(
+                "convoke() {{ exec \"$0\" \"$@\"; }}; cd {:?}; {printed}",
+                self.folder.path()
+            );
+            let command = wrapped(&["sh", "-c", &script], &self.launch(n).command(&[]));
             self.network.host(n).wrap(&command)
-        });
-        let [mut start, mut list, mut import] = [(); 3].map(|()| commands.next().expect(sentence));
-        let old = Process::start(&mut start);
-        let keys = eventually("the old node lists its keys", || {
-            let keys = run(&mut list).stdout;
-            Some(keys)
-                .filter(|keys| !keys.is_empty())
-                .ok_or_else(|| old.output())
-        });
-        let pipe = self.folder.path().join("pipe");
-        fs::write(&pipe, keys).expect("the folder is writable");
-        import.stdin(fs::File::open(pipe).expect("it was just written"));
-        let imported = import.output().expect("the program starts");
-        assert!(imported.status.success(), "{imported:?}");
+        };
+        let mut commands = sentence.split('`').skip(1).step_by(2);
+        while let Some(printed) = commands.next() {
+            if !printed.starts_with("convoke start ") {
+                run(&mut shell(printed)).expect_code(0);
+                continue;
+            }
+            let old = Process::start(&mut shell(printed));
+            let mut list = shell(commands.next().expect(sentence));
+            eventually("the old node lists its keys", || {
+                let has_listed = run(&mut list).code == Some(0);
+                has_listed.then_some(()).ok_or_else(|| old.output())
+            });
+        }
     }
 }
 

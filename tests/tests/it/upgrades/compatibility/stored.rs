@@ -97,6 +97,8 @@ fn the_released_data_directory_and_secret_file_open_whole() {
     ]);
     wait_for_keys(&node, "", &keys);
     assert_eq!(node.convoke(&["kv", "get", "changed"]).stdout, "new");
+    // Only a synchronized node writes.
+    (node.convoke(&["cluster", "force-leave", PEER])).expect_code(0);
     node.convoke(&["kv", "import", "data/kv-backup-1.json"])
         .expect_code(0);
     let imported = json!([
