@@ -98,7 +98,9 @@ fn over_https_a_join_and_a_leave_say_what_they_cost_and_a_token_is_replaced() {
 /// Leads until its input is closed.
 fn lead(node: &Node, election: &str) -> Child {
     let mut lead = node.command(&["lead", election, "--", "cat"]);
-    lead.stdin(Stdio::piped()).spawn().unwrap()
+    lead.stdin(Stdio::piped())
+        .spawn()
+        .expect("the command starts")
 }
 
 fn join_slowly(page: &mut Browser, node: &Node, target: &Node) {
@@ -154,9 +156,10 @@ fn replace_the_token(page: &mut Browser, node: &Node) {
     let old = node.http_token();
     let new: String = old.chars().rev().collect();
     let staged = node.data_dir().join("staged");
-    std::fs::copy(node.data_dir().join("http.token"), &staged).unwrap();
-    std::fs::write(&staged, &new).unwrap();
-    std::fs::rename(staged, node.data_dir().join("http.token")).unwrap();
+    std::fs::copy(node.data_dir().join("http.token"), &staged).expect("the data directory is ours");
+    std::fs::write(&staged, &new).expect("the data directory is ours");
+    std::fs::rename(staged, node.data_dir().join("http.token"))
+        .expect("the data directory is ours");
     page.sees("#lost", "has been replaced");
     page.click_button("Enter token…");
     page.submit("#dialog-token", &old);
