@@ -1,9 +1,8 @@
 //! Selects members by name, state and tags, for both the API and `convoke members`.
 
-use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use convoke::MemberState;
+use convoke::{MemberState, MemberView};
 use convoke_core::NodeName;
 use convoke_core::name::NAME_BYTES_MAX;
 use wildmatch::WildMatch;
@@ -11,7 +10,7 @@ use wildmatch::WildMatch;
 use crate::config::Tag;
 
 /// A member must match one of the names, one of the states, and all of the tags. An empty list
-/// matches every member.
+/// matches every member. Tags select serving members, and those that have stopped in one of the states.
 #[derive(Debug, Default)]
 pub(crate) struct Filter {
     pub(crate) names: Vec<NamePattern>,
@@ -20,18 +19,13 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    pub(crate) fn matches(
-        &self,
-        name: &NodeName,
-        state: &str,
-        tags: &BTreeMap<String, String>,
-    ) -> bool {
-        (self.states.is_empty() || self.states.iter().any(|wanted| wanted.as_str() == state))
-            && self
-                .tags
-                .iter()
-                .all(|tag| tags.get(&tag.key) == Some(&tag.value))
-            && self.matches_name(name)
+    pub(crate) fn matches(&self, member: &MemberView) -> bool {
+        let has_state = self.states.contains(&member.state);
+        let is_eligible = member.is_serving() || (has_state && !member.state.is_running());
+        let has = |tag: &Tag| member.tags().get(&tag.key) == Some(&tag.value);
+        (self.states.is_empty() || has_state)
+            && (self.tags.is_empty() || (is_eligible && self.tags.iter().all(has)))
+            && self.matches_name(&member.name)
     }
 
     pub(crate) fn matches_name(&self, name: &NodeName) -> bool {

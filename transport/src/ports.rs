@@ -59,6 +59,11 @@ pub fn has_tag(tags: &Tags, (service, port): (&str, u16), key: &str) -> bool {
     scope.is_none_or(|(_, ports)| ports.split('+').any(|it| it.parse() == Ok(port)))
 }
 
+/// Whether a tag's key has the form of a scope.
+pub(crate) fn is_scope(key: &str) -> bool {
+    key.ends_with(']') && key.contains("_port[")
+}
+
 /// The scopes of a node whose holders have these tags, and are active or not. The scopes are largest
 /// when all holders are active, and never grow when a holder is removed. A node publishes those that fit
 /// into the limit on tags, and [warns](crate::Warning::InstanceTagsLeftOut) about the others.

@@ -147,6 +147,7 @@ impl Agent {
         thread: &Handle,
     ) -> anyhow::Result<Self> {
         let settings = &effective.settings;
+        api::make_room_for_streams();
         FileWatch::prepare();
         let places = Places::of_process();
         let data_dir = settings.node.data_dir.clone();

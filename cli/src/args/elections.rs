@@ -20,9 +20,12 @@ pub(crate) struct LeadArgs {
     /// Give up if this node does not lead within this time; 0 tries once [default: wait forever]
     #[arg(long, value_name = "T", value_parser = cli_duration)]
     pub(crate) wait: Option<Duration>,
-    /// The exit code when --wait gives up before the command has run
+    /// The exit code when --wait gives up because another command leads; any other reason gives 4
     #[arg(long, value_name = "CODE", default_value_t = Code::Timeout as u8, requires = "wait")]
     pub(crate) wait_exit_code: u8,
+    /// After the command has succeeded, keep leading until T after its start, so that a later host skips it
+    #[arg(long, value_name = "T", value_parser = cli_duration)]
+    pub(crate) min_term: Option<Duration>,
     /// The program and its arguments; no shell is involved
     #[arg(last = true, required = true)]
     pub(crate) command: Vec<OsString>,

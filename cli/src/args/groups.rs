@@ -11,7 +11,7 @@ use super::Cli;
 pub(super) const GROUPS: [(&str, &[&str]); 7] = [
     ("Membership", &["start", "stop", "cluster", "members", "maintenance"]),
     ("Monitoring and diagnosis", &["health", "top", "dashboard", "monitor", "why", "diagnose", "measure"]),
-    ("Services and leaders", &["run", "tags", "owner", "lead", "leader"]),
+    ("Services and leaders", &["run", "services", "watch", "tags", "owner", "lead", "leader"]),
     ("Keys and messages", &["kv", "event", "query", "call"]),
     ("Configuration and security", &["config", "secret", "ca", "credentials"]),
     ("Trying it out", &["demo", "simulate"]),

@@ -5,6 +5,7 @@ mod demo;
 mod elections;
 mod groups;
 mod hints;
+mod instances;
 mod maintenance;
 mod measure;
 mod member;
@@ -30,6 +31,7 @@ pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use groups::with_grouped_help;
 pub(crate) use hints::{print_usage_error, suggest_command};
+pub(crate) use instances::{ServicesArgs, WatchCommand};
 pub(crate) use maintenance::{MaintenanceCommand, StoppedNodeArgs};
 pub(crate) use measure::MeasureArgs;
 pub(crate) use member::MemberArg;
@@ -90,6 +92,18 @@ pub(crate) enum Command {
     Members(MembersArgs),
     /// Stream membership events, user events and queries, or run a command for each
     Monitor(MonitorArgs),
+    /// List the services, or the instances of one
+    ///
+    /// The tag NAME_port=PORT makes a member an instance of the service NAME. Members that are in
+    /// maintenance or unready are left out. The command fails if the node cannot tell who serves.
+    Services(ServicesArgs),
+    /// Run a command with a service's instances or with keys, now and after each change
+    ///
+    /// The command gets the state as JSON on standard input. Runs never overlap: changes during one
+    /// give one more, with the newest state. A run that fails is repeated, after 1 s at first and
+    /// 30 s at most. While the agent is stopped or out of contact, nothing runs.
+    #[command(subcommand)]
+    Watch(WatchCommand),
     /// Change or list the node's tags; changes survive a restart
     #[command(subcommand)]
     Tags(TagsCommand),
@@ -271,12 +285,15 @@ pub(crate) struct MembersArgs {
     /// List only members whose name or host matches; * and ? are wildcards (repeatable)
     #[arg(long = "name", value_name = "PATTERN")]
     pub(crate) names: Vec<NamePattern>,
-    /// List only members in this state
-    #[arg(long, value_name = "S")]
-    pub(crate) state: Option<StateArg>,
-    /// List only members with this tag (repeatable; all must match)
+    /// List only members in one of these states (comma-separated)
+    #[arg(long, value_name = "S", value_delimiter = ',')]
+    pub(crate) state: Vec<StateArg>,
+    /// List only serving members with this tag, or stopped ones with --state (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
+    /// With --tag, use the members that the node lists, even if it is out of contact
+    #[arg(long)]
+    pub(crate) stale: bool,
     /// List only the members of the voter set
     #[arg(long)]
     pub(crate) voters: bool,

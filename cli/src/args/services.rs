@@ -119,7 +119,7 @@ pub(crate) enum KvCommand {
         #[arg(long)]
         owned: bool,
     },
-    /// Print the present keys, then every change, one per line
+    /// Print the present keys, then `caught up`, then every change, one per line
     Watch {
         /// Watch only keys that start with this
         #[arg(default_value = "", hide_default_value = true)]

@@ -129,7 +129,7 @@ async fn raise_floor(
 }
 
 async fn watch(args: &LeaderArgs, client: &Client, out: &mut dyn Write) -> anyhow::Result<()> {
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::of_printer()?;
     let url = read_url(args, "/v1/elections-watch", &[]);
     let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
     let (mut last, mut was_complete) = (Vec::new(), true);

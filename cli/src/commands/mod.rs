@@ -33,6 +33,7 @@ mod rotate;
 mod run;
 mod runtimes;
 mod secret;
+mod services;
 mod short_names;
 mod simulate;
 mod stale_token;
@@ -42,6 +43,7 @@ mod stop;
 mod table;
 mod tags;
 mod top;
+mod watch;
 mod why;
 
 use std::io::{self, Write};
@@ -104,6 +106,8 @@ fn dispatch(command: Command, wanted: &Wanted) -> anyhow::Result<()> {
         Command::Cluster(command) => block_on(cluster::run(&command, wanted, out)),
         Command::Members(args) => block_on(members::run(&args, wanted, out)),
         Command::Monitor(args) => block_on(monitor::run(&args, wanted, out)),
+        Command::Services(args) => block_on(services::run(&args, wanted, out)),
+        Command::Watch(command) => block_on(watch::run(&command, wanted)),
         Command::Tags(command) => block_on(tags::run(command, wanted, out)),
         Command::Kv(command) => block_on(kv::run(command, wanted, out)),
         Command::Event(args) => block_on(messaging::event(&args, wanted, out)),

@@ -1,13 +1,19 @@
 //! `convoke monitor`: prints events as they occur.
 
-use std::io::Write;
+use std::io::{self, Write};
+use std::os::fd::AsFd as _;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
+use futures_util::future::OptionFuture;
 use http_body_util::BodyExt;
 use hyper::Method;
 use hyper::body::Incoming;
 use serde::de::DeserializeOwned;
+use tokio::io::Interest;
+use tokio::net::unix::pipe;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::time::timeout;
 
 use super::exec::Exec;
 use super::{Wanted, payload};
@@ -20,6 +26,8 @@ use crate::text::escape;
 
 /// Size limit of one line of the event stream.
 const LINE_BYTES_MAX: usize = 16 << 20;
+/// Three times the interval of a node's keep-alives.
+const SILENCE_MAX: Duration = Duration::from_secs(45);
 
 pub(super) async fn run(
     args: &MonitorArgs,
@@ -27,7 +35,11 @@ pub(super) async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<()> {
     let client = wanted.client().await?;
-    let mut interrupt = Interrupt::listen()?;
+    // Handlers keep running even if nobody reads their output.
+    let mut interrupt = match args.exec {
+        Some(_) => Interrupt::listen()?,
+        None => Interrupt::of_printer()?,
+    };
     orphans::reap_if_init()?;
     let exec = args
         .exec
@@ -56,24 +68,43 @@ pub(super) async fn run(
 }
 
 /// SIGINT and SIGTERM, which end a streaming command cleanly.
-pub(super) struct Interrupt([Signal; 2]);
+pub(super) struct Interrupt {
+    signals: [Signal; 2],
+    /// Reports an error once it is a pipe without a reader.
+    stdout: Option<pipe::Sender>,
+}
 
 impl Interrupt {
     pub(super) fn listen() -> anyhow::Result<Self> {
         let listen = |kind| signal(kind).context("cannot install signal handlers");
-        Ok(Self([
-            listen(SignalKind::interrupt())?,
-            listen(SignalKind::terminate())?,
-        ]))
+        Ok(Self {
+            signals: [
+                listen(SignalKind::interrupt())?,
+                listen(SignalKind::terminate())?,
+            ],
+            stdout: None,
+        })
     }
 
-    /// The result of `work`, or `None` if a signal comes first.
+    /// Also ends the command when the reader of its output ends, as in `convoke monitor | head -1`.
+    pub(super) fn of_printer() -> anyhow::Result<Self> {
+        let stdout = io::stdout().as_fd().try_clone_to_owned();
+        Ok(Self {
+            // It is only polled, so it stays in blocking mode. A file cannot be polled, and has no reader.
+            stdout: stdout.and_then(pipe::Sender::from_owned_fd_unchecked).ok(),
+            ..Self::listen()?
+        })
+    }
+
+    /// The result of `work`, or `None` if an interruption comes first.
     pub(super) async fn or<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
-        let [interrupt, terminate] = &mut self.0;
+        let [interrupt, terminate] = &mut self.signals;
+        let closed = OptionFuture::from(self.stdout.as_ref().map(|it| it.ready(Interest::ERROR)));
         tokio::select! {
             done = work => Some(done),
             _ = interrupt.recv() => None,
             _ = terminate.recv() => None,
+            Some(_) = closed => None,
         }
     }
 }
@@ -84,6 +115,7 @@ pub(super) struct Events {
     lines: Lines,
     /// Whether the stream ended without its last chunk.
     is_cut: bool,
+    silence_max: Duration,
 }
 
 impl Events {
@@ -92,7 +124,14 @@ impl Events {
             body,
             lines: Lines::default(),
             is_cut: false,
+            silence_max: Duration::MAX,
         }
+    }
+
+    /// Fails if the node falls silent, as when its host has lost power.
+    pub(super) fn expecting_keep_alives(mut self) -> Self {
+        self.silence_max = SILENCE_MAX;
+        self
     }
 
     /// The next event of a stream that ends only when the node stops.
@@ -130,7 +169,8 @@ impl Events {
                     None => continue,
                 }
             }
-            let frame = self.body.frame().await;
+            let frame = timeout(self.silence_max, self.body.frame()).await;
+            let frame = frame.context("the node has sent no keep-alive")?;
             let Some(Ok(frame)) = frame else {
                 self.is_cut = frame.is_some();
                 return Ok(None);
@@ -192,6 +232,9 @@ pub(super) fn human(event: &EventObject) -> String {
     }
     if let Some(version) = version {
         line += &format!("  version {version}");
+    }
+    if let Some(reason) = &event.detail.not_serving {
+        line += &format!("  not serving: {reason}");
     }
     if let Some(incarnation) = incarnation {
         line += &format!("  incarnation {incarnation}");

@@ -148,10 +148,7 @@ user cannot read is an error, also when root runs the check.
 When root creates a secret, token or
 certificate with `convoke`, the file gets the owner of its directory.
 
-Two set-ups start, but get a warning. The check still exits with 0.
-
-- A node that has run alone has keys, and gets another `cluster.name`. The next start moves them to a backup, and the warning gives the `kv import` command that restores them.
-- A voter is named after its host, but discovery uses [A or AAAA records](../../discovery/docs/strategies.md#dns), which cannot find it.
+A voter gets a warning if it is named after its host, but discovery uses [A or AAAA records](../../discovery/docs/strategies.md#dns), which cannot find it. The check still exits with 0.
 
 ## Limits
 

@@ -58,7 +58,12 @@ impl Leaders {
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum CampaignEvent {
     /// Sent when the reason changes, and every 5 s.
-    Waiting { reason: String },
+    Waiting {
+        reason: String,
+        /// Whether the reason is that another client leads.
+        #[serde(default)]
+        held: bool,
+    },
     /// The node holds the lease. Renew it before starting to work.
     Elected {
         /// The fencing token, which every member publishes.

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
 
+use convoke::view::serves;
 use convoke::{Downed, Event, MemberEvent, Notice, Profile};
 use convoke_core::NodeName;
+use convoke_core::release::Announcement;
 use convoke_core::services::release_of;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -39,6 +41,9 @@ pub(crate) struct Detail {
     pub(crate) version: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tags: Option<BTreeMap<String, String>>,
+    /// `maintenance` or `unready`: the member has these tags, but is in no answer by tag or service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) not_serving: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) kind: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -176,12 +181,16 @@ fn of_removed(member: &MemberEvent) -> Detail {
 }
 
 fn of_profile(profile: &Profile) -> Detail {
+    let status = Announcement::parse(&profile.version).words.status;
     Detail {
         node: Some(profile.name.clone()),
         incarnation: Some(profile.life.incarnation.0),
         address: Some(profile.address),
         version: Some(release_of(&profile.version).to_owned()),
         tags: Some(profile.tags.clone()),
+        not_serving: status
+            .filter(|_| !serves(profile))
+            .map(|it| it.as_str().to_owned()),
         ..Detail::default()
     }
 }

@@ -10,6 +10,7 @@ mod event_filter;
 mod events;
 pub(crate) mod health;
 pub(crate) mod holds;
+pub(crate) mod instances;
 pub(crate) mod lifecycle;
 pub(crate) mod maintenance;
 pub(crate) mod measure;

@@ -102,6 +102,54 @@ impl KvEntry {
     pub(crate) fn value(&self) -> Option<Vec<u8>> {
         decode(self.value.as_deref(), self.value_base64.as_deref())
     }
+
+    /// At least the first `bytes` of the value, and its whole length.
+    pub(crate) fn value_start(&self, bytes: usize) -> (Vec<u8>, usize) {
+        if let Some(text) = &self.value {
+            return (text.bytes().take(bytes).collect(), text.len());
+        }
+        let base64 = self.value_base64.as_deref().unwrap_or_default();
+        let start = base64.get(..bytes.div_ceil(3) * 4).unwrap_or(base64);
+        let length = base64.trim_end_matches('=').len() * 3 / 4;
+        (decode(None, Some(start)).unwrap_or_default(), length)
+    }
+}
+
+/// A cluster-wide key and its new value, in exactly one of `value` and `value_base64`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct KvWrite {
+    key: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_base64: Option<String>,
+}
+
+impl KvWrite {
+    /// Uses base64, whose size is known in advance.
+    pub(crate) fn new(key: &str, value: &[u8]) -> Self {
+        Self {
+            key: key.to_owned(),
+            value: None,
+            value_base64: Some(BASE64_STANDARD.encode(value)),
+        }
+    }
+
+    pub(crate) fn into_pair(self) -> Result<(String, Vec<u8>), String> {
+        let value = match (self.value, self.value_base64) {
+            (Some(text), None) => Some(text.into_bytes()),
+            (None, base64) => decode(None, base64.as_deref()),
+            (Some(_), Some(_)) => None,
+        };
+        let Some(value) = value else {
+            let key = convoke::excerpt::quoted(&self.key);
+            return Err(format!(
+                "the key {key} needs either `value` or a valid `value_base64`"
+            ));
+        };
+        Ok((self.key, value))
+    }
 }
 
 /// A value that was overwritten by a write made without seeing it.
@@ -123,13 +171,15 @@ impl KvConflict {
     }
 }
 
-/// One item of a watch. After `missed`, the stream ends.
+/// One item of a watch. `caught_up` follows the keys that were present at its start. After `missed`, the
+/// stream ends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "event", rename_all = "snake_case")]
 pub(crate) enum KvEvent {
     Put(KvEntry),
     Delete(KvEntry),
     Conflict(Box<KvConflict>),
+    CaughtUp,
     Missed,
 }
 

@@ -13,6 +13,8 @@ use super::output::Rejected;
 pub const PAYLOAD_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of a value on the wire, in bytes. The configured limit is usually lower.
 pub const VALUE_BYTES_MAX: usize = 1 << 20;
+/// Maximum size of a batch of writes, in bytes. Each counts as its key, its value and 128 bytes.
+pub const BATCH_BYTES_MAX: usize = 2 << 20;
 /// Maximum length of the name of a user event, a query or a call handler, in bytes.
 pub const NAME_BYTES_MAX: usize = 128;
 /// Maximum length of a key, in bytes.

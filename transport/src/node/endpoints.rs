@@ -22,7 +22,7 @@ use crate::view::{MemberView, View};
 pub struct Endpoints<S>(BoxStream<'static, Result<Change<NodeName, S>, ServiceError>>);
 
 impl Node {
-    /// A service for each running member that has all of these tags, including this node, for a
+    /// A service for each [serving](MemberView::is_serving) member that has all of these tags, including this node, for a
     /// load balancer such as `tower::balance::p2c::Balance`. Needs the Cargo feature `tower`.
     ///
     /// `make` returns the member's service, or `None` to leave the member out. When the member
@@ -98,14 +98,14 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
             return changes;
         }
         self.known.retain(|_, (profile, has_service)| {
-            let member = view.running_member(&profile.name);
+            let member = view.member(&profile.name).filter(|it| it.is_serving());
             let stays = member.is_some_and(|it| is_same_endpoint(profile, it.profile()));
             if !stays && *has_service {
                 changes.push(Change::Remove(profile.name.clone()));
             }
             stays
         });
-        for member in view.running_with(&self.tags) {
+        for member in view.serving_with(&self.tags) {
             self.known.entry(member.name.id()).or_insert_with(|| {
                 let service = (self.make)(member);
                 let has_service = service.is_some();

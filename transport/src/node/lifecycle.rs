@@ -48,7 +48,11 @@ impl Node {
     /// drains or stops instead. Quorum is separate: see [`View::quorum`](crate::View::quorum).
     /// Cancel safe.
     pub async fn ready(&self) -> bool {
-        self.0.started.services.ready().await
+        let is_ready = self.0.started.services.ready().await;
+        if is_ready {
+            self.release_held_tags().await;
+        }
+        is_ready
     }
 
     /// Asks another running member to confirm that it holds every key and event that this node

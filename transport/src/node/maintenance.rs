@@ -78,7 +78,7 @@ impl Node {
     ///
     /// The node withdraws its [held tags](crate::HeldTags), which stay reserved. Its leaders get
     /// [`Loss::Maintenance`](crate::elections::Loss::Maintenance), and its campaigns wait. It keeps its
-    /// plain tags, and stays a ready member and a voter.
+    /// plain tags, but [serves](crate::MemberView::is_serving) nothing. It stays a ready member and a voter.
     ///
     /// Returns when each [`Leadership`](crate::elections::Leadership) has been dropped. After
     /// [`drain_timeout`](crate::services::ServicesConfig::drain_timeout), the remaining leases are

@@ -1,6 +1,6 @@
 //! Follows the owners of keys.
 //!
-//! The owners depend on the running members that have the tags, on their zones, and on whether the view
+//! The owners depend on the serving members that have the tags, on their zones, and on whether the view
 //! is certain. The fingerprint covers only the first, and also changes with every refutation.
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::Node;
 use crate::view::changes::MemberChange;
-use crate::view::{View, zone_of};
+use crate::view::{View, serves, zone_of};
 
 /// A stalled engine publishes no view, so its stall is noticed only by looking this often.
 const STALL_POLL: Duration = Duration::from_secs(1);
@@ -63,7 +63,7 @@ impl OwnerWatch {
     /// from those of the last.
     ///
     /// The owners may differ when a member with the tags joins, stops or changes its zone, when one gains
-    /// or loses the tags, and when [`View::try_owners`] begins or ceases to fail. The restart of such a
+    /// or loses the tags or begins or ceases to [serve](crate::MemberView::is_serving), and when [`View::try_owners`] begins or ceases to fail. The restart of such a
     /// member is reported too, because its data may be gone. So is the return of this node after other
     /// owners have declared it failed, because they have owned its keys meanwhile.
     ///
@@ -109,8 +109,10 @@ impl Position {
     /// Whether the owners among the members with these tags may have changed on the way to `view`.
     fn precedes_change(self, view: &View, tags: &BTreeMap<String, String>) -> bool {
         let is_owner = |it: &&Arc<Profile>| {
-            tags.iter()
-                .all(|(key, value)| it.tags.get(key) == Some(value))
+            serves(it)
+                && tags
+                    .iter()
+                    .all(|(key, value)| it.tags.get(key) == Some(value))
         };
         let matters = |MemberChange { before, after }: &MemberChange| {
             let both = [before, after].map(Option::as_ref);

@@ -18,7 +18,7 @@ use super::links::Links;
 use super::listener::{Feed, Listener};
 use super::lock;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
-use super::task::{self, Feeds, Input, Task};
+use super::task::{self, Feeds, Input, Task, Weight};
 use crate::quic::peers::Admitted;
 use crate::runtime::random;
 use crate::shared::Shared;
@@ -199,8 +199,16 @@ impl Handle {
         &self,
         request: impl FnOnce(&mut Task) -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
+        self.run_as(Weight::Any, request).await
+    }
+
+    pub(super) async fn run_as<T: Send + 'static>(
+        &self,
+        weight: Weight,
+        request: impl FnOnce(&mut Task) -> T + Send + 'static,
+    ) -> Result<T, ServiceError> {
         let (reply, outcome) = oneshot::channel();
-        let input = Input::Run(Box::new(|task| drop(reply.send(request(task)))));
+        let input = Input::Run(weight, Box::new(|task| drop(reply.send(request(task)))));
         let inputs = &self.links.inputs;
         inputs.send(input).await.or(Err(ServiceError::Stopped))?;
         tokio::select! {

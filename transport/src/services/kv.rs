@@ -1,5 +1,6 @@
 //! The application's handle to the replicated key-value state.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -8,7 +9,7 @@ use convoke_core::services::{Conflict, Entry, Key, KvChange, Payload};
 use super::error::ServiceError;
 use super::handle::Handle;
 use super::listener::Listener;
-use super::task::Task;
+use super::task::{Task, Weight};
 
 /// The key-value state, as returned by [`Node::kv`](crate::Node::kv).
 ///
@@ -58,6 +59,37 @@ impl<'a> Kv<'a> {
         self.write(key.into(), Some(value.into())).await.map(drop)
     }
 
+    /// Sets several keys with one write to the disk, which is much faster than a [`Kv::put`] for each. Of
+    /// equal keys, the last counts. This is no transaction: other nodes may see only some of them for a while.
+    ///
+    /// # Errors
+    /// As for [`Kv::put`], or if the batch exceeds [`BATCH_BYTES_MAX`](super::BATCH_BYTES_MAX). A batch that is
+    /// refused sets no key.
+    pub async fn put_all(
+        self,
+        entries: impl IntoIterator<Item = (impl Into<Key>, impl Into<Payload>)>,
+    ) -> Result<(), ServiceError> {
+        let entries = entries.into_iter();
+        let writes: BTreeMap<Key, Payload> = entries
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect();
+        let write = move |task: &mut Task, knows_keys: bool| {
+            if task.links.view().is_removed() {
+                return Err(ServiceError::Removed);
+            }
+            if !knows_keys && writes.keys().any(|key| key.owner.is_none()) {
+                task.machine.check_batch(&writes)?;
+                return Ok(None);
+            }
+            task.machine.write_all(task.now(), writes)?;
+            Ok(Some(task.disk.flush()))
+        };
+        let write = (self.services).with_keys(Weight::Any, |task, knows_keys| {
+            write(task, knows_keys).transpose()
+        });
+        write.await??.done().await
+    }
+
     /// Deletes a key, as durably as [`Kv::put`] sets one. Returns whether it had a value on this node.
     ///
     /// # Errors
@@ -71,12 +103,14 @@ impl<'a> Kv<'a> {
     pub async fn get(self, key: impl Into<Key>) -> Result<Option<Arc<Entry>>, ServiceError> {
         let key = key.into();
         let allows_stale = self.allows_stale;
-        let get = self.services.with_keys(move |task, knows_keys| {
-            let entry = task.machine.get(&key).cloned();
-            // A damaged log can hold a value that this node has deleted itself.
-            let is_trusted = key.owner.is_some() || task.disk.notes.missing.files.is_empty();
-            ((entry.is_some() && is_trusted) || knows_keys || allows_stale).then_some(entry)
-        });
+        let get = self
+            .services
+            .with_keys(Weight::Light, move |task, knows_keys| {
+                let entry = task.machine.get(&key).cloned();
+                // A damaged log can hold a value that this node has deleted itself.
+                let is_trusted = key.owner.is_some() || task.disk.notes.missing.files.is_empty();
+                ((entry.is_some() && is_trusted) || knows_keys || allows_stale).then_some(entry)
+            });
         get.await
     }
 
@@ -84,15 +118,18 @@ impl<'a> Kv<'a> {
     /// by owner. Cancel safe.
     pub async fn list(self, prefix: &str) -> Result<Vec<Arc<Entry>>, ServiceError> {
         let prefix = prefix.to_owned();
-        let list = self.read_all(move |task| task.machine.list(&prefix).cloned().collect());
+        let list = self.read_all(Weight::Any, move |task| {
+            task.machine.list(&prefix).cloned().collect()
+        });
         list.await
     }
 
     /// Yields a [`KvChange::Put`] for every present key that starts with `prefix`, then every change
-    /// to such keys. After [`Missed`](super::Missed), start a new watch. Cancel safe.
+    /// to such keys. [`Listener::is_caught_up`] tells where the present keys end. After [`Missed`](super::Missed),
+    /// start a new watch. Cancel safe.
     pub async fn watch(self, prefix: &str) -> Result<Listener<KvChange>, ServiceError> {
         let prefix = prefix.to_owned();
-        let watch = self.read_all(move |task| {
+        let watch = self.read_all(Weight::Any, move |task| {
             let present: Vec<_> = task.machine.list(&prefix).cloned().collect();
             (task.feeds.kv).subscribe(&prefix, present.into_iter().map(KvChange::Put))
         });
@@ -106,14 +143,15 @@ impl<'a> Kv<'a> {
         self.services.run(|task| task.conflicts.to_vec()).await
     }
 
-    async fn read_all<T: Send + 'static>(
+    pub(super) async fn read_all<T: Send + 'static>(
         self,
+        weight: Weight,
         read: impl FnOnce(&mut Task) -> T + Clone + Send + 'static,
     ) -> Result<T, ServiceError> {
         let allows_stale = self.allows_stale;
         let read =
             move |task: &mut Task, knows_keys| (knows_keys || allows_stale).then(|| read(task));
-        self.services.with_keys(read).await
+        self.services.with_keys(weight, read).await
     }
 
     async fn write(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
@@ -128,8 +166,9 @@ impl<'a> Kv<'a> {
             let existed = task.machine.write(task.now(), key, value)?;
             Ok(Some((existed, task.disk.flush())))
         };
-        let write =
-            (self.services).with_keys(|task, knows_keys| write(task, knows_keys).transpose());
+        let write = (self.services).with_keys(Weight::Any, |task, knows_keys| {
+            write(task, knows_keys).transpose()
+        });
         let (existed, flush) = write.await??;
         flush.done().await?;
         Ok(existed)

@@ -22,7 +22,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::error::ServiceError;
 use super::handle::Handle;
 use super::lock;
-use super::task::Task;
+use super::task::{Task, Weight};
 use crate::shared::command::Command;
 use crate::storage::missing_keys::MissingKeys;
 
@@ -107,12 +107,13 @@ impl Handle {
     /// Repeats a request until it has a result. Its second argument is [`Status::knows_keys`].
     pub(super) async fn with_keys<T: Send + 'static>(
         &self,
+        weight: Weight,
         request: impl FnOnce(&mut Task, bool) -> Option<T> + Clone + Send + 'static,
     ) -> Result<T, ServiceError> {
         let deadline = Instant::now() + READ_WAIT;
         loop {
             let request = request.clone();
-            let attempt = self.run(|task| {
+            let attempt = self.run_as(weight, |task| {
                 let knows_keys = task.publish();
                 request(task, knows_keys)
             });

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
-use convoke_core::services::Gap;
+use convoke_core::services::{Gap, KvChange};
 use futures_util::Stream;
 use thiserror::Error;
 use tokio::task::coop;
@@ -48,6 +48,14 @@ impl<T> Listener<T> {
     }
 }
 
+impl Listener<KvChange> {
+    /// Whether the watch has yielded all keys that were present at its start. It never has if it has fallen
+    /// too far behind before that.
+    pub fn is_caught_up(&self) -> bool {
+        lock(&self.0).is_caught_up
+    }
+}
+
 impl<T> Stream for Listener<T> {
     type Item = Result<T, Missed>;
 
@@ -74,7 +82,9 @@ impl<T> fmt::Debug for Listener<T> {
 /// One subscriber's unread items.
 struct Queue<T> {
     prefix: Box<str>,
-    initial: Option<Box<dyn ExactSizeIterator<Item = T> + Send>>,
+    initial: Option<Initial<T>>,
+    /// Whether all initial items have been read.
+    is_caught_up: bool,
     /// `None` marks where items were dropped, and is delivered as `Missed::Lagged(dropped)`. The queue
     /// holds at most one.
     slots: VecDeque<Option<Arc<Published<T>>>>,
@@ -82,6 +92,20 @@ struct Queue<T> {
     dropped: u64,
     is_closed: bool,
     waker: Option<Waker>,
+}
+
+/// The items from before a subscription, until the last has been read.
+struct Initial<T> {
+    items: Box<dyn ExactSizeIterator<Item = T> + Send>,
+    /// That of the first item that is published later.
+    sequence: u64,
+    _charge: Charge,
+}
+
+/// Bytes that count against a feed's budget until this is dropped.
+struct Charge {
+    bytes: usize,
+    feed_bytes: Arc<AtomicUsize>,
 }
 
 /// An item that counts against its feed's budget until every queue has released it.
@@ -92,22 +116,21 @@ struct Published<T> {
     copy: fn(&Result<T, Missed>) -> Result<T, Missed>,
     sequence: u64,
     bytes: usize,
-    charged: usize,
-    feed_bytes: Arc<AtomicUsize>,
+    _charge: Charge,
 }
 
-impl<T> Drop for Published<T> {
+impl Drop for Charge {
     fn drop(&mut self) {
-        self.feed_bytes.fetch_sub(self.charged, Ordering::Relaxed);
+        self.feed_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
 impl<T> Queue<T> {
     fn pop(&mut self) -> Option<Result<T, Missed>> {
-        if let Some(item) = self.initial.as_mut().and_then(Iterator::next) {
+        if let Some(item) = self.initial.as_mut().and_then(|it| it.items.next()) {
+            self.is_caught_up = self.initial.take_if(|it| it.items.len() == 0).is_some();
             return Some(Ok(item));
         }
-        self.initial = None;
         let slot = self.slots.pop_front()?;
         if self.slots.is_empty() {
             self.slots.shrink_to(64);
@@ -133,12 +156,16 @@ impl<T> Queue<T> {
     }
 
     fn oldest(&self) -> Option<u64> {
-        self.slots.iter().flatten().next().map(|it| it.sequence)
+        let published = || self.slots.iter().flatten().next().map(|it| it.sequence);
+        self.initial
+            .as_ref()
+            .map(|it| it.sequence)
+            .or_else(published)
     }
 
     /// Drops every unread item.
     fn evict(&mut self) {
-        let initial = self.initial.take().map_or(0, |items| items.len());
+        let initial = self.initial.take().map_or(0, |it| it.items.len());
         self.dropped += (initial + self.slots.iter().flatten().count()) as u64;
         (self.slots, self.bytes) = (VecDeque::from([None]), 0);
     }
@@ -181,18 +208,26 @@ impl<T: Clone> Feed<T> {
         initial: impl IntoIterator<Item = T, IntoIter: ExactSizeIterator + Send + 'static>,
     ) -> Listener<T> {
         let mut subscribers = lock(&self.subscribers);
+        let items = initial.into_iter();
+        let initial = (items.len() > 0).then(|| Initial {
+            sequence: subscribers.as_ref().map_or(0, |it| it.published),
+            _charge: self.charge(items.len() * size_of::<Arc<T>>()),
+            items: Box::new(items),
+        });
         let queue = Arc::new(Mutex::new(Queue {
             prefix: prefix.into(),
-            initial: Some(Box::new(initial.into_iter())),
+            is_caught_up: initial.is_none(),
+            initial,
             slots: VecDeque::new(),
             bytes: 0,
             dropped: 0,
             is_closed: subscribers.is_none(),
             waker: None,
         }));
-        if let Some(Subscribers { queues, .. }) = &mut *subscribers {
-            queues.retain(|queue| queue.strong_count() > 0);
-            queues.push(Arc::downgrade(&queue));
+        if let Some(subscribers) = &mut *subscribers {
+            subscribers.queues.retain(|queue| queue.strong_count() > 0);
+            subscribers.queues.push(Arc::downgrade(&queue));
+            self.enforce_budget(subscribers);
         }
         Listener(queue)
     }
@@ -201,26 +236,35 @@ impl<T: Clone> Feed<T> {
         let Some(subscribers) = &mut *lock(&self.subscribers) else {
             return;
         };
-        let queues = || subscribers.queues.iter().filter_map(Weak::upgrade);
-        let matching = queues().filter(|queue| topic.starts_with(&*lock(queue).prefix));
+        let queues = subscribers.queues.iter().filter_map(Weak::upgrade);
+        let matching = queues.filter(|queue| topic.starts_with(&*lock(queue).prefix));
         let matching: Vec<_> = matching.collect();
         if matching.is_empty() {
             return;
         }
-        let charged = bytes + matching.len() * SLOT_BYTES;
-        self.bytes.fetch_add(charged, Ordering::Relaxed);
         let published = Arc::new(Published {
             item: Mutex::new(item.cloned().map_err(Missed::clone)),
             copy: Clone::clone,
             sequence: subscribers.published,
             bytes,
-            charged,
-            feed_bytes: self.bytes.clone(),
+            _charge: self.charge(bytes + matching.len() * SLOT_BYTES),
         });
         matching.iter().for_each(|it| lock(it).push(&published));
         drop(published);
+        self.enforce_budget(subscribers);
+        subscribers.published += 1;
+    }
+
+    fn charge(&self, bytes: usize) -> Charge {
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let feed_bytes = self.bytes.clone();
+        Charge { bytes, feed_bytes }
+    }
+
+    fn enforce_budget(&self, subscribers: &Subscribers<T>) {
         while self.bytes.load(Ordering::Relaxed) > FEED_BYTES_MAX {
-            let behind = queues().filter_map(|queue| {
+            let queues = subscribers.queues.iter().filter_map(Weak::upgrade);
+            let behind = queues.filter_map(|queue| {
                 let oldest = lock(&queue).oldest()?;
                 Some((oldest, queue))
             });
@@ -229,7 +273,6 @@ impl<T: Clone> Feed<T> {
                 None => break,
             }
         }
-        subscribers.published += 1;
     }
 
     pub(super) fn close(&self) {
@@ -261,6 +304,20 @@ mod tests {
         assert_eq!(listener.next().await, Some(Ok(6)));
         assert_eq!(listener.next().await, None);
         assert_eq!(feed.subscribe("", []).next().await, None);
+    }
+
+    #[tokio::test]
+    async fn unread_initial_items_count_towards_the_budget() {
+        let feed = Feed::new();
+        let count = FEED_BYTES_MAX / size_of::<usize>() / 2;
+        let mut listeners: Vec<_> = (0..3).map(|_| feed.subscribe("", 0..count)).collect();
+        assert_eq!(
+            listeners[0].next().await,
+            Some(Err(Missed::Lagged(count as u64)))
+        );
+        assert_eq!(listeners[1].next().await, Some(Ok(0)));
+        drop(listeners);
+        assert_eq!(feed.bytes.load(Ordering::Relaxed), 0);
     }
 
     #[tokio::test]

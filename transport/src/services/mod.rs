@@ -24,6 +24,7 @@ mod link;
 mod links;
 mod listener;
 mod missing;
+mod page;
 mod query;
 mod replaced;
 mod task;
@@ -33,16 +34,21 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 pub(crate) use call::fuzz as fuzz_call;
 pub use call::{CALL_BYTES_MAX, CALL_TIMEOUT_MAX, Call, CallError};
+#[doc(hidden)]
+pub use convoke_core::services::Selection;
 pub use convoke_core::services::{
-    Conflict, Entry, Gap, KEY_BYTES_MAX, Key, KvChange, KvUsage, Lifecycle, NAME_BYTES_MAX,
-    PAYLOAD_BYTES_MAX, Payload, Phase, QUERY_TIMEOUT_MAX, QuerySummary, QueryUpdate, Rejected,
-    ServicesConfig, ServicesConfigError, Stamp, UserEvent, VALUE_BYTES_MAX, ZONE_TAG,
+    BATCH_BYTES_MAX, Conflict, Entry, Gap, KEY_BYTES_MAX, Key, KvChange, KvUsage, Lifecycle,
+    NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, Payload, Phase, QUERY_TIMEOUT_MAX, QuerySummary,
+    QueryUpdate, Rejected, ServicesConfig, ServicesConfigError, Stamp, UserEvent, VALUE_BYTES_MAX,
+    ZONE_TAG,
 };
 pub use error::ServiceError;
 pub(crate) use handle::Handle;
 pub use kv::Kv;
 pub use lifecycle::{Abandoned, Unreplicated};
 pub use listener::{Listener, Missed};
+#[doc(hidden)]
+pub use page::{Cursor, Page};
 pub use query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 
 #[doc(hidden)]

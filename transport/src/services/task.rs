@@ -52,7 +52,15 @@ const ITEM_BYTES: usize = 256;
 
 pub(super) enum Input {
     Message(NodeName, ClusterId, Box<Message>),
-    Run(Box<dyn FnOnce(&mut Task) + Send>),
+    Run(Weight, Box<dyn FnOnce(&mut Task) + Send>),
+}
+
+/// What a request may cost.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Weight {
+    /// It changes nothing, and reads a bounded number of keys. So it needs no other thread and no turn.
+    Light,
+    Any,
 }
 
 /// Where applications subscribe.
@@ -128,11 +136,16 @@ impl Task {
     pub(super) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
         let (shared, published) = (self.links.shared.clone(), self.links.published.clone());
         let (mut batch, mut announced, mut fetch) = (Vec::new(), None, Fetch::default());
+        let mut wake = None;
         loop {
             let changed = published.changed.notified();
             let inputs_due = std::mem::take(&mut batch);
-            let wake;
-            if self.is_large() {
+            if self.are_light(&inputs_due) {
+                inputs_due
+                    .into_iter()
+                    .for_each(|input| self.on_input(input));
+                tokio::task::yield_now().await;
+            } else if self.is_large() {
                 let turn = shared
                     .tasks
                     .spawn_blocking(|| (self.turn(inputs_due), self));
@@ -216,7 +229,7 @@ impl Task {
             status.has_members = !view.quorum()
                 || status.is_uncertain
                 || view.count(MemberState::Failed) > 0
-                || view.serving().nth(1).is_some();
+                || view.peers().nth(1).is_some();
         } else {
             self.machine.cancel_handoff();
         }
@@ -310,6 +323,19 @@ impl Task {
         timers.into_iter().flatten().min()
     }
 
+    /// Whether these inputs are all that has happened since the last turn, and need no new one.
+    fn are_light(&self, inputs: &[Input]) -> bool {
+        let is_light = |input: &Input| matches!(input, Input::Run(Weight::Light, _));
+        let now = self.links.shared.now();
+        !inputs.is_empty()
+            && inputs.iter().all(is_light)
+            && Weak::as_ptr(&self.members_of) == Arc::as_ptr(&self.links.view())
+            && [self.machine.deadline(), self.disk.deadline()]
+                .into_iter()
+                .flatten()
+                .all(|at| now < at)
+    }
+
     fn is_large(&self) -> bool {
         let (usage, staged) = (self.machine.usage(), self.machine.lifecycle().keys_received);
         usage.keys + usage.tombstones + staged > INLINE_ENTRIES_MAX
@@ -343,7 +369,7 @@ impl Task {
         if !is_due && !has_moved && (outline, has_reached) == (self.outline, self.has_reached) {
             return false;
         }
-        (self.machine).set_peers(self.now(), view.serving(), outline.0);
+        (self.machine).set_peers(self.now(), view.peers(), outline.0);
         self.has_reached = has_reached;
         self.note_holders(&view);
         let interval = match self.machine.deadline() {
@@ -377,7 +403,7 @@ impl Task {
                 self.machine.handle_message(self.now(), &from, *message);
             }
             Input::Message(..) => {}
-            Input::Run(request) => request(self),
+            Input::Run(_, request) => request(self),
         }
     }
 

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use convoke_core::Profile;
 use rpds::ListSync;
 
+use super::serves;
+
 /// A view has between this many recent changes and twice as many.
 const KEPT: usize = 128;
 
@@ -29,11 +31,12 @@ pub(crate) struct Changes {
 }
 
 impl Changes {
-    /// Records a change, unless the same process keeps running with the same tags.
+    /// Records a change, unless the same process keeps running with the same tags, and serves as before.
     pub(super) fn note(&mut self, before: Option<&Arc<Profile>>, after: Option<&Arc<Profile>>) {
         let is_same = match (before, after) {
             (Some(a), Some(b)) => {
-                Arc::ptr_eq(a, b) || (a.instance, &a.tags) == (b.instance, &b.tags)
+                Arc::ptr_eq(a, b)
+                    || (a.instance, &a.tags, serves(a)) == (b.instance, &b.tags, serves(b))
             }
             (before, after) => before.is_none() && after.is_none(),
         };

@@ -82,11 +82,13 @@ impl History {
             side: None,
             tags: tags.collect(),
         };
+        let state = [Alive, Alive, Alive, Suspect, Failed, Left][rng.usize(..6)];
         MemberView {
             name,
             address,
             rpc_address: address,
-            state: [Alive, Alive, Alive, Suspect, Failed, Left][rng.usize(..6)],
+            state,
+            is_serving: state.is_running(),
             incarnation: Incarnation(rng.u64(1..9)),
             since: SystemTime::UNIX_EPOCH,
             version: profile.version.clone(),

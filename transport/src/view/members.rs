@@ -10,6 +10,7 @@ use convoke_core::services::may_hold_keys;
 use convoke_core::{IdHasher, NodeId, NodeName, Profile};
 use rpds::HashTrieMapSync;
 
+use crate::view::instances::Index;
 use crate::view::{MemberState, MemberView};
 
 /// The branching factor of the trie. A change copies one node per level, and increments a reference
@@ -25,6 +26,7 @@ pub(crate) struct Members {
     counts: [usize; MemberState::ALL.len()],
     /// The number of members that may hold keys.
     holders: usize,
+    pub(super) instances: Index,
 }
 
 impl Members {
@@ -35,6 +37,7 @@ impl Members {
             order: Arc::default(),
             counts: Default::default(),
             holders: 0,
+            instances: Index::default(),
         }
     }
 
@@ -83,6 +86,7 @@ impl Members {
         let id = member.name.id();
         let previous = self.by_id.get(&id);
         let profile = previous.and_then(running_profile).cloned();
+        self.instances.replace(previous, Some(&member));
         match previous {
             Some(previous) => {
                 self.counts[previous.state as usize] -= 1;
@@ -108,6 +112,7 @@ impl Members {
         let profile = running_profile(previous).cloned();
         self.counts[previous.state as usize] -= 1;
         self.holders -= usize::from(is_holder(previous));
+        self.instances.replace(Some(previous), None);
         self.by_id.remove_mut(&id);
         self.order = Arc::default();
         profile

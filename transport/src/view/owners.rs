@@ -8,7 +8,7 @@ use convoke_core::services::{ZONE_TAG, owners};
 use super::{MemberView, View};
 
 impl View {
-    /// The `count` running members that own a key, primary first; fewer if there are not enough.
+    /// The `count` [serving](MemberView::is_serving) members that own a key, primary first; fewer if there are not enough.
     ///
     /// Nodes with equal views get equal answers. When a member joins or stops, only the keys that
     /// it gains or loses move. Owners are spread over the values of the tag `zone`. Finding one
@@ -27,7 +27,7 @@ impl View {
         count: usize,
         tags: &BTreeMap<String, String>,
     ) -> Vec<&MemberView> {
-        rank(key.as_ref(), count, self.running_with(tags))
+        rank(key.as_ref(), count, self.serving_with(tags))
     }
 
     /// Like [`View::owners_tagged`], but fails if this view might not reflect the whole cluster.
@@ -58,9 +58,9 @@ impl View {
     ) -> Vec<&MemberView> {
         let (key, zone) = (key.as_ref(), self.local_zone());
         let is_local = |member: &&MemberView| zone.is_some() && member.zone() == zone;
-        let mut owners = rank(key, count, self.running_with(tags).filter(is_local));
+        let mut owners = rank(key, count, self.serving_with(tags).filter(is_local));
         if owners.len() < count {
-            let others = self.running_with(tags).filter(|member| !is_local(member));
+            let others = self.serving_with(tags).filter(|member| !is_local(member));
             owners.extend(rank(key, count - owners.len(), others));
         }
         owners
@@ -90,6 +90,14 @@ impl View {
     pub(crate) fn certain(&self) -> Result<(), Uncertainty> {
         let outvoted = self.is_outvoted.then_some(Uncertainty::Outvoted);
         self.uncertainty.or(outvoted).map_or(Ok(()), Err)
+    }
+
+    /// The serving members that have all of these tags, in no particular order.
+    pub(crate) fn serving_with<'a>(
+        &'a self,
+        tags: &BTreeMap<String, String>,
+    ) -> impl Iterator<Item = &'a MemberView> {
+        self.running_with(tags).filter(|member| member.is_serving())
     }
 
     /// The running members that have all of these tags, in no particular order.

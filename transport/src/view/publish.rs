@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
 use convoke_core::output::Keys;
 use convoke_core::release::Announcement;
-use convoke_core::{Engine, Event, Instant, NodeId, NodeName};
+use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile};
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
@@ -23,7 +23,7 @@ use crate::setting_names::Setting;
 use crate::stats::{EventCounts, NodeStats};
 use crate::view::changes::Changes;
 use crate::view::members::Members;
-use crate::view::{Down, Entries, MemberView, Partition, View};
+use crate::view::{Down, Entries, MemberView, Partition, View, serves};
 
 /// How often the counters are published and the system clock is checked for a step.
 const STATS_INTERVAL: Duration = Duration::from_secs(1);
@@ -192,6 +192,11 @@ impl Publisher {
         };
         let after = member.filter(|it| it.is_present()).map(|it| &it.profile);
         self.changes.note(before.as_ref(), after);
+        if let (Some(before), Some(after)) = (&before, after)
+            && self.is_unreported_change(before, after)
+        {
+            self.on_event(Event::TagsChanged(after.clone()));
+        }
         if before.is_some() != after.is_some() {
             self.flipped.push(id);
         }
@@ -203,6 +208,18 @@ impl Publisher {
                 self.changes.note(None, after);
             }
         }
+    }
+
+    /// Whether an answer by tag changes without an event of the engine, which reports only the restarts and
+    /// the new tags of other members.
+    fn is_unreported_change(&self, before: &Arc<Profile>, after: &Arc<Profile>) -> bool {
+        if Arc::ptr_eq(before, after) || before.instance != after.instance {
+            return false;
+        }
+        if before.tags != after.tags {
+            return after.name == self.local;
+        }
+        !after.tags.is_empty() && (serves(before), before.address) != (serves(after), after.address)
     }
 
     /// The active partition. The engine reports a change to it as a change to the local member.

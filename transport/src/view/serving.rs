@@ -4,10 +4,11 @@
 
 use std::fmt;
 
+use convoke_core::Profile;
 use convoke_core::release::{Announcement, Pause, Status, Words};
 
 /// Why a running member is not serving, by its own account. If several reasons hold, it announces the
-/// first.
+/// first. In maintenance and while unready, it [serves](crate::MemberView::is_serving) nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum NotServing {
@@ -43,6 +44,14 @@ impl NotServing {
             .copied()
             .find(|reason| reason.status() == status)
     }
+}
+
+/// Whether a running member with this profile serves. Owners and every answer by tag or service follow this.
+/// A failing check withdraws only its own tags.
+#[doc(hidden)]
+pub fn serves(profile: &Profile) -> bool {
+    let status = Announcement::parse(&profile.version).words.status;
+    !matches!(status, Some(Status::Maintenance | Status::Unready))
 }
 
 impl fmt::Display for NotServing {

@@ -202,25 +202,25 @@ impl Campaigns {
                 Ok(()) = holders.changed() => false,
                 () = sleep_until(repeat_at) => true,
             };
-            let reason = match self.obstacle(node, name) {
-                Ok(reason) if is_due || told.as_ref() != Some(&reason) => reason,
-                Err(passing) if is_due => passing.to_string(),
+            let (reason, held) = match self.obstacle(node, name) {
+                Ok((reason, held)) if is_due || told.as_ref() != Some(&reason) => (reason, held),
+                Err(passing) if is_due => (passing.to_string(), false),
                 _ => continue,
             };
             (told, repeat_at) = (Some(reason.clone()), Instant::now() + WAITING_INTERVAL);
-            notify(client, Ok(CampaignEvent::Waiting { reason }));
+            notify(client, Ok(CampaignEvent::Waiting { reason, held }));
         }
     }
 
-    /// Why a campaign waits. Returns `Err` for an obstacle that usually clears within a round trip.
+    /// Why a campaign waits, and whether that is another leader. Returns `Err` for an obstacle that usually clears within a round trip.
     /// Such an obstacle is not reported at once, because a client that tries only once gives up at
     /// the first `waiting` event.
-    fn obstacle(&self, node: &Node, name: &ElectionName) -> Result<String, WaitReason> {
+    fn obstacle(&self, node: &Node, name: &ElectionName) -> Result<(String, bool), WaitReason> {
         if node.maintenance().is_some() {
-            return Ok(Loss::Maintenance.to_string());
+            return Ok((Loss::Maintenance.to_string(), false));
         }
         if self.holders.borrow().keys().any(|(held, _)| held == name) {
-            return Ok("another client of this node leads".into());
+            return Ok(("another client of this node leads".into(), true));
         }
         match node.elections().campaign(name) {
             // The view has quorum, so this node is a non-voter that has not heard from a voter yet.
@@ -228,7 +228,7 @@ impl Campaigns {
                 Err(WaitReason::NoQuorum)
             }
             Some(CandidacyState::Waiting(reason)) if *reason != WaitReason::Claiming => {
-                Ok(reason.to_string())
+                Ok((reason.to_string(), matches!(reason, WaitReason::HeldBy(_))))
             }
             _ => Err(WaitReason::Claiming),
         }

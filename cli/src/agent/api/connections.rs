@@ -30,7 +30,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::access::Caller;
-use super::limits::connections_max;
+use super::limits::{REQUESTS_MAX, connections_max};
 use super::write_timeout::WriteTimeout;
 use crate::host::token::is_out_of_descriptors;
 use crate::model::problem::Problem;
@@ -72,6 +72,7 @@ pub(super) struct Connections {
 enum Activity {
     Idle(Instant),
     Busy(Instant),
+    Streaming(Instant),
 }
 
 impl Connections {
@@ -120,7 +121,7 @@ impl Connections {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
-        while self.count() >= connections_max() {
+        while self.is_full() {
             self.evict(|_| true);
         }
         let (activity, observer) = watch::channel(Activity::Idle(Instant::now()));
@@ -128,6 +129,15 @@ impl Connections {
         self.open.push((Server::new(task), observer));
         // Lets this connection read its request before a burst of later ones can evict it.
         tokio::task::yield_now().await;
+    }
+
+    fn is_full(&mut self) -> bool {
+        let count = self.count();
+        let is_request =
+            |it: &&(_, watch::Receiver<_>)| !matches!(*it.1.borrow(), Activity::Streaming(_));
+        count >= connections_max()
+            || (count >= REQUESTS_MAX
+                && self.open.iter().filter(is_request).count() >= REQUESTS_MAX)
     }
 
     fn count(&mut self) -> usize {
@@ -179,7 +189,7 @@ async fn serve<S>(
     let current = activity.subscribe();
     let mut stream = WriteTimeout::new(stream, move || match *current.borrow() {
         Activity::Idle(_) => WRITE_TIMEOUT,
-        Activity::Busy(_) => STREAM_WRITE_TIMEOUT,
+        Activity::Busy(_) | Activity::Streaming(_) => STREAM_WRITE_TIMEOUT,
     });
     match tls {
         None => serve_http(&mut stream, router, caller, activity).await,
@@ -233,7 +243,7 @@ async fn serve_http(
             let response = response.await?;
             let content_type = response.headers().get(header::CONTENT_TYPE);
             let is_stream = content_type.is_some_and(|value| value == "text/event-stream");
-            let busy = is_stream.then_some(busy);
+            let busy = is_stream.then(|| busy.streaming());
             // The body owns this closure and with it `busy`, so the connection of an event stream
             // stays busy until the stream ends.
             let hold = move |error: axum::Error| {
@@ -259,6 +269,11 @@ async fn serve_http(
 struct Busy(watch::Sender<Activity>);
 
 impl Busy {
+    fn streaming(self) -> Self {
+        self.0.send_replace(Activity::Streaming(Instant::now()));
+        self
+    }
+
     /// Marks the connection as busy as soon as the whole request body has arrived.
     fn begin_after(&self, body: Incoming) -> Body {
         let activity = self.0.clone();

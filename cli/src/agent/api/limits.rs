@@ -9,18 +9,25 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::Next;
 use axum::response::Response;
-use convoke::services::{CALL_BYTES_MAX, VALUE_BYTES_MAX};
+use convoke::services::{BATCH_BYTES_MAX, CALL_BYTES_MAX, VALUE_BYTES_MAX};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
-use rustix::process::{Resource, getrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 use super::access::{Caller, Role};
 use crate::model::problem::Problem;
 
-/// Connections per listener, if the limit on open files is the usual 1,024 or higher.
-const CONNECTIONS_MAX: usize = 256;
+/// Connections per listener, not counting event streams.
+pub(super) const REQUESTS_MAX: usize = 256;
 const CONNECTIONS_MIN: usize = 8;
+/// Event streams per role.
+const STREAMS_MAX: usize = 1000;
+/// The usual soft limit on open files, and the one that has room for all streams.
+const FILES_USUAL: u64 = 1024;
+const FILES_WANTED: u64 = 32 * STREAMS_MAX as u64;
+/// The most keys and values in one request, with every byte in base64.
+const BATCH_BODY_BYTES_MAX: usize = 2 * BATCH_BYTES_MAX;
 const BODY_BYTES_MAX: usize = 64 * 1024;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 /// Memory that the unread responses of one role may hold.
@@ -33,13 +40,32 @@ pub(super) const SMALL_RESPONSE_BYTES: usize = 64 << 10;
 pub(super) fn connections_max() -> usize {
     let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     let quarter = usize::try_from(files / 4).unwrap_or(usize::MAX);
-    quarter.clamp(CONNECTIONS_MIN, CONNECTIONS_MAX)
+    quarter.max(CONNECTIONS_MIN)
+}
+
+/// Raises the soft limit on open files as far as the streams need and the hard limit allows. A limit
+/// below the usual one is the operator's choice, and stays.
+pub(crate) fn make_room_for_streams() {
+    let limit = getrlimit(Resource::Nofile);
+    if limit
+        .current
+        .is_some_and(|it| (FILES_USUAL..FILES_WANTED).contains(&it))
+    {
+        let current = Some(
+            limit
+                .maximum
+                .map_or(FILES_WANTED, |it| it.min(FILES_WANTED)),
+        );
+        // After a failure, fewer streams are accepted, and their refusal names the number.
+        let _ = setrlimit(Resource::Nofile, Rlimit { current, ..limit });
+    }
 }
 
 /// Middleware that reads the whole body, within the size and time limits, before the handler runs.
 pub(super) async fn buffer_body(request: Request) -> Result<Request, Problem> {
     let path = request.uri().path();
     let limit = match path {
+        "/v1/kv" => BATCH_BODY_BYTES_MAX,
         _ if path.starts_with("/v1/kv/") => VALUE_BYTES_MAX,
         _ if path.starts_with("/v1/calls/") => CALL_BYTES_MAX,
         _ => BODY_BYTES_MAX,
@@ -149,7 +175,7 @@ pub(super) struct StreamLimits([Arc<Semaphore>; Role::ALL.len()]);
 
 impl Default for StreamLimits {
     fn default() -> Self {
-        Self(Role::ALL.map(|_| Arc::new(Semaphore::new(CONNECTIONS_MAX))))
+        Self(Role::ALL.map(|_| Arc::new(Semaphore::new(STREAMS_MAX))))
     }
 }
 
@@ -159,10 +185,10 @@ impl StreamLimits {
         let permit = budget.clone().try_acquire_owned().ok();
         // The stream limit changes with the limit on open files, so it is enforced here. The
         // semaphore only counts the streams.
-        let permit = permit.filter(|_| CONNECTIONS_MAX - budget.available_permits() <= limit);
+        let permit = permit.filter(|_| STREAMS_MAX - budget.available_permits() <= limit);
         permit.ok_or_else(|| {
             let detail = format!(
-                "the limit of {limit} open event streams is reached: close a monitor or dashboard"
+                "the limit of {limit} open event streams is reached: close a monitor, watch or dashboard"
             );
             Problem::new(StatusCode::TOO_MANY_REQUESTS, "too-many-streams", detail)
         })
@@ -170,8 +196,9 @@ impl StreamLimits {
 }
 
 fn streams_max(role: Role) -> usize {
-    match role {
+    let share = match role {
         Role::Anonymous | Role::Reader | Role::Service | Role::Operator => connections_max() / 8,
         Role::Owner => connections_max() / 2,
-    }
+    };
+    share.min(STREAMS_MAX)
 }

@@ -25,6 +25,7 @@ pub(crate) mod tls;
 mod unsupported;
 mod write_timeout;
 
+pub(crate) use limits::make_room_for_streams;
 pub(crate) use listeners::Api;
 #[cfg(test)]
 pub(crate) use metrics::register_conditions;

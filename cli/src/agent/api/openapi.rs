@@ -7,8 +7,8 @@ use utoipa::openapi::security::{Http, HttpAuthScheme, SecurityScheme};
 use utoipa::openapi::{Content, Ref, RefOr, Response};
 
 use super::handlers::{
-    cluster, credentials, elections, events, holds, kv, maintenance, measure, members, messaging,
-    monitoring, node, probes, removals, tags,
+    cluster, credentials, elections, events, holds, instances, kv, maintenance, measure, members,
+    messaging, monitoring, node, probes, removals, tags,
 };
 use crate::model::problem::{self, Problem};
 
@@ -51,11 +51,14 @@ const COMMON_ERRORS: [(&str, &str); 4] = [
         holds::end_hold,
         holds::open_hold,
         holds::update_hold,
+        instances::list_instances,
+        instances::list_services,
         kv::delete_key,
         kv::get_key,
         kv::list_conflicts,
         kv::list_keys,
         kv::put_key,
+        kv::put_keys,
         kv::watch_keys,
         maintenance::get_maintenance,
         maintenance::set_maintenance,

@@ -13,8 +13,8 @@ use axum::routing::{get, post};
 
 use super::access::{PROXY_HEADERS, Policy, authorize, withhold_reason};
 use super::handlers::{
-    cluster, credentials, elections, events, holds, kv, maintenance, measure, members, messaging,
-    monitoring, node, probes, removals, tags,
+    cluster, credentials, elections, events, holds, instances, kv, maintenance, measure, members,
+    messaging, monitoring, node, probes, removals, tags,
 };
 use super::service::Service;
 use super::{command_log, limits, openapi, unsupported};
@@ -74,8 +74,10 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
             "/v1/maintenance",
             get(maintenance::get_maintenance).post(maintenance::set_maintenance),
         )
+        .route("/v1/services", get(instances::list_services))
+        .route("/v1/services/{name}", get(instances::list_instances))
         .route("/v1/owners/{*key}", get(tags::owners))
-        .route("/v1/kv", get(kv::list_keys))
+        .route("/v1/kv", get(kv::list_keys).post(kv::put_keys))
         .route(
             "/v1/kv/{*key}",
             get(kv::get_key).put(kv::put_key).delete(kv::delete_key),

@@ -1,5 +1,7 @@
 //! Checks a query and fits its answer into a response (RFC 1035, and RFC 6891 for EDNS).
 
+use std::iter::once;
+
 use hickory_proto::ProtoError;
 use hickory_proto::op::{
     Edns, Header, HeaderCounts, Message, MessageType, Metadata, OpCode, Query, ResponseCode,
@@ -36,9 +38,21 @@ pub(super) struct Answer {
     pub(super) is_limited: bool,
 }
 
+#[derive(Clone)]
 pub(super) struct Response {
     pub(super) bytes: Vec<u8>,
     pub(super) is_truncated: bool,
+    pub(super) is_limited: bool,
+}
+
+/// Everything in a query that its response depends on, apart from its ID.
+#[derive(PartialEq, Eq, Hash)]
+pub(super) struct Form {
+    /// With its letter case.
+    name: Vec<u8>,
+    question: (RecordType, DNSClass),
+    bytes_max: u16,
+    flags: (bool, bool, Option<bool>),
 }
 
 impl Answer {
@@ -88,14 +102,41 @@ impl Request {
         }
     }
 
+    pub(super) fn form(&self, question: &Query) -> Form {
+        let metadata = &self.message.metadata;
+        let dnssec_ok = self.message.edns.as_ref().map(|it| it.flags().dnssec_ok);
+        let labels = question.name().iter();
+        let name = labels.flat_map(|label| once(label.len() as u8).chain(label.iter().copied()));
+        Form {
+            name: name.collect(),
+            question: (question.query_type(), question.query_class()),
+            bytes_max: self.bytes_max(),
+            flags: (
+                metadata.recursion_desired,
+                metadata.checking_disabled,
+                dnssec_ok,
+            ),
+        }
+    }
+
+    /// Turns the response to another query of the same [`Form`] into this one's.
+    pub(super) fn adopt(&self, mut response: Response) -> Response {
+        response.bytes[..2].copy_from_slice(&self.message.metadata.id.to_be_bytes());
+        response
+    }
+
+    fn bytes_max(&self) -> u16 {
+        match self.transport {
+            Transport::Udp => self.message.max_payload().min(DATAGRAM_BYTES_MAX),
+            Transport::Tcp => u16::MAX,
+        }
+    }
+
     /// Encodes as many records as fit. Omitting additional records does not count as truncation
     /// (RFC 2181 §9), and room is always reserved for the OPT record. The library's encoder for
     /// whole messages follows neither rule.
     pub(super) fn respond(&self, answer: &Answer) -> Result<Response, ProtoError> {
-        let bytes_max = match self.transport {
-            Transport::Udp => self.message.max_payload().min(DATAGRAM_BYTES_MAX),
-            Transport::Tcp => u16::MAX,
-        };
+        let bytes_max = self.bytes_max();
         let opt = self.opt(answer.code);
         let mut bytes = Vec::new();
         let mut encoder = BinEncoder::new(&mut bytes);
@@ -124,6 +165,7 @@ impl Request {
         Ok(Response {
             bytes,
             is_truncated,
+            is_limited: answer.is_limited,
         })
     }
 

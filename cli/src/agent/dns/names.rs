@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use convoke::Profile;
 use convoke::elections::ElectionName;
 use convoke::ports::{declared, has_tag};
+use convoke::view::serves;
 use convoke_core::NodeName;
 use hickory_proto::rr::Name;
 
@@ -74,11 +75,12 @@ pub(super) enum Data {
     Service(u16, NodeName, IpAddr),
 }
 
-/// Every record of a member.
+/// Every record of a running member. One that does not serve is in no name of a tag or a service.
 pub(super) fn records(member: &Profile, domain: &Name) -> Vec<(Key, Data)> {
     let ip = member.address.ip().to_canonical();
     let branch = |label: &str| Key::default().child(label);
-    let tags = member.tags.iter().filter_map(|(key, value)| {
+    let offered = member.tags.iter().filter(|_| serves(member));
+    let tags = offered.clone().filter_map(|(key, value)| {
         Some((key, branch("tag").child(label(key)?).child(label(value)?)))
     });
     let tags: Vec<_> = tags.collect();
@@ -86,7 +88,7 @@ pub(super) fn records(member: &Profile, domain: &Name) -> Vec<(Key, Data)> {
     let tagged = tags.iter().map(|(_, name)| name.clone());
     let addressed = own.chain([branch("members")]).chain(tagged);
     let mut records: Vec<_> = addressed.map(|key| (key, Data::Address(ip))).collect();
-    for (service, instance @ (_, port)) in member.tags.iter().filter_map(service) {
+    for (service, instance @ (_, port)) in offered.filter_map(service) {
         let own = (tags.iter()).filter(|(key, _)| has_tag(&member.tags, instance, key));
         let parents = own.map(|(_, name)| name.clone()).chain([Key::default()]);
         records.extend(parents.map(|parent| {

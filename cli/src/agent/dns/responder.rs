@@ -2,14 +2,16 @@
 //!
 //! The zone is updated from the view only when a query arrives, so an agent without queries does no work.
 
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use convoke::{MemberView, Node, View};
 use hickory_proto::op::{Query, ResponseCode};
+use hickory_proto::rr::RecordType;
 use tokio::time::timeout;
 
-use super::message::{Answer, Request, Transport};
+use super::message::{Answer, Form, Request, Response, Transport};
 use super::metrics::Metrics;
 use super::running;
 use super::zone::Zone;
@@ -20,6 +22,8 @@ const UPDATE_PAUSE_FACTOR: u32 = 4;
 const UPDATE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How long a query waits for a voter to name a leader. Resolvers retry after a second or more.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The most SRV responses that are kept. When there is no room for another, all are discarded.
+const RESPONSES_MAX: usize = 128;
 
 pub(super) struct Responder {
     node: Node,
@@ -33,6 +37,8 @@ struct State {
     /// The view that the zone reflects.
     view: Option<Arc<View>>,
     next_update: Instant,
+    /// Responses with SRV records from this zone. Unlike addresses, those are not rotated.
+    responses: HashMap<Form, Response>,
 }
 
 impl Responder {
@@ -41,6 +47,7 @@ impl Responder {
             zone,
             view: None,
             next_update: Instant::now(),
+            responses: HashMap::new(),
         });
         Self {
             node,
@@ -55,7 +62,16 @@ impl Responder {
             self.metrics.dropped.inc();
             return None;
         };
-        let answer = match request.question() {
+        let question = request.question();
+        let of_service = question
+            .ok()
+            .filter(|it| it.query_type() == RecordType::SRV);
+        let form = of_service.map(|question| request.form(question));
+        let known = |form| self.current()?.responses.get(form).cloned();
+        if let Some(response) = form.as_ref().and_then(known) {
+            return Some(self.count(ResponseCode::NoError, request.adopt(response)));
+        }
+        let answer = match question {
             Ok(question) => self.answer(question).await,
             Err(code) => Answer::empty(code),
         };
@@ -64,10 +80,22 @@ impl Responder {
             tracing::debug!(%error, "cannot encode a DNS response");
         });
         let response = response.ok()?;
-        self.metrics.count_response(answer.code);
-        self.metrics.limited.inc_by(answer.is_limited.into());
+        // The agent has one thread for DNS, so the zone has not changed since the answer.
+        if let Some(form) = form.filter(|_| !answer.records.is_empty()) {
+            let responses = &mut self.state().responses;
+            if responses.len() == RESPONSES_MAX {
+                responses.clear();
+            }
+            responses.insert(form, response.clone());
+        }
+        Some(self.count(answer.code, response))
+    }
+
+    fn count(&self, code: ResponseCode, response: Response) -> Vec<u8> {
+        self.metrics.count_response(code);
+        self.metrics.limited.inc_by(response.is_limited.into());
         self.metrics.truncated.inc_by(response.is_truncated.into());
-        Some(response.bytes)
+        response.bytes
     }
 
     async fn answer(&self, question: &Query) -> Answer {
@@ -99,6 +127,7 @@ impl Responder {
         if !is_same && began >= state.next_update {
             state.zone.update(running(&view).map(MemberView::profile));
             state.zone.set_local_zone(view.local_zone());
+            state.responses.clear();
             let pause = (began.elapsed() * UPDATE_PAUSE_FACTOR).min(UPDATE_PAUSE_MAX);
             (state.view, state.next_update) = (Some(view), Instant::now() + pause);
         }

@@ -5,6 +5,7 @@
 
 use convoke::Profile;
 use convoke::ports::has_tag;
+use convoke::view::serves;
 
 use super::names::{self, Data, Key, has_label, is_label_of};
 
@@ -57,7 +58,8 @@ impl<'a> Selection<'a> {
     /// The member's records for this name. `None` if the member matches neither this name nor any
     /// name below it.
     pub(super) fn records(&self, member: &Profile) -> Option<Vec<Data>> {
-        if !self.is_met(member, |_| true) {
+        let is_plain = self.tags.is_empty() && matches!(self.wanted, Wanted::Addresses);
+        if !self.is_met(member, |_| true) || !(is_plain || serves(member)) {
             return None;
         }
         let ip = member.address.ip().to_canonical();

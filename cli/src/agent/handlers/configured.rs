@@ -95,15 +95,16 @@ impl Handlers {
         let (catch_up, mut waiting) = mpsc::channel::<oneshot::Sender<()>>(1);
         let (target, node) = (dispatcher.clone(), self.node.clone());
         let mut members = serf::Members::default();
-        // The first of these events is the node's own join, which only a replay includes.
-        let mut own_events = Box::pin(serf::own_events(&node).skip(usize::from(!replays)));
+        let own_join = replays.then(|| serf::own_join(&node)).flatten();
         let is_stopping = Arc::new(AtomicBool::new(false));
         let stopping = is_stopping.clone();
         let reader = tokio::spawn(async move {
+            if let Some(event) = own_join {
+                target.notify_serf(event);
+            }
             loop {
                 tokio::select! {
                     biased;
-                    Some(event) = own_events.next() => target.notify_serf(event),
                     item = items.next() => {
                         let Some(item) = item else { return };
                         if target.has_serf() {

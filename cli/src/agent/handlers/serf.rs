@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::SystemTime;
 
-use convoke::{MemberView, Node, View};
+use convoke::{Node, View};
 use convoke_core::NodeName;
-use futures_util::stream::{self, Stream, StreamExt as _};
 
 use crate::host::supervision::Program;
-use crate::model::serf_events::{FORGOTTEN, JOINED, LEFT, MEMBER_EVENTS, REMOVED, TAGS_CHANGED};
+use crate::model::serf_events::{FORGOTTEN, JOINED, LEFT, MEMBER_EVENTS, REMOVED};
 use crate::model::services::{QUERY, USER_EVENT};
-use crate::model::{Detail, EventObject, rfc3339};
+use crate::model::{Detail, EventObject};
 
 type Tags = BTreeMap<String, String>;
 
@@ -133,7 +131,7 @@ impl Members {
         let listed = || view.member(&name).map(|it| (it.address, it.tags().clone()));
         let known = self.0.remove(&name).map(|it| (it.address, it.tags));
         let (address, tags) = given.or(known).or_else(listed)?;
-        if ![REMOVED, FORGOTTEN].contains(&kind) {
+        if ![REMOVED, FORGOTTEN].contains(&kind) && name != *view.local() {
             let member = Member {
                 address,
                 tags: tags.clone(),
@@ -146,27 +144,17 @@ impl Members {
     }
 }
 
-/// Events for the local node's own join and tag changes. Serf reports these, but Convoke's event
-/// stream does not.
-pub(super) fn own_events(node: &Node) -> impl Stream<Item = EventObject> + use<> {
-    let events = stream::unfold((node.clone(), None), |(node, reported)| async move {
-        let differs = |own: &MemberView| reported.as_ref() != Some(own.tags());
-        let changed = node.wait_for(|view| view.member(node.name()).is_some_and(differs));
-        let own = changed.await?.member(node.name())?.clone();
-        let event = EventObject {
-            at: rfc3339(SystemTime::now()),
-            seq: 0,
-            event: reported.map_or(JOINED, |_: Tags| TAGS_CHANGED).to_owned(),
-            detail: Detail {
-                node: Some(own.name.clone()),
-                address: Some(own.address),
-                tags: Some(own.tags().clone()),
-                ..Detail::default()
-            },
-        };
-        Some((event, (node, Some(own.tags().clone()))))
-    });
-    events.fuse()
+/// The local node's own join. Serf reports it, but Convoke's event stream does not.
+pub(super) fn own_join(node: &Node) -> Option<EventObject> {
+    let view = node.view();
+    let own = view.member(node.name())?;
+    let detail = Detail {
+        node: Some(own.name.clone()),
+        address: Some(own.address),
+        tags: Some(own.tags().clone()),
+        ..Detail::default()
+    };
+    Some(EventObject::unnumbered(JOINED, detail))
 }
 
 fn event_name(kind: &str) -> Option<&'static str> {

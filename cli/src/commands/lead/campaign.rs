@@ -19,6 +19,8 @@ use crate::model::elections::{CampaignEvent, Renewal};
 const SILENCE_MAX: Duration = Duration::from_secs(20);
 /// Delay before a failed renewal is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// How long a node that cannot lead waits for a host whose job was started at the same time.
+const LEADER_WAIT: Duration = Duration::from_secs(2);
 
 /// A lease that the node holds for this process.
 pub(super) struct Grant {
@@ -36,12 +38,12 @@ pub(super) enum Update {
     Stop(String),
 }
 
-/// Runs one campaign, and passes each reason for waiting to `waiting`. Dropping the future, or a
+/// Runs one campaign, and passes each reason for waiting to `waiting`, with whether another client leads. Dropping the future, or a
 /// grant that was never renewed, releases the lease.
 pub(super) async fn win(
     client: Client,
     args: &LeadArgs,
-    mut waiting: impl FnMut(&str),
+    mut waiting: impl FnMut(&str, bool),
 ) -> anyhow::Result<Grant> {
     let lease = format!("{}ms", args.lease.as_millis());
     let url = route(&args.name, "campaign").with("lease", [lease]);
@@ -52,7 +54,7 @@ pub(super) async fn win(
             .ok()
             .with_context(|| format!("{} does not respond", client.name()))??
         {
-            CampaignEvent::Waiting { reason } => waiting(&reason),
+            CampaignEvent::Waiting { reason, held } => waiting(&reason, held),
             CampaignEvent::Elected { token, id } => break (token, id),
             CampaignEvent::Refused { reason } | CampaignEvent::Lost { reason } => bail!(reason),
             CampaignEvent::Renewed | CampaignEvent::StepDown { .. } => {}
@@ -66,6 +68,17 @@ pub(super) async fn win(
         client,
         events,
     })
+}
+
+/// Whether the node knows of a leader now or within [`LEADER_WAIT`].
+pub(super) async fn has_leader(client: &Client, name: &ElectionName) -> bool {
+    let url = Url::new("/v1/elections", &[name.as_str()]);
+    let elected = async {
+        while client.channel().text(url.as_str()).await.is_err() {
+            sleep(RETRY_DELAY).await;
+        }
+    };
+    timeout(LEADER_WAIT, elected).await.is_ok()
 }
 
 impl Grant {

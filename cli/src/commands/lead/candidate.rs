@@ -1,7 +1,7 @@
 //! Repeats campaigns until one is won or `--wait` has passed, and reports why it waits. It campaigns
 //! only while its checks pass.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::pending;
 use std::time::Duration;
 
@@ -35,6 +35,8 @@ pub(super) struct Candidate<'a> {
     /// Whether the node has accepted a campaign. After that, refusals are retried, so that a
     /// service outlasts an upgrade.
     was_accepted: bool,
+    /// Whether the last reason for waiting was another leader.
+    is_held: bool,
     checks: Group,
     /// Shows the checks in the node's status.
     _reporting: Option<AbortOnDropHandle<()>>,
@@ -64,6 +66,7 @@ impl<'a> Candidate<'a> {
             _reporting: reporting,
             client,
             was_accepted: false,
+            is_held: false,
         })
     }
 
@@ -84,11 +87,19 @@ impl<'a> Candidate<'a> {
         Resignation::new(grant.url("resign"), &self.wanted, &self.client)
     }
 
+    /// Whether another command leads, after [`Self::win`] has given up. This node may have had a reason of
+    /// its own, such as maintenance.
+    pub(super) async fn is_outrun(&self) -> bool {
+        self.is_held || campaign::has_leader(&self.client, &self.args.name).await
+    }
+
     /// Campaigns until it wins, and returns the grant, which has not been renewed yet. If `--wait`
     /// passes first, the inner `Err` is the last reason for waiting.
     pub(super) async fn win(&mut self) -> anyhow::Result<Result<Grant, String>> {
         let (args, last, answered) = (self.args, RefCell::new(None), Notify::new());
-        let waiting = |reason: &str| {
+        let is_held = Cell::new(false);
+        let waiting = |reason: &str, held| {
+            is_held.set(held);
             let is_new = last.replace(Some(reason.to_owned())).as_deref() != Some(reason);
             if is_new && args.wait != Some(Duration::ZERO) {
                 report(&format!("waiting to lead {}: {reason}", args.name));
@@ -106,16 +117,18 @@ impl<'a> Candidate<'a> {
                 None => pending().await,
             }
         };
-        tokio::select! {
+        let outcome = tokio::select! {
             biased;
             grant = self.campaign(waiting) => grant.map(Ok),
             _ = limit => Ok(Err(last.take().unwrap_or_else(|| {
                 format!("no decision within {ATTEMPT_TIMEOUT:?}: check the node and its voters")
             }))),
-        }
+        };
+        self.is_held = is_held.get();
+        outcome
     }
 
-    async fn campaign(&mut self, waiting: impl Fn(&str)) -> anyhow::Result<Grant> {
+    async fn campaign(&mut self, waiting: impl Fn(&str, bool)) -> anyhow::Result<Grant> {
         if self.was_accepted {
             // After a handover, the candidates that were waiting go first.
             sleep(RETRY_DELAY).await;
@@ -123,13 +136,13 @@ impl<'a> Candidate<'a> {
         let (mut checks, mut token) = (self.checks(), StaleToken::default());
         loop {
             while let Err(failing) = checks.settled().await {
-                waiting(&failing.to_string());
+                waiting(&failing.to_string(), false);
                 checks.changed().await;
             }
-            let accepted = |reason: &str| {
+            let accepted = |reason: &str, held| {
                 self.was_accepted = true;
                 token.on_accepted();
-                waiting(reason);
+                waiting(reason, held);
             };
             let won = tokio::select! {
                 biased;
@@ -146,7 +159,7 @@ impl<'a> Candidate<'a> {
                     return Err(error);
                 }
                 Err(error) => {
-                    waiting(&format!("{error:#}"));
+                    waiting(&format!("{error:#}"), false);
                     token.on_error(&error)?;
                 }
             }

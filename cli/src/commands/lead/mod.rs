@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use convoke::shortage::Shortage;
-use futures_util::StreamExt as _;
+use futures_util::{Stream, StreamExt as _};
 use rustix::process::Signal;
 use tokio::runtime::Handle;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use self::campaign::{Grant, Update};
 use self::candidate::Candidate;
@@ -49,7 +49,7 @@ pub(super) async fn run(args: &LeadArgs, wanted: &Wanted) -> anyhow::Result<()> 
         let grant = tokio::select! {
             won = candidate.win() => match won? {
                 Ok(grant) => grant,
-                Err(reason) => break give_up(args, has_led, &reason),
+                Err(reason) => break give_up(args, &candidate, has_led, &reason).await,
             },
             Err(error) = job.outcome() => return Err(error),
             signal = signals.ending() => break status_after(signal),
@@ -105,8 +105,8 @@ async fn prepare(args: &LeadArgs, node: Option<&str>) -> anyhow::Result<Job> {
     }
 }
 
-/// Returns the exit code. It is `--wait-exit-code` only if the command has never run.
-fn give_up(args: &LeadArgs, has_led: bool, reason: &str) -> u8 {
+/// Returns the exit code. It is `--wait-exit-code` only if the command has never run here, and leads elsewhere.
+async fn give_up(args: &LeadArgs, candidate: &Candidate<'_>, has_led: bool, reason: &str) -> u8 {
     let name = &args.name;
     if has_led {
         report_problem(&format!(
@@ -115,7 +115,12 @@ fn give_up(args: &LeadArgs, has_led: bool, reason: &str) -> u8 {
         return Code::Refused as u8;
     }
     report(&format!("gave up waiting to lead {name}: {reason}"));
-    args.wait_exit_code
+    let timeout = Code::Timeout as u8;
+    if args.wait_exit_code == timeout || candidate.is_outrun().await {
+        args.wait_exit_code
+    } else {
+        timeout
+    }
 }
 
 /// What this process does once it no longer leads.
@@ -136,6 +141,7 @@ async fn lead(
     signals: &mut Signals,
 ) -> anyhow::Result<AfterTerm> {
     let mut updates = pin!(grant.updates());
+    let began = Instant::now();
     let mut is_exiting = false;
     let mut is_healthy = true;
     // Of several reasons to stop the command, the first is reported.
@@ -170,6 +176,15 @@ async fn lead(
     if job::now() >= deadline {
         reason.get_or_insert(NOT_RENEWED.into());
     }
+    let rest = args
+        .min_term
+        .map(|term| term.saturating_sub(began.elapsed()));
+    if let (Some(rest), Ok(Outcome::Exited(0)), None, false) = (rest, &outcome, &reason, is_exiting)
+    {
+        // The supervisor must not release the lease. If this process dies, the lease expires.
+        job.order(&Order::Resigned).await;
+        stay_leader(args, rest, updates, signals).await;
+    }
     if resign.await {
         job.order(&Order::Resigned).await;
     }
@@ -203,5 +218,31 @@ async fn lead(
     } else {
         report_problem(&message);
         Ok(AfterTerm::Campaign)
+    }
+}
+
+/// Renews the lease for the `rest` of `--min-term`, unless a signal or the node ends the term sooner.
+async fn stay_leader(
+    args: &LeadArgs,
+    rest: Duration,
+    mut updates: impl Stream<Item = Update> + Unpin,
+    signals: &mut Signals,
+) {
+    let lost = async {
+        loop {
+            match updates.next().await {
+                Some(Update::Deadline(_)) => {}
+                Some(Update::Stop(reason)) => return reason,
+                None => return NOT_RENEWED.into(),
+            }
+        }
+    };
+    tokio::select! {
+        () = sleep(rest) => {}
+        _ = signals.ending() => {}
+        reason = lost => report_problem(&format!(
+            "the command has succeeded, but the term of {} has ended early, so a later host may run it again: {reason}",
+            args.name
+        )),
     }
 }

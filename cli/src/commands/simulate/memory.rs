@@ -5,6 +5,7 @@ use std::path::Path;
 use std::thread::available_parallelism;
 
 use convoke_core::sim::report::{Cut, Operation, Scenario, Script, Setup};
+use rustix::process::{Resource, getrlimit};
 
 use super::plan::Plan;
 
@@ -59,12 +60,30 @@ fn unreachable_pairs(setup: &Setup) -> u64 {
     ((setup.nodes as f64).powi(2) * (1.0 - together.sum::<f64>())) as u64
 }
 
-/// The available memory in bytes, if the kernel reports it. In a container, that is at most its limit.
+/// The available memory in bytes, if the kernel reports it.
 pub(super) fn available() -> Option<u64> {
+    within_limits("MemAvailable:")
+}
+
+/// A figure of the machine's memory, or what a container's limit or `ulimit` leaves if that is less.
+fn within_limits(figure: &str) -> Option<u64> {
     let read = |path| std::fs::read_to_string(path).unwrap_or_default();
-    let machine = parse(&read("/proc/meminfo"), "MemAvailable:");
-    let limit = cgroup_limit(Path::new("/sys/fs/cgroup"), &read("/proc/self/cgroup"));
-    machine.into_iter().chain(limit).min()
+    let machine = parse(&read("/proc/meminfo"), figure);
+    let container = cgroup_limit(Path::new("/sys/fs/cgroup"), &read("/proc/self/cgroup"));
+    let status = read("/proc/self/status");
+    let left = |resource, used| {
+        let limit = getrlimit(resource).current?;
+        Some(limit.saturating_sub(parse(&status, used).unwrap_or(0)))
+    };
+    let process = [
+        left(Resource::As, "VmSize:"),
+        left(Resource::Data, "VmData:"),
+    ];
+    [machine, container]
+        .into_iter()
+        .chain(process)
+        .flatten()
+        .min()
 }
 
 /// The lowest memory limit of these control groups and their ancestors, in version 2 or 1.
@@ -85,9 +104,9 @@ fn cgroup_limit(root: &Path, groups: &str) -> Option<u64> {
     groups.lines().filter_map(of_line).min()
 }
 
-/// The machine's total memory in bytes, if the kernel reports it.
+/// The most memory in bytes that this process could ever get, if the kernel reports it.
 pub(super) fn total() -> Option<u64> {
-    parse(&std::fs::read_to_string("/proc/meminfo").ok()?, "MemTotal:")
+    within_limits("MemTotal:")
 }
 
 fn parse(meminfo: &str, name: &str) -> Option<u64> {

@@ -136,7 +136,7 @@ fn fits(plan: &Plan, total: Option<u64>) -> Result<(), Exit> {
         Some(total) => Err(Exit::new(
             Code::Refused,
             format!(
-                "simulating {} nodes needs about {} of memory, but this machine has {}: \
+                "simulating {} nodes needs about {} of memory, but this process can get only {}: \
                  reduce --nodes, or pass --force",
                 words::count(plan.setup.nodes as u64),
                 words::bytes(needed as f64),

@@ -1,13 +1,14 @@
 //! Runs a program once, for a handler, a check or discovery, under a
 //! [supervisor](super::supervisor).
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::io::{self, PipeReader, PipeWriter};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::str::FromStr;
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use convoke::shortage::Shortage;
@@ -16,6 +17,12 @@ use tokio::net::UnixStream;
 use tokio::process::Command;
 
 use super::supervisor::{self, Job, Progress};
+
+/// The most supervisors that wait for another job.
+const IDLE_MAX: usize = 4;
+
+/// Their sockets, the latest last. They belong to no runtime.
+static IDLE: Mutex<VecDeque<std::os::unix::net::UnixStream>> = Mutex::new(VecDeque::new());
 
 /// A program and its arguments, split like a shell line but with no expansion.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,16 +106,9 @@ impl Program {
         input: Input,
         started: impl Fn(),
     ) -> Result<Vec<u8>, Failure> {
-        let mut socket = start_supervisor(&input).map_err(|error| {
-            let reason = format!("cannot start its supervisor process: {error}");
-            if Shortage::of(&error).is_some() {
-                Failure::Temporary(reason)
-            } else {
-                Failure::Final(reason)
-            }
-        })?;
         let job = Job {
             words: self.words.clone(),
+            environment: input.environment,
             stdin: input.stdin,
             output_bytes_max: input.output_bytes_max,
             ends_at_output_limit: input.ends_at_output_limit,
@@ -117,17 +117,48 @@ impl Program {
             timeout: input.timeout,
             is_detached: input.is_detached,
         };
-        // A supervisor starts nothing until it has the whole job.
-        supervisor::send(&mut socket, &job).await.map_err(|error| {
-            Failure::Temporary(format!("cannot reach its supervisor process: {error}"))
+        while !job.is_detached
+            && let Some(socket) = take_idle()
+        {
+            match assign(socket, &job, &started).await {
+                // It has given up waiting, or has met a shortage that the new one will report.
+                Err(Failure::Temporary(_)) => {}
+                outcome => return outcome,
+            }
+        }
+        let socket = start_supervisor(job.is_detached).map_err(|error| {
+            let reason = format!("cannot start its supervisor process: {error}");
+            if Shortage::of(&error).is_some() {
+                Failure::Temporary(reason)
+            } else {
+                Failure::Final(reason)
+            }
         })?;
-        drop(job);
-        follow(socket, started).await
+        assign(socket, &job, &started).await
     }
 }
 
-/// Reads a supervisor's reports up to the outcome.
-async fn follow(mut socket: UnixStream, started: impl Fn()) -> Result<Vec<u8>, Failure> {
+/// The supervisor that has waited least, so that the others can end.
+fn take_idle() -> Option<UnixStream> {
+    let mut idle = IDLE.lock().unwrap_or_else(PoisonError::into_inner);
+    UnixStream::from_std(idle.pop_back()?).ok()
+}
+
+/// A supervisor ends when its socket is dropped.
+fn keep_idle(socket: UnixStream) {
+    let mut idle = IDLE.lock().unwrap_or_else(PoisonError::into_inner);
+    idle.extend(socket.into_std());
+    if idle.len() > IDLE_MAX {
+        idle.pop_front();
+    }
+}
+
+/// Sends a job, and reads the supervisor's reports up to the outcome.
+async fn assign(mut socket: UnixStream, job: &Job, started: impl Fn()) -> Result<Vec<u8>, Failure> {
+    // A supervisor starts nothing until it has the whole job.
+    supervisor::send(&mut socket, job).await.map_err(|error| {
+        Failure::Temporary(format!("cannot reach its supervisor process: {error}"))
+    })?;
     let mut group = None;
     let mut is_accepted = false;
     let error = loop {
@@ -139,6 +170,10 @@ async fn follow(mut socket: UnixStream, started: impl Fn()) -> Result<Vec<u8>, F
                 started();
             }
             Ok(Progress::Finished(outcome)) => return outcome.map_err(Failure::Final),
+            Ok(Progress::Vacated(outcome)) => {
+                keep_idle(socket);
+                return outcome.map_err(Failure::Final);
+            }
             Err(error) => break error,
         }
     };
@@ -157,19 +192,19 @@ async fn follow(mut socket: UnixStream, started: impl Fn()) -> Result<Vec<u8>, F
 }
 
 /// Starts a supervisor and returns the socket to it. Tokio reaps the process when it ends.
-fn start_supervisor(input: &Input) -> io::Result<UnixStream> {
+fn start_supervisor(is_detached: bool) -> io::Result<UnixStream> {
     let (ours, theirs) = UnixStream::pair()?;
     // A detached handler may fail after its runner has ended. The supervisor then reports the
     // failure on the inherited stderr.
-    let stderr = match input.is_detached {
-        true => Stdio::inherit(),
-        false => Stdio::null(),
+    let stderr = if is_detached {
+        Stdio::inherit()
+    } else {
+        Stdio::null()
     };
     Command::new(this_program()?)
         // `pkill -9 -f convoke` must not match the supervisor, or nothing would end the handler.
         .arg0("supervisor")
         .arg(supervisor::ARGUMENT)
-        .envs(input.environment.iter().cloned())
         .env_remove("NOTIFY_SOCKET")
         .stdin(lifeline()?)
         .stdout(OwnedFd::from(theirs.into_std()?))

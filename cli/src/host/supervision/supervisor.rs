@@ -3,8 +3,10 @@
 //! A runner that is killed cannot clean up, so each run has a supervisor: this program, started again
 //! with [`ARGUMENT`]. It starts the handler, enforces the time limit and reports the outcome. Then it
 //! keeps running until the handler's background jobs have ended, to discard their output and reap them.
+//! After a run that has left nothing behind, it waits a while for another, because its own start costs more
+//! than that of most handlers.
 //!
-//! The supervisor's standard output is a socket for one [`Job`] and its [`Progress`]. Closing the socket
+//! The supervisor's standard output is a socket for each [`Job`] and its [`Progress`]. Closing the socket
 //! early cancels the run. Its standard input is a pipe that closes when the runner's process ends.
 
 use std::fs::File;
@@ -37,11 +39,15 @@ pub(crate) const ARGUMENT: &str = "supervise-handler";
 const STDERR_BYTES_MAX: usize = 1024;
 /// How long output is still read after the program has exited. A background job may keep the pipes open.
 const OUTPUT_LINGER: Duration = Duration::from_millis(100);
+/// How long a supervisor waits for another job. It is longer than the default interval of a check.
+const IDLE_MAX: Duration = Duration::from_secs(15);
 
-/// One run of a program. It inherits the supervisor's environment.
+/// One run of a program.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Job {
     pub(super) words: Vec<String>,
+    /// Added to the supervisor's.
+    pub(super) environment: Vec<(String, String)>,
     pub(super) stdin: Vec<u8>,
     /// Output is cut to one byte more than this, so that the excess is noticed.
     pub(super) output_bytes_max: usize,
@@ -66,9 +72,11 @@ pub(super) enum Progress {
     Accepted,
     /// A shortage has kept the program from starting.
     Postponed(String),
+    /// Replaces `Finished` if the run has left no process, so that the supervisor can take another job.
+    Vacated(Result<Vec<u8>, String>),
 }
 
-/// Supervises one run, in a process that was started with [`ARGUMENT`].
+/// Supervises runs, in a process that was started with [`ARGUMENT`].
 pub(crate) fn main() -> anyhow::Result<()> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let supervised = (runtime.enable_all().build()).and_then(|it| it.block_on(supervise()));
@@ -87,20 +95,33 @@ async fn supervise() -> io::Result<()> {
     tokio::select! {
         biased;
         never = relay.run() => match never {},
-        supervised = supervise_job(job, runner) => supervised,
+        supervised = supervise_jobs(job, runner) => supervised,
     }
 }
 
-async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
+async fn supervise_jobs(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
+    while supervise_job(job, &mut runner).await? {
+        match timeout(IDLE_MAX, receive(&mut runner)).await {
+            Ok(Ok(next)) => job = next,
+            // A runner whose job is not accepted starts another supervisor.
+            _ => break,
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the supervisor can take another job.
+async fn supervise_job(mut job: Job, runner: &mut UnixStream) -> io::Result<bool> {
     let mut lifeline =
         pipe::Receiver::from_owned_fd(std::io::stdin().as_fd().try_clone_to_owned()?)?;
     let mut command = Command::new(&job.words[0]);
     command.args(&job.words[1..]).process_group(0);
     command
+        .envs(std::mem::take(&mut job.environment))
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    match send(&mut runner, &Progress::Accepted).await {
+    match send(runner, &Progress::Accepted).await {
         // A runner that is gone repeats nothing, and a detached run does not need it.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {}
         sent => sent?,
@@ -118,24 +139,26 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
             } else {
                 Progress::Finished(Err(reason))
             };
-            return send(&mut runner, &progress).await;
+            return send(runner, &progress).await.map(|()| false);
         }
     };
     let mut output =
         Output::of(child, std::mem::take(&mut job.stdin)).inspect_err(|_| descendants.kill())?;
     // A runner that is gone is noticed below.
-    let _ = send(&mut runner, &Progress::Started(descendants.leader())).await;
+    let _ = send(runner, &Progress::Started(descendants.leader())).await;
     let outcome = tokio::select! {
         outcome = run(&job, &mut descendants, &mut output) => outcome,
-        () = discard(&mut runner), if !job.is_detached => {
+        () = discard(runner), if !job.is_detached => {
             descendants.kill();
             Err("cancelled".into())
         }
     };
+    // A detached run has the runner's standard error.
+    if !job.is_detached && descendants.ended().now_or_never().is_some() {
+        return Ok(send(runner, &Progress::Vacated(outcome)).await.is_ok());
+    }
     let failure = outcome.as_ref().err().cloned();
-    let is_reported = send(&mut runner, &Progress::Finished(outcome))
-        .await
-        .is_ok();
+    let is_reported = send(runner, &Progress::Finished(outcome)).await.is_ok();
     // After a failed send, the runner must not wait for the background jobs.
     let _ = runner.shutdown().await;
     if let Some(reason) = failure.filter(|_| !is_reported) {
@@ -156,7 +179,7 @@ async fn supervise_job(mut job: Job, mut runner: UnixStream) -> io::Result<()> {
         discard(&mut output.stdout),
         discard(&mut output.stderr)
     );
-    Ok(())
+    Ok(false)
 }
 
 /// Explains why a script that exists was reported as not found. The system gives the same error for

@@ -16,8 +16,8 @@ const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// Several guards may hold the same tag, which then lasts while any of them is active. They may also
 /// hold different [ports](crate::ports) under one key `NAME_port`: the oldest active guard has that
-/// key, and the others get keys of their own. During [maintenance](Node::enable_maintenance), the
-/// node has no held tags.
+/// key, and the others get keys of their own. Before it is first [ready](Node::ready), and
+/// during [maintenance](Node::enable_maintenance), the node has no held tags.
 ///
 /// ```no_run
 /// # async fn example(node: &convoke::Node) -> Result<(), convoke::ServiceError> {
@@ -75,6 +75,28 @@ impl Node {
     /// Those of this node's tags that an active [`HeldTags`] holds.
     pub fn held_tags(&self) -> BTreeMap<String, String> {
         self.tag_table().held()
+    }
+
+    /// Keeps held tags back until the node is first ready.
+    pub(in crate::node) fn withhold_tags_until_ready(&self) {
+        let services = self.0.started.services.clone();
+        if services.lifecycle().is_synchronized {
+            return;
+        }
+        self.tag_table().set_early(true);
+        let node = self.downgrade();
+        self.0.started.shared.tasks.spawn(async move {
+            if services.ready().await
+                && let Some(node) = node.upgrade()
+            {
+                node.release_held_tags().await;
+            }
+        });
+    }
+
+    pub(in crate::node) async fn release_held_tags(&self) {
+        self.tag_table().set_early(false);
+        self.publish_tags().await;
     }
 
     /// Withdraws all held tags, and refuses new ones for good.

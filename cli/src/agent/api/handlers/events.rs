@@ -3,24 +3,26 @@
 use std::time::Duration;
 
 use axum::Extension;
+use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
-use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
+use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::{Stream, StreamExt as _, stream};
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
 
 use super::parameters::Parameters;
 use crate::agent::api::access::Caller;
 use crate::agent::api::service::Service;
 use crate::agent::events::feed::{self, Item, Queries};
-use crate::model::EventFilter;
-use crate::model::EventObject;
 use crate::model::problem::Problem;
+use crate::model::{Detail, EventFilter, EventObject};
 
 /// Interval between comments on a stream without events.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
+const OPENED: &str = "opened";
 
 /// Stream membership events, changes of leaders, user events and queries
 #[utoipa::path(get, path = "/v1/events",
@@ -30,7 +32,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
         ("reply" = Option<bool>, Query, description = "Give each query an `id`, and make its sender wait for `POST /v1/replies/{id}`. Needs the operator token"),
     ),
     responses(
-        (status = 200, description = "Server-sent events; the schema describes each `data` field",
+        (status = 200, description = "Server-sent events; the schema describes each `data` field. With `Accept: text/event-stream`, a new stream begins with the event `opened`",
             body = EventObject, content_type = "text/event-stream"),
         (status = 429, description = "Too many streams are open"),
     ),
@@ -66,9 +68,7 @@ pub(in crate::agent::api) async fn events(
         false => Queries::Observe,
     };
     let reader = service.journal.read_after(last);
-    // A browser can resume only once it has an ID. A frame without data sets one, and is no event.
-    let position = Event::default().id(reader.position().to_string());
-    let opening = last.is_none().then_some(position);
+    let opening = last.is_none().then(|| opening(reader.position(), &headers));
     let items = feed::merged(&service.node, reader, filter, queries);
     let frames = items.map(move |Item { mut event, query }| {
         event.detail.id = query.and_then(|query| holder.as_ref()?.hold(query));
@@ -76,6 +76,22 @@ pub(in crate::agent::api) async fn events(
         (frame.event(&event.event), event)
     });
     Ok(respond_after(opening, frames, permit))
+}
+
+/// Gives a client the ID from which it can resume. A frame without data is no event, but some libraries
+/// of server-sent events deliver it as an empty one. Those ask for the media type, as browsers do.
+fn opening(seq: u64, headers: &HeaderMap) -> Event {
+    let frame = Event::default().id(seq.to_string());
+    let accepted = headers.get(header::ACCEPT).and_then(|it| it.to_str().ok());
+    if !accepted.is_some_and(|it| it.contains("text/event-stream")) {
+        return frame;
+    }
+    let event = EventObject {
+        seq,
+        ..EventObject::unnumbered(OPENED, Detail::default())
+    };
+    let frame = frame.event(OPENED).json_data(event);
+    frame.expect("an event is plain data")
 }
 
 /// Streams one JSON object in each frame, and holds the permit until the stream ends.
@@ -96,8 +112,26 @@ fn respond_after<T: Serialize>(
         frame.json_data(data)
     });
     let frames = stream::iter(opening.map(Ok)).chain(frames);
-    let keep_alive = KeepAlive::new().interval(KEEP_ALIVE);
     // Otherwise nginx holds events back until its buffer is full.
     let unbuffered = [("x-accel-buffering", "no")];
-    (unbuffered, Sse::new(frames).keep_alive(keep_alive)).into_response()
+    (unbuffered, Sse::new(frames))
+        .into_response()
+        .map(with_keep_alives)
+}
+
+/// Adds a comment line to a quiet stream. With a blank line after it, some clients would see an empty event.
+fn with_keep_alives(frames: Body) -> Body {
+    Body::from_stream(stream::unfold(
+        frames.into_data_stream(),
+        |mut frames| async {
+            let next = timeout(KEEP_ALIVE, frames.next()).await;
+            Some((
+                next.unwrap_or(Some(Ok(Bytes::from_static(
+                    b":
+",
+                ))))?,
+                frames,
+            ))
+        },
+    ))
 }

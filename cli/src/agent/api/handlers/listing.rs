@@ -27,16 +27,22 @@ pub(super) fn paginate<T>(
     after: impl FnMut(&T) -> bool,
     cursor: impl Fn(&T) -> String,
 ) -> HeaderMap {
-    let mut headers = HeaderMap::new();
-    headers.insert("x-total-count", items.len().into());
+    let total = items.len();
     items.retain(after);
     let limit = limit.map_or(usize::MAX, NonZeroUsize::get);
-    if items.len() > limit {
-        items.truncate(limit);
+    let next = (items.len() > limit).then(|| cursor(&items[limit - 1]));
+    items.truncate(limit);
+    page_headers(uri, total, next)
+}
+
+/// `next` has the query parameters of the next page, if there is one.
+pub(super) fn page_headers(uri: &Uri, total: usize, next: Option<String>) -> HeaderMap {
+    let mut headers = HeaderMap::new();
+    headers.insert("x-total-count", total.into());
+    if let Some(cursor) = next {
         let pairs = uri.query().unwrap_or_default().split('&');
         let kept: Vec<_> = pairs.filter(|pair| !pair.starts_with("after")).collect();
-        let (path, cursor) = (uri.path(), cursor(&items[limit - 1]));
-        let link = format!("<{path}?{}&{cursor}>; rel=\"next\"", kept.join("&")).try_into();
+        let link = format!("<{}?{}&{cursor}>; rel=\"next\"", uri.path(), kept.join("&")).try_into();
         headers.insert(
             header::LINK,
             link.expect("URIs and cursors have no control characters"),

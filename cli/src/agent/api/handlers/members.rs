@@ -10,6 +10,8 @@ use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
 
 use super::extract::{Name, Segments};
+use super::instances::vouched_view;
+use super::parameters::Parameters;
 use super::query::MembersQuery;
 use super::{Answer, RPC_TIMEOUT};
 use crate::agent::api::access::Caller;
@@ -46,7 +48,8 @@ impl<I: Iterator<Item = ListedMember> + Clone> Serialize for Array<I> {
     params(
         ("name" = Option<Vec<String>>, Query, description = "Name or host, with the wildcards `*` and `?`; any must match"),
         ("state" = Option<Vec<String>>, Query, description = "`alive`, `suspect`, `failed` or `left`; any must match"),
-        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; all must match"),
+        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; all must match. Running members are then listed only if they serve, and others only if `state` asks for them"),
+        ("stale" = Option<bool>, Query, description = "With `tag`: use the members that the node lists, even if it is out of contact"),
         ("forgotten" = Option<bool>, Query, description = "List reaped members instead"),
         ("limit" = Option<usize>, Query, minimum = 1, description = "Page size; unlimited by default"),
         ("after" = Option<String>, Query, description = "The last name of the previous page"),
@@ -54,7 +57,7 @@ impl<I: Iterator<Item = ListedMember> + Clone> Serialize for Array<I> {
     responses((status = 200, description = "One page of members", body = Vec<ListedMember>, headers(
         ("X-Total-Count" = usize, description = "Matching members on all pages"),
         ("Link" = String, description = "The next page, if there is one"),
-    ))),
+    )), (status = 503, description = "With `tag`: the node cannot tell who the members are")),
 )]
 pub(in crate::agent::api) async fn members(
     State(service): State<Service>,
@@ -71,9 +74,15 @@ pub(in crate::agent::api) async fn members(
             .map(ListedMember::Forgotten);
         return Ok((headers, Json(Array(members))).into_response());
     }
-    let view = service.node.view();
-    let mut members: Vec<_> = view.members().collect();
-    members.retain(|m| query.filter.matches(&m.name, m.state.as_str(), m.tags()));
+    let view = if query.filter.tags.is_empty() {
+        service.node.view()
+    } else {
+        vouched_view(&service.node, &Parameters::parse(&uri)?)?
+    };
+    let mut members: Vec<_> = view
+        .members()
+        .filter(|it| query.filter.matches(it))
+        .collect();
     let headers = query.paginate(&uri, &mut members, |member| &member.name);
     let (node, seats) = (&service.node, Seats::of(&view));
     let members = members.iter().map(|it| Member::of(node, &seats, it));

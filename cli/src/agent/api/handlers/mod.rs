@@ -6,6 +6,7 @@ pub(super) mod elections;
 pub(super) mod events;
 mod extract;
 pub(super) mod holds;
+pub(super) mod instances;
 mod join_notes;
 mod key_listing;
 pub(super) mod kv;

@@ -1,18 +1,24 @@
 //! The routes for Prometheus: metrics and HTTP service discovery.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use axum::extract::State;
-use axum::http::header;
+use axum::http::{Uri, header};
 use axum::response::IntoResponse;
 use axum::{Extension, Json};
+use convoke::view::ServiceInstance;
 use convoke::{MemberState, MemberView, View};
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::Answer;
+use super::instances::{sorted, vouched_view};
+use super::parameters::Parameters;
 use crate::agent::api::access::Caller;
 use crate::agent::api::http_addresses::Listener;
 use crate::agent::api::service::Service;
+use crate::member_filter::Filter;
 
 /// Get this node's metrics
 #[utoipa::path(get, path = "/metrics", responses(
@@ -29,23 +35,46 @@ pub(in crate::agent::api) async fn metrics(State(service): State<Service>) -> im
     )
 }
 
-/// One member in the format of Prometheus' `http_sd`.
+/// One member or instance in the format of Prometheus' `http_sd`.
 #[derive(Serialize, ToSchema)]
 pub(in crate::agent::api) struct TargetGroup {
-    /// The member's HTTP address.
+    /// The member's HTTP address, or the instance's.
     targets: Vec<String>,
     labels: BTreeMap<String, String>,
 }
 
-/// List members as Prometheus scrape targets
-#[utoipa::path(get, path = "/v1/targets", responses(
-    (status = 200, description = "Members that have not left and whose HTTP address is known", body = Vec<TargetGroup>),
-))]
+/// List members, or a service's instances, as Prometheus scrape targets
+#[utoipa::path(get, path = "/v1/targets",
+    params(
+        ("service" = Option<String>, Query, description = "List this service's instances instead of the agents"),
+        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only serving members or instances with all of them"),
+        ("stale" = Option<bool>, Query, description = "With `service` or `tag`: use the members that the node lists, even if it is out of contact"),
+    ),
+    responses(
+        (status = 200, description = "Members that have not left and whose HTTP address is known, or instances", body = Vec<TargetGroup>),
+        (status = 503, description = "With `service` or `tag`: the node cannot tell who the members are"),
+    ),
+)]
 pub(in crate::agent::api) async fn targets(
     State(service): State<Service>,
     Extension(caller): Extension<Caller>,
-) -> Json<Vec<TargetGroup>> {
-    let view = service.node.view();
+    uri: Uri,
+) -> Answer<Vec<TargetGroup>> {
+    let parameters = Parameters::parse(&uri)?;
+    if let Some(name) = parameters.one("service", str::parse::<String>)? {
+        let view = vouched_view(&service.node, &parameters)?;
+        let instances = sorted(&view, &name, &parameters)?.into_iter();
+        return Ok(Json(instances.map(|it| of_instance(&view, it)).collect()));
+    }
+    let filter = Filter {
+        tags: parameters.all("tag", str::parse)?,
+        ..Filter::default()
+    };
+    let view = if filter.tags.is_empty() {
+        service.node.view()
+    } else {
+        vouched_view(&service.node, &parameters)?
+    };
     let addresses = service.http_addresses.addresses(&service.node, &view).await;
     let group = |member: &MemberView| {
         let Listener { address, is_https } = *addresses.get(&member.name)?;
@@ -54,10 +83,21 @@ pub(in crate::agent::api) async fn targets(
             !address.ip().is_loopback() || (caller.is_local && is_on_this_host(&view, member));
         (usable && member.state != MemberState::Left).then(|| TargetGroup {
             targets: vec![address.to_string()],
-            labels: labels(&view, member, is_https),
+            labels: labels(&view, member, member.tags().iter(), is_https),
         })
     };
-    Json(view.members().filter_map(group).collect())
+    let members = view.members().filter(|it| filter.matches(it));
+    Ok(Json(members.filter_map(group).collect()))
+}
+
+fn of_instance(view: &View, instance: ServiceInstance<'_>) -> TargetGroup {
+    let ip = instance.member.address.ip().to_canonical();
+    let mut labels = labels(view, instance.member, instance.tags(), false);
+    labels.insert("__meta_convoke_service".into(), instance.service.into());
+    TargetGroup {
+        targets: vec![SocketAddr::new(ip, instance.port).to_string()],
+        labels,
+    }
 }
 
 fn is_on_this_host(view: &View, member: &MemberView) -> bool {
@@ -65,7 +105,12 @@ fn is_on_this_host(view: &View, member: &MemberView) -> bool {
     ip.is_loopback() || local.is_some_and(|local| local.address.ip() == ip)
 }
 
-fn labels(view: &View, member: &MemberView, is_https: bool) -> BTreeMap<String, String> {
+fn labels<'a>(
+    view: &View,
+    member: &MemberView,
+    tags: impl Iterator<Item = (&'a String, &'a String)>,
+    is_https: bool,
+) -> BTreeMap<String, String> {
     let label = |key: &str, value: &str| {
         let key = key.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
         (format!("__meta_convoke_{key}"), value.to_owned())
@@ -78,7 +123,6 @@ fn labels(view: &View, member: &MemberView, is_https: bool) -> BTreeMap<String, 
     ]);
     let word = member.not_serving();
     labels.extend(word.map(|it| label("not_serving", it.as_str())));
-    let tags = member.tags().iter();
     labels.extend(tags.map(|(key, value)| label(&format!("tag_{key}"), value)));
     // Plain HTTP gets no label, so that the scrape job's own scheme applies. That may be HTTPS if
     // the member is behind a TLS proxy.

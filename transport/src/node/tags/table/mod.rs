@@ -32,6 +32,8 @@ pub(super) struct Table {
     is_draining: bool,
     /// The node is in maintenance.
     is_suspended: bool,
+    /// The node has not been ready yet.
+    is_early: bool,
     /// Set while changes are batched.
     batch: Option<Batch>,
 }
@@ -76,7 +78,7 @@ impl Table {
         let plain = self.batch.as_ref().map_or(&self.plain, |it| &it.plain);
         let mut tags: Tags = plain.clone().into_iter().chain(self.held()).collect();
         let scopes = match &self.batch {
-            _ if self.is_draining || self.is_suspended => Tags::new(),
+            _ if self.is_withholding() => Tags::new(),
             Some(batch) => batch.scopes.clone(),
             None => self.active_scopes(),
         };
@@ -98,10 +100,18 @@ impl Table {
     /// The tags of the active holders.
     pub(super) fn held(&self) -> Tags {
         match &self.batch {
-            _ if self.is_draining || self.is_suspended => Tags::new(),
+            _ if self.is_withholding() => Tags::new(),
             Some(batch) => batch.held.clone(),
             None => self.active(),
         }
+    }
+
+    fn is_withholding(&self) -> bool {
+        self.is_draining || self.is_suspended || self.is_early
+    }
+
+    pub(super) fn set_early(&mut self, is_early: bool) {
+        self.is_early = is_early;
     }
 
     pub(super) fn begin_batch(&mut self) {

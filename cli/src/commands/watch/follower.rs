@@ -1,0 +1,184 @@
+//! Keeps the newest state that a node vouches for, across restarts of its agent.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use hyper::Method;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::State;
+use crate::client::{Client, Url};
+use crate::commands::monitor::Events;
+use crate::commands::stale_token::StaleToken;
+use crate::commands::{Wanted, kv, print_json, report_problem};
+use crate::exit::{self, Code, Exit, problem};
+use crate::model::instances::Instance;
+use crate::model::services::KvEvent;
+
+/// Time between two attempts while the node is stopped or cannot tell.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
+/// The pause after a read, as a multiple of its duration. A large state that keeps changing would otherwise
+/// occupy the agent.
+const PAUSE_FACTOR: u32 = 2;
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The problems that waiting can cure.
+const PASSING: [&str; 7] = [
+    "draining",
+    "leaving",
+    "members-unknown",
+    "stopped",
+    "synchronizing",
+    "too-many-responses",
+    "too-many-streams",
+];
+
+pub(super) enum Subject<'a> {
+    /// The route of its instances.
+    Service(Url),
+    /// A prefix.
+    Keys(&'a str),
+}
+
+struct Follower<'a> {
+    subject: &'a Subject<'a>,
+    wanted: Wanted,
+    /// `None` while the node vouches for no state.
+    newest: watch::Sender<Option<State>>,
+    /// After the node has accepted a stream, refusals are retried, so that a watch outlasts an upgrade.
+    was_accepted: bool,
+    token: StaleToken,
+    /// The last reason for waiting that was printed.
+    reported: Option<String>,
+}
+
+/// Returns only an error that waiting does not cure.
+pub(super) async fn follow(
+    subject: &Subject<'_>,
+    wanted: &Wanted,
+    newest: watch::Sender<Option<State>>,
+) -> anyhow::Error {
+    let mut follower = Follower {
+        subject,
+        wanted: wanted.clone(),
+        newest,
+        was_accepted: false,
+        token: StaleToken::default(),
+        reported: None,
+    };
+    loop {
+        let Err(error) = follower.follow_stream().await;
+        let is_usage = matches!(
+            error.downcast_ref(),
+            Some(Exit {
+                code: Code::Usage,
+                ..
+            })
+        );
+        let is_refusal = problem(&error).is_some_and(|it| !PASSING.contains(&it));
+        if !follower.was_accepted && (is_usage || is_refusal) {
+            return error;
+        }
+        if let Err(stale) = follower.token.on_error(&error) {
+            return stale;
+        }
+        follower.wait(&error).await;
+    }
+}
+
+impl Follower<'_> {
+    /// Follows one stream to its end.
+    async fn follow_stream(&mut self) -> anyhow::Result<Infallible> {
+        let client = self.wanted.client().await?;
+        self.wanted = self.wanted.pinned_to(&client);
+        let url = self.subject.changes();
+        let stream = client.stream(Method::GET, &url, Vec::new());
+        let mut events = Events::new(stream.await?).expecting_keep_alives();
+        self.was_accepted = true;
+        self.token.on_accepted();
+        let has_keys = matches!(self.subject, Subject::Keys(_));
+        let changed = Notify::new();
+        let listen = async {
+            loop {
+                let event = events.expect_next(&client).await?;
+                let has_ended =
+                    has_keys && matches!(serde_json::from_str(&event), Ok(KvEvent::Missed));
+                anyhow::ensure!(!has_ended, "{} has ended the stream", client.name());
+                changed.notify_one();
+            }
+        };
+        tokio::select! {
+            ended = listen => ended,
+            failed = self.read_each(&client, &changed) => failed,
+        }
+    }
+
+    async fn read_each(&mut self, client: &Client, changed: &Notify) -> anyhow::Result<Infallible> {
+        loop {
+            let began = Instant::now();
+            match self.subject.read(client).await {
+                Ok(json) => {
+                    self.reported = None;
+                    let local_node = self.wanted.node.clone();
+                    let state = Some(State {
+                        json: json.into(),
+                        local_node,
+                    });
+                    self.newest
+                        .send_if_modified(|it| std::mem::replace(it, state) != *it);
+                    let next = Instant::now() + (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
+                    changed.notified().await;
+                    sleep_until(next).await;
+                }
+                // No event says that the node can tell again.
+                Err(error) if problem(&error) == Some("members-unknown") => self.wait(&error).await,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn wait(&mut self, error: &anyhow::Error) {
+        self.newest.send_if_modified(|it| it.take().is_some());
+        // A watch has no `--stale`, which the node's advice names.
+        let reason = match problem(error) {
+            Some("members-unknown") => "the node cannot tell who the members are".to_owned(),
+            _ => exit::describe(error),
+        };
+        if self.reported.as_ref() != Some(&reason) {
+            report_problem(&format!("waiting for a new state: {reason}"));
+            self.reported = Some(reason);
+        }
+        sleep(RETRY_DELAY).await;
+    }
+}
+
+impl Subject<'_> {
+    /// A stream that has an event for each change, and perhaps others.
+    fn changes(&self) -> Url {
+        match self {
+            Self::Service(_) => Url::new("/v1/events", &[]),
+            Self::Keys(prefix) => Url::new("/v1/kv-watch", &[]).with("prefix", [prefix]),
+        }
+    }
+
+    async fn read(&self, client: &Client) -> anyhow::Result<Vec<u8>> {
+        let mut json = Vec::new();
+        match self {
+            Self::Service(url) => {
+                let instances: Vec<Instance> = client.get(url.as_str()).await?;
+                print_json(&mut json, &instances)?;
+            }
+            Self::Keys(prefix) => {
+                // A node that is out of contact still lists keys, but hides those of other owners.
+                let is_in_contact = || client.channel().text("/v1/services");
+                let url = Url::new("/v1/kv", &[]).with("prefix", [prefix]);
+                is_in_contact().await?;
+                let listed = kv::print_entries(client, &url, &mut json).await;
+                listed.context("cannot list the keys")?;
+                is_in_contact().await?;
+            }
+        }
+        Ok(json)
+    }
+}
