@@ -15,7 +15,10 @@ use convoke_tests::{Fleet, Launch, Node, eventually, run, throughout};
 use super::held_tags::haproxy::request;
 
 const WAIT: Duration = Duration::from_secs(40);
-const MANUAL: &str = include_str!("../../../../../cli/docs/dns.md");
+const MANUAL: &str = concat!(
+    include_str!("../../../../../cli/docs/dns.md"),
+    include_str!("../../../../../cli/docs/applications.md"),
+);
 /// The conventional port of node 1.
 pub(crate) const PORT: u16 = 8601;
 
