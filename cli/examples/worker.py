@@ -3,8 +3,8 @@
 
     worker.py http://127.0.0.1:18083 DATA_DIR/http.service-token
 
-Each worker owns some of 16 shards, and one of them leads. SIGTERM hands both over. The
-shards of a worker that crashes or freezes move too, because its tag is held by a connection.
+Each worker owns some of 16 shards, and follows its peers and the keys under flags/. One of them
+leads. The shards of a worker that stops, crashes or freezes move, because its tag is held.
 """
 
 import http.client
@@ -19,14 +19,20 @@ import urllib.error
 import urllib.request
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from functools import partial
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
 SHARDS = range(16)
+# A real worker would serve its shards at this port.
+TAGS = {"worker": "on", "worker_port": "9000"}
 ELECTION = "/v1/elections/coordinator"
 FAILURES = (OSError, http.client.HTTPException)
 # Unlike time.monotonic() on Linux, this clock includes the time that the host is suspended.
 CLOCK = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+STATE: dict[str, object] = {}
+OUTPUT = threading.RLock()
 
 
 class Agent:
@@ -59,79 +65,64 @@ def events(stream: http.client.HTTPResponse) -> Iterator[dict[str, Any]]:
             yield json.loads(line.removeprefix(b"data:"))
 
 
-def say(line: str) -> None:
-    sys.stdout.write(line + "\n")
-    sys.stdout.flush()
+def apply(name: str, value: object) -> None:
+    """Prints what has changed. A real worker would act on it."""
+    with OUTPUT:
+        if STATE.get(name) != value:
+            print(name, value, flush=True)
+        STATE[name] = value
 
 
-class Shards:
-    """The shards that this worker owns. Ownership is not a lock: two views may differ."""
+def offer(agent: Agent) -> None:
+    """Holds this worker's tags, for as long as the response is open."""
+    with agent.open("POST", "/v1/holds", {"tags": TAGS, "ttl_ms": 10_000}) as stream:
+        for opened in events(stream):
+            # Fails when the hold has ended, as after a restart of the agent.
+            while True:
+                agent.call("POST", f"/v1/holds/{opened['id']}", {})
+                time.sleep(2)
 
-    def __init__(self, agent: Agent) -> None:
-        self.agent = agent
-        self.owned: list[int] | None = None
-        self.hold: str | None = None
-        self.is_draining = False
-        self.lock = threading.Lock()
 
-    def offer(self) -> None:
-        """Holds the tag that makes this worker eligible, for as long as the response is open."""
-        request = {"tags": {"worker": "on"}, "ttl_ms": 10_000, "active": False}
-        with self.agent.open("POST", "/v1/holds", request) as stream:
-            for opened in events(stream):
-                self.hold = f"/v1/holds/{opened['id']}"
-                # Fails when the hold has ended, as after a restart of the agent.
-                while True:
-                    self.renew()
-                    time.sleep(2)
+def follow_members(agent: Agent) -> None:
+    """Ownership is not a lock: two views may differ."""
+    name = agent.call("GET", "/v1/node")["name"]
 
-    def renew(self) -> None:
-        with self.lock:
-            if self.hold is not None:
-                self.agent.call("POST", self.hold, {"active": not self.is_draining})
-        # A node has no event for a change of its own tags. An error here must not end the hold.
-        with suppress(urllib.error.HTTPError):
-            self.update()
+    def is_mine(shard: int) -> bool:
+        owners = agent.call("GET", f"/v1/owners/shard/{shard}?tag=worker=on")
+        return any(owner["name"] == name for owner in owners)
 
-    def follow(self) -> None:
+    try:
         # Subscribes before it reads, so that no change falls between the two.
-        with self.agent.open("GET", "/v1/events") as stream:
-            self.update()
-            for _ in events(stream):
-                self.update()
+        with agent.open("GET", "/v1/events") as stream:
+            for _ in chain([None], events(stream)):
+                apply("shards", [shard for shard in SHARDS if is_mine(shard)])
+                peers = agent.call("GET", "/v1/services/worker")
+                apply("peers", [(peer["address"], peer["port"]) for peer in peers])
+    finally:
+        # The agent is stopped or out of contact, so others may have taken the shards.
+        apply("shards", [])
 
-    def update(self) -> None:
-        def owners(shard: int) -> list[str]:
-            members = self.agent.call("GET", f"/v1/owners/shard/{shard}?tag=worker=on")
-            return [member["name"] for member in members]
 
-        with self.lock:
-            name = self.agent.call("GET", "/v1/node")["name"]
-            try:
-                owned = [shard for shard in SHARDS if name in owners(shard)]
-            except urllib.error.HTTPError:
-                # The agent is out of contact, and the other members may have taken the shards.
-                self.serve([])
-                raise
-            self.serve(owned)
-
-    def serve(self, owned: list[int]) -> None:
-        if owned != self.owned:
-            say(f"shards {owned}")
-        self.owned = owned
-
-    def drain(self) -> None:
-        """Gives the shards to the other workers, while the agent keeps running."""
-        self.is_draining = True
-        try:
-            self.renew()
-        except FAILURES as error:
-            print(f"cannot hand over the shards: {error}", file=sys.stderr)
+def follow_flags(agent: Agent) -> None:
+    """Starts from no flags, because some may have been deleted since the last stream."""
+    flags: dict[str, str | None] = {}
+    is_caught_up = False
+    with agent.open("GET", "/v1/kv-watch?prefix=flags/") as stream:
+        for event in events(stream):
+            if event["event"] == "put":
+                flags[event["key"]] = event.get("value")
+            elif event["event"] == "delete":
+                flags.pop(event["key"], None)
+            elif event["event"] == "caught_up":
+                is_caught_up = True
+            if is_caught_up:
+                apply("flags", dict(flags))
 
 
 def coordinate(token: int) -> None:
     """One step of the leader's work, well under a second. Send the token with each write."""
-    say(f"coordinating with token {token}")
+    with OUTPUT:
+        print(f"coordinating with token {token}", flush=True)
 
 
 class Coordinator:
@@ -202,7 +193,7 @@ def main() -> None:
     if len(sys.argv) != 3:
         sys.exit("usage: worker.py URL TOKEN_FILE")
     agent = Agent(sys.argv[1], Path(sys.argv[2]))
-    shards, coordinator = Shards(agent), Coordinator(agent)
+    coordinator = Coordinator(agent)
     # A handler that raises an exception would not do: Python discards one that interrupts a finalizer.
     stop_signals = {signal.SIGTERM, signal.SIGINT}
     signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
@@ -216,13 +207,15 @@ def main() -> None:
             has_crashed.set()
             os.kill(os.getpid(), signal.SIGTERM)
 
-    for work in (shards.offer, shards.follow, coordinator.lead):
+    followers = [partial(work, agent) for work in (offer, follow_members, follow_flags)]
+    for work in (*followers, coordinator.lead):
         threading.Thread(target=run, args=[work], daemon=True).start()
     signal.sigwait(stop_signals)
     coordinator.stop()
-    shards.drain()
-    # Unlike a normal exit, this does not fail while another thread is printing.
-    os._exit(int(has_crashed.is_set()))
+    with OUTPUT:
+        apply("shards", [])
+        # This ends the hold. Unlike a normal exit, it does not fail while another thread is printing.
+        os._exit(int(has_crashed.is_set()))
 
 
 if __name__ == "__main__":
