@@ -36,8 +36,6 @@ OUTPUT = threading.RLock()
 
 
 class Agent:
-    """A client of one agent."""
-
     def __init__(self, url: str, token_file: Path) -> None:
         self.url, self.token_file = url, token_file
         self.opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -66,7 +64,7 @@ def events(stream: http.client.HTTPResponse) -> Iterator[dict[str, Any]]:
 
 
 def apply(name: str, value: object) -> None:
-    """Prints what has changed. A real worker would act on it."""
+    """Prints a change. A real worker acts on it."""
     with OUTPUT:
         if STATE.get(name) != value:
             print(name, value, flush=True)
@@ -194,7 +192,7 @@ def main() -> None:
         sys.exit("usage: worker.py URL TOKEN_FILE")
     agent = Agent(sys.argv[1], Path(sys.argv[2]))
     coordinator = Coordinator(agent)
-    # A handler that raises an exception would not do: Python discards one that interrupts a finalizer.
+    # A signal handler would not do: Python discards an exception that interrupts a finalizer.
     stop_signals = {signal.SIGTERM, signal.SIGINT}
     signal.pthread_sigmask(signal.SIG_BLOCK, stop_signals)
     has_crashed = threading.Event()
