@@ -10,6 +10,8 @@ pub struct Selection {
     pub prefix: String,
     /// Only the keys that this node owns.
     pub owner: Option<NodeName>,
+    /// Only node-owned keys, or only cluster-wide ones.
+    pub is_owned: Option<bool>,
 }
 
 impl Selection {

@@ -24,6 +24,7 @@ pub(super) async fn respond(node: Node, uri: &Uri) -> Result<Response, Problem> 
     let selection = Selection {
         prefix: parameters.one("prefix", str::parse)?.unwrap_or_default(),
         owner: parameters.one("owner", local_name)?,
+        is_owned: parameters.one("owned", str::parse)?,
     };
     let is_stale = is_stale(&parameters)?;
     let page = reader(&node, is_stale)
