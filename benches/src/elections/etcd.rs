@@ -3,6 +3,7 @@
 //! etcd does not bind its outgoing connections, so on loopback a filter cannot tell which member
 //! opened them. The first member therefore has a network namespace of its own, behind a veth pair.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::harness::program::in_path;
 const POLL: Duration = Duration::from_millis(50);
 
 /// A running etcd cluster. Its processes end with the benchmark's PID namespace.
-pub(super) struct Etcd {
+pub(crate) struct Etcd {
     client: PathBuf,
     ip: PathBuf,
     /// A process in the first member's namespace.
@@ -25,7 +26,7 @@ pub(super) struct Etcd {
 }
 
 impl Etcd {
-    pub(super) fn start(folder: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn start(folder: &Path) -> anyhow::Result<Self> {
         let server = in_path("etcd", "etcd-server")?;
         let mut etcd = Self {
             client: in_path("etcdctl", "etcd-client")?,
@@ -87,7 +88,11 @@ impl Etcd {
         execute(self.command(number, &self.ip).args(["-batch", "-"]), lines)
     }
 
-    fn etcdctl(&self, number: usize) -> Command {
+    pub(crate) fn client_address(number: usize) -> anyhow::Result<SocketAddr> {
+        Ok(SocketAddr::new(host(number).parse()?, 2379))
+    }
+
+    pub(crate) fn etcdctl(&self, number: usize) -> Command {
         let mut command = self.command(number, &self.client);
         command.arg(format!("--endpoints={}", url(number, 2379)));
         command

@@ -1,7 +1,7 @@
 //! Measures how long a successor takes to lead, compared with etcd. `benches/docs/services.md`
 //! describes the method.
 
-mod etcd;
+pub(crate) mod etcd;
 
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};

@@ -88,6 +88,8 @@ pub(crate) struct Launcher {
     pub(crate) fleet: bool,
     /// Whether Convoke's HTTP listener is on.
     pub(crate) http: bool,
+    /// Whether Convoke's DNS interface is on.
+    pub(crate) has_dns: bool,
     /// Further arguments for every agent.
     pub(crate) args: &'static [&'static str],
     /// If set, only this many of Convoke's agents vote, and the later ones are workers.
@@ -106,6 +108,7 @@ impl Launcher {
             folder,
             fleet: false,
             http: true,
+            has_dns: false,
             args: &[],
             voters: None,
             has_groups: false,
@@ -239,6 +242,7 @@ impl Launcher {
                         "--set=cluster.voter=false".to_owned()
                     }
                 }))
+                .args(self.has_dns.then(|| format!("--set=dns.listen={ip}")))
                 .arg("--http-listen")
                 .arg(if self.http {
                     ip.to_string()

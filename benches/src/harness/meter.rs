@@ -52,7 +52,7 @@ impl Scope {
             Self::Others => {
                 let reaped = getrusage(UsageWho::RUSAGE_CHILDREN)?;
                 let micros = (reaped.user_time() + reaped.system_time()).num_microseconds();
-                running + micros as f64 / 1e6
+                running + micros as f64 / 1e6 + self.sum(reaped_seconds)?
             }
             Self::Processes(_) => running,
         })
@@ -71,6 +71,14 @@ impl Scope {
             }
         }
     }
+}
+
+/// The CPU time of the children that a process has waited for, such as handlers.
+fn reaped_seconds(pid: u32) -> Option<f64> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    // `cutime` and `cstime`, in hundredths of a second.
+    let fields = stat.rsplit_once(')')?.1.split_whitespace().skip(13).take(2);
+    fields.map(|it| Some(it.parse::<f64>().ok()? / 100.0)).sum()
 }
 
 /// Excludes the calling thread's CPU time so far from [`Scope::Own`]. Only one thread may call it.

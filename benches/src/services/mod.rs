@@ -4,6 +4,7 @@
 mod arrivals;
 #[cfg(feature = "chitchat")]
 mod chitchat;
+mod costs;
 mod events;
 mod held;
 mod keys;
@@ -34,7 +35,10 @@ struct Arguments {
     /// Also compare idle memory and traffic with this convoke program, built in the same way
     #[arg(long)]
     baseline: Option<PathBuf>,
-    /// Use four nodes and short phases, as a smoke test
+    /// Measure the CPU time of each feature instead, beside Serf, etcd and dnsmasq
+    #[arg(long, conflicts_with = "baseline")]
+    costs: bool,
+    /// Use few nodes and short phases, as a smoke test
     #[arg(long)]
     quick: bool,
 }
@@ -75,6 +79,9 @@ const QUICK: Scale = Scale {
 /// The program. Prints a Markdown table.
 pub fn main() -> ExitCode {
     let args = Arguments::parse();
+    if args.costs {
+        return costs::main(&args.program, args.quick);
+    }
     namespace::serve(|(), namespace| {
         tokio::runtime::Runtime::new()?.block_on(run(&args, namespace.folder()))
     });

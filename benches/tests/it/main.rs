@@ -1,6 +1,7 @@
 //! Small runs of the benchmarks.
 
 mod convergence;
+mod costs;
 mod fleet;
 #[cfg(feature = "peers")]
 mod peers;

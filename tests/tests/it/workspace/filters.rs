@@ -16,8 +16,9 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 9] = [
+const OTHER_MODULES: [(&str, &str); 10] = [
     ("benches/tests/it", "convergence"),
+    ("benches/tests/it", "costs"),
     ("benches/tests/it", "fleet"),
     ("benches/tests/it", "peers"),
     ("cli/tests/it", "simulate"),
