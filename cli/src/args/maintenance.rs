@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum MaintenanceCommand {
-    /// Withdraw the node's held tags, hand over its leaders and stop campaigning
+    /// Stop serving: leave lookups and owners, withdraw held tags, and hand over leaders
     ///
     /// Returns when the node's `lead` commands have ended, or exits with 4 after 20 s. If no node is
     /// running, the one that `start` would run begins in maintenance.

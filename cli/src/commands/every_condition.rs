@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{status, top};
 use crate::agent::api::register_conditions;
-use crate::agent::conditions::{Kind, examples, list};
+use crate::agent::conditions::{Expected, Kind, examples, list};
 use crate::args::Cli;
 use crate::model::{Details, Status};
 
@@ -56,6 +56,31 @@ fn every_condition_is_in_the_status_in_top_and_in_the_metric() {
         let (id, severity) = (kind.id(), &conditions[0].severity);
         let series = format!(r#"convoke_condition{{id="{id}",severity="{severity}"}} 1"#);
         assert_eq!(raised, [series]);
+    }
+}
+
+#[test]
+fn one_dead_node_raises_one_warning_with_one_remedy() {
+    let (mut status, mut facts) = examples::cause(Kind::NoMargin);
+    status.stopped_nodes = facts.absent.clone();
+    facts.expected = Expected::Stated(3);
+    status.conditions = list(&status, &facts);
+    assert_eq!(status.conditions.len(), 3, "{:#?}", status.conditions);
+
+    let text = printed(&status, &[]);
+    let [main, page] = top::tests::screens(status);
+    assert!(text.contains("Warning:     members_failed: "), "{text}");
+    assert_eq!(text.matches("Warning:").count(), 1, "{text}");
+    assert!(!main.contains("no_margin"), "{main}");
+    for text in [text, page] {
+        for part in [
+            "members_missing: ",
+            "no_margin: ",
+            "stopped, failed or left: ",
+            "Remedy: ",
+        ] {
+            assert_eq!(text.matches(part).count(), 1, "{part}:\n{text}");
+        }
     }
 }
 

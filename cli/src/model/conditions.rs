@@ -22,13 +22,15 @@ pub(crate) struct Condition {
 }
 
 impl Condition {
-    /// The identifier and the message, then the details and the remedy. They are not escaped.
-    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+    /// The identifier and the message, then the details. They are not escaped.
+    pub(crate) fn observations(&self) -> impl Iterator<Item = String> {
         let first = format!("{}: {}", self.id, self.message);
-        let last = format!("Remedy: {}", self.remedy);
-        [first]
-            .into_iter()
-            .chain(self.details.clone())
-            .chain([last])
+        [first].into_iter().chain(self.details.clone())
+    }
+
+    /// The observations, then the remedy.
+    pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
+        let remedy = format!("Remedy: {}", self.remedy);
+        self.observations().chain([remedy])
     }
 }

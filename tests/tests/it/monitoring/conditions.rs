@@ -27,9 +27,10 @@ pub(crate) fn wait_for_warnings(node: &Node, among: &[&str], expected: &[&str]) 
         for id in among {
             let holds = expected.contains(id);
             let series = format!(r#"convoke_condition{{id="{id}",severity="warning"}}"#);
-            if status.contains(&format!("Warning:     {id}: ")) != holds
-                || node.metric(&series)? != u64::from(holds)
-            {
+            // The effects of a missing member are listed under their cause.
+            let is_shown = status.contains(&format!("Warning:     {id}: "))
+                || (SIZE.contains(id) && status.contains(&format!("\n{:13}{id}: ", "")));
+            if is_shown != holds || node.metric(&series)? != u64::from(holds) {
                 return Err(status);
             }
         }

@@ -68,6 +68,8 @@ fn under_a_static_rule_quorum_returns_with_an_old_or_a_new_member() {
     lose_two(&mut nodes);
     let remedy = wait_for_remedy(&nodes[0], "Start the missing members");
     let unready = nodes[0].convoke(&["health"]);
+    let longest = unready.stderr.lines().map(str::len).max();
+    assert!(longest < Some(300), "{}", unready.stderr);
     for advice in [&remedy, &unready.expect_code(1).stderr] {
         let is_right = advice.contains("add new members") && !advice.contains("force-leave");
         assert!(is_right, "{advice}");
