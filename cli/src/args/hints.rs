@@ -13,7 +13,7 @@ use crate::text::{escape, shell};
 /// Commands of Serf and Consul, and common synonyms, with their equivalents.
 const EQUIVALENTS: &[(&str, &[&str])] = &[
     ("agent", &["start"]),
-    ("catalog", &["members"]),
+    ("catalog", &["services", "members"]),
     ("events", &["monitor"]),
     ("exec", &["query"]),
     ("info", &["cluster status"]),
@@ -32,7 +32,6 @@ const EQUIVALENTS: &[(&str, &[&str])] = &[
     ("tls", &["ca"]),
     ("validate", &["config check"]),
     ("version", &["--version"]),
-    ("watch", &["monitor", "kv watch"]),
 ];
 
 /// Words for `force-leave`. By spelling, some are closer to `leave`, which takes out the local node.
