@@ -16,7 +16,7 @@ declare -A packages=(
     [etcd]=etcd-server [etcdctl]=etcd-client [systemd-analyze]=systemd [libfaketime]=libfaketime
     [chromium]=chromium-headless-shell [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux
     [dpkg-shlibdeps]=dpkg-dev [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
-    [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go
+    [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go [jq]=jq
     [gunicorn]=gunicorn [kill]=procps [dbus]=dbus [memberlist]=golang-github-hashicorp-memberlist-dev
     [aarch64-linux-gnu-gcc]=gcc-aarch64-linux-gnu [arm64-libc]=libc6-dev-arm64-cross [qemu-aarch64]=qemu-user
     [musl-gcc]=musl-tools [musl-unwinder]=libunwind-14-dev [iptables]=iptables [bindfs]=bindfs [rclone]='rclone fuse3'

@@ -290,3 +290,29 @@ pub(crate) struct Owner {
     /// The value of its tag `zone`.
     pub(crate) zone: Option<String>,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_start_of_a_value_comes_with_its_whole_length() {
+        for byte in [b'a', 0xff] {
+            for length in 0..12 {
+                let bytes: Vec<_> = (0..length).map(|n| byte - n).collect();
+                let (value, value_base64) = encode(&bytes);
+                let entry = KvEntry {
+                    value,
+                    value_base64,
+                    ..KvEntry::default()
+                };
+                for wanted in 0..14 {
+                    let (start, whole) = entry.value_start(wanted);
+                    assert_eq!(whole, bytes.len());
+                    assert!(bytes.starts_with(&start));
+                    assert!((wanted.min(whole)..wanted + 3).contains(&start.len()));
+                }
+            }
+        }
+    }
+}

@@ -127,7 +127,7 @@ fn is_same_endpoint(old: &Arc<Profile>, new: &Arc<Profile>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::fixture::History;
+    use crate::view::fixture::{History, should_serve};
 
     #[test]
     fn the_changes_add_up_to_the_last_certain_view_and_none_is_needless() {
@@ -153,9 +153,7 @@ mod tests {
                 if view.uncertainty().is_none() {
                     let is_web =
                         |it: &MemberView| it.tags().get("role").is_some_and(|it| it == "web");
-                    let members = view
-                        .members()
-                        .filter(|it| it.state.is_running() && is_web(it));
+                    let members = view.members().filter(|it| should_serve(it) && is_web(it));
                     expected =
                         (members.filter_map(|it| Some((it.name.clone(), make(it)?)))).collect();
                 }

@@ -9,7 +9,7 @@ use convoke_core::release::Announcement;
 use convoke_core::{ClusterId, Incarnation, Instance, Life, NodeName, Profile, Uncertainty};
 
 use super::members::Members;
-use super::{MemberState, MemberView, View};
+use super::{MemberState, MemberView, View, serves};
 
 const MEMBERS: u8 = 10;
 
@@ -69,7 +69,17 @@ impl History {
         let rng = &mut self.rng;
         let role = [Some("web"), Some("web"), Some("db"), None][rng.usize(..4)];
         let zone = [Some("a"), Some("a"), Some("b"), Some("c"), None][rng.usize(..5)];
-        let tags = [("role", role), ("zone", zone)].into_iter();
+        let tags = [
+            ("role", role),
+            ("zone", zone),
+            ("http_port", [Some("80"), Some("81"), None][rng.usize(..3)]),
+            ("HTTP_port.82", rng.bool().then_some("82")),
+            ("http_port[role]", (rng.u8(..4) == 0).then_some("80")),
+            ("http2_port", (rng.u8(..4) == 0).then_some("80")),
+        ];
+        let tags = tags.into_iter();
+        let words = ["+maintenance", "+unready", "+check-failing"];
+        let word = words.get(rng.usize(..10)).unwrap_or(&"");
         let tags = tags.filter_map(|(key, value)| Some((key.into(), value?.into())));
         let address = SocketAddr::from(([10, 0, 0, rng.u8(1..3)], 4370));
         let profile = Profile {
@@ -78,7 +88,7 @@ impl History {
             instance: Instance::new(1, rng.u64(1..3)),
             address,
             rpc_port: address.port(),
-            version: "0.2.0".into(),
+            version: format!("0.2.0{word}").into(),
             side: None,
             tags: tags.collect(),
         };
@@ -88,7 +98,7 @@ impl History {
             address,
             rpc_address: address,
             state,
-            is_serving: state.is_running(),
+            is_serving: state.is_running() && serves(&profile),
             incarnation: Incarnation(rng.u64(1..9)),
             since: SystemTime::UNIX_EPOCH,
             version: profile.version.clone(),
@@ -96,6 +106,12 @@ impl History {
             profile: Arc::new(profile),
         }
     }
+}
+
+/// Whether a member of a [`History`] should be in answers, by its state and the text of its version.
+pub(crate) fn should_serve(member: &MemberView) -> bool {
+    let mut words = member.profile.version.split('+');
+    member.state.is_running() && !words.any(|it| it == "maintenance" || it == "unready")
 }
 
 fn name(n: u8) -> NodeName {

@@ -83,3 +83,67 @@ impl<'a> ServiceInstance<'a> {
             .filter(move |(key, _)| !is_scope(key) && has_tag(all, (self.service, self.port), key))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use convoke_core::NodeName;
+
+    use super::*;
+    use crate::view::fixture::{History, should_serve};
+
+    type Found = (String, NodeName, u16);
+
+    /// Reads every member, and knows the tags that a [`History`] has.
+    fn scan(view: &View, only_web: bool) -> Vec<Found> {
+        let mut found = Vec::new();
+        for member in view.members().filter(|it| should_serve(it)) {
+            let tag = |key| member.tags().get(key).map(String::as_str);
+            for (service, key) in [
+                ("http", "http_port"),
+                ("http", "HTTP_port.82"),
+                ("http2", "http2_port"),
+            ] {
+                let Some(port) = tag(key) else { continue };
+                let is_in_scope =
+                    service != "http" || tag("http_port[role]").is_none_or(|it| it == port);
+                if !only_web || (tag("role") == Some("web") && is_in_scope) {
+                    found.push((service.into(), member.name.clone(), port.parse().unwrap()));
+                }
+            }
+        }
+        found.sort();
+        found
+    }
+
+    fn look_up(view: &View, service: Option<&str>, tags: &BTreeMap<String, String>) -> Vec<Found> {
+        let instances = view.instances(service, tags);
+        assert!(instances.is_sorted_by_key(|it| it.service));
+        let describe = |it: ServiceInstance<'_>| {
+            assert!(it.tags().all(|(key, _)| !key.contains('[')));
+            (it.service.to_owned(), it.member.name.clone(), it.port)
+        };
+        let mut found: Vec<_> = instances.into_iter().map(describe).collect();
+        found.sort();
+        found
+    }
+
+    #[test]
+    fn after_any_history_the_index_has_what_a_scan_finds() {
+        for seed in 0..20 {
+            let mut history = History::new(seed);
+            let mut view = history.step();
+            for _ in 0..100 {
+                // A later change must not reach into a view that shares the index.
+                let next = history.step();
+                for tags in [BTreeMap::new(), History::eligible()] {
+                    let mut expected = scan(&view, !tags.is_empty());
+                    assert_eq!(look_up(&view, None, &tags), expected, "seed {seed}");
+                    expected.retain(|it| it.0 == "http");
+                    assert_eq!(look_up(&view, Some("Http"), &tags), expected, "seed {seed}");
+                    assert_eq!(look_up(&view, Some("htt"), &tags), []);
+                }
+                view = next;
+            }
+        }
+    }
+}

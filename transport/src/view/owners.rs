@@ -134,7 +134,21 @@ fn rank<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::fixture::History;
+    use crate::view::fixture::{History, should_serve};
+
+    #[test]
+    fn exactly_the_serving_members_are_owners() {
+        for seed in 0..40 {
+            let mut history = History::new(seed);
+            for _ in 0..50 {
+                let view = history.step();
+                let mut owners = view.owners("key", usize::MAX);
+                owners.sort_by_key(|it| &it.name);
+                let expected: Vec<_> = view.members().filter(|it| should_serve(it)).collect();
+                assert_eq!(owners, expected, "seed {seed}");
+            }
+        }
+    }
 
     /// With a preference, the owners are the usual ones with the local zone moved to the front.
     #[test]

@@ -1,7 +1,7 @@
 //! The word of a member that is not serving.
 //!
 //! Invariant: once the network is calm, every member sees each running member's own first reason, and
-//! a change of the word alone emits no event.
+//! a change of the word emits no event for a member without tags.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
 use convoke::NotServing::{self, CheckFailing, Maintenance, Unready};

@@ -138,3 +138,95 @@ impl Responder {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use convoke::testing::Cluster;
+    use hickory_proto::op::{Edns, Message, MessageType, OpCode};
+    use hickory_proto::rr::Name;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::config::dns::Dns;
+
+    async fn start() -> (Cluster, Responder) {
+        let cluster = Cluster::new(3);
+        // The answer to a query without EDNS is truncated.
+        let ports = (1..=9).map(|n| (format!("x_port.{n}"), n.to_string()));
+        cluster.configure(|options| options.tags = ports.clone().collect());
+        cluster.start().await.unwrap();
+        cluster.converged(Duration::from_secs(10)).await.unwrap();
+        let node = cluster[0].node();
+        assert!(node.ready().await);
+        let zone = Zone::new(&Dns::default(), node.name());
+        (cluster, Responder::new(node, zone, Metrics::default()))
+    }
+
+    fn query(id: u16, name: &str) -> Message {
+        let mut message = Message::new(id, MessageType::Query, OpCode::Query);
+        let name = Name::from_labels(name.split('.').map(str::as_bytes)).unwrap();
+        message.add_query(Query::query(name, RecordType::SRV));
+        message
+    }
+
+    async fn ask(responder: &Responder, query: &Message, transport: Transport) -> Vec<u8> {
+        // The pause between updates is in real time.
+        responder.state().next_update = Instant::now();
+        let query = query.to_vec().unwrap();
+        responder.respond(&query, transport).await.unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kept_response_equals_a_new_one() {
+        let (_cluster, responder) = start().await;
+        let mut id = 0;
+        for name in ["_x._tcp.convoke", "_X._tcp.conVoke"].repeat(2) {
+            for edns in [
+                None,
+                Some((512, false)),
+                Some((1232, false)),
+                Some((1232, true)),
+            ] {
+                for (transport, flags) in [Transport::Udp, Transport::Tcp]
+                    .into_iter()
+                    .flat_map(|it| (0..4).map(move |flags| (it, flags)))
+                {
+                    id += 257;
+                    let mut query = query(id, name);
+                    query.metadata.recursion_desired = flags & 1 != 0;
+                    query.metadata.checking_disabled = flags & 2 != 0;
+                    if let Some((bytes, dnssec_ok)) = edns {
+                        let edns = query.edns.insert(Edns::new());
+                        edns.set_max_payload(bytes).set_dnssec_ok(dnssec_ok);
+                    }
+                    let found = ask(&responder, &query, transport).await;
+                    let request = Request::parse(&query.to_vec().unwrap(), transport).unwrap();
+                    let answer = responder.answer(request.question().unwrap()).await;
+                    assert_eq!(found, request.respond(&answer).unwrap().bytes, "{query}");
+                }
+            }
+        }
+        // Over TCP, the size that a query offers makes no difference.
+        assert_eq!(responder.state().responses.len(), 2 * 4 * (4 + 3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_response_is_kept_past_a_change_or_a_loss_of_contact() {
+        let (cluster, responder) = start().await;
+        let expect = async |code, records| {
+            for id in 0..2 {
+                let response = ask(&responder, &query(id, "_x._tcp.convoke"), Transport::Tcp).await;
+                let response = Message::from_vec(&response).unwrap();
+                let found = (response.metadata.response_code, response.answers.len());
+                assert_eq!(found, (code, records));
+            }
+        };
+        expect(ResponseCode::NoError, 27).await;
+        cluster[1].node().enable_maintenance("").await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        expect(ResponseCode::NoError, 18).await;
+        cluster.cut_off([0]);
+        sleep(Duration::from_secs(20)).await;
+        expect(ResponseCode::ServFail, 0).await;
+    }
+}

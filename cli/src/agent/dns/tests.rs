@@ -101,6 +101,41 @@ fn members_tags_and_ports_have_names() {
 }
 
 #[test]
+fn a_member_that_does_not_serve_is_in_no_name_of_a_tag_or_a_service() {
+    use RecordType::{A, SRV};
+    let tags = [("role", "web"), ("v", "1"), ("http_port", "80")];
+    let serving = member("a@h", "10.0.0.1", &tags);
+    let mut zone = zone(std::slice::from_ref(&serving));
+    for (word, count) in [
+        ("+maintenance", 0),
+        ("+check-failing", 1),
+        ("+unready", 0),
+        ("", 1),
+    ] {
+        let changed = Arc::new(Profile {
+            version: format!("0.2.0{word}").into(),
+            ..Profile::clone(&serving)
+        });
+        zone.update([&changed].into_iter());
+        for (name, kind, expected) in [
+            ("members.convoke", A, 1),
+            ("members.prefer-local-zone.convoke", A, 1),
+            ("a.h.node.convoke", A, 1),
+            ("web.role.tag.convoke", A, count),
+            ("1.v.web.role.tag.convoke", A, count),
+            ("web.role.tag.prefer-local-zone.convoke", A, count),
+            ("_http._tcp.convoke", SRV, count),
+            ("_http._tcp.1.v.web.role.tag.convoke", SRV, count),
+        ] {
+            for local_zone in [None, Some("a")] {
+                zone.set_local_zone(local_zone);
+                assert_eq!(ask(&mut zone, name, kind).len(), expected, "{name}{word}");
+            }
+        }
+    }
+}
+
+#[test]
 fn every_srv_target_leads_to_its_member_alone() {
     let long_host = format!("a@{}", vec!["h".repeat(61); 4].join("."));
     let names = [

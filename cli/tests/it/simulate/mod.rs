@@ -193,3 +193,18 @@ fn several_runs_have_no_more_distinct_members_than_the_cluster() {
         "{out}"
     );
 }
+
+#[test]
+fn a_size_that_the_limit_on_memory_cannot_hold_is_refused() {
+    for limit in ["-v", "-d"] {
+        let script = format!("ulimit {limit} 524288; exec \"$0\" simulate crash --nodes 10000");
+        let output = Command::new("/bin/sh")
+            .args(["-c", &script, env!("CARGO_BIN_EXE_convoke")])
+            .env_clear()
+            .output()
+            .expect("the shell runs");
+        let err = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{limit}: {err}");
+        assert!(err.contains("this process can get only"), "{limit}: {err}");
+    }
+}

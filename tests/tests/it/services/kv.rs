@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use convoke_tests::http::Request;
 use convoke_tests::{Cut, Fleet, Network, Node};
 use serde_json::json;
 
@@ -35,7 +36,8 @@ fn keys_are_written_read_listed_watched_and_deleted() {
     output(&nodes[0], &["kv", "put", odd_key, odd_value]);
     wait_for_output(&nodes[1], &["kv", "get", odd_key], odd_value);
     let watch = Background::start(&fleet, &nodes[1], &["kv", "watch", "app/"]);
-    wait_for_text(&watch.output, r"put app/../a b?&%#é = \u{1b}[2J\n$(x)");
+    let present = r"put app/../a b?&%#é = \u{1b}[2J\n$(x)";
+    wait_for_text(&watch.output, &format!("{present}\ncaught up\n"));
 
     output(&nodes[1], &["kv", "delete", odd_key]);
     output(&nodes[2], &["kv", "put", "other", "-5"]);
@@ -107,6 +109,41 @@ fn acknowledged_writes_survive_kill_9_and_binary_values_are_exact() {
             .success()
     );
     assert!(fs::read(copy).unwrap() == fs::read(input).unwrap());
+}
+
+#[test]
+fn an_import_of_several_batches_survives_kill_9_and_a_refused_batch_sets_nothing() {
+    let fleet = Fleet::new();
+    let mut node = fleet.start(1);
+    let value = "x".repeat(60_000);
+    let entry = |n| json!({"key": format!("k{n:02}"), "value": value});
+    let entries: Vec<_> = (0..40).map(entry).collect();
+    let invalid = json!([entries[0], {"key": "b", "value_base64": "!"}]);
+    for (batch, status, words) in [
+        (json!(entries), 413, "2097152"),
+        (invalid, 400, "value_base64"),
+    ] {
+        let post = Request::post("/v1/kv", batch).token(&node.http_token());
+        let refusal = post.send(node.http_address());
+        assert!(
+            refusal.status == status && refusal.body.contains(words),
+            "{refusal:?}"
+        );
+    }
+    let by_reader = Request::post("/v1/kv", json!([entries[0]])).token(&node.http_read_token());
+    assert_eq!(by_reader.send(node.http_address()).status, 403);
+    assert_eq!(output(&node, &["kv", "list"]), "");
+
+    let file = fleet.folder().join("keys.json");
+    fs::write(&file, json!(entries).to_string()).unwrap();
+    output(&node, &["kv", "import", file.to_str().unwrap()]);
+    node.kill();
+    node.restart();
+    let line = |n| format!("k{n:02} = {}... (60000 bytes)\n", &value[..120]);
+    assert_eq!(
+        output(&node, &["kv", "list"]),
+        (0..40).map(line).collect::<String>()
+    );
 }
 
 #[test]

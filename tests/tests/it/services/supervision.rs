@@ -119,6 +119,37 @@ fn a_run_fails_and_is_killed_if_its_supervisor_is() {
 }
 
 #[test]
+fn a_reused_supervisor_passes_no_variable_descriptor_or_process_to_the_next_run() {
+    let fleet = Fleet::new();
+    // The supervisor has closed its spare descriptors when the input ends.
+    let text = r#"cat > /dev/null
+        echo $PPID > parent
+        env | cut -d= -f1 | sort > variables
+        ls /proc/self/fd > descriptors
+        ls /proc/$PPID/fd | wc -l >> descriptors
+        [ "$CONVOKE_EVENT_NAME" != job ] || { sleep 600 > /dev/null 2>&1 & echo $! > job; }"#;
+    let serf = format!("serf:query:old={}", script(&fleet, "serf", text));
+    let mut node = start(&fleet, "query:new,query:job", text, &["--handler", &serf]);
+    let run = |name| {
+        output(&node, &["query", name, "--timeout", "40s"]);
+        ["parent", "variables", "descriptors"].map(|file| wait_for_line(&fleet, file))
+    };
+    let first = run("new");
+    let [parent, variables, _] = run("old");
+    assert_eq!(parent, first[0]);
+    assert!(variables.contains("SERF_") && !first[1].contains("SERF_"));
+    assert_eq!(run("new"), first);
+
+    assert_eq!(run("job")[0], parent);
+    let job = wait_for_line(&fleet, "job");
+    let [successor, ..] = run("new");
+    assert_ne!(successor, parent);
+    assert!(is_running(job.trim()) && children(successor.trim()).is_empty());
+    node.kill();
+    wait_until_ended(&[job, parent, successor].concat());
+}
+
+#[test]
 fn a_background_job_keeps_its_output_and_a_daemon_outlives_the_agent() {
     let fleet = Fleet::new();
     let job = format!("echo > begun; {WAIT}; seq 100000 && seq 100000 >&2 && echo done > finished");

@@ -22,6 +22,10 @@ async fn endpoints_follow_a_member_and_end_with_their_node() {
     set("port", "81").await;
     assert!(matches!(next().await, Some(Ok(Remove(_)))));
     assert!(matches!(next().await, Some(Ok(Insert(_, 81)))));
+    server.enable_maintenance("").await.unwrap();
+    assert!(matches!(next().await, Some(Ok(Remove(_)))));
+    server.disable_maintenance().await.unwrap();
+    assert!(matches!(next().await, Some(Ok(Insert(_, 81)))));
     server.shutdown().await;
     assert!(matches!(next().await, Some(Ok(Remove(name))) if name == *server.name()));
     drop(client);

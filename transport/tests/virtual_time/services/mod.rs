@@ -1,10 +1,12 @@
 //! The services of the library.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+mod batches;
 mod calls;
 mod embedding;
 #[cfg(feature = "tower")]
 mod endpoints;
+mod instances;
 mod key_histories;
 mod keys;
 mod kv;
@@ -12,6 +14,7 @@ mod lifecycle;
 mod messages;
 mod missing_keys;
 mod only_copy;
+mod pages;
 mod sharded_cache;
 mod sharding;
 mod takeover;

@@ -125,13 +125,31 @@ fn with_keep_alives(frames: Body) -> Body {
         frames.into_data_stream(),
         |mut frames| async {
             let next = timeout(KEEP_ALIVE, frames.next()).await;
-            Some((
-                next.unwrap_or(Some(Ok(Bytes::from_static(
-                    b":
-",
-                ))))?,
-                frames,
-            ))
+            let comment = Some(Ok(Bytes::from_static(b":\n")));
+            Some((next.unwrap_or(comment)?, frames))
         },
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use tokio::time::{Instant, sleep};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_quiet_stream_gets_comment_lines_and_no_blank_line() {
+        let began = Instant::now();
+        let late = stream::once(async {
+            sleep(Duration::from_secs(40)).await;
+            Ok::<_, Infallible>("data: 1\n\n")
+        });
+        let chunks = with_keep_alives(Body::from_stream(late)).into_data_stream();
+        let timed = chunks.map(|chunk| (began.elapsed().as_secs(), chunk.unwrap()));
+        let expected = [(15, ":\n"), (30, ":\n"), (40, "data: 1\n\n")];
+        let expected = expected.map(|(at, text)| (at, Bytes::from(text)));
+        assert_eq!(timed.collect::<Vec<_>>().await, expected);
+    }
 }

@@ -16,7 +16,7 @@ use crate::services::dns_interface::{PORT, recipe, server};
 use crate::services::elections::Process;
 
 /// A web server that answers every request with the server's number, and exits at once on SIGTERM.
-const WEB_SERVER: &str = r#"
+pub(crate) const WEB_SERVER: &str = r#"
 import os, socketserver, sys
 class Handler(socketserver.StreamRequestHandler):
     def handle(self):

@@ -13,7 +13,8 @@ use super::{trusting, wait_for};
 
 const BODY_BYTES_MAX: usize = 65_536;
 pub(super) const CONNECTIONS_MAX: usize = 256;
-const STREAMS_MAX: usize = 32;
+/// With a limit of 2,048 open files.
+const STREAMS_MAX: usize = 64;
 
 #[test]
 fn oversize_requests_are_refused_with_the_limit() {
@@ -22,8 +23,11 @@ fn oversize_requests_are_refused_with_the_limit() {
     let post = |path: &str, bytes| Request::post(path, " ".repeat(bytes)).token(&token);
     api.expect(409, &post("/v1/cluster/leave", BODY_BYTES_MAX));
     for path in api.paths("post") {
-        let is_call = path.starts_with("/v1/calls/");
-        let limit = if is_call { 1 << 20 } else { BODY_BYTES_MAX };
+        let limit = match path.as_str() {
+            "/v1/kv" => 4 << 20,
+            call if call.starts_with("/v1/calls/") => 1 << 20,
+            _ => BODY_BYTES_MAX,
+        };
         let refusal = api.expect_problem(413, "too-large", &post(&path, limit + 1));
         let names_limit = refusal.body.contains(&format!("{limit} bytes"));
         assert!(names_limit, "{refusal:?}");
@@ -86,6 +90,7 @@ fn slow_clients_are_disconnected() {
 fn idle_clients_lock_out_neither_the_operator_nor_the_probes() {
     let node = trusting(Fleet::new().launch(1)).start();
     let (api, token) = (Api::of(&node), node.http_token());
+    node.limit_descriptors(2048);
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files).unwrap();

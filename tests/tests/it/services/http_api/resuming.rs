@@ -100,3 +100,33 @@ fn a_quiet_stream_can_be_resumed_before_its_first_event() {
     let found = events.find(|it| it["event"] == "member_joined" || it["event"] == "missed");
     assert_eq!(found.expect("an event")["node"], *joiner.name);
 }
+
+#[test]
+fn a_library_of_server_sent_events_gets_its_first_id_in_a_named_event() {
+    let node = Fleet::new().start(1);
+    output(&node, &["health", "--wait", "1m"]);
+    let request = Request::get("/v1/events").header("Accept", "text/event-stream");
+    let first_frame = |request: &Request| -> Vec<_> {
+        let (_, stream) = node.api().open(request).expect("the node answers");
+        let lines = stream.lines().map_while(Result::ok);
+        lines.take_while(|line| !line.is_empty()).collect()
+    };
+    let frame = first_frame(&request);
+    let field = |name| {
+        frame
+            .iter()
+            .find_map(|it| it.strip_prefix(name))
+            .expect(name)
+    };
+    assert_eq!(field("event: "), "opened");
+    let event: Value = field("data: ").parse().unwrap();
+    assert_eq!(event["event"], "opened");
+    assert_eq!(event["seq"].to_string(), field("id: "));
+
+    output(&node, &["tags", "set", "own=yes"]);
+    let resumed = first_frame(&request.header("Last-Event-ID", field("id: "))).concat();
+    assert!(
+        resumed.contains("tags_changed") && resumed.contains(r#""own":"yes""#),
+        "{resumed}"
+    );
+}

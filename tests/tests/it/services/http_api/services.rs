@@ -20,6 +20,11 @@ pub(super) fn exercise(api: &Api, node: &Node) {
         |status, method, path: &str, body| api.expect(status, &request(method, path, body, node));
     let tags = send(200, "POST", "/v1/tags", r#"{"set": {"role": "db"}}"#);
     assert_eq!(tags.json()["role"], "db");
+    send(200, "POST", "/v1/tags", r#"{"set": {"db_port": "5432"}}"#);
+    for path in ["/v1/services/db", "/v1/targets?service=db"] {
+        assert!(send(200, "GET", path, "").body.contains("5432"));
+    }
+    send(200, "POST", "/v1/kv", r#"[{"key": "key", "value": "old"}]"#);
     send(200, "PUT", "/v1/kv/key", "value");
     send(200, "PUT", "/v1/kv/a/b?owned=true", "own");
     assert_eq!(

@@ -1,0 +1,114 @@
+//! `convoke watch`.
+
+use std::fs;
+use std::time::Duration;
+
+use convoke_tests::{Fleet, throughout};
+use rustix::process::Signal;
+
+use super::Watch;
+use crate::services::elections::is_running;
+use crate::services::{json, output, wait_for_output};
+
+#[test]
+fn a_command_runs_at_the_start_and_for_each_change_across_restarts_of_the_agent() {
+    let fleet = Fleet::new();
+    let mut nodes = fleet.start_cluster(3);
+    let service = Watch::start(&nodes[0], "service http --tag role=web", "port", "");
+    let keys = Watch::start(&nodes[0], "kv flags/", "key", "");
+    service.wait_for("");
+    keys.wait_for("");
+    output(&nodes[1], &["tags", "set", "http_port=82", "role=web"]);
+    service.wait_for("82");
+    for (key, state) in [("flags/a", "flags/a"), ("flags/b", "flags/a flags/b")] {
+        output(&nodes[1], &["kv", "put", key, "on"]);
+        keys.wait_for(state);
+    }
+    for (watch, args) in [
+        (&service, &["services", "http", "--json"][..]),
+        (&keys, &["kv", "list", "flags/", "--json"]),
+    ] {
+        let printed = watch.process.output();
+        let (_, state) = printed.rsplit_once("state ").unwrap();
+        assert_eq!(
+            json(&nodes[0], args),
+            state.parse::<serde_json::Value>().unwrap()
+        );
+    }
+
+    // None of this changes a state.
+    output(&nodes[2], &["tags", "set", "http_port=83", "role=db"]);
+    output(&nodes[2], &["kv", "put", "other", "1"]);
+    nodes[0].terminate();
+    nodes[0].restart();
+    wait_for_output(&nodes[0], &["kv", "get", "other"], "1");
+    throughout("no command runs", Duration::from_millis(500), || {
+        let states = [service.states(), keys.states()];
+        let is_same = states[0].len() == 2 && states[1].len() == 3;
+        is_same.then_some(()).ok_or(format!("{states:?}"))
+    });
+
+    nodes[0].kill();
+    output(&nodes[1], &["kv", "delete", "flags/a"]);
+    output(&nodes[2], &["tags", "set", "role=web"]);
+    let early = Watch::start(&nodes[0], "kv flags/", "key", "");
+    early.process.wait_for("waiting for a new state");
+    nodes[0].restart();
+    keys.wait_for("flags/b");
+    early.wait_for("flags/b");
+    service.wait_for("82 83");
+    output(&nodes[0], &["tags", "set", "http_port=81", "role=web"]);
+    service.wait_for("81 82 83");
+    assert_eq!(service.states(), ["", "82", "82 83", "81 82 83"]);
+    assert_eq!(keys.states(), ["", "flags/a", "flags/a flags/b", "flags/b"]);
+    assert_eq!(early.states(), ["flags/b"]);
+}
+
+#[test]
+fn a_slow_or_failing_command_delays_no_other_and_gets_the_newest_state() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let gate = fleet.folder().join("gate");
+    let is_open = format!("[ -e {} ]", gate.display());
+    let put = |value: u8| {
+        let response = node.api().send("PUT /v1/kv/key", &value.to_string());
+        assert_eq!(response.unwrap().status, 200);
+    };
+    put(0);
+    let wait = format!(
+        "until {is_open} || [ ! -d {} ]; do sleep 0.05; done",
+        fleet.folder().display()
+    );
+    let [slow, failing, prompt] =
+        [&*wait, &is_open, ""].map(|rest| Watch::start(&node, "kv", "value", rest));
+    slow.wait_for("0");
+    failing
+        .process
+        .wait_for("sh failed, and runs again within 2s");
+    assert_eq!(failing.states()[..2], ["0", "0"]);
+    (1..=20).for_each(put);
+    prompt.wait_for("20");
+    failing.wait_for("20");
+    assert_eq!(slow.states(), ["0"]);
+
+    fs::write(gate, "").unwrap();
+    slow.wait_for("20");
+    // The watch may not have read the last writes when the gate opens.
+    assert!(slow.states().len() < 10, "{:?}", slow.states());
+}
+
+#[test]
+fn sigterm_ends_a_watch_with_its_run_and_a_missing_program_is_an_error() {
+    let node = Fleet::new().start(1);
+    let rest = "trap 'kill $!; echo terminated; exit' TERM; sleep 600 & echo pid $$; wait";
+    let mut watch = Watch::start(&node, "service http", "port", rest).process;
+    let run = watch.number("pid", 0);
+    watch.signal(Signal::TERM);
+    assert_eq!(watch.exit_code(), Some(0));
+    assert!(watch.output().contains("terminated") && !is_running(run));
+
+    let missing = node.convoke(&["watch", "kv", "--", "/no/such/program"]);
+    missing
+        .expect_code(1)
+        .expect_complaint(&["cannot run /no/such/program"]);
+}
