@@ -63,12 +63,8 @@ fn a_thousand_streams_fit_into_their_memory_and_the_next_is_refused() {
             .unwrap()
     };
     let put = |key: &str, value: &str| {
-        assert_eq!(
-            api.send(&format!("PUT /v1/kv/{key}"), value)
-                .unwrap()
-                .status,
-            200
-        )
+        let response = api.send(&format!("PUT /v1/kv/{key}"), value);
+        assert_eq!(response.unwrap().status, 200);
     };
 
     let before = node.private_memory();
