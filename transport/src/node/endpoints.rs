@@ -22,7 +22,7 @@ use crate::view::{MemberView, View};
 pub struct Endpoints<S>(BoxStream<'static, Result<Change<NodeName, S>, ServiceError>>);
 
 impl Node {
-    /// A service for each running member that has all of these tags, including this node, for a
+    /// A service for each [serving](MemberView::is_serving) member that has all of these tags, including this node, for a
     /// load balancer such as `tower::balance::p2c::Balance`. Needs the Cargo feature `tower`.
     ///
     /// `make` returns the member's service, or `None` to leave the member out. When the member
@@ -98,14 +98,14 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
             return changes;
         }
         self.known.retain(|_, (profile, has_service)| {
-            let member = view.running_member(&profile.name);
+            let member = view.member(&profile.name).filter(|it| it.is_serving());
             let stays = member.is_some_and(|it| is_same_endpoint(profile, it.profile()));
             if !stays && *has_service {
                 changes.push(Change::Remove(profile.name.clone()));
             }
             stays
         });
-        for member in view.running_with(&self.tags) {
+        for member in view.serving_with(&self.tags) {
             self.known.entry(member.name.id()).or_insert_with(|| {
                 let service = (self.make)(member);
                 let has_service = service.is_some();
@@ -127,7 +127,7 @@ fn is_same_endpoint(old: &Arc<Profile>, new: &Arc<Profile>) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::fixture::History;
+    use crate::view::fixture::{History, should_serve};
 
     #[test]
     fn the_changes_add_up_to_the_last_certain_view_and_none_is_needless() {
@@ -153,9 +153,7 @@ mod tests {
                 if view.uncertainty().is_none() {
                     let is_web =
                         |it: &MemberView| it.tags().get("role").is_some_and(|it| it == "web");
-                    let members = view
-                        .members()
-                        .filter(|it| it.state.is_running() && is_web(it));
+                    let members = view.members().filter(|it| should_serve(it) && is_web(it));
                     expected =
                         (members.filter_map(|it| Some((it.name.clone(), make(it)?)))).collect();
                 }

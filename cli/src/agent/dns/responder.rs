@@ -2,14 +2,16 @@
 //!
 //! The zone is updated from the view only when a query arrives, so an agent without queries does no work.
 
+use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use convoke::{MemberView, Node, View};
 use hickory_proto::op::{Query, ResponseCode};
+use hickory_proto::rr::RecordType;
 use tokio::time::timeout;
 
-use super::message::{Answer, Request, Transport};
+use super::message::{Answer, Form, Request, Response, Transport};
 use super::metrics::Metrics;
 use super::running;
 use super::zone::Zone;
@@ -20,6 +22,8 @@ const UPDATE_PAUSE_FACTOR: u32 = 4;
 const UPDATE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How long a query waits for a voter to name a leader. Resolvers retry after a second or more.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
+/// The most SRV responses that are kept. When there is no room for another, all are discarded.
+const RESPONSES_MAX: usize = 128;
 
 pub(super) struct Responder {
     node: Node,
@@ -33,6 +37,8 @@ struct State {
     /// The view that the zone reflects.
     view: Option<Arc<View>>,
     next_update: Instant,
+    /// Responses with SRV records from this zone. Unlike addresses, those are not rotated.
+    responses: HashMap<Form, Response>,
 }
 
 impl Responder {
@@ -41,6 +47,7 @@ impl Responder {
             zone,
             view: None,
             next_update: Instant::now(),
+            responses: HashMap::new(),
         });
         Self {
             node,
@@ -55,7 +62,16 @@ impl Responder {
             self.metrics.dropped.inc();
             return None;
         };
-        let answer = match request.question() {
+        let question = request.question();
+        let of_service = question
+            .ok()
+            .filter(|it| it.query_type() == RecordType::SRV);
+        let form = of_service.map(|question| request.form(question));
+        let known = |form| self.current()?.responses.get(form).cloned();
+        if let Some(response) = form.as_ref().and_then(known) {
+            return Some(self.count(ResponseCode::NoError, request.adopt(response)));
+        }
+        let answer = match question {
             Ok(question) => self.answer(question).await,
             Err(code) => Answer::empty(code),
         };
@@ -64,10 +80,22 @@ impl Responder {
             tracing::debug!(%error, "cannot encode a DNS response");
         });
         let response = response.ok()?;
-        self.metrics.count_response(answer.code);
-        self.metrics.limited.inc_by(answer.is_limited.into());
+        // The agent has one thread for DNS, so the zone has not changed since the answer.
+        if let Some(form) = form.filter(|_| !answer.records.is_empty()) {
+            let responses = &mut self.state().responses;
+            if responses.len() == RESPONSES_MAX {
+                responses.clear();
+            }
+            responses.insert(form, response.clone());
+        }
+        Some(self.count(answer.code, response))
+    }
+
+    fn count(&self, code: ResponseCode, response: Response) -> Vec<u8> {
+        self.metrics.count_response(code);
+        self.metrics.limited.inc_by(response.is_limited.into());
         self.metrics.truncated.inc_by(response.is_truncated.into());
-        Some(response.bytes)
+        response.bytes
     }
 
     async fn answer(&self, question: &Query) -> Answer {
@@ -99,6 +127,7 @@ impl Responder {
         if !is_same && began >= state.next_update {
             state.zone.update(running(&view).map(MemberView::profile));
             state.zone.set_local_zone(view.local_zone());
+            state.responses.clear();
             let pause = (began.elapsed() * UPDATE_PAUSE_FACTOR).min(UPDATE_PAUSE_MAX);
             (state.view, state.next_update) = (Some(view), Instant::now() + pause);
         }
@@ -107,5 +136,97 @@ impl Responder {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use convoke::testing::Cluster;
+    use hickory_proto::op::{Edns, Message, MessageType, OpCode};
+    use hickory_proto::rr::Name;
+    use tokio::time::sleep;
+
+    use super::*;
+    use crate::config::dns::Dns;
+
+    async fn start() -> (Cluster, Responder) {
+        let cluster = Cluster::new(3);
+        // The answer to a query without EDNS is truncated.
+        let ports = (1..=9).map(|n| (format!("x_port.{n}"), n.to_string()));
+        cluster.configure(|options| options.tags = ports.clone().collect());
+        cluster.start().await.unwrap();
+        cluster.converged(Duration::from_secs(10)).await.unwrap();
+        let node = cluster[0].node();
+        assert!(node.ready().await);
+        let zone = Zone::new(&Dns::default(), node.name());
+        (cluster, Responder::new(node, zone, Metrics::default()))
+    }
+
+    fn query(id: u16, name: &str) -> Message {
+        let mut message = Message::new(id, MessageType::Query, OpCode::Query);
+        let name = Name::from_labels(name.split('.').map(str::as_bytes)).unwrap();
+        message.add_query(Query::query(name, RecordType::SRV));
+        message
+    }
+
+    async fn ask(responder: &Responder, query: &Message, transport: Transport) -> Vec<u8> {
+        // The pause between updates is in real time.
+        responder.state().next_update = Instant::now();
+        let query = query.to_vec().unwrap();
+        responder.respond(&query, transport).await.unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_kept_response_equals_a_new_one() {
+        let (_cluster, responder) = start().await;
+        let mut id = 0;
+        for name in ["_x._tcp.convoke", "_X._tcp.conVoke"].repeat(2) {
+            for edns in [
+                None,
+                Some((512, false)),
+                Some((1232, false)),
+                Some((1232, true)),
+            ] {
+                for (transport, flags) in [Transport::Udp, Transport::Tcp]
+                    .into_iter()
+                    .flat_map(|it| (0..4).map(move |flags| (it, flags)))
+                {
+                    id += 257;
+                    let mut query = query(id, name);
+                    query.metadata.recursion_desired = flags & 1 != 0;
+                    query.metadata.checking_disabled = flags & 2 != 0;
+                    if let Some((bytes, dnssec_ok)) = edns {
+                        let edns = query.edns.insert(Edns::new());
+                        edns.set_max_payload(bytes).set_dnssec_ok(dnssec_ok);
+                    }
+                    let found = ask(&responder, &query, transport).await;
+                    let request = Request::parse(&query.to_vec().unwrap(), transport).unwrap();
+                    let answer = responder.answer(request.question().unwrap()).await;
+                    assert_eq!(found, request.respond(&answer).unwrap().bytes, "{query}");
+                }
+            }
+        }
+        // Over TCP, the size that a query offers makes no difference.
+        assert_eq!(responder.state().responses.len(), 2 * 4 * (4 + 3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_response_is_kept_past_a_change_or_a_loss_of_contact() {
+        let (cluster, responder) = start().await;
+        let expect = async |code, records| {
+            for id in 0..2 {
+                let response = ask(&responder, &query(id, "_x._tcp.convoke"), Transport::Tcp).await;
+                let response = Message::from_vec(&response).unwrap();
+                let found = (response.metadata.response_code, response.answers.len());
+                assert_eq!(found, (code, records));
+            }
+        };
+        expect(ResponseCode::NoError, 27).await;
+        cluster[1].node().enable_maintenance("").await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        expect(ResponseCode::NoError, 18).await;
+        cluster.cut_off([0]);
+        sleep(Duration::from_secs(20)).await;
+        expect(ResponseCode::ServFail, 0).await;
     }
 }
