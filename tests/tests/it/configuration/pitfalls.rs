@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use convoke_tests::{Fleet, Host, Node, eventually, run};
+use convoke_tests::{Fleet, Host, Node};
 
 use super::import::{converted, import};
 use super::{config, write};
@@ -71,40 +71,35 @@ fn hosts_with_names_form_a_cluster_with_the_advised_static_seed() {
 }
 
 #[test]
-fn a_new_cluster_name_warns_of_the_keys_and_the_printed_command_restores_them() {
+fn a_single_node_with_keys_refuses_a_new_cluster_name() {
     let fleet = Fleet::new();
     let dir = fleet.folder().join("it's data");
     let launch = fleet
         .launch(1)
         .env("CONVOKE_NODE_DATA_DIR", dir.to_string_lossy());
-    let mut node = launch.start();
+    let mut node = launch.clone().start();
     let check = |cluster: &str| {
         let name = fleet.name(1);
         let file =
             format!("node = {{name = {name:?}, data_dir = {dir:?}}}\ncluster.name = {cluster:?}");
-        config(&["check"], file).expect_code(0).stderr.clone()
+        config(&["check"], file)
     };
-    assert_eq!(check("shop"), "");
+    assert_eq!(check("shop").expect_code(0).stderr, "");
     node.convoke(&["kv", "put", "gone", "v"]).expect_code(0);
     node.convoke(&["kv", "delete", "gone"]).expect_code(0);
-    assert_eq!(check("shop"), "");
+    assert_eq!(check("shop").expect_code(0).stderr, "");
 
-    // The second change of name writes a second backup.
-    for cluster in ["shop", "store"] {
-        node.convoke(&["kv", "put", "k", cluster]).expect_code(0);
-        let warning = check(cluster);
-        assert!(warning.contains("keys aside (1 in all)"), "{warning}");
-        node.terminate();
-        let before = contents(&dir);
-        assert_eq!((check(cluster), contents(&dir)), (warning.clone(), before));
-
-        node.restart_as(|launch| launch.env("CONVOKE_CLUSTER_NAME", cluster));
-        eventually("the node is ready", || node.ready());
-        let words = shlex::split(warning.split('`').nth(1).unwrap()).unwrap();
-        run(fleet.command(&[]).args(&words[1..])).expect_code(0);
-        assert_eq!(node.convoke(&["kv", "get", "k"]).stdout.trim(), cluster);
-        assert_eq!(check(cluster), "");
-    }
+    node.convoke(&["kv", "put", "k", "v"]).expect_code(0);
+    let words = ["restore cluster.name"];
+    check("shop").expect_code(78).expect_complaint(&words);
+    node.terminate();
+    let before = contents(&dir);
+    check("shop").expect_code(78).expect_complaint(&words);
+    assert_eq!(contents(&dir), before);
+    let refused = launch.env("CONVOKE_CLUSTER_NAME", "shop").run_to_end();
+    refused.expect_code(78).expect_complaint(&words);
+    node.restart();
+    assert_eq!(node.convoke(&["kv", "get", "k"]).stdout, "v");
 }
 
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Option<Vec<u8>>> {

@@ -140,15 +140,21 @@ fn a_stopped_host_is_told_of_its_new_name_and_root_can_read_the_keys_of_the_old_
     host.expect("hostname web.example.test");
     expect_complaint(host, check, 0, &[renamed]);
 
-    let status = host.expect(&format!("{START}\nconvoke cluster status"));
-    let remedy = status
-        .split('`')
-        .find(|it| it.starts_with("convoke start "));
+    host.expect("systemctl start convoke");
+    let remedy = eventually("the node cannot tell", || {
+        let text = host.shell("convoke health").stderr;
+        (text.contains("cannot tell").then(|| text.clone())).ok_or(text)
+    });
+    let mut commands = remedy.split('`').skip(1).step_by(2);
+    let [start, export, rename, import] = [(); 4].map(|()| commands.next().expect(&remedy));
     let keys = host.expect(&format!(
-        "{} >&2 &
-         export CONVOKE_NODE_NAME=convoke@web
-         convoke health --wait 1m >&2; convoke kv get a; convoke stop >&2; wait",
-        remedy.expect(&status)
+        "{start} >&2 &
+         convoke --node convoke@web health --wait 1m >&2
+         {export}
+         convoke --node convoke@web stop >&2; wait
+         {rename}
+         {import} >&2
+         convoke kv get a"
     ));
     assert_eq!(keys, "b");
 }
