@@ -53,13 +53,16 @@ impl Http {
             .get_mut()
             .write_all(&[head.as_bytes(), body].concat())?;
         let head = String::from_utf8(read_through(&mut self.stream, b"\r\n\r\n")?)?;
-        ensure!(head.starts_with("HTTP/1.1 200"), "{line}: {head}");
+        ensure!(head.starts_with("HTTP/1.1 2"), "{line}: {head}");
         Ok(head)
     }
 
     /// Returns the body, which may be in chunks.
     pub(super) fn call(&mut self, line: &str, body: &[u8]) -> anyhow::Result<Vec<u8>> {
         let head = self.open(line, body)?;
+        if head.starts_with("HTTP/1.1 204") {
+            return Ok(Vec::new());
+        }
         let Some(length) = head
             .lines()
             .find_map(|it| it.strip_prefix("content-length: "))
