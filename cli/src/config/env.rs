@@ -149,7 +149,7 @@ fn is_tolerated(name: &str) -> bool {
 }
 
 /// The key that corresponds to one of EMQX's variables, such as `EMQX_CLUSTER__NAME`.
-pub(super) fn emqx_key(variable: &str) -> Option<&'static key::Key> {
+fn emqx_key(variable: &str) -> Option<&'static key::Key> {
     match variable.strip_prefix("EMQX_")? {
         "NODE_NAME" | "NAME" | "HOST" => key::find("node.name"),
         name => emqx::equivalent(&name.to_lowercase().replace("__", ".")),

@@ -1,11 +1,8 @@
 //! Converts the node and cluster settings of an EMQX 4 or 5 file to a Convoke configuration.
 //! The module `serf` does the same for a Serf configuration.
 
-mod erlang;
 mod serf;
 mod source;
-mod variables;
-mod yaml;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -28,6 +25,8 @@ use crate::text::target::Target;
 
 /// How many sections outside `node` and `cluster` the report names.
 const SECTIONS_MAX: usize = 100;
+const FORMATS: &str = "`config import` reads EMQX's emqx.conf or cluster.conf, and Serf's JSON. \
+    It does not read YAML, Erlang terms or EMQX_* variables";
 
 /// The result of an import.
 #[derive(Debug)]
@@ -53,17 +52,18 @@ pub(crate) fn import(file: &Path) -> Result<Imported, ConfigError> {
     }
     match Document::open(file)? {
         document if serf::is_serf(&document) => serf::convert(&[document]),
-        document => convert(&document, open)
-            .map_err(|error| yaml::explain(error, &document))
-            .map_err(|error| erlang::explain(error, &document))
-            .map_err(|error| variables::explain(error, &document)),
+        document => convert(&document, open).map_err(|mut error| {
+            let formats = ConfigError::of(Origin::file(file), FORMATS.into());
+            error.problems.extend(formats.problems);
+            error
+        }),
     }
 }
 
 pub(super) fn convert(document: &Document, open: Open) -> Result<Imported, ConfigError> {
     let source = Source::read(document, open)?;
     if source.settings.is_empty() {
-        let message = "found no node or cluster settings: specify EMQX's emqx.conf or cluster.conf, or Serf's JSON";
+        let message = "found no node or cluster settings";
         let mut error = ConfigError::of(Origin::file(document.path()), message.into());
         error.problems.extend(source.missing_includes);
         return Err(error);

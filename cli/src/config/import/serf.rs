@@ -129,7 +129,7 @@ pub(super) fn is_serf(document: &Document) -> bool {
     };
     // Skip leading comments. JSON does not allow them, but a Serf file that has them should get the
     // error for invalid JSON.
-    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let mut lines = text.lines().map(str::trim);
     let first = lines.find(|line| !line.is_empty() && !line.starts_with(['#', '/', '*']));
     first.is_some_and(|line| line.starts_with('{')) && known.any(|key| has(key)) && !is_emqx
 }

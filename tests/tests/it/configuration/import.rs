@@ -253,7 +253,7 @@ fn unusable_files_are_refused_with_the_reason() {
 }
 
 #[test]
-fn yaml_is_refused_by_name() {
+fn other_formats_are_refused_with_those_that_are_read() {
     for text in [
         "node:\n  name: emqx@192.0.2.1\ncluster:\n  name: shop\n",
         "cluster:\n  name: shop\n",
@@ -261,49 +261,20 @@ fn yaml_is_refused_by_name() {
         "---\nnode_name: web\n",
         "node_name: web\nbind: 192.0.2.1\n",
         "start_join:\n- 192.0.2.1\n",
-    ] {
-        import(text)
-            .expect_code(78)
-            .expect_complaint(&["c.conf", "YAML", "emqx.conf"]);
-    }
-    // HOCON also allows a colon.
-    import("cluster.name: shop\n").expect_code(0);
-    let broken = import("cluster:\n{\n  name: shop\n");
-    assert!(!broken.expect_code(78).stderr.contains("YAML"));
-}
-
-#[test]
-fn variables_are_refused_with_their_equivalents() {
-    for text in [
         "EMQX_NODE__NAME=emqx@192.0.2.1\nEMQX_NODE__COOKIE=do-not-print\n",
         "export EMQX_NODE__COOKIE='do-not-print'\nexport EMQX_NODE__NAME=emqx@192.0.2.1\n",
-        "services:\n  emqx:\n    environment:\n      - \"EMQX_NODE__NAME=emqx@192.0.2.1\"\n",
-    ] {
-        let refused = import(text);
-        let words = ["EMQX_* variables", "CONVOKE_NODE_NAME for EMQX_NODE__NAME"];
-        refused.expect_code(78).expect_complaint(&words);
-        for absent in ["found no node", "do-not-print"] {
-            assert!(!refused.stderr.contains(absent), "{refused:?}");
-        }
-    }
-    import("EMQX_LOG__LEVEL=debug\n")
-        .expect_code(78)
-        .expect_complaint(&["none of them has an equivalent"]);
-    let broken = import("# EMQX_NODE__NAME overrides this\nnode {\n");
-    assert!(!broken.expect_code(78).stderr.contains("variables"));
-}
-
-#[test]
-fn erlang_terms_are_refused_by_name() {
-    for text in [
+        "services:\n  emqx:\n    environment:\n      - \"EMQX_NODE__COOKIE=do-not-print\"\n",
         "[{ekka, [{cluster_name, shop}]}].\n",
         "\u{feff}%% -*- mode: erlang -*-\r\n\r\n[\r\n % Cluster\r\n {'ekka',\r\n []}\r\n].\r\n",
         "{cluster_name, shop}.\n",
     ] {
-        import(text)
+        let refused = import(text);
+        let unread = "YAML, Erlang terms or EMQX_* variables";
+        refused
             .expect_code(78)
-            .expect_complaint(&["c.conf", "Erlang terms", "emqx.conf"]);
+            .expect_complaint(&["c.conf", "emqx.conf", unread]);
+        assert!(!refused.stderr.contains("do-not-print"), "{refused:?}");
     }
-    let broken = import("{cluster.name = shop, node {\n");
-    assert!(!broken.expect_code(78).stderr.contains("Erlang"));
+    // HOCON also allows a colon.
+    import("cluster.name: shop\n").expect_code(0);
 }
