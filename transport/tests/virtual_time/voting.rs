@@ -4,7 +4,7 @@
 use std::fs;
 use std::sync::Arc;
 
-use convoke::discovery::{SeedList, WatchOptions};
+use convoke::discovery::{SeedList, Strategy as _, WatchOptions};
 use convoke::seeds::Target;
 use convoke::{Bootstrap, MemberState, NoQuorum, Node, Peer, Secret};
 
@@ -132,6 +132,17 @@ async fn a_seed_has_a_failure_reason_until_it_is_joined() {
         failures.find_map(|(seed, reason)| (seed == corrected.gossip_address()).then_some(reason))
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_running_seed_that_is_no_host_name_asks_for_no_further_pass() {
+    let cluster = hosts(1);
+    cluster[0].configure(|options| options.name = "1@127.0.0.1".parse().unwrap());
+    let node = cluster[0].start().await.unwrap();
+    let list = SeedList::new(&node, vec!["1".parse().unwrap()], false);
+    assert_eq!(list.discover().await.unwrap().len(), 1);
+    let changed = tokio::time::timeout(secs(60), list.changed()).await;
+    assert!(changed.is_err());
 }
 
 #[tokio::test(start_paused = true)]

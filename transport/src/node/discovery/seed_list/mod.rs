@@ -252,7 +252,8 @@ impl Strategy for SeedList {
             let is_gone = |seed: &Contact| address(seed) != Some(seed.address);
             // Such a seed has counted as a host until now.
             let is_new_local = |target: &Target| {
-                matches!(target, Target::Word(word)
+                target.endpoint().is_some()
+                    && matches!(target, Target::Word(word)
                     if !state.words.contains_key(word) && view.running_member(word).is_some())
             };
             (state.running.iter().flatten().any(is_gone) || state.targets.iter().any(is_new_local))
