@@ -135,8 +135,8 @@ impl Path {
             _ if self.probe_reply == ProbeReply::Large => {
                 let own = self.local.port();
                 bad(
-                    format!("the node responds at {to}, but not to packets from this node's UDP port {own}"),
-                    format!("allow UDP to and from port {own} in the firewalls on and between both hosts"),
+                    format!("the node responds at {to} with small datagrams, but no handshake reaches this node's UDP port {own}"),
+                    format!("allow UDP to and from port {own} in the firewalls on and between both hosts; if they allow it, raise the path MTU from that host to at least 1280"),
                 )
             }
             _ if self.probe_reply == ProbeReply::Small => bad(

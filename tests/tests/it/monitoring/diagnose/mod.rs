@@ -382,7 +382,7 @@ fn the_causes_of_an_unanswered_handshake_are_told_apart() {
 
     firewall("udp sport 4371 drop");
     let own = ["responds at", "this node's UDP port 4371"];
-    finding(own[1]).expect_failed("udp", &own, &["port 4371"]);
+    finding(own[1]).expect_failed("udp", &own, &["port 4371", "MTU"]);
 
     firewall("udp dport 4372 accept");
     verdict(looking, &target.name, "ok").expect_well("ok");
