@@ -33,16 +33,22 @@ pub(crate) struct Connector {
 impl Connector {
     /// Trusts only the certificates in `ca_file`, or the system's certificates if it is `None`. Blocks.
     pub(crate) fn new(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
-        Self::build(host, ca_file, false)
+        Self::build(host, ca_file, false, "--ca-file")
     }
 
     /// Like [`Self::new`], but a server whose own certificate is in `ca_file` may have any name. A
     /// check asks for a loopback address, which a service's certificate seldom has.
     pub(crate) fn for_check(host: &str, ca_file: Option<&Path>) -> anyhow::Result<Self> {
-        Self::build(host, ca_file, ca_file.is_some())
+        let ca_setting = "the check's ca_file, or --check-ca-file";
+        Self::build(host, ca_file, ca_file.is_some(), ca_setting)
     }
 
-    fn build(host: &str, ca_file: Option<&Path>, is_pinning: bool) -> anyhow::Result<Self> {
+    fn build(
+        host: &str,
+        ca_file: Option<&Path>,
+        is_pinning: bool,
+        ca_setting: &str,
+    ) -> anyhow::Result<Self> {
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.context("the URL's host cannot be the name in a certificate")?;
         let mut roots = RootCertStore::empty();
@@ -64,7 +70,7 @@ impl Connector {
         }
         ensure!(
             usable > 0,
-            "this system has no CA certificates: name the node's CA with --ca-file"
+            "this system has no CA certificates: install them, or name the CA with {ca_setting}"
         );
         let provider = Arc::new(crypto::provider());
         let chains = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone());

@@ -83,6 +83,9 @@ fn has_the_settings_of_the_containerfile(image: &Image) {
             .expect(name)
     };
     assert_eq!(container.user, step("USER "));
+    let notices = fs::read_to_string(image.root().join("usr/share/doc/convoke/NOTICES"));
+    assert!(notices.expect("it exists").contains("Tokio Contributors"));
+    assert!(file.contains("/NOTICES /usr/share/doc/convoke/") && file.contains("ca-certificates"));
     for (name, value) in step("ENV ").split(' ').filter_map(|it| it.split_once('=')) {
         assert_eq!(container.env[name], value);
     }

@@ -63,6 +63,8 @@ fn the_release_is_complete_and_its_program_runs_the_demo() {
         ("usr/share/convoke/alerts.yml", "ConvokePartition"),
         ("usr/lib/sysusers.d/convoke.conf", "u convoke "),
         ("usr/share/doc/convoke/CHANGELOG.md", RELEASE_HEADING),
+        ("usr/share/doc/convoke/NOTICES", "\n=== ring-"),
+        ("usr/share/doc/convoke/NOTICES", "Tokio Contributors"),
         ("usr/share/doc/convoke/README.md", "](cli/docs/commands.md)"),
         (
             "usr/share/doc/convoke/copyright",
@@ -101,6 +103,7 @@ fn expect_same_in_archive(archive: &str, root: &Path, folder: &Path) {
         "share/bash-completion/completions/convoke",
         "share/fish/vendor_completions.d/convoke.fish",
         "share/man/man1/convoke.1.gz",
+        "share/doc/convoke/NOTICES",
         "share/doc/convoke/cli/deploy/helm/files/alerts.yml",
     ] {
         assert!(
