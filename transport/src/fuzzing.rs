@@ -76,7 +76,7 @@ pub fn pem(input: &[u8]) {
 /// checksum, and as a secret file.
 pub fn stored_files(input: &[u8]) {
     file::fuzz(input);
-    let parse = |bytes: &[u8]| Keyring::parse(&mut bytes.to_vec(), "secret".as_ref());
+    let parse = |bytes: &[u8]| Keyring::parse(bytes, "secret".as_ref());
     if let Ok(keyring) = parse(input) {
         assert!(parse(keyring.to_text().as_bytes()).is_ok_and(|again| again == keyring));
     }

@@ -39,7 +39,7 @@ const OF_ANY: [(Errno, Shortage); 8] = [
 ];
 
 /// What errors mean in an operation on a file. On a socket, most of them are about its peer.
-const OF_FILES: [(Errno, Shortage); 8] = [
+const OF_FILES: [(Errno, Shortage); 10] = [
     (Errno::NOSPC, Shortage::Space),
     (Errno::DQUOT, Shortage::Space),
     // Any failing disk, and NFS with `soft`.
@@ -50,8 +50,11 @@ const OF_FILES: [(Errno, Shortage); 8] = [
     // NFS with `softerr`, and a handle that its server no longer knows.
     (Errno::TIMEDOUT, Shortage::Volume),
     (Errno::STALE, Shortage::Volume),
-    // CIFS with `soft`, its default.
+    // CIFS with `soft`, its default, and while it reconnects.
     (Errno::HOSTDOWN, Shortage::Volume),
+    (Errno::AGAIN, Shortage::Volume),
+    // An automount of systemd whose mount has failed.
+    (Errno::NODEV, Shortage::Volume),
 ];
 
 impl Shortage {
@@ -119,11 +122,19 @@ mod tests {
             Errno::TIMEDOUT,
             Errno::STALE,
             Errno::HOSTDOWN,
+            Errno::NODEV,
         ] {
             let error = number.into();
             assert_eq!(Shortage::of(&error), None, "{error}");
             assert_eq!(Shortage::of_file(&error), Some(Shortage::Volume), "{error}");
         }
+    }
+
+    #[test]
+    fn a_file_that_asks_for_another_attempt_blames_its_volume() {
+        let error = Errno::AGAIN.into();
+        assert_eq!(Shortage::of(&error), Some(Shortage::Threads));
+        assert_eq!(Shortage::of_file(&error), Some(Shortage::Volume));
     }
 
     #[test]

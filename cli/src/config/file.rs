@@ -17,7 +17,6 @@ use super::screen;
 use super::syntax::{self, Entry, SyntaxError};
 use super::value::Raw;
 use super::{Assignment, unknown_key, unknown_table};
-use crate::text::encoding;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -239,19 +238,7 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
 
 /// Decodes UTF-8, or UTF-16 with a byte order mark, and normalizes line endings.
 pub(super) fn decode(bytes: &[u8]) -> Result<String, String> {
-    let mut utf8 = Vec::new();
-    let converted = encoding::to_utf8(bytes).and_then(|mut text| text.read_to_end(&mut utf8));
-    converted.map_err(|error| error.to_string())?;
-    let text = str::from_utf8(&utf8).map_err(|error| {
-        let line = utf8[..error.valid_up_to()]
-            .split(|byte| *byte == b'\n')
-            .count();
-        format!("line {line} is not UTF-8: save the file as UTF-8")
-    })?;
-    if text.contains('\0') {
-        return Err(encoding::HAS_NUL.into());
-    }
-    let text = text.trim_start_matches('\u{feff}');
+    let text = convoke::text::decode(bytes).map_err(|error| error.to_string())?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 

@@ -5,7 +5,7 @@ use std::io::{self, Read as _, Write as _};
 use std::ops::RangeInclusive;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use axum::http::HeaderValue;
@@ -13,12 +13,16 @@ use convoke::{Secret, Warning};
 use ring::digest::{SHA256, digest};
 use rustix::io::Errno;
 use tokio::sync::Mutex;
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
 const TOKEN_BYTES: RangeInclusive<usize> = 16..=512;
 const FILE_BYTES_MAX: u64 = 4096;
 /// How long a token is used before its file is read again.
 const CACHE_TTL: Duration = Duration::from_secs(1);
+/// How long requests wait for that read. While its volume hangs, the last token stays valid.
+const READ_WAIT: Duration = Duration::from_secs(1);
 
 /// A well-formed token. It has no `Debug` or `Display`, so it cannot be logged.
 pub(crate) struct Token(String);
@@ -42,7 +46,7 @@ impl Token {
             File::open(path)?
                 .take(FILE_BYTES_MAX)
                 .read_to_end(&mut bytes)?;
-            Self::parse(&String::from_utf8_lossy(&bytes))
+            Self::parse(&convoke::text::decode(&bytes)?)
         };
         read().with_context(|| format!("cannot read a token from {}", path.display()))
     }
@@ -78,6 +82,8 @@ pub(crate) struct TokenFile {
 struct Cached {
     token: Option<Token>,
     read_at: Instant,
+    /// The read in progress, and when it began.
+    reading: Option<(JoinHandle<anyhow::Result<Token>>, Instant)>,
 }
 
 impl TokenFile {
@@ -85,6 +91,7 @@ impl TokenFile {
         let cache = Mutex::new(Cached {
             token: Some(read_regular(&path)?),
             read_at: Instant::now(),
+            reading: None,
         });
         Ok(Self { path, cache })
     }
@@ -127,21 +134,28 @@ impl TokenFile {
     pub(crate) async fn accepts(&self, presented: &Token) -> bool {
         // The lock is held while the file is read, so that concurrent requests share one read.
         let mut cached = self.cache.lock().await;
-        if cached.read_at.elapsed() >= CACHE_TTL {
-            let path = self.path.clone();
-            let read = tokio::task::spawn_blocking(move || read_regular(&path)).await;
+        let arrival = Instant::now();
+        // A read that an earlier request gave up on may have an outdated result.
+        while cached.read_at + CACHE_TTL <= arrival {
+            let (reading, began) = cached.reading.get_or_insert_with(|| {
+                let path = self.path.clone();
+                (spawn_blocking(move || read_regular(&path)), Instant::now())
+            });
+            let began = *began;
+            let Ok(read) = timeout_at(began + READ_WAIT, reading).await else {
+                break;
+            };
+            cached.reading = None;
             let read = read.unwrap_or_else(|error| Err(error.into()));
             let cause = read.as_ref().err().and_then(anyhow::Error::downcast_ref);
             if cause.is_some_and(is_out_of_descriptors) {
-                return cached.token.as_ref() == Some(presented);
+                break;
             }
             if let (Err(error), Some(_)) = (&read, &cached.token) {
                 warn!("{error:#}; this token is rejected until the file is restored");
             }
-            *cached = Cached {
-                token: read.ok(),
-                read_at: Instant::now(),
-            };
+            cached.token = read.ok();
+            cached.read_at = began;
         }
         cached.token.as_ref() == Some(presented)
     }
@@ -191,4 +205,46 @@ fn generate(directory: &Path, path: &Path) -> io::Result<()> {
     draft.as_file().sync_all()?;
     draft.persist(path)?;
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const TEXT: &str = "0123456789abcdef";
+
+    #[test]
+    fn a_file_is_read_as_windows_saves_it() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let marked = format!("\u{feff}{TEXT}\r\n");
+        let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [marked.into_bytes(), utf16] {
+            fs::write(&file, bytes).unwrap();
+            assert_eq!(Token::read(file.path()).unwrap().as_str(), TEXT);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_token_outlasts_a_read_that_hangs_and_can_be_revoked_afterwards() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, TEXT).unwrap();
+        let mut tokens = TokenFile::open(file.path().into()).unwrap();
+        let (end, ended) = tokio::sync::oneshot::channel();
+        let began = Instant::now() - READ_WAIT.max(CACHE_TTL);
+        let cached = tokens.cache.get_mut();
+        cached.read_at = began;
+        cached.reading = Some((tokio::spawn(async { Token::parse(ended.await?) }), began));
+        let token = Token::parse(TEXT).unwrap();
+        assert!(tokens.accepts(&token).await);
+
+        fs::write(&file, "revoked").unwrap();
+        end.send(TEXT).unwrap();
+        let revoked = async {
+            while tokens.accepts(&token).await {
+                tokio::task::yield_now().await;
+            }
+        };
+        let limit = Duration::from_secs(180);
+        tokio::time::timeout(limit, revoked).await.unwrap();
+    }
 }

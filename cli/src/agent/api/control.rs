@@ -3,6 +3,7 @@
 //! Cleanup jobs and the end of a login session can delete either file, so both are recreated.
 
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf, absolute};
 use std::pin::pin;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use std::{fs, io};
 use anyhow::Context as _;
 use convoke::file_watch::FileWatch;
 use convoke::shortage::Shortage;
-use tokio::net::{UnixListener, UnixStream};
+use tokio::net::UnixListener;
+use tokio::task::spawn_blocking;
 use tracing::warn;
 
 use super::access::Caller;
@@ -90,38 +92,59 @@ impl ControlSocket {
         ))
     }
 
+    /// The files are inspected on another thread, because their volume may hang.
     async fn run(mut self, mut connections: Connections) {
         let mut reported = false;
         loop {
-            let mut watch = FileWatch::arm([&*self.home, self.registration.path()]);
-            let repaired = self.repair().await;
-            if let (Err(error), false) = (&repaired, reported) {
+            let paths = [&*self.home, self.path(), self.registration.path()].map(Path::to_owned);
+            let look = spawn_blocking(move || {
+                let [home, socket, entry] = &paths;
+                let watch = FileWatch::arm([&**home, entry]);
+                let is_in_place = entry.exists() && (socket == home) == has_directory(home);
+                (watch, is_in_place, is_listening(socket))
+            });
+            // The look fails only if the runtime is shutting down.
+            let look = self.accept_until(&mut connections, look).await;
+            let Ok((mut watch, is_in_place, is_listening)) = look else {
+                return;
+            };
+            let failure = (!is_in_place || !is_listening).then(|| self.repair(is_listening));
+            let failure = failure.and_then(Result::err);
+            if let (Some(error), false) = (&failure, reported) {
                 warn!("{error:#}; commands may not find this node");
             }
-            reported = repaired.is_err();
-            let mut changed = pin!(async {
+            reported = failure.is_some();
+            let changed = async {
                 watch.changed(REPAIR_INTERVAL - REPAIR_DELAY).await;
                 tokio::time::sleep(REPAIR_DELAY).await;
-            });
-            loop {
-                tokio::select! {
-                    (stream, _) = connections.accept(&self.listener, || self.listener.accept()) => {
-                        let uid = stream.peer_cred().ok().map(|peer| peer.uid());
-                        connections.admit(stream, None, Caller::over_control_socket(uid)).await;
-                    }
-                    () = &mut changed => break,
+            };
+            self.accept_until(&mut connections, changed).await;
+        }
+    }
+
+    async fn accept_until<T>(
+        &self,
+        connections: &mut Connections,
+        end: impl Future<Output = T>,
+    ) -> T {
+        let mut end = pin!(end);
+        loop {
+            tokio::select! {
+                (stream, _) = connections.accept(&self.listener, || self.listener.accept()) => {
+                    let uid = stream.peer_cred().ok().map(|peer| peer.uid());
+                    connections.admit(stream, None, Caller::over_control_socket(uid)).await;
                 }
+                result = &mut end => return result,
             }
         }
     }
 
-    async fn repair(&mut self) -> anyhow::Result<()> {
+    fn repair(&mut self, is_listening: bool) -> anyhow::Result<()> {
         // Restore the registry entry first, because the socket may be in the registry's directory.
         let registered = self.registration.restore();
-        let has_home = self.home.parent().is_some_and(Path::exists);
+        let has_home = has_directory(&self.home);
         let path = if has_home { &self.home } else { &self.refuge }.clone();
-        // A volume that is mounted again, or a copy of the directory, has the file but not its listener.
-        if path != self.path() || !path.exists() || is_refused(&path).await {
+        if path != self.path() || !is_listening {
             self.listen_at(&path).with_context(|| {
                 format!("cannot recreate the control socket {}", path.display())
             })?;
@@ -149,9 +172,14 @@ impl Drop for ControlSocket {
     }
 }
 
-async fn is_refused(socket: &Path) -> bool {
-    let connected = UnixStream::connect(socket).await;
-    connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+fn has_directory(file: &Path) -> bool {
+    file.parent().is_some_and(Path::exists)
+}
+
+/// A volume that is mounted again, or a copy of the directory, has the file but not its listener.
+fn is_listening(socket: &Path) -> bool {
+    let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
+    socket.exists() && !UnixStream::connect(socket).is_err_and(is_refused)
 }
 
 /// Replaces any existing socket file. It is stale, because this process has locked the data directory.

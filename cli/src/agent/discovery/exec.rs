@@ -81,7 +81,7 @@ fn seeds(output: &[u8], port: u16) -> Result<Vec<Seed>, String> {
             .or_else(|_| word.parse())
             .map_err(|_| not_a_seed(word))
     };
-    let text = String::from_utf8_lossy(output);
+    let (text, ..) = encoding_rs::UTF_8.decode(output);
     let words = seed_lines(&text).flat_map(str::split_whitespace);
     let seeds = words.map(seed).collect::<Result<Vec<_>, _>>()?;
     // An empty answer lets a new node form a cluster, which a template that is yet to be filled must not.

@@ -21,7 +21,7 @@ use convoke::services::VALUE_BYTES_MAX;
 use self::entry::FileEntry;
 use crate::args::KeyFormat;
 use crate::client::elements;
-use crate::text::encoding;
+use crate::text::encoding::Utf8;
 
 /// The largest size limit that can be configured for the key-value state.
 pub(crate) const STATE_BYTES_MAX: usize = 256 << 20;
@@ -124,7 +124,7 @@ impl Entries {
         let (mut file, mut size, entry_bytes) =
             (Self::default(), Size::new(bytes_max), Cell::new(0));
         let json = Limited {
-            input: encoding::to_utf8(input)?,
+            input: Utf8::new(input),
             file_bytes: 0,
             entry_bytes: &entry_bytes,
         };

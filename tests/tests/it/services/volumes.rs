@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+use convoke_tests::http::Request;
 use convoke_tests::{Fleet, Launch, eventually, require, run, throughout};
 
 use super::{Background, output, wait_for_answer};
@@ -90,6 +91,29 @@ fn commands_reach_a_node_whose_volume_was_mounted_again_at_once() {
     drop(volume);
     let _volume = Volume::mount(&fleet, BINDFS);
     node.thaw();
+    wait_for_answer(&node);
+}
+
+#[test]
+#[ignore = "long: needs bindfs"]
+fn probes_and_reads_are_answered_while_the_volume_hangs() {
+    let fleet = Fleet::new();
+    let volume = Volume::mount(&fleet, BINDFS);
+    let node = volume.launch(&fleet).start();
+    output(&node, &["kv", "put", "key", "value"]);
+    let (address, token) = (node.http_address(), node.http_read_token());
+    let server = volume.server.id().to_string();
+    run(Command::new("kill").args(["-STOP", &server])).expect_code(0);
+    // The node looks at its control socket every 5 s.
+    throughout("the node answers", Duration::from_secs(12), || {
+        ["/livez", "/v1/kv/key"].into_iter().try_for_each(|path| {
+            let status = Request::get(path).token(&token).send(address).status;
+            (status == 200)
+                .then_some(())
+                .ok_or(format!("{path}: {status}"))
+        })
+    });
+    run(Command::new("kill").args(["-CONT", &server])).expect_code(0);
     wait_for_answer(&node);
 }
 

@@ -14,7 +14,14 @@ const CRATES: &[(&str, &[&[&str]])] = &[
     (
         "transport",
         &[
-            &["excerpt", "filesystem", "ports", "shortage", "warning"],
+            &[
+                "excerpt",
+                "filesystem",
+                "ports",
+                "shortage",
+                "text",
+                "warning",
+            ],
             &[
                 "runtime",
                 "network",

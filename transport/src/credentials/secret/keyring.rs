@@ -3,12 +3,14 @@
 //! A file has one secret per line. The first is active and the others are only accepted. `#` starts
 //! a comment, and the prefix `next` marks the secret that a rotation is about to activate.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::{Secret, SecretError, file};
+use crate::text;
 
 /// The maximum number of secrets in a [`Keyring`].
 pub const SECRETS_MAX: usize = 8;
@@ -78,8 +80,7 @@ impl Keyring {
     /// # Errors
     /// As [`Secret::load`], with the number of an invalid line.
     pub fn load(path: &Path) -> Result<Self, KeyringError> {
-        let mut bytes = file::read(path)?;
-        Self::parse(&mut bytes, path)
+        Self::parse(&file::read(path)?, path)
     }
 
     /// The secret that the node authenticates with.
@@ -132,20 +133,20 @@ impl Keyring {
     }
 
     /// Parses the content of the file at `path`.
-    pub(crate) fn parse(bytes: &mut Vec<u8>, path: &Path) -> Result<Self, KeyringError> {
+    pub(crate) fn parse(bytes: &[u8], path: &Path) -> Result<Self, KeyringError> {
         let content = |cause| SecretError::Content {
             path: path.into(),
             cause: Box::new(cause),
         };
-        // Windows PowerShell writes UTF-16. A secret is ASCII, so every other byte is zero.
-        if matches!(bytes[..], [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) {
-            bytes.drain(..2);
-            bytes.retain(|byte| *byte != 0);
-        }
-        let text = std::str::from_utf8(bytes).map_err(|_| content(SecretError::Malformed))?;
-        let text = text.trim_start_matches('\u{feff}');
+        let text = text::decode(bytes).map_err(|cause| SecretError::Io {
+            action: "read",
+            path: path.into(),
+            cause: io::Error::new(io::ErrorKind::InvalidData, cause),
+        })?;
+        let text = Zeroizing::new(text.into_owned());
         let mut keyring: Option<Self> = None;
-        for (index, line) in text.lines().enumerate() {
+        for (index, line) in text.lines().flat_map(|it| it.split('
+')).enumerate() {
             let line = line.split('#').next().unwrap_or_default().trim();
             if line.is_empty() {
                 continue;
@@ -198,7 +199,7 @@ impl KeyringError {
             Self::FileTooLong(_) | Self::TooMany => SecretError::Io {
                 action: "read",
                 path: path.into(),
-                cause: std::io::Error::other(Self::TooMany),
+                cause: io::Error::other(Self::TooMany),
             },
         }
     }
@@ -209,7 +210,7 @@ mod tests {
     use super::*;
 
     fn parse(text: &str) -> Result<Keyring, KeyringError> {
-        Keyring::parse(&mut text.into(), Path::new("secret"))
+        Keyring::parse(text.as_bytes(), Path::new("secret"))
     }
 
     #[test]
@@ -237,7 +238,19 @@ mod tests {
             a.to_text(),
             b.to_text()
         );
-        assert_eq!(parse(&text).unwrap().secrets(), [a, b]);
+        for text in [text.replace('\n', "\r"), text] {
+            assert_eq!(parse(&text).unwrap().secrets(), [a.clone(), b.clone()]);
+        }
+    }
+
+    #[test]
+    fn another_encoding_is_named_and_the_secret_is_not_blamed() {
+        let latin1 = [b"# Z\xfcrich\n", Secret::generate().to_text().as_bytes()].concat();
+        let error = Keyring::parse(&latin1, Path::new("secret")).unwrap_err();
+        assert_eq!(
+            error.to_string(),
+            "invalid secret file secret: line 1 is not UTF-8: save the file as UTF-8"
+        );
     }
 
     #[test]

@@ -77,8 +77,8 @@ pub enum SecretError {
         /// The file.
         path: PathBuf,
     },
-    /// The file cannot be read or created.
-    #[error("cannot {action} the secret file {} ({cause}): {}", path.display(), io_remedy(.path, .cause))]
+    /// The file cannot be read or created, or is not text.
+    #[error("{}", io_message(.action, .path, .cause))]
     Io {
         /// The operation that failed: `read` or `create`.
         action: &'static str,
@@ -95,6 +95,15 @@ impl SecretError {
     pub fn is_shortage(&self) -> bool {
         matches!(self, Self::Io { cause, .. } if Shortage::of_file(cause).is_some())
     }
+}
+
+fn io_message(action: &str, path: &Path, cause: &io::Error) -> String {
+    let file = path.display();
+    if cause.kind() == io::ErrorKind::InvalidData {
+        return format!("invalid secret file {file}: {cause}");
+    }
+    let remedy = io_remedy(path, cause);
+    format!("cannot {action} the secret file {file} ({cause}): {remedy}")
 }
 
 fn io_remedy(path: &Path, cause: &io::Error) -> String {
