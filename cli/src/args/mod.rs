@@ -10,8 +10,6 @@ mod maintenance;
 mod measure;
 mod member;
 mod operate;
-#[cfg(test)]
-mod reference;
 mod run;
 mod security;
 mod services;

@@ -406,6 +406,6 @@ fn unknown_table(path: &str, origin: Origin) -> Problem {
 }
 
 #[cfg(test)]
-pub(crate) mod reference;
+mod reference;
 #[cfg(test)]
 mod tests;

@@ -18,12 +18,7 @@ const INTRODUCTION: &str = r#"# Configuration reference
 A node starts without any configuration. Every key can be set in a TOML file, in the environment or
 on the command line.
 
-| Command | Purpose |
-|---|---|
-| `convoke config default` | Print a commented template |
-| `convoke config check FILE` | [Report](#checking) what a start would refuse or warn of |
-| `convoke config show` | Print the effective value and the source of every key |
-| `convoke config import FILE` | Convert a configuration of [Serf](serf.md#configuration) or [EMQX](emqx.md) |
+`convoke config default` prints a commented template, and `convoke config show` the effective value and the source of every key. `convoke config import` converts a configuration of [Serf](serf.md#configuration) or [EMQX](emqx.md).
 
 ## Precedence
 
@@ -83,15 +78,7 @@ cluster.static.seeds = 10.0.0.7, two.example.org, three.example.org:4999
 
 Files are UTF-8, or UTF-16 with a byte order mark, and may have CRLF line ends.
 
-Some tools, such as `docker run --env-file`, pass on more than the value of a variable:
-
-| In a variable, flag or flat file | Result |
-|---|---|
-| A final line end | Removed, but refused in a path |
-| Quotes around a value, a list entry or a tag's value | Refused. The flat form removes those around a whole value |
-| `#`, `;` or `//` after a space | Refused, except in a flag or a command. In the flat form, `#` starts a comment |
-
-If such characters belong to a value, write it as a string in a TOML file.
+A value in a variable, flag or flat file is refused if it seems to include quotes or a comment, as `docker run --env-file` passes them on. If such characters belong to a value, write it as a string in a TOML file.
 
 ## Credentials in settings
 
@@ -109,14 +96,14 @@ until one succeeds.
 
 | Form | Meaning |
 |---|---|
-| `convoke2@host` | That node, at the [port for its name](ports.md) |
+| `convoke2@host` | That node, at the [port for its name](ports.md#node-names) |
 | `convoke2@host:4999` | That node, at that port |
 | `10.0.0.7`, `fd00::7`, `one.example.org` | Any node at port 4370 of that host |
 | `host:4999`, `[fd00::7]:4999` | Any node at that port |
 | `web01` | The node `web01@127.0.0.1` if it runs, otherwise the host `web01` |
 
 Seed hosts are resolved in every discovery pass, and all their addresses are tried. Each address of one
-family counts as a seed for the [first quorum](quorum.md), unless a member is named after the host. Set
+family counts as a seed for the [first quorum](quorum.md#bootstrap), unless a member is named after the host. Set
 `cluster.expect` if a name has addresses where no node runs. Until a seed of one word is found, a node on
 loopback waits for `web01@127.0.0.1`, and any other node for the host `web01`.
 
@@ -127,10 +114,7 @@ The file holds 32 random bytes in hexadecimal or base64, from `convoke secret ge
 world-readable only on a read-only mount or under `/run/secrets`, which is how Kubernetes and Docker
 provide secrets. Its group may write it only in a directory of that group that is set-group-ID or
 group-writable, as a pod's volume is. The same holds for `security.key`. For files with several secrets, see
-[Rotating the secret](rotation.md).
-
-A file that is mounted into a container keeps its owner, so the image's user 65532 cannot read it with mode
-0600. On the host, give it mode 0644 in a private directory, and mount the file itself read-only.
+[Rotating the secret](rotation.md). A container needs [its own mode](install.md#mounting-the-secret).
 
 ## Checking
 
@@ -147,8 +131,6 @@ If the node has a data directory on this host, its owner is taken to be the agen
 user cannot read is an error, also when root runs the check.
 When root creates a secret, token or
 certificate with `convoke`, the file gets the owner of its directory.
-
-A voter gets a warning if it is named after its host, but discovery uses [A or AAAA records](../../discovery/docs/strategies.md#dns), which cannot find it. The check still exits with 0.
 
 ## Limits
 
@@ -299,12 +281,12 @@ fn the_reference_pages_are_up_to_date() {
 }
 
 /// The command that rewrites the pages of the tests that `filter` selects.
-pub(crate) fn update_command(filter: &str) -> String {
+fn update_command(filter: &str) -> String {
     format!("{UPDATE}=1 cargo test --workspace --lib {filter}")
 }
 
 /// Checks a generated page, whose `path` is relative to this crate.
-pub(crate) fn assert_page(path: &str, expected: &str, filter: &str) {
+fn assert_page(path: &str, expected: &str, filter: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(path);
     if std::env::var_os(UPDATE).is_some() {
         fs::write(&path, expected).unwrap();

@@ -11,13 +11,13 @@ fn has_file(folder: &Path, name: &str) -> bool {
 #[test]
 fn the_architecture_pages_match_the_folders() {
     let mut faults = Vec::new();
-    for (name, folders) in [
-        ("core", &["", "voting"][..]),
-        ("transport", &[""]),
-        ("cli", &["", "agent"]),
+    for (name, page, folders) in [
+        ("core", "docs/architecture.md", &["", "voting"][..]),
+        ("transport", "docs/architecture.md", &[""]),
+        ("cli", "ARCHITECTURE.md", &["", "agent"]),
     ] {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(name);
-        let page = fs::read_to_string(root.join("docs/architecture.md")).unwrap();
+        let page = fs::read_to_string(root.join(page)).unwrap();
         let src = root.join("src");
         let files = page.split('`').filter(|span| span.ends_with(".rs"));
         faults.extend(

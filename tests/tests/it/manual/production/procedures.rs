@@ -1,4 +1,4 @@
-//! Follows "Routine procedures" on the production page's three hosts, and after growing to five.
+//! Follows the manual's scripts on the production page's three hosts, and after growing to five.
 //!
 //! The [`Workload`] runs throughout. The procedures are divided among tests that run side by side.
 
@@ -20,7 +20,7 @@ const ROTATE_SECRET: &str = "Rotate the secret";
 const HTTPS: &str = "Turn on HTTPS";
 const REBOOT: &str = "Reboot hosts in turn";
 const UPGRADE: &str = "Upgrade the package";
-const RECOVER: &str = "Recover from the loss of two hosts";
+const RECOVER: &str = "Recovering quorum";
 
 /// The service stops at once, so that only a procedure's own steps protect its requests.
 const NO_DELAY: &str = "0s";
@@ -28,23 +28,20 @@ const NO_DELAY: &str = "0s";
 const DEFAULT_DELAY: &str = "5s";
 
 #[test]
-fn the_page_has_no_other_procedure() {
+fn the_pages_have_no_other_procedure() {
     let page = Page::open("procedures.md");
-    let tested = [
-        ADD,
-        REMOVE,
-        BRING_BACK,
-        CONFIGURE,
-        ROTATE_TOKEN,
-        ROTATE_SECRET,
-        HTTPS,
-        REBOOT,
-        UPGRADE,
-        RECOVER,
-    ];
+    let tested = [CONFIGURE, ROTATE_TOKEN, HTTPS, REBOOT, UPGRADE];
     assert_eq!(Vec::from_iter(page.headings()), tested);
     let blocks = tested.map(|section| page.blocks(section)).concat();
     assert_eq!(page.all_blocks()[1..], blocks);
+
+    let page = Page::open("members.md");
+    let blocks = [ADD, REMOVE, BRING_BACK].map(|section| page.blocks(section));
+    assert_eq!(page.all_blocks(), blocks.concat());
+    for (name, section) in [("quorum.md", RECOVER), ("rotation.md", ROTATE_SECRET)] {
+        let page = Page::open(name);
+        assert_eq!(page.all_blocks(), page.blocks(section));
+    }
 }
 
 #[test]
@@ -245,7 +242,12 @@ impl Cluster {
     }
 
     fn blocks(&self, section: &str) -> Vec<Block> {
-        self.site.procedures.blocks(section)
+        match section {
+            ADD | REMOVE | BRING_BACK => Page::open("members.md").blocks(section),
+            RECOVER => Page::open("quorum.md").blocks(section),
+            ROTATE_SECRET => Page::open("rotation.md").blocks(section),
+            _ => self.site.procedures.blocks(section),
+        }
     }
 
     /// Runs a procedure that changes no member.

@@ -1,8 +1,8 @@
 //! Runs the `console` blocks of the pages that teach by example, on hosts at 10.0.0.1 and above.
 //!
 //! A command follows the prompt of its host, such as `host1$`, and must print what the page shows.
-//! A comment changes the network. A reader waits between commands, so the test repeats one that only
-//! reads until its output matches.
+//! A comment starts the three hosts or changes the network. A reader waits between commands, so the
+//! test repeats one that only reads until its output matches.
 
 mod transcript;
 
@@ -103,7 +103,7 @@ fn tell(page: &str) {
     let mut site = Site::new();
     for step in steps {
         match step {
-            Step::Comment(text) => site.change_network(&text),
+            Step::Comment(text) => site.follow_comment(&text),
             Step::Command { host, line, shown } => site.execute(host, &line, &shown),
         }
     }
@@ -131,11 +131,22 @@ impl Site {
         }
     }
 
-    fn change_network(&self, comment: &str) {
+    fn follow_comment(&mut self, comment: &str) {
         match comment {
+            "Three hosts form a cluster." => self.start_three_hosts(),
             "The network cuts host3 off." => self.network.cut(&Cut::sides(&[1..=2, 3..=3])),
             "The network is repaired." => self.network.mend(),
             _ => panic!("unsupported comment: {comment}"),
+        }
+    }
+
+    /// Runs the lines that "Three hosts" shows once for all pages.
+    fn start_three_hosts(&mut self) {
+        let seeds = "--seed 10.0.0.1,10.0.0.2,10.0.0.3";
+        for host in 1..=3 {
+            let name = format!("--node-name convoke@10.0.0.{host}");
+            let line = format!("convoke start --cluster-name shop {name} {seeds} &");
+            self.execute(host, &line, "");
         }
     }
 
