@@ -145,8 +145,7 @@ impl Keyring {
         })?;
         let text = Zeroizing::new(text.into_owned());
         let mut keyring: Option<Self> = None;
-        for (index, line) in text.lines().flat_map(|it| it.split('
-')).enumerate() {
+        for (index, line) in text.lines().flat_map(|it| it.split('\r')).enumerate() {
             let line = line.split('#').next().unwrap_or_default().trim();
             if line.is_empty() {
                 continue;
