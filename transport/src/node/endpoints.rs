@@ -94,7 +94,7 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
     fn update(&mut self, view: &View) -> Vec<Change<NodeName, S>> {
         let mut changes = Vec::new();
         // An uncertain view may list only the local node, and the balancer would drop every other server.
-        if view.uncertainty().is_some() {
+        if view.lookup_uncertainty().is_some() {
             return changes;
         }
         self.known.retain(|_, (profile, has_service)| {

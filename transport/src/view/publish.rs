@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use convoke_core::case::Finding;
 use convoke_core::output::Keys;
 use convoke_core::release::Announcement;
-use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile};
+use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile, Uncertainty};
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
@@ -22,8 +22,9 @@ use crate::runtime::clock::Clock;
 use crate::setting_names::Setting;
 use crate::stats::{EventCounts, NodeStats};
 use crate::view::changes::Changes;
+use crate::view::doubt::{Contact, Doubt};
 use crate::view::members::Members;
-use crate::view::{Down, Entries, MemberView, Partition, View, serves};
+use crate::view::{Down, Entries, MemberState, MemberView, Partition, View, serves};
 
 /// How often the counters are published and the system clock is checked for a step.
 const STATS_INTERVAL: Duration = Duration::from_secs(1);
@@ -82,6 +83,7 @@ pub(crate) struct Publisher {
     changed: bool,
     /// Whether the published view names the owners of keys.
     is_certain: bool,
+    doubt: Doubt,
     entries: Entries,
     events: Vec<Event>,
     /// The members that have begun or ceased to run since the last publication.
@@ -113,6 +115,7 @@ impl Publisher {
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
             is_outvoted: engine.is_outvoted(),
+            is_in_doubt: false,
             hazards: engine.hazards().to_vec(),
             partition: None,
             blocked_peers: Arc::default(),
@@ -149,6 +152,7 @@ impl Publisher {
             blocked_peers: Arc::default(),
             changed: true,
             is_certain: engine.uncertainty().is_none() && !engine.is_outvoted(),
+            doubt: Doubt::None,
             entries: Entries::default(),
             events: Vec::new(),
             flipped: Vec::new(),
@@ -179,6 +183,19 @@ impl Publisher {
             tracing::warn!(node = %self.local, %member, "a member is running, but does not answer this node. A firewall may be dropping packets");
         }
         (self.blocked_peers, self.changed) = (peers.into(), true);
+    }
+
+    fn refresh_doubt(&mut self, engine: &Engine, now: Instant) {
+        let failed = self.members.count(MemberState::Failed);
+        let contact = Contact {
+            is_isolated: engine.uncertainty() == Some(Uncertainty::Isolated),
+            has_alive: self.members.count(MemberState::Alive) > 1,
+            has_suspect: self.members.count(MemberState::Suspect) > 0,
+            has_failed: failed > 0,
+            has_new_failure: failed > self.published.view.load().count(MemberState::Failed),
+        };
+        let doubt = self.doubt.next(contact, now);
+        self.changed |= std::mem::replace(&mut self.doubt, doubt) != doubt;
     }
 
     /// Copies a changed member from the engine into the next view.
@@ -275,6 +292,9 @@ impl Publisher {
         }
         if is_due {
             self.refresh_blocked_peers(engine);
+        }
+        if self.changed || self.doubt != Doubt::None {
+            self.refresh_doubt(engine, now);
         }
         let mut has_left_members = false;
         if std::mem::take(&mut self.changed) {
@@ -378,6 +398,7 @@ impl Publisher {
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
             is_outvoted: engine.is_outvoted(),
+            is_in_doubt: self.doubt != Doubt::None,
             hazards: engine.hazards().to_vec(),
             partition: self.partition.clone(),
             blocked_peers: self.blocked_peers.clone(),

@@ -120,7 +120,7 @@ impl Responder {
     /// make a load balancer drop every other server.
     fn current(&self) -> Option<MutexGuard<'_, State>> {
         let (view, mut state, began) = (self.node.view(), self.state(), Instant::now());
-        if view.uncertainty().is_some() {
+        if view.lookup_uncertainty().is_some() {
             return None;
         }
         let is_same = state.view.as_ref().is_some_and(|it| Arc::ptr_eq(it, &view));

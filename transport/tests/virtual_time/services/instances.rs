@@ -119,7 +119,7 @@ fn follow_fewest(cluster: &Cluster, fewest: &Arc<Mutex<usize>>) {
     let fewest = fewest.clone();
     cluster[0].spawn(async move {
         let note = |view: &View| {
-            if view.uncertainty().is_none() {
+            if view.lookup_uncertainty().is_none() {
                 let mut fewest = fewest.lock().unwrap();
                 *fewest = serving(view).len().min(*fewest);
             }
@@ -133,7 +133,7 @@ fn follow_fewest(cluster: &Cluster, fewest: &Arc<Mutex<usize>>) {
 #[tokio::test(start_paused = true)]
 async fn a_node_that_is_cut_off_and_returns_never_vouches_for_a_shorter_list() {
     let mut shortened = Vec::new();
-    for seed in history_seeds(24) {
+    for seed in history_seeds(if is_long() { 120 } else { 12 }) {
         let mut rng = Rng::with_seed(seed);
         let size = rng.usize(3..=6);
         let cluster = Cluster::new(size);
@@ -174,4 +174,19 @@ async fn a_node_that_is_cut_off_and_returns_never_vouches_for_a_shorter_list() {
         cluster.stop().await;
     }
     assert!(shortened.is_empty(), "{shortened:#?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_returns_waits_only_briefly_for_a_member_that_has_died() {
+    let (cluster, nodes) = stored_fleet(3).await;
+    cluster.cut_off([0]);
+    sleep(secs(15)).await;
+    cluster[2].power_off().await;
+    cluster.heal();
+    let is_certain = |view: &View| view.uncertainty().is_none();
+    let view = within(secs(10), nodes[0].wait_for(is_certain)).await;
+    assert!(view.unwrap().lookup_uncertainty().is_some());
+    let answers = |view: &View| view.lookup_uncertainty().is_none();
+    let view = within(secs(4), nodes[0].wait_for(answers)).await;
+    assert_eq!(view.unwrap().size(), 2);
 }

@@ -81,7 +81,7 @@ pub(super) fn vouched_view(node: &Node, parameters: &Parameters) -> Result<Arc<V
     if parameters.one("stale", str::parse)? == Some(true) {
         return Ok(view);
     }
-    if let Some(uncertainty) = view.uncertainty() {
+    if let Some(uncertainty) = view.lookup_uncertainty() {
         return Err(uncertainty.into());
     }
     // At the end of its stop, a node lists only itself.
