@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::extract::Request;
+use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderValue, StatusCode, Version, header};
 use axum::middleware::{
     Next, from_fn, from_fn_with_state, map_request, map_request_with_state, map_response,
@@ -77,7 +77,11 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/services", get(instances::list_services))
         .route("/v1/services/{name}", get(instances::list_instances))
         .route("/v1/owners/{*key}", get(tags::owners))
-        .route("/v1/kv", get(kv::list_keys).post(kv::put_keys))
+        .route(
+            "/v1/kv",
+            // `buffer_body` has the limit, which is above the extractor's.
+            (get(kv::list_keys).post(kv::put_keys)).layer(DefaultBodyLimit::disable()),
+        )
         .route(
             "/v1/kv/{*key}",
             get(kv::get_key).put(kv::put_key).delete(kv::delete_key),

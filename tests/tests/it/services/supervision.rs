@@ -128,7 +128,7 @@ fn a_reused_supervisor_passes_no_variable_descriptor_or_process_to_the_next_run(
         ls /proc/self/fd > descriptors
         ls /proc/$PPID/fd | wc -l >> descriptors
         [ "$CONVOKE_EVENT_NAME" != job ] || { sleep 600 > /dev/null 2>&1 & echo $! > job; }"#;
-    let serf = format!("serf:query:old={}", script(&fleet, "serf", text));
+    let serf = format!("serf:query:old=exec {}", script(&fleet, "serf", text));
     let mut node = start(&fleet, "query:new,query:job", text, &["--handler", &serf]);
     let run = |name| {
         output(&node, &["query", name, "--timeout", "40s"]);
