@@ -37,6 +37,9 @@ pub(crate) fn messages(text: &str) -> String {
 
 /// Escapes the control characters that JSON allows in strings. The value stays the same.
 pub(crate) fn json(document: &str) -> String {
+    if document.is_ascii() && !document.contains('\x7f') {
+        return document.to_owned();
+    }
     let mut escaped = String::with_capacity(document.len());
     for c in document.chars() {
         match c > ' ' && is_control(c) {
