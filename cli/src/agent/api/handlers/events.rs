@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri, header};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
-use futures_util::{Stream, StreamExt as _, stream};
+use futures_util::{FutureExt as _, Stream, StreamExt as _, stream};
 use serde::Serialize;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
@@ -22,6 +22,8 @@ use crate::model::{Detail, EventFilter, EventObject};
 
 /// Interval between comments on a stream without events.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
+/// A chunk of a stream ends with the frame that takes it to this size.
+const JOINED_BYTES: usize = 4 << 10;
 const OPENED: &str = "opened";
 
 /// Stream membership events, changes of leaders, user events and queries
@@ -109,14 +111,33 @@ fn respond_after<T: Serialize>(
 ) -> Response {
     let frames = frames.map(move |(frame, data)| {
         let _permit = &permit;
-        frame.json_data(data)
+        // `json_data` would search each token for line ends.
+        serde_json::to_string(&data).map(|json| frame.data(json))
     });
     let frames = stream::iter(opening.map(Ok)).chain(frames);
     // Otherwise nginx holds events back until its buffer is full.
     let unbuffered = [("x-accel-buffering", "no")];
     (unbuffered, Sse::new(frames))
         .into_response()
+        .map(joined)
         .map(with_keep_alives)
+}
+
+/// Joins the frames that are ready together, which would otherwise each be a chunk of the response.
+fn joined(frames: Body) -> Body {
+    let frames = frames.into_data_stream().fuse();
+    Body::from_stream(stream::try_unfold(frames, |mut frames| async {
+        let Some(first) = frames.next().await.transpose()? else {
+            return Ok::<_, axum::Error>(None);
+        };
+        let mut chunk = Vec::from(first);
+        while chunk.len() < JOINED_BYTES
+            && let Some(frame) = frames.next().now_or_never().flatten()
+        {
+            chunk.extend_from_slice(&frame?);
+        }
+        Ok(Some((chunk, frames)))
+    }))
 }
 
 /// Adds a comment line to a quiet stream. With a blank line after it, some clients would see an empty event.
@@ -138,6 +159,16 @@ mod tests {
     use tokio::time::{Instant, sleep};
 
     use super::*;
+
+    #[tokio::test]
+    async fn ready_frames_share_a_chunk_and_do_not_wait_for_more() {
+        let frame = "x".repeat(JOINED_BYTES / 2);
+        let frames = stream::repeat(Ok::<_, Infallible>(frame)).take(3);
+        let body = Body::from_stream(frames.chain(stream::pending()));
+        let chunks = joined(body).into_data_stream().take(2);
+        let sizes: Vec<_> = chunks.map(|chunk| chunk.unwrap().len()).collect().await;
+        assert_eq!(sizes, [JOINED_BYTES, JOINED_BYTES / 2]);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_quiet_stream_gets_comment_lines_and_no_blank_line() {
