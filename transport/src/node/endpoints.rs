@@ -131,8 +131,10 @@ mod tests {
 
     #[test]
     fn the_changes_add_up_to_the_last_certain_view_and_none_is_needless() {
-        let make =
-            |it: &MemberView| Some((it.profile().instance, it.address, it.zone()?.to_owned()));
+        let make = |it: &MemberView| {
+            let service = (it.profile().instance, it.address, it.tags().clone());
+            it.zone().map(|_| service)
+        };
         for seed in 0..40 {
             let (mut history, mut tracker) =
                 (History::new(seed), Tracker::new(History::eligible(), make));

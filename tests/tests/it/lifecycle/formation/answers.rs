@@ -61,6 +61,8 @@ fn an_isolated_or_restarted_node_without_quorum_cannot_tell() {
     wait_for_dns(&network, "NXDOMAIN");
     network.cut(&Cut::sides(&[1..=1, 2..=3]));
     wait_for_dns(&network, "SERVFAIL");
+    // DNS fails from the first failure on, which may come before the node knows that it is isolated.
+    nodes[0].wait_for_metric("convoke_uncertain", 1..=1);
     expect_no_owner(&nodes[0], "lost contact");
     assert_eq!(nodes[0].api().get("/v1/kv/k"), Ok("v".into()));
     nodes[1].convoke(&["owner", "k"]).expect_code(0);

@@ -11,9 +11,9 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use crate::services::output;
 
 const STREAMS_MAX: usize = 1000;
-/// The memory of one stream, as the manual states it.
-const IDLE_BYTES_MAX: u64 = 64 << 10;
-const STALLED_BYTES_MAX: u64 = 256 << 10;
+/// Twice the memory of one stream that the manual states.
+const IDLE_BYTES_MAX: u64 = 30 << 10;
+const STALLED_BYTES_MAX: u64 = 170 << 10;
 
 #[test]
 fn a_printing_command_ends_when_its_pipe_closes() {

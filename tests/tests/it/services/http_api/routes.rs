@@ -204,7 +204,8 @@ fn members_are_filtered_and_paged() {
     }
     for (query, expected) in [
         ("limit=1", vec![[1], [2], [3]]),
-        ("tag=zone=a&limit=1", vec![[1], [3]]),
+        ("tag=zone=a&limit=1", vec![[1]]),
+        ("tag=zone=a&state=alive&state=left&limit=1", vec![[1], [3]]),
     ] {
         let mut next = Some(format!("/v1/members?{query}"));
         for members in &expected {
@@ -221,7 +222,16 @@ fn members_are_filtered_and_paged() {
         assert_eq!(next, None);
     }
     let listed = nodes[0].convoke(&[
-        "members", "--json", "--name", "*e2", "--name", "convoke3", "--tag", "zone=a",
+        "members",
+        "--json",
+        "--name",
+        "*e2",
+        "--name",
+        "convoke3",
+        "--tag",
+        "zone=a",
+        "--state",
+        "alive,left",
     ]);
     assert_eq!(numbers(listed.stdout.parse().unwrap()), [3]);
 }
