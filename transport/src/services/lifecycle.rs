@@ -50,6 +50,8 @@ pub(super) struct Status {
     pub(super) is_uncertain: bool,
     /// Whether the node was removed, so that no member will come to take its writes and events.
     pub(super) is_removed: bool,
+    /// Whether the node runs alone after a member has left. That may have been for good, with its copy.
+    pub(super) is_left_alone: bool,
 }
 
 /// The work that a [drain](crate::Node::drain) could not finish in time.
@@ -176,7 +178,9 @@ impl Handle {
             Err(error @ Unreplicated::NoMember) if self.count_unreachable().await > 0 => error,
             _ => return true,
         };
-        if status.work.owes_writes && !is_forced {
+        let has_only_copy =
+            status.work.owes_writes || (status.is_left_alone && status.work.is_only_copy);
+        if has_only_copy && !is_forced {
             return false;
         }
         tracing::warn!(node = %self.links.shared.name(), "abandoned the handoff, so the cluster may miss the latest writes and events: {error}");
@@ -256,7 +260,7 @@ impl Handle {
             abandoned.is_copy_unconfirmed |=
                 abandoned.unreachable > 0 || (status.is_uncertain && status.work.holds_events);
             abandoned.has_only_copy = status.work.owes_writes
-                && (abandoned.unreachable > 0 || status.work.is_handing_off);
+                && (abandoned.unreachable > 0 || status.work.is_handing_off || status.is_removed);
         }
         if abandoned != Abandoned::default() {
             let count = abandoned.writes + abandoned.events + abandoned.queries + abandoned.calls;

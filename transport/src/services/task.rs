@@ -212,8 +212,12 @@ impl Task {
             let (usage, mut stats) = (self.machine.usage(), lock(&self.links.stats));
             (stats.kv_keys, stats.kv_bytes) = (usage.keys as u64, usage.bytes as u64);
         }
+        let view = self.links.view();
+        let was_left_alone = self.links.status.borrow().is_left_alone;
         let mut status = Status {
             lifecycle: self.machine.lifecycle(),
+            is_left_alone: view.size() <= 1
+                && (was_left_alone || view.count(MemberState::Left) > 0),
             has_reached: self.has_reached,
             missing: MissingKeys {
                 witness: self.witness.clone(),
@@ -222,7 +226,6 @@ impl Task {
             ..Status::default()
         };
         if status.lifecycle.phase == Phase::Draining || self.handoff.strong_count() > 0 {
-            let view = self.links.view();
             status.work = self.machine.outstanding();
             status.is_uncertain = view.uncertainty.is_some();
             status.is_removed = view.is_removed();

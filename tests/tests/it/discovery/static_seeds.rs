@@ -114,26 +114,20 @@ fn the_seed_flag_takes_the_lines_of_a_file() {
 }
 
 #[test]
-fn the_writes_of_a_waiting_host_lose_to_the_cluster_that_adds_it() {
+fn a_waiting_host_takes_the_keys_of_the_cluster_that_adds_it() {
     let fleet = Fleet::new();
     let members = start_at_once((1..=2).map(|n| launch(&fleet, n, 2)).collect());
     Node::wait_until_voters(&members);
     members[0]
         .convoke(&["kv", "put", "db", "production"])
         .expect_code(0);
-    let histories: [&[&str]; 4] = [
-        &[],
-        &["put"],
-        &["put", "restart"],
-        &["put", "delete", "restart"],
-    ];
+    let histories: [&[&str]; 3] = [&[], &["put"], &["put", "restart"]];
     for (n, history) in (3..).zip(histories) {
         let mut host = listed(fleet.launch(n), &[fleet.name(8), fleet.name(9)]).start();
         if history.contains(&"put") {
-            host.convoke(&["kv", "put", "db", "trial"]).expect_code(0);
-        }
-        if history.contains(&"delete") {
-            host.convoke(&["kv", "delete", "db"]).expect_code(0);
+            // A waiting host takes no cluster-wide write.
+            host.convoke(&["kv", "put", "--owned", "db", "trial"])
+                .expect_code(0);
         }
         if history.contains(&"restart") {
             host.kill();

@@ -37,10 +37,14 @@ fn wait_until_found_at(observers: &[&Node], name: &str, address: &str) {
 /// Waits until a node has left `cluster` and is alone, then checks that it stays so for a while.
 #[track_caller]
 fn wait_until_apart(node: &Node, cluster: &str) {
+    wait_until_alone(node, |id| id != cluster);
+}
+
+fn wait_until_alone(node: &Node, is_expected_id: impl Fn(&str) -> bool) {
     let alone = || {
         let seen = node.status()?;
         let alone = seen.running_nodes == [node.name.as_str()] && seen.stopped_nodes.is_empty();
-        if alone && seen.cluster.id != cluster {
+        if alone && is_expected_id(&seen.cluster.id) {
             Ok(())
         } else {
             Err(format!("{seen:#?}"))
@@ -163,15 +167,20 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
     assert_eq!(four.terminate().0, Some(0));
     four.restart_as(|launch| launch.args(&["--seed", &fleet.name(1)]));
 
-    wait_until_apart(&twin, &cluster);
     let place = format!("{}:4373", fleet.address(3));
-    twin.wait_for_log(&[&place]);
-    let log = twin.wait_for_log(&["name conflict: another process"]);
-    assert!(!log.contains("force-leave"), "{log}");
     let merged = [&one[0], &one[1], &four, &five];
     Node::wait_until_one(&merged);
     wait_until_found_at(&merged, &one[1].name, &place);
     assert_eq!(one[1].view().cluster.id, cluster, "the older process stays");
+    twin.wait_for_log(&[&place]);
+    wait_until_alone(&twin, |_| true);
+    assert!(!twin.log().contains("force-leave"), "{}", twin.log());
+    if twin.view().cluster.id == cluster {
+        // It has followed node 4 so late that it was refused, and never had to give up the name.
+        twin.wait_for_log(&["another process at", "has this node's name"]);
+        return;
+    }
+    twin.wait_for_log(&["name conflict: another process"]);
     // A node that had the younger process in its member list can report the conflict.
     let why = four.convoke(&["why", one[1].name.as_str()]);
     let told = format!("saw another process at {place} take over the name");

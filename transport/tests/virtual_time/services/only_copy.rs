@@ -127,6 +127,36 @@ async fn a_leave_with_the_only_copy_changes_nothing_and_succeeds_once_a_member_h
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_last_member_of_a_minority_cannot_leave_with_a_write_of_that_side() {
+    for pause in [0, 400] {
+        let (cluster, nodes) = with_key(5).await;
+        cluster.cut_off([0, 1]);
+        sleep(secs(30)).await;
+        nodes[1].kv().put("last", "").await.unwrap();
+        nodes[0].leave().await.unwrap();
+        sleep(secs(pause)).await;
+        let refused = nodes[1].leave().await;
+        assert!(matches!(refused, Err(LeaveError::OnlyCopy)), "{refused:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removed_node_has_the_only_copy_of_what_it_wrote_while_it_was_cut_off() {
+    for writes in [true, false] {
+        let (cluster, nodes) = with_key(3).await;
+        cluster.cut_off([0]);
+        sleep(secs(30)).await;
+        if writes {
+            nodes[0].kv().put("last", "").await.unwrap();
+        }
+        nodes[1].remove_member(nodes[0].name()).await.unwrap();
+        cluster.heal();
+        sleep(secs(30)).await;
+        assert_eq!(stop(&cluster[0]).await, writes);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_that_is_cut_off_and_owes_nothing_leaves() {
     let (cluster, nodes) = with_key(3).await;
     cluster.cut_off([0]);
