@@ -46,6 +46,16 @@ fn limit(user: u32, pid: u32, resource: &str, value: u32) {
     ));
 }
 
+/// Sets the limit on threads of an agent and of its idle supervisors, which start its programs.
+fn limit_threads(user: u32, pid: u32, value: u32) {
+    limit(user, pid, "nproc", value);
+    // A child may end meanwhile.
+    shell(&format!(
+        "for child in $(cat /proc/{pid}/task/*/children); do {} prlimit --pid $child --nproc={value}: || true; done",
+        setpriv(user)
+    ));
+}
+
 fn pid(node: &Node) -> u32 {
     let details = node.api().json("/v1/node").expect("the node answers");
     details["pid"].to_string().parse().expect("a number")

@@ -8,7 +8,7 @@ use std::time::Duration;
 use convoke_tests::server::{Authority, Issued};
 use convoke_tests::{Fleet, Launch, Node, eventually};
 
-use super::{IDLE, PLENTY, Volume, limit, pid, setpriv, under};
+use super::{IDLE, PLENTY, Volume, limit, limit_threads, pid, setpriv, under};
 use crate::security::{read, replace};
 use crate::services::dns_interface::{server, wait_for_records};
 use crate::services::{output, wait_for_output, wait_for_text};
@@ -144,7 +144,7 @@ impl Scene {
     fn begin(&self, shortage: Shortage) -> &'static str {
         match shortage {
             Shortage::Threads => {
-                limit(USER, self.pid, "nproc", 1);
+                limit_threads(USER, self.pid, 1);
                 "Resource temporarily unavailable"
             }
             Shortage::Descriptors => {
@@ -160,7 +160,7 @@ impl Scene {
 
     fn end(&self, shortage: Shortage) {
         match shortage {
-            Shortage::Threads => limit(USER, self.pid, "nproc", PLENTY),
+            Shortage::Threads => limit_threads(USER, self.pid, PLENTY),
             Shortage::Descriptors => limit(USER, self.pid, "nofile", PLENTY),
             Shortage::Space => self.volume.free(),
         }
