@@ -79,8 +79,10 @@ impl<'a> ServiceInstance<'a> {
     /// Its member's tags, without those of the service's other instances.
     pub fn tags(self) -> impl Iterator<Item = (&'a String, &'a String)> {
         let all = self.member.tags();
-        all.iter()
-            .filter(move |(key, _)| !is_scope(key) && has_tag(all, (self.service, self.port), key))
+        // `has_tag` reads every tag, and is always true for a member without scopes.
+        let has_scopes = all.keys().any(|key| is_scope(key));
+        let is_own = move |key| !is_scope(key) && has_tag(all, (self.service, self.port), key);
+        all.iter().filter(move |it| !has_scopes || is_own(it.0))
     }
 }
 
