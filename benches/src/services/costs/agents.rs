@@ -193,11 +193,6 @@ pub(super) fn members(bench: &mut Bench<'_>, program: &Path, folder: &Path) -> a
         (Row::FewInstances, "GET /v1/services/db", "services db"),
         (Row::AllInstances, "GET /v1/services/http", "services http"),
         (Row::Event, "POST /v1/user-events/plain", "event plain"),
-        (
-            Row::HandledEvent,
-            "POST /v1/user-events/handled",
-            "event handled",
-        ),
         (Row::Query, "POST /v1/queries/ping", "query ping"),
     ] {
         cluster.both(bench, row, (request, b""), command)?;
@@ -228,5 +223,8 @@ pub(super) fn members(bench: &mut Bench<'_>, program: &Path, folder: &Path) -> a
     })?;
     cluster.delay(bench, Row::TagLatency, ["service", "http"], |http, mark| {
         set_tag(http, "n", mark)
-    })
+    })?;
+    // Last, because supervisors end later, which would blur the CPU time of another row.
+    let request = ("POST /v1/user-events/handled", &b""[..]);
+    cluster.both(bench, Row::HandledEvent, request, "event handled")
 }

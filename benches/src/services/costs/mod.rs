@@ -37,6 +37,8 @@ const READ_SPAN: Duration = Duration::from_millis(200);
 const IDLE_SPAN: Duration = Duration::from_secs(2);
 /// The time for a write to reach every server. Serf's gossip takes the longest.
 const SETTLE: Duration = Duration::from_secs(1);
+/// For each member, so that handlers keep up with the events.
+const HANDLER_PAUSE: Duration = Duration::from_millis(2);
 const POLL: Duration = Duration::from_millis(20);
 const LATENCY_MS: Limit = Limit::AtMost(100.0);
 /// The cost of finding the same instances in the large cluster, relative to the small one.
@@ -138,7 +140,9 @@ impl Row {
         match self {
             Self::Import | Self::Tags => Some(3),
             Self::KeyLatency | Self::TagLatency => Some(5),
-            Self::Lead | Self::Event | Self::HandledEvent | Self::Query => Some(20),
+            Self::Lead | Self::Event | Self::Query => Some(20),
+            // The CPU time of ended handlers is known only to a hundredth of a second.
+            Self::HandledEvent => Some(100),
             Self::Put | Self::Watchers => Some(50),
             Self::Get | Self::List | Self::Page | Self::Members | Self::Owner => None,
             Self::FewInstances | Self::AllInstances | Self::DnsA | Self::DnsSrv => None,
@@ -193,6 +197,9 @@ impl Bench<'_> {
         loop {
             count += 1;
             std::hint::black_box(step(count)?);
+            if matches!(row, Row::HandledEvent) {
+                sleep(HANDLER_PAUSE * self.input.members as u32);
+            }
             // The clock would cost more than the cheapest reads.
             let is_due = || (count < 64 || count % 64 == 0) && began.elapsed() >= READ_SPAN;
             if self.is_quick || row.writes().map_or_else(is_due, |writes| count == writes) {
@@ -261,7 +268,7 @@ pub(super) fn main(program: &Path, is_quick: bool) -> ExitCode {
 fn measure(all: &mut Run, is_quick: bool) -> anyhow::Result<()> {
     let rounds = if is_quick { 1 } else { ROUNDS };
     let inputs = if is_quick { 1 } else { INPUTS.len() };
-    for part in [Part::Keys, Part::Members].repeat(rounds) {
+    for part in [Part::Members, Part::Keys].repeat(rounds) {
         for input in 0..inputs {
             for system in [System::Agents, System::Peers, System::Library] {
                 namespace::supervise(all, (system, part, input), DEADLINE)?;
