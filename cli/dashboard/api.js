@@ -25,6 +25,7 @@
  * @property {string} name
  * @property {string} id
  * @property {string} [identity]
+ * @property {number} size
  * @property {boolean} quorum
  * @property {Partition | null} partition
  * @property {{voters: number, unreachable: string[]}} voting

@@ -100,6 +100,8 @@ function select(member) {
     writeUrl();
     history.pushState({ hasDetails: true }, "");
   }
+  // The entry before has an older search, so the next details need a new one.
+  if (!member) history.replaceState(null, "");
   update({ member });
   writeUrl();
   (member ? detail : map).focus();

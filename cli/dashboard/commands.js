@@ -107,8 +107,8 @@ function leave(name, { status, refusals }) {
     refusals: {
       "only-copy":
         "This node has not left, because it may have the only copy of some writes: no other " +
-        "member has confirmed them. Try again when it reaches a member's RPC port, or check the " +
-        "box to take them out of the cluster.",
+        "member has confirmed them. Try again when it reaches a member's RPC port. After this " +
+        "refusal, the open dialog offers to leave anyway.",
     },
     send: (token, _, isAsserted) => post(`v1/cluster/leave?force=${isAsserted}`, token, {}),
   };
@@ -136,7 +136,12 @@ function forceLeave(name, { status, refusals }) {
         isRequired: true,
       },
     }),
-    refusals: { outvoted: "Nobody was removed, because this node has lost its quorum." },
+    refusals: {
+      outvoted: "Nobody was removed, because this node has lost its quorum.",
+      unconfirmed:
+        "Nobody was removed, because a quorum of the voters did not confirm it. This node may be " +
+        "cut off from them, or their disks may be failing.",
+    },
     send: (token, _, isAsserted) =>
       post(`v1/cluster/force-leave?without_quorum=${isAsserted}`, token, { node: name }),
   };

@@ -19,6 +19,7 @@ import { token } from "./storage.js";
  * @property {Command} command As it is shown.
  * @property {"asking" | "checking" | "sent"} phase
  * @property {boolean} [isCounting]
+ * @property {boolean} [isAbandoned] The page is being left, which aborts the request.
  * @property {() => void} [withdrawNotice] Set if the dialog was closed after the command was sent.
  */
 
@@ -42,10 +43,10 @@ export class CommandDialog {
   constructor(live) {
     this.#live = live;
     this.#cancel.addEventListener("click", () => this.#dialog.close());
-    this.#dialog.addEventListener("close", () => {
-      const prompt = this.#prompt;
-      if (prompt?.phase !== "sent") return;
-      prompt.withdrawNotice = this.#notices.pending(`Still running: ${subject(prompt)}`, GOES_ON);
+    this.#dialog.addEventListener("close", () => this.#announceRunning());
+    window.addEventListener("beforeunload", () => {
+      if (this.#prompt?.phase === "sent") this.#prompt.isAbandoned = true;
+      this.#announceRunning();
     });
     this.#form.addEventListener("submit", (event) => {
       event.preventDefault();
@@ -87,6 +88,12 @@ export class CommandDialog {
     const keys = await countKeys(token.get()).catch(() => undefined);
     prompt.isCounting = false;
     if (this.#isAsking(prompt)) this.#learn(prompt, { keys });
+  }
+
+  #announceRunning() {
+    const prompt = this.#prompt;
+    if (prompt?.phase !== "sent") return;
+    prompt.withdrawNotice ??= this.#notices.pending(subject(prompt), GOES_ON);
   }
 
   /** @param {Prompt["describe"]} describe @returns {Prompt} */
@@ -175,6 +182,7 @@ export class CommandDialog {
       if (this.#live.connection === "live") this.#live.refresh();
       else this.#live.connect();
     } catch (error) {
+      if (prompt.isAbandoned) return;
       prompt.phase = "asking";
       if (this.#isShown(prompt)) this.#retry(prompt, error);
       else this.#notices.keep(`Error: ${subject(prompt)}`, [refusal(command, error)]);

@@ -7,10 +7,14 @@ import { notices } from "./storage.js";
 /** @typedef {{id: string, title: string, lines: string[], isPending?: boolean}} Notice */
 
 const FLASH_MS = 5_000;
+const RUNNING = "Still running";
+const RESULT_LOST =
+  "The page was reloaded before the result arrived, which does not cancel the command. " +
+  "The node's log has the result, and the path of any backup.";
 
 export class Notices {
   /** Newest first. @type {Notice[]} */
-  #kept = JSON.parse(notices.get() || "[]");
+  #kept = JSON.parse(notices.get() || "[]").map(restored);
   #flashTimer = 0;
 
   constructor() {
@@ -31,9 +35,9 @@ export class Notices {
     this.#add({ title, lines });
   }
 
-  /** Returns a function that withdraws the notice. @param {string} title @param {string} text */
-  pending(title, text) {
-    const id = this.#add({ title, lines: [text], isPending: true });
+  /** Returns a function that withdraws the notice. @param {string} subject @param {string} text */
+  pending(subject, text) {
+    const id = this.#add({ title: `${RUNNING}: ${subject}`, lines: [text], isPending: true });
     return () => this.#remove(id);
   }
 
@@ -53,7 +57,7 @@ export class Notices {
   }
 
   #draw() {
-    notices.set(JSON.stringify(this.#kept.filter(({ isPending }) => !isPending)));
+    notices.set(JSON.stringify(this.#kept));
     render("results", ...this.#kept.map(card));
   }
 
@@ -62,6 +66,14 @@ export class Notices {
     if (code) getSelection()?.selectAllChildren(code);
     if (document.execCommand("copy")) this.flash("Copied.");
   }
+}
+
+/** A command that was running has lost its request. @param {Notice} notice @returns {Notice} */
+function restored(notice) {
+  const { id, title, isPending } = notice;
+  return isPending
+    ? { id, title: title.replace(RUNNING, "No result"), lines: [RESULT_LOST] }
+    : notice;
 }
 
 /** @param {Notice} notice */

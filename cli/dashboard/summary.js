@@ -65,8 +65,9 @@ export function renderCounts(status, { counts, notServing }, filter) {
 }
 
 /** @param {Status} status */
-function quorumCard({ cluster: { quorum, voting }, conditions }) {
-  const reachable = voting.voters - voting.unreachable.length;
+function quorumCard({ cluster: { quorum, size, voting }, conditions }) {
+  // A node that has just restarted does not yet call the other voters unreachable.
+  const reachable = Math.min(voting.voters - voting.unreachable.length, size);
   const shortfalls = [...SHORTFALLS]
     .filter(([id]) => conditions?.some((condition) => condition.id === id))
     .map(([, text]) => text);

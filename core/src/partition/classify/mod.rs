@@ -487,7 +487,7 @@ impl Classifier {
                 lasted: now.since(singles.since),
                 sides: 1 + singles.sides.len(),
             }),
-            (Some(_), None) => self.close(now),
+            (Some(_), None) => self.close(others, now),
             (Some(open), Some(kind)) if open.kind == kind => {
                 if dirty {
                     open.changed = now;
@@ -563,13 +563,18 @@ impl Classifier {
         self.open = Some(open);
     }
 
-    fn close(&mut self, now: Instant) -> Transition {
+    fn close(&mut self, others: usize, now: Instant) -> Transition {
         let Some(open) = self.open.take() else {
             return Transition::Same;
         };
-        let was_alone = open.affected.is_empty();
         let given_up = open.affected.len() - open.back.len();
-        let transition = if was_alone || open.back.len() >= given_up {
+        let is_healed = if open.affected.is_empty() {
+            // An isolation also ends when removals leave too few members to be isolated from.
+            others >= ISOLATING_PEERS_MIN
+        } else {
+            open.back.len() >= given_up
+        };
+        let transition = if is_healed {
             let others = open.sides.len().max(1);
             // The wait for members that never returned is not part of the partition.
             let ended = open.returned.filter(|_| given_up > 0).unwrap_or(now);

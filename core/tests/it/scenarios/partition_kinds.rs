@@ -205,6 +205,25 @@ fn a_member_that_died_during_a_cut_neither_hides_nor_lengthens_the_heal() {
 }
 
 #[test]
+fn an_isolation_that_a_removal_ends_has_not_healed() {
+    let mut world = settled(1, 3, Config::lan());
+    (1..3).for_each(|node| world.kill(node));
+    world.run_for(s(30));
+    let removed = world.nodes[1].name.clone();
+    let removal = world.tell(0, |engine, now| {
+        engine.remove_without_quorum(now, &removed, None)
+    });
+    removal.unwrap();
+    world.run_for(s(30));
+    let events = world.nodes[0].events.iter();
+    let ends = events.filter_map(|(_, event)| match event {
+        Event::PartitionHealed { sides, .. } => Some(*sides),
+        _ => None,
+    });
+    assert_eq!(ends.collect::<Vec<_>>(), [1]);
+}
+
+#[test]
 fn two_isolated_nodes_that_meet_list_all_unreachable_members() {
     for seed in 0..40 {
         let mut world = settled(seed, 5, Config::lan());

@@ -139,6 +139,16 @@ fn use_the_keyboard(page: &mut Browser, url: &str) {
     page.sees("#map:focus", &Network::name(4));
     page.lacks("#detail");
     page.has_url(&format!("{url}#search=IMG"));
+    // Back keeps a search that was typed after earlier details were closed.
+    page.press("Enter");
+    page.sees("#detail:focus h2", &Network::name(5));
+    page.press("Escape");
+    page.fill("#search", "img");
+    page.press("Tab Tab Home ArrowRight Enter");
+    page.sees("#detail:focus h2", &Network::name(5));
+    page.back();
+    page.lacks("#detail");
+    page.has_url(&format!("{url}#search=img"));
     page.fill("#search", "");
 }
 

@@ -103,7 +103,22 @@ fn lead(node: &Node, election: &str) -> Child {
         .expect("the command starts")
 }
 
+/// The request is never released, so nothing changes.
+fn reload_during_a_join(page: &mut Browser, target: &Node) {
+    page.click_button("Join…");
+    page.sees("#dialog-text", "no cluster-wide keys");
+    page.delay_commands();
+    page.submit("#dialog-node", &target.name);
+    page.sees("#dialog-progress", "cannot be cancelled");
+    page.reload();
+    page.sees("#results", "No result: Join");
+    page.lacks("#results :text('Error')");
+    page.click_button("Dismiss");
+    page.lacks("#results .card");
+}
+
 fn join_slowly(page: &mut Browser, node: &Node, target: &Node) {
+    reload_during_a_join(page, target);
     page.click_button("Join…");
     page.sees("#dialog-text", "no cluster-wide keys");
     for key in [&["load", "1", "--owned"][..], &["a", "1"], &["b", "2"]] {
