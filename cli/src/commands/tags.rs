@@ -61,7 +61,7 @@ pub(super) async fn owner(
     }
     ensure!(
         !owners.is_empty(),
-        "no member that serves has all of the required tags, if any: see `convoke members`"
+        "no running member serves, or none has all of the required tags: see `convoke members`"
     );
     if args.json {
         return print_json(out, &owners);
