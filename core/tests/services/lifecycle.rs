@@ -174,7 +174,7 @@ fn the_old_keys_of_an_erased_owner_never_show() {
         cluster.put(2, same.clone(), "1");
         let shows = |it: &Cluster| it.nodes.iter().any(|node| node.watched.contains_key(&old));
         assert!(!cluster.run_until(secs(20), shows), "seed {seed}");
-        assert_eq!(Vec::from_iter(cluster.converged().into_keys()), [same]);
+        assert_eq!(cluster.converged().into_keys().collect::<Vec<_>>(), [same]);
     }
 }
 

@@ -240,7 +240,8 @@ fn a_share_without_sockets_or_directory_flushes_keeps_the_keys() {
 #[test]
 fn a_compaction_keeps_the_keys_where_an_open_file_cannot_be_replaced() {
     const WRITES: u64 = 40;
-    let (fleet, disk) = (Fleet::new(), Disk::new());
+    let fleet = Fleet::new();
+    let disk = Disk::new();
     let mut node = fleet.launch(1).on_disk(&disk).start();
     disk.share();
     let value = "v".repeat(60_000);

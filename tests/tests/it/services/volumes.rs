@@ -101,7 +101,8 @@ fn probes_and_reads_are_answered_while_the_volume_hangs() {
     let volume = Volume::mount(&fleet, BINDFS);
     let node = volume.launch(&fleet).start();
     output(&node, &["kv", "put", "key", "value"]);
-    let (address, token) = (node.http_address(), node.http_read_token());
+    let address = node.http_address();
+    let token = node.http_read_token();
     let server = volume.server.id().to_string();
     run(Command::new("kill").args(["-STOP", &server])).expect_code(0);
     // The node looks at its control socket every 5 s.

@@ -476,7 +476,8 @@ mod tests {
     #[test]
     fn a_torn_append_is_no_damage_but_a_flipped_bit_in_the_last_record_is() {
         let dir = tempfile::tempdir().unwrap();
-        let (dir, path) = (dir.path(), dir.path().join(FILE));
+        let dir = dir.path();
+        let path = dir.join(FILE);
         let ends = write_log(dir, (1..4).map(|n| vec![n; 2000]));
         let bytes = std::fs::read(&path).unwrap();
         let open = |change: &dyn Fn(&mut [u8])| {

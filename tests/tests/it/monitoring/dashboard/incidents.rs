@@ -56,7 +56,8 @@ fn a_removal_is_confirmed_for_what_it_does_now_and_reaches_members_that_are_not_
 
 #[test]
 fn over_https_a_join_and_a_leave_say_what_they_cost_and_a_token_is_replaced() {
-    let (network, authority) = (Network::new(3), Authority::new());
+    let network = Network::new(3);
+    let authority = Authority::new();
     let issued = authority.issue("node", Some(Network::address(1).into()));
     let address = format!("{}:8443", Network::address(1));
     let launch = network.launch(1).with_https(&issued);
