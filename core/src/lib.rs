@@ -7,8 +7,8 @@
 //! # Driving the engine
 //!
 //! The *driver* is the code that does the I/O for an [`Engine`]. It passes in packets and the
-//! current time. After every input it stores the voting state, sends the voting packets, and
-//! executes each [`Output`] until the engine returns its next deadline.
+//! current time. After every input it executes each [`Output`], until the engine returns its next
+//! deadline.
 //!
 //! Create the engine with [`Engine::with_voting`], which gives quorum to at most one side of a
 //! partition once the failure detector has reacted ([`Config::quorum_overlap_max`]).
@@ -43,16 +43,16 @@
 //! let bootstrap = Bootstrap::Expect(3);
 //! let mut engine = Engine::with_voting(Config::lan(), start, stored_votes, bootstrap, seed, now);
 //!
-//! // Run these three steps after every input.
-//! while let Some(revision) = engine.unstored_votes() {
-//!     println!("write and fsync: {:?} {:?}", engine.membership(), engine.vote_record());
-//!     engine.votes_stored(now, revision);
-//! }
-//! while let Some((to, packet)) = engine.poll_vote() {
-//!     println!("send to {}: {:?}", to.address, codec::encode_vote(&packet));
-//! }
+//! // Run this loop after every input.
 //! let deadline = loop {
 //!     match engine.poll_output() {
+//!         Output::StoreVotes(revision) => {
+//!             println!("write and fsync: {:?} {:?}", engine.membership(), engine.vote_record());
+//!             engine.votes_stored(now, revision);
+//!         }
+//!         Output::Vote(to, packet) => {
+//!             println!("send to {}: {:?}", to.address, codec::encode_vote(&packet));
+//!         }
 //!         Output::Timeout(at) => break at,
 //!         output => println!("execute: {output:?}"),
 //!     }
@@ -70,17 +70,8 @@
 //! are not a voting packet, use [`codec::decode`] and [`Engine::handle_packet`]. The driver must
 //! authenticate the sender.
 //!
-//! This is everything that a driver polls:
-//!
-//! | Call | When | What to do | Needed for |
-//! |---|---|---|---|
-//! | [`Engine::unstored_votes`] | After every input | Store the record, and call [`Engine::votes_stored`] | Quorum |
-//! | [`Engine::poll_vote`] | After every input | Send the packet | Quorum |
-//! | [`Engine::poll_output`] | After every input | Execute the output | Everything |
-//! | [`Engine::poll_elections`] | After every input | Publish the leaders | Elections |
-//! | [`Engine::poll_marker`] | After every input | Send the datagram | Measuring gossip |
-//! | [`Engine::poll_host_check`] | After every input | Connect by TCP, and call [`Engine::handle_host_check`] | Patience on a busy host |
-//! | [`Engine::watched`] | After an [`Output::Changed`] | Hold a TCP connection to each, for [`Engine::handle_crash_hint`] | Crash hints |
+//! For crash hints, read [`Engine::watched`] after an [`Output::Changed`], hold a TCP connection to each
+//! of those members, and call [`Engine::handle_crash_hint`].
 //!
 //! # Modules
 //!
@@ -157,6 +148,7 @@ pub mod marker;
 mod meeting;
 pub mod member;
 mod members;
+mod membership;
 #[doc(hidden)]
 pub mod message;
 pub mod name;

@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use crate::identity::{Identity, IdentityTag, Side, Stated};
 use crate::member::{Admission, Fingerprint, Incarnation, Instance, Life, Profile};
+use crate::membership::Membership;
+use crate::message::Target;
 use crate::message::{ClusterId, Messages, Packet, Rumor};
 use crate::name::NodeId;
-use crate::output::{Membership, Target};
 use crate::time::Instant;
 
 /// How long the identity that a node of 0.1.11 has shown is believed, and of how many such nodes.

@@ -200,13 +200,7 @@ impl Cluster {
     /// Returns the engine's outgoing packets, encoded. Sets `turn` in each ack, because the engine
     /// offers probe slots only to its own neighbors.
     fn take_packets(&mut self, turn: u16) -> Vec<(Target, Class, Vec<u8>)> {
-        if let Some(revision) = self.engine.unstored_votes() {
-            self.engine.votes_stored(self.now(), revision);
-        }
         let mut packets = Vec::new();
-        while let Some((to, vote)) = self.engine.poll_vote() {
-            packets.push((Target::Node(to), vote.class(), codec::encode_vote(&vote)));
-        }
         loop {
             match self.engine.poll_output() {
                 Output::Transmit(mut it) => {
@@ -215,6 +209,10 @@ impl Cluster {
                     }
                     packets.push((it.to, it.class, codec::encode(&it.packet)));
                 }
+                Output::Vote(to, vote) => {
+                    packets.push((Target::Node(to), vote.class(), codec::encode_vote(&vote)));
+                }
+                Output::StoreVotes(revision) => self.engine.votes_stored(self.now(), revision),
                 Output::Timeout(_) => return packets,
                 _ => {}
             }

@@ -121,7 +121,7 @@ impl Fixture {
                 }
                 Output::Event(event) => outputs.events.push(event),
                 Output::Signal(signal) => outputs.signals.push(signal),
-                Output::Knock(_) | Output::Changed(_) | Output::Timeout(_) => {}
+                _ => {}
             }
         }
         outputs

@@ -7,8 +7,7 @@ use crate::message::Contact;
 use crate::time::Instant;
 
 impl Engine {
-    /// Starts to gossip a marker. A driver that uses markers must also send what
-    /// [`Engine::poll_marker`] returns after every input.
+    /// Starts to gossip a marker, by [`Output::Marker`](crate::Output::Marker).
     pub fn send_marker(&mut self, now: Instant, marker: Marker) {
         self.dissemination
             .on_marker(&mut self.shared.at(now), marker, None);
@@ -28,7 +27,7 @@ impl Engine {
     }
 
     /// The next marker to send as a datagram, with its recipient.
-    pub fn poll_marker(&mut self) -> Option<(Contact, MarkerPacket)> {
+    pub(super) fn poll_marker(&mut self) -> Option<(Contact, MarkerPacket)> {
         loop {
             let (to, marker) = self.dissemination.poll_marker()?;
             if let Some(contact) = self.shared.roster.contact(to) {

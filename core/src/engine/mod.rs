@@ -52,7 +52,7 @@ use crate::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
 };
 pub use crate::members::Acquaintance;
-use crate::message::{Contact, Rumor};
+use crate::message::Rumor;
 use crate::name::{NodeId, NodeName};
 use crate::output::{Downed, Membership, Output, Partition, Signal, TagsError};
 use crate::partition::Partitions;
@@ -118,7 +118,6 @@ pub struct Engine {
     /// [`Stats::declared_failed`]. Declarations below it are repeats, or concern an earlier process.
     uncounted: Incarnation,
     declared: declared::Declared,
-    moved_members: Vec<Contact>,
     unconfirmed_leaves: u32,
     changes_of_cluster: u32,
     dial_budget: DialBudget,
@@ -167,7 +166,6 @@ impl Engine {
             swept_status: QuorumStatus::default(),
             uncounted: membership.incarnation,
             declared: declared::Declared::default(),
-            moved_members: Vec::new(),
             unconfirmed_leaves: 0,
             changes_of_cluster: 0,
             dial_budget: DialBudget::default(),
@@ -276,7 +274,24 @@ impl Engine {
             self.update_certainty();
             self.shared.outbox.pop()
         });
-        output.unwrap_or_else(|| Output::Timeout(self.shared.timers.next()))
+        output.unwrap_or_else(|| self.poll_components())
+    }
+
+    /// Takes the outputs that components hold until the end of an input, because they may yet change.
+    fn poll_components(&mut self) -> Output {
+        if let Some((to, packet)) = self.quorum.poll_vote() {
+            Output::Vote(to, Box::new(packet))
+        } else if let Some(revision) = self.quorum.poll_unstored() {
+            Output::StoreVotes(revision)
+        } else if let Some(suspect) = self.poll_host_check() {
+            Output::HostCheck(suspect)
+        } else if let Some((to, packet)) = self.poll_marker() {
+            Output::Marker(to, packet)
+        } else if let Some(elections) = self.quorum.poll_elections(self.shared.local.id()) {
+            Output::Elections(elections)
+        } else {
+            Output::Timeout(self.shared.timers.next())
+        }
     }
 
     fn signal_membership(&mut self) {

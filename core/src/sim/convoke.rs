@@ -194,6 +194,7 @@ impl Protocol for Engine {
             Output::Signal(signal) => Action::Signal(signal),
             Output::Changed(id) => Action::Changed(id),
             Output::Timeout(at) => Action::Wake(at),
+            other => Action::Engine(other),
         }
     }
 

@@ -23,28 +23,21 @@ pub(super) struct HostCheck {
 }
 
 impl<P: Protocol> World<P> {
-    /// Starts the host checks that a process asks for.
-    pub(super) fn drain_host_checks(&mut self, from: usize) {
-        loop {
-            let process = self.nodes[from].process_mut();
-            let life = process.life();
-            let engine = process.engine.as_engine();
-            let Some(at) = engine.and_then(|engine| engine.poll_host_check()) else {
-                return;
-            };
-            self.spend(from, self.machine.packet);
-            let took = ATTEMPTS
-                .into_iter()
-                .find_map(|after| Some(after + self.connect(from, &at)?));
-            let check = HostCheck {
-                from,
-                life,
-                at,
-                answered: took.is_some(),
-            };
-            let end = self.now + took.unwrap_or(TIMEOUT);
-            self.queue.schedule(end, Scheduled::HostCheck(check));
-        }
+    /// Starts a host check that a process asks for.
+    pub(super) fn check_host(&mut self, from: usize, at: Contact) {
+        let life = self.nodes[from].process_mut().life();
+        self.spend(from, self.machine.packet);
+        let took = ATTEMPTS
+            .into_iter()
+            .find_map(|after| Some(after + self.connect(from, &at)?));
+        let check = HostCheck {
+            from,
+            life,
+            at,
+            answered: took.is_some(),
+        };
+        let end = self.now + took.unwrap_or(TIMEOUT);
+        self.queue.schedule(end, Scheduled::HostCheck(check));
     }
 
     /// Sends one connection request. Returns its round-trip time if it is accepted.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::member::{Instance, Profile, Standing};
 use crate::message::Contact;
 use crate::name::NodeId;
-use crate::output::{Class, Event, Signal, Target};
+use crate::output::{Class, Event, Output, Signal, Target};
 use crate::time::Instant;
 
 /// A membership protocol as a state machine without I/O. After each input, the simulator calls
@@ -197,6 +197,8 @@ pub enum Action<P> {
         /// The packet.
         packet: P,
     },
+    /// An output that only the Convoke engine has, such as a vote.
+    Engine(Output),
     /// Run a port check of this member.
     #[doc(alias = "port check")]
     Knock(Contact),

@@ -28,12 +28,13 @@ impl<P: Protocol> World<P> {
         self.trace = words.iter().copied().fold(timed, mix);
     }
 
-    /// Adds the contents of an action. Packets are added by [`Self::trace_packet`].
+    /// Adds the contents of an action. Packets, also those of voting, are added by [`Self::trace_packet`].
     pub(super) fn trace_action(&mut self, node: usize, action: &Action<P::Packet>) {
         if !self.traces_contents() {
             return;
         }
         let contents = match action {
+            Action::Engine(_) => return,
             Action::Transmit { .. } => 0,
             Action::Changed(id) => id.0,
             Action::Wake(at) => at.map_or(0, Instant::as_micros),

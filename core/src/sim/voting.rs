@@ -7,7 +7,7 @@ use super::protocol::Protocol;
 use super::world::{Scheduled, World};
 use crate::codec;
 use crate::message::Contact;
-use crate::output::{Class, Target};
+use crate::output::Class;
 use crate::time::Instant;
 use crate::voting::{VotePacket, VoteRecord};
 
@@ -95,21 +95,9 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    /// Sends a process's votes, and starts writing its record if that changed and the disk is idle.
-    pub(super) fn drain_votes(&mut self, node: usize) {
-        while let Some((to, packet)) = self.nodes[node]
-            .process_mut()
-            .engine
-            .as_engine()
-            .and_then(|engine| engine.poll_vote())
-        {
-            self.emit(
-                node,
-                Target::Node(to),
-                packet.class(),
-                Payload::Vote(Box::new(packet)),
-            );
-        }
+    /// Starts writing a process's record if that has changed and the disk is idle. That also repeats a
+    /// write that a full disk or a pause has prevented.
+    pub(super) fn write_votes(&mut self, node: usize) {
         let disk = self.nodes[node].disk;
         let process = self.nodes[node].process_mut();
         let Some(engine) = process.engine.as_engine() else {

@@ -32,7 +32,7 @@ use super::watch::word;
 use crate::id_map::IdHasher;
 use crate::message::compact::intern;
 use crate::name::{NodeId, NodeName};
-use crate::output::{Class, Event, Signal, Target};
+use crate::output::{Class, Event, Output, Signal, Target};
 use crate::time::Instant;
 
 /// A simulated network of nodes, in virtual time.
@@ -632,6 +632,7 @@ impl<P: Protocol> World<P> {
 
     /// Polls a process and executes its actions until none is left.
     pub(super) fn settle(&mut self, number: usize) {
+        let mut of_engine = Vec::new();
         loop {
             let process = self.nodes[number].process_mut();
             let time = process.clock(self.now);
@@ -644,6 +645,7 @@ impl<P: Protocol> World<P> {
                 }
                 Action::Knock(at) if process.reads() => self.send_port_check(number, at),
                 Action::Knock(_) => {}
+                Action::Engine(output) => of_engine.push(output),
                 Action::Event(event) => {
                     self.note_silence(number, &event);
                     self.close_to_failed(number, &event);
@@ -669,9 +671,23 @@ impl<P: Protocol> World<P> {
                 }
             }
         }
-        self.drain_votes(number);
-        self.drain_host_checks(number);
-        self.note_elections(number);
+        for output in of_engine {
+            match output {
+                Output::Vote(to, packet) => {
+                    self.emit(
+                        number,
+                        Target::Node(to),
+                        packet.class(),
+                        Payload::Vote(packet),
+                    );
+                }
+                Output::HostCheck(at) => self.check_host(number, at),
+                Output::Marker(to, packet) => self.nodes[number].markers.push((to, packet)),
+                Output::Elections(elections) => self.note_elections(number, elections),
+                _ => {}
+            }
+        }
+        self.write_votes(number);
         if self.checks {
             self.check(number);
         }

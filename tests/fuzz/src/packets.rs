@@ -93,22 +93,16 @@ impl Node {
     fn step(&mut self) -> Vec<Vec<u8>> {
         self.now += STEP;
         self.engine.handle_timeout(self.now);
-        if let Some(revision) = self.engine.unstored_votes() {
-            self.engine.votes_stored(self.now, revision);
-        }
         let mut sent = Vec::new();
         loop {
             match self.engine.poll_output() {
                 Output::Transmit(transmit) => sent.push(codec::encode(&transmit.packet)),
+                Output::Vote(_, vote) => sent.push(codec::encode_vote(&vote)),
+                Output::Marker(_, marker) => sent.push(codec::encode_marker(&marker)),
+                Output::StoreVotes(revision) => self.engine.votes_stored(self.now, revision),
                 Output::Timeout(_) => break,
                 _ => {}
             }
-        }
-        while let Some((_, vote)) = self.engine.poll_vote() {
-            sent.push(codec::encode_vote(&vote));
-        }
-        while let Some((_, marker)) = self.engine.poll_marker() {
-            sent.push(codec::encode_marker(&marker));
         }
         for bytes in &sent {
             codec::decode(bytes).expect("the engine sends only valid packets");

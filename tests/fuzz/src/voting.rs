@@ -90,50 +90,47 @@ impl Cluster {
             engine.handle_timeout(self.now);
         }
         let is_quiet = (0..ROUNDS_MAX).any(|_| {
-            let sent = (0..NAMES.len()).map(|from| self.gossip(from) + self.vote(from));
+            let sent = (0..NAMES.len()).map(|from| self.deliver(from));
             sent.sum::<usize>() == 0
         });
         assert!(is_quiet, "the nodes answer each other forever");
     }
 
-    /// Delivers one node's gossip, and returns the number of packets.
-    fn gossip(&mut self, from: usize) -> usize {
+    /// Executes one node's outputs, and returns the number of packets.
+    fn deliver(&mut self, from: usize) -> usize {
         let mut sent = 0;
         loop {
-            let transmit = match self.engines[from].poll_output() {
-                Output::Transmit(transmit) => transmit,
+            match self.engines[from].poll_output() {
+                Output::Transmit(transmit) => {
+                    sent += 1;
+                    if let Target::Node(to) = &transmit.to
+                        && let Some(to) = index_of(to)
+                    {
+                        let (class, packet) = (transmit.class, transmit.packet);
+                        self.engines[to].handle_packet(self.now, &contact(from), class, packet);
+                    }
+                }
+                Output::Vote(to, vote) => {
+                    sent += 1;
+                    self.deliver_vote(from, &to, codec::encode_vote(&vote));
+                }
+                Output::StoreVotes(revision) => self.engines[from].votes_stored(self.now, revision),
                 Output::Timeout(_) => return sent,
-                _ => continue,
-            };
-            sent += 1;
-            if let Target::Node(to) = &transmit.to
-                && let Some(to) = index_of(to)
-            {
-                let (class, packet) = (transmit.class, transmit.packet);
-                self.engines[to].handle_packet(self.now, &contact(from), class, packet);
+                _ => {}
             }
         }
     }
 
-    /// Stores and delivers one node's votes, and returns their number.
-    fn vote(&mut self, from: usize) -> usize {
-        let engine = &mut self.engines[from];
-        if let Some(revision) = engine.unstored_votes() {
-            engine.votes_stored(self.now, revision);
-        }
-        let votes: Vec<_> = std::iter::from_fn(|| engine.poll_vote()).collect();
-        for (to, vote) in &votes {
-            for bytes in self.history.deliver(codec::encode_vote(vote)) {
-                let vote = codec::decode_vote(&bytes).ok().flatten();
-                let vote = vote.expect("a node sends only valid votes");
-                let again = codec::decode_vote(&codec::encode_vote(&vote));
-                assert_eq!(again, Ok(Some(vote.clone())));
-                if let Some(to) = index_of(to) {
-                    self.engines[to].handle_vote(self.now, &contact(from), vote);
-                }
+    fn deliver_vote(&mut self, from: usize, to: &Contact, bytes: Vec<u8>) {
+        for bytes in self.history.deliver(bytes) {
+            let vote = codec::decode_vote(&bytes).ok().flatten();
+            let vote = vote.expect("a node sends only valid votes");
+            let again = codec::decode_vote(&codec::encode_vote(&vote));
+            assert_eq!(again, Ok(Some(vote.clone())));
+            if let Some(to) = index_of(to) {
+                self.engines[to].handle_vote(self.now, &contact(from), vote);
             }
         }
-        votes.len()
     }
 }
 

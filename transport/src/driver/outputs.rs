@@ -27,8 +27,9 @@ impl Driver {
     /// Executes the engine's outputs, then publishes the changes.
     pub(super) fn drain(&mut self) {
         let now = self.shared.now();
-        self.checkpointer.store_votes(&mut self.engine, now);
-        let (mut ended, mut has_changed) = (Vec::new(), false);
+        let mut ended = Vec::new();
+        let mut has_changed = false;
+        let mut elections = None;
         loop {
             match self.engine.poll_output() {
                 Output::Transmit(Transmit { to, packet, .. })
@@ -54,29 +55,25 @@ impl Driver {
                     self.absent.on_changed(&self.engine, id);
                     self.publisher.on_changed(&self.engine, id);
                 }
+                Output::Vote(to, vote) => {
+                    let bytes = codec::encode_vote(&vote);
+                    self.transmit(now, Target::Node(to), vote.class(), bytes);
+                }
+                Output::StoreVotes(_) => self.checkpointer.store_votes(&mut self.engine, now),
+                Output::HostCheck(suspect) => check_host(&self.shared, suspect),
+                Output::Marker(to, marker) => {
+                    let bytes = codec::encode_marker(&marker);
+                    self.transmit(now, Target::Node(to), Class::Datagram, bytes);
+                }
+                Output::Elections(latest) => elections = Some(latest),
+                Output::Elsewhere(member) => {
+                    tracing::info!(node = %self.shared.name(), member = %member.name, address = %member.address, "a member has answered from another cluster, so it counts as left: it has left or moved unheard");
+                }
                 Output::Timeout(deadline) => {
                     self.deadline = deadline;
                     break;
                 }
             }
-        }
-        while let Some(member) = self.engine.poll_moved_member() {
-            tracing::info!(node = %self.shared.name(), member = %member.name, address = %member.address, "a member has answered from another cluster, so it counts as left: it has left or moved unheard");
-        }
-        while let Some(suspect) = self.engine.poll_host_check() {
-            check_host(&self.shared, suspect);
-        }
-        while let Some((to, vote)) = self.engine.poll_vote() {
-            self.transmit(
-                now,
-                Target::Node(to),
-                vote.class(),
-                codec::encode_vote(&vote),
-            );
-        }
-        while let Some((to, marker)) = self.engine.poll_marker() {
-            let bytes = codec::encode_marker(&marker);
-            self.transmit(now, Target::Node(to), Class::Datagram, bytes);
         }
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
@@ -84,7 +81,7 @@ impl Driver {
         self.absent.store(now);
         self.publisher.publish(&self.engine, now);
         // A leader whose term has ended looks for the reason in the view.
-        if let Some(elections) = self.engine.poll_elections() {
+        if let Some(elections) = elections {
             self.shared.elections.send_replace(elections.into());
         }
         // Replies follow publication, so that a caller finds its join or leave in the view.

@@ -15,9 +15,9 @@ use super::paxos::amendment::Amendment;
 use super::paxos::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
 use crate::identity::Identity;
+use crate::message::Class;
 use crate::message::ClusterTag;
 use crate::name::NodeId;
-use crate::output::Class;
 
 /// A voting message. [`codec::encode_vote`](crate::codec::encode_vote) and
 /// [`codec::decode_vote`](crate::codec::decode_vote) convert it to bytes and back.

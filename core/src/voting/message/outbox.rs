@@ -11,6 +11,8 @@ pub(in crate::voting) struct Outbox {
     /// Counts the changes of the record.
     revision: u64,
     stored: u64,
+    /// The last revision that the driver was asked to store.
+    requested: u64,
     /// The latest vote for each proposer, with the revision that it waits for.
     held: BTreeMap<NodeId, (u64, Contact, VotePacket)>,
     ready: VecDeque<(Contact, VotePacket)>,
@@ -33,6 +35,12 @@ impl Outbox {
 
     pub(in crate::voting) fn unstored(&self) -> Option<u64> {
         (self.stored < self.revision).then_some(self.revision)
+    }
+
+    /// Returns each unstored revision once.
+    pub(in crate::voting) fn poll_unstored(&mut self) -> Option<u64> {
+        self.requested = self.unstored().filter(|&it| it > self.requested)?;
+        Some(self.requested)
     }
 
     pub(in crate::voting) fn on_stored(&mut self, revision: u64) {

@@ -20,7 +20,7 @@ fn spread(
 ) -> Vec<usize> {
     // Retransmissions of an earlier marker may still be queued.
     for node in world.running() {
-        while world.tell(node, |engine, _| engine.poll_marker()).is_some() {}
+        world.nodes[node].markers.clear();
     }
     let marker = Marker { run, index: 0 };
     world.tell(0, |engine, now| engine.send_marker(now, marker));
@@ -28,7 +28,7 @@ fn spread(
     while world.now < end {
         world.run_for(STEP);
         for from in world.running() {
-            while let Some((to, packet)) = world.tell(from, |engine, _| engine.poll_marker()) {
+            for (to, packet) in std::mem::take(&mut world.nodes[from].markers) {
                 let to = world
                     .nodes
                     .iter()

@@ -60,9 +60,11 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["hazard", "id_map", "member", "overload", "uncertainty"],
             &["identity"],
             &["case", "dial_budget", "message"],
-            &["marker", "output", "anti_entropy::reconcile"],
+            &["marker", "membership", "anti_entropy::reconcile"],
             &["local", "members"],
-            &["context", "voting"],
+            &["voting"],
+            &["output"],
+            &["context"],
             &["codec", "formation", "remedy", "retraction", "roll_call"],
             &["anti_entropy::exchange", "anti_entropy::trigger", "meeting"],
             &[
