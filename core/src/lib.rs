@@ -122,6 +122,8 @@
 //! | *Nonvoter*, in the wire format | Worker: a member with `cluster.voter = false` |
 //! | *Verdict*, as in [`Config::verdict_quorum`] | Failure declaration. That quorum is unrelated to the cluster's |
 
+#[doc(hidden)]
+pub mod absentees;
 mod anti_entropy;
 pub mod case;
 pub mod codec;

@@ -274,6 +274,9 @@ impl Engine {
             self.update_certainty();
             self.shared.outbox.pop()
         });
+        if let Some(Output::Changed(id)) = output {
+            self.shared.roster.record_change(id);
+        }
         output.unwrap_or_else(|| self.poll_components())
     }
 
@@ -289,6 +292,8 @@ impl Engine {
             Output::Marker(to, packet)
         } else if let Some(elections) = self.quorum.poll_elections(self.shared.local.id()) {
             Output::Elections(elections)
+        } else if let Some((is_urgent, is_full)) = self.shared.roster.take_record_change() {
+            Output::StoreReaped { is_urgent, is_full }
         } else {
             Output::Timeout(self.shared.timers.next())
         }

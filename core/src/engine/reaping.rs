@@ -1,10 +1,10 @@
 //! Gives up on absent members: reaps failed and left ones, and fails those unseen since a restart.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use super::merge::Gossip;
 use super::{Acquaintance, Engine};
+use crate::absentees::Absentees;
 use crate::case::What;
 use crate::member::Member;
 use crate::name::NodeId;
@@ -36,10 +36,9 @@ impl Engine {
             {
                 continue;
             }
-            let Some(member) = self.shared.roster.reap(id) else {
+            let Some(member) = self.shared.roster.reap(now, id) else {
                 continue;
             };
-            self.shared.roster.set_reaped(id, now, Duration::ZERO);
             self.partitions.on_member_gone(id);
             let name = member.profile.name.clone();
             let life = member.standing.life;
@@ -73,10 +72,37 @@ impl Engine {
         })
     }
 
-    /// Reports, after a restart, how long ago a stored member was reaped. Without this call, the node
-    /// does not know its age, and keeps dialing it as if it had just been reaped.
-    pub fn set_reaped_ago(&mut self, now: Instant, id: NodeId, ago: Duration) {
-        self.shared.roster.set_reaped(id, now, ago);
+    /// The record of reaped members, and the members that may vote if the cluster has workers. Store both
+    /// after an [`Output::StoreReaped`](crate::Output::StoreReaped).
+    pub fn reaped_record(&self) -> (&Absentees, Option<&Absentees>) {
+        let roster = &self.shared.roster;
+        (roster.reaped_members(), roster.recorded_voters())
+    }
+
+    /// Takes the stored [`Engine::reaped_record`] of this cluster, before any other input. Without it, the
+    /// node keeps dialing its stored members as if they had just been reaped.
+    pub fn restore_reaped(&mut self, now: Instant, members: Absentees, voters: Option<Absentees>) {
+        self.shared.roster.restore_record(now, members, voters);
+    }
+
+    /// Every member that is not running: reaped, failed, left, or not seen since this node started.
+    #[doc(hidden)]
+    pub fn absentees(&self) -> Absentees {
+        let me = self.shared.local.id();
+        self.shared.roster.absentees(me, Absentees::default())
+    }
+
+    /// Those of the [`Engine::absentees`] that may vote.
+    #[doc(hidden)]
+    pub fn absent_voters(&self) -> Absentees {
+        self.shared.roster.absent_voters(self.shared.local.id())
+    }
+
+    /// Records the [`Engine::absentees`] of other members of this cluster.
+    #[doc(hidden)]
+    pub fn learn_absentees(&mut self, theirs: Absentees) {
+        let me = self.shared.local.id();
+        self.shared.roster.learn_absentees(me, theirs);
     }
 
     // ---- unseen members ----

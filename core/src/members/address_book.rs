@@ -5,16 +5,11 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use crate::id_map::IdMap;
 use crate::member::{Admission, Standing};
 use crate::message::Contact;
 use crate::name::{NodeId, NodeName};
-use crate::time::Instant;
-
-/// A member that was reaped this long ago is more likely gone for good than behind a partition.
-const LONG_GONE_AFTER: Duration = Duration::from_secs(2 * 24 * 3600);
 
 /// An entry of the address book: a previously known peer, which the node can contact after a
 /// restart or a long partition. See [`Engine::acquaintances`](crate::Engine::acquaintances).
@@ -51,8 +46,6 @@ pub(super) struct AddressBook {
     entries: IdMap<Acquaintance>,
     /// Nodes that reported being in another cluster. They are not contacted again.
     elsewhere: BTreeSet<NodeId>,
-    /// From when each reaped member is long gone.
-    long_gone: IdMap<Instant>,
     max: usize,
 }
 
@@ -61,7 +54,6 @@ impl AddressBook {
         Self {
             entries: IdMap::default(),
             elsewhere: BTreeSet::new(),
-            long_gone: IdMap::default(),
             max,
         }
     }
@@ -91,17 +83,6 @@ impl AddressBook {
         self.elsewhere.contains(&id)
     }
 
-    pub(super) fn is_long_gone(&self, id: NodeId, now: Instant) -> bool {
-        self.long_gone.get(&id).is_some_and(|&from| from <= now)
-    }
-
-    /// Records how long ago the member of an entry was reaped.
-    pub(super) fn set_reaped(&mut self, id: NodeId, now: Instant, ago: Duration) {
-        if self.get(id).is_some_and(|entry| entry.forgotten) {
-            (self.long_gone).insert(id, now + LONG_GONE_AFTER.saturating_sub(ago));
-        }
-    }
-
     /// Inserts or replaces an entry, as the newest.
     pub(super) fn put(&mut self, entry: Acquaintance) {
         let id = entry.name.id();
@@ -117,7 +98,6 @@ impl AddressBook {
     fn remove(&mut self, id: NodeId) {
         self.entries.shift_remove(&id);
         self.elsewhere.remove(&id);
-        self.long_gone.swap_remove(&id);
     }
 
     /// Marks a node as being in another cluster. The entry stays, to reject stale rumors.
@@ -139,6 +119,5 @@ impl AddressBook {
     pub(super) fn clear(&mut self) {
         self.entries.clear();
         self.elsewhere.clear();
-        self.long_gone.clear();
     }
 }

@@ -3,7 +3,7 @@
 use convoke_core::voting::Removal;
 use convoke_core::{Instant, NodeName, SeedFault};
 
-use super::{Driver, reaped};
+use super::{Driver, absent_record};
 use crate::driver::replies::answer;
 use crate::quic::address_of;
 use crate::shared::command::{Command, RemovalReply};
@@ -90,7 +90,7 @@ impl Driver {
             }
             Command::KeysStored(entries) => self.checkpointer.on_keys_stored(&self.engine, entries),
             Command::ListMissing(seeds, reply) => {
-                answer(reply, reaped::missing_seeds(&self.engine, seeds));
+                answer(reply, absent_record::missing_seeds(&self.engine, seeds));
             }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {
@@ -105,13 +105,18 @@ impl Driver {
                 }
             }
             Command::Redial(target) => self.dials.restart(&target),
-            Command::ListReaped(reply) => answer(reply, self.absent.list_reaped(&self.engine)),
-            Command::ListAbsent(reply) => answer(reply, self.absent.list(&self.engine)),
-            Command::ListAbsentVoters(reply) => {
-                answer(reply, self.absent.list_voters(&self.engine));
+            Command::ListReaped(reply) => {
+                let record = self.engine.reaped_record().0;
+                let reaped = self.engine.reaped(now).map(|(entry, redial)| {
+                    let at = record.get(entry.name.id()).map_or(now, |it| it.listed);
+                    (entry.clone(), at, redial)
+                });
+                answer(reply, reaped.collect());
             }
+            Command::ListAbsent(reply) => answer(reply, self.absent_list(self.engine.absentees())),
+            Command::ListAbsentVoters(reply) => answer(reply, self.engine.absent_voters()),
             Command::LearnAbsent(cluster, theirs, reply) => {
-                answer(reply, self.absent.learn(&self.engine, cluster, theirs));
+                answer(reply, self.learn_absent(cluster, theirs))
             }
             Command::SendMarker(marker, reply) => {
                 self.engine.send_marker(now, marker);
@@ -120,7 +125,7 @@ impl Driver {
             Command::ListMarkers(run, reply) => {
                 answer(reply, self.engine.markers_seen(run).collect());
             }
-            Command::PersistAbsent(reply) => self.absent.flush(now, reply),
+            Command::PersistAbsent(reply) => self.flush_absent(now, reply),
             Command::Persist(reply) => {
                 self.checkpointer.write(&self.engine);
                 answer(reply, self.checkpointer.writer());
@@ -140,7 +145,7 @@ impl Driver {
         } else {
             convoke_core::Engine::remove_known
         };
-        let absent = self.absent.list(&self.engine);
+        let absent = self.engine.absentees();
         for (name, reply) in members {
             let reaped = absent.get(name.id()).map(|entry| entry.admission);
             match remove(&mut self.engine, now, &name, reaped) {

@@ -10,16 +10,15 @@
 //! handles queued inputs before expired timers, and after a stall it first lets the socket readers
 //! catch up, so a local delay is not mistaken for a peer's failure.
 
+pub(crate) mod absent_record;
 mod callbacks;
 mod commands;
 mod joining;
 mod lateness;
 mod outputs;
 mod pauses;
-pub(crate) mod reaped;
 mod removals;
 mod replies;
-mod roles;
 mod routing;
 
 use std::panic::AssertUnwindSafe;
@@ -32,11 +31,11 @@ use futures_util::FutureExt;
 use tokio::sync::mpsc;
 
 use crate::crash_hints::Observer;
+use crate::driver::absent_record::AbsentRecord;
 use crate::driver::callbacks::CallbackRunner;
 use crate::driver::joining::JoinRoute;
 use crate::driver::lateness::Lateness;
 use crate::driver::pauses::PauseLog;
-use crate::driver::reaped::ReapedRecord;
 use crate::driver::replies::Replies;
 use crate::elections::Campaigns;
 use crate::health::Beat;
@@ -85,7 +84,7 @@ pub(crate) struct Driver {
     bootstrap: BootstrapSeeds,
     publisher: Publisher,
     checkpointer: Checkpointer,
-    absent: ReapedRecord,
+    absent: AbsentRecord,
     caller: CallbackRunner,
     deadline: Option<Instant>,
     swept: Instant,
@@ -109,7 +108,7 @@ impl Driver {
         engine: Engine,
         publisher: Publisher,
         checkpointer: Checkpointer,
-        absent: ReapedRecord,
+        absent: AbsentRecord,
         campaigns: Arc<Campaigns>,
         options: &Options,
     ) -> Self {
@@ -192,7 +191,7 @@ impl Driver {
         let wake = [
             self.deadline,
             self.checkpointer.due(),
-            self.absent.due(),
+            self.absent.due,
             self.seed_dials.due(),
         ]
         .into_iter()

@@ -52,7 +52,6 @@ impl Driver {
                 Output::Changed(id) => {
                     has_changed = true;
                     self.checkpointer.on_members(&self.engine, now);
-                    self.absent.on_changed(&self.engine, id);
                     self.publisher.on_changed(&self.engine, id);
                 }
                 Output::Vote(to, vote) => {
@@ -60,6 +59,9 @@ impl Driver {
                     self.transmit(now, Target::Node(to), vote.class(), bytes);
                 }
                 Output::StoreVotes(_) => self.checkpointer.store_votes(&mut self.engine, now),
+                Output::StoreReaped { is_urgent, is_full } => {
+                    self.on_reaped_changed(is_urgent, is_full)
+                }
                 Output::HostCheck(suspect) => check_host(&self.shared, suspect),
                 Output::Marker(to, marker) => {
                     let bytes = codec::encode_marker(&marker);
@@ -78,7 +80,9 @@ impl Driver {
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }
-        self.absent.store(now);
+        if self.absent.due.is_some_and(|due| due <= now) {
+            self.write_absent(now);
+        }
         self.publisher.publish(&self.engine, now);
         // A leader whose term has ended looks for the reason in the view.
         if let Some(elections) = elections {
@@ -108,9 +112,6 @@ impl Driver {
                 if self.bootstrap.lists(member.address) {
                     self.update_bootstrap(now);
                 }
-            }
-            Event::MemberForgotten(member) => {
-                self.absent.on_reaped(member, self.shared.clock.wall(now));
             }
             Event::MemberSuspected(_) => self.dials.expect_silence(now),
             // The next attempt should use a new connection, because the old one is in
@@ -172,8 +173,6 @@ impl Driver {
                 self.publisher.on_entered(keys);
                 let holds_keys = self.local_state.keys.holds_keys;
                 self.checkpointer.on_entered(&self.engine, keys, holds_keys);
-                let cluster = self.engine.membership().cluster;
-                (self.absent).on_cluster(&self.engine, cluster, keys > Keys::Merged);
             }
             Signal::JoinEnded(result) => {
                 self.join_route = None;
@@ -193,8 +192,6 @@ impl Driver {
                     tracing::warn!(%node, "the cluster that this node had joined has no other member left, so it starts again as a new node");
                 }
                 self.checkpointer.on_membership(&self.engine, &membership);
-                self.absent
-                    .on_cluster(&self.engine, membership.cluster, false);
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {

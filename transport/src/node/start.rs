@@ -17,7 +17,7 @@ use tokio::sync::{mpsc, watch};
 
 use crate::crash_hints::Listener;
 use crate::driver::Driver;
-use crate::driver::reaped::ReapedRecord;
+use crate::driver::absent_record::AbsentRecord;
 use crate::elections::Campaigns;
 use crate::error::{StartError, failed};
 use crate::events::Subscription;
@@ -28,7 +28,7 @@ use crate::node::maintenance::LocalMaintenance;
 use crate::node::monitor::{Monitor, is_taken};
 use crate::node::predecessors::Claim;
 use crate::node::tags::LocalTags;
-use crate::node::{credentials, reaped};
+use crate::node::{absent_members, credentials};
 use crate::options::Options;
 use crate::port_map::PortMap;
 use crate::quic::accept;
@@ -42,10 +42,10 @@ use crate::services;
 use crate::setting_names::renamed;
 use crate::shared::input::{INPUTS_MAX, Input};
 use crate::shared::{Endpoints, Shared};
+use crate::storage::absent_file::{AbsentWriter, StoredAbsentees};
 use crate::storage::checkpoint::Checkpointer;
 use crate::storage::file::{Store, StoredState};
 use crate::storage::kv_log::{KvLog, Opened};
-use crate::storage::reaped::{ReapedWriter, StoredAbsentees};
 use crate::storage::tags::StoredTags;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::{Published, Publisher};
@@ -199,9 +199,10 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let calls = rpc::serve(shared.clone(), published.clone(), services.acceptor());
     spawn_acceptor(&shared, "RPC port", calls);
     let writer = checkpointer.writer();
-    let start_writer = |dir| ReapedWriter::start(dir, &shared.tasks, shared.disk.clone());
+    let start_writer = |dir| AbsentWriter::start(dir, &shared.tasks, shared.disk.clone());
     let absent_writer = options.data_dir.clone().map(start_writer);
-    let record = ReapedRecord::new(shared.clone(), &mut engine, reaped, absent_writer);
+    let stored = reaped.of(engine.membership().cluster);
+    let record = AbsentRecord::restore(&mut engine, shared.now(), stored, absent_writer);
     let campaigns = Campaigns::new(
         shared.clone(),
         published.clone(),
@@ -221,7 +222,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     let tasks = &shared.tasks;
     tasks.spawn_lasting(
         "reaped member",
-        reaped::follow(shared.clone(), published.clone()),
+        absent_members::follow(shared.clone(), published.clone()),
     );
     let probes = probes::probe(shared.clone(), published.clone(), seeds.clone());
     tasks.spawn_lasting("seed probe", probes);

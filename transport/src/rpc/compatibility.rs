@@ -1,12 +1,13 @@
 //! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 to 0.1.5.
 
+use convoke_core::absentees::Absentee;
 use convoke_core::{Admission, ClusterId, Fingerprint, Incarnation, Life, NodeName};
 
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::compatibility::golden::{assert_golden, golden};
 use crate::credentials::store::{Step, StepError};
-use crate::reaped::{Absentee, Absentees};
 use crate::security::{CertificateStatus, CredentialStatus, Mode};
+use crate::storage::absent_file::AbsentList;
 
 const CLUSTER: ClusterId = ClusterId(0x3132_3334_3536_3738_393a_3b3c_3d3e_3f40);
 const SECRET: &str = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89";
@@ -124,13 +125,15 @@ fn credentials() -> Response {
 }
 
 fn absent() -> Response {
-    let mut page = Absentees::default();
-    page.insert(Absentee {
+    let absentee = Absentee {
         name: "a@192.0.2.1".parse().unwrap(),
         admission: Admission(2),
-        listed: 300,
-    });
-    page.overflow = Some("old".into());
+        listed: convoke_core::Instant::from_unix(std::time::Duration::from_secs(300)),
+    };
+    let page = AbsentList {
+        members: [absentee].into_iter().collect(),
+        overflow: Some("old".into()),
+    };
     Response::Absent {
         cluster: CLUSTER,
         page: Some(page),

@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::credentials::store::{Step, StepError};
-use crate::reaped::Absentees;
 use crate::security::CredentialStatus;
+use crate::storage::absent_file::AbsentList;
 
 /// Size limit of a request or response.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -77,7 +77,7 @@ pub(super) enum Response {
     /// The answer to [`Request::Absent`]. There is no page for a caller that is not a running member.
     Absent {
         cluster: ClusterId,
-        page: Option<Absentees>,
+        page: Option<AbsentList>,
         has_more: bool,
     },
     /// The answer to [`Request::Markers`]: the index of each marker, and the microseconds since it
@@ -135,12 +135,15 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
     ];
     let requests = steps.map(|step| postcard::to_stdvec(&Request::Rotate { cluster, step }));
     let (running, status, result) = (1, Box::default(), Err(StepError::Failed(text())));
-    let mut page = Absentees::default();
-    page.insert(crate::reaped::Absentee {
+    let absentee = convoke_core::absentees::Absentee {
         name: "a@192.0.2.1".parse().expect("a valid name"),
         admission: convoke_core::Admission(1),
-        listed: 1,
-    });
+        listed: convoke_core::Instant::from_unix(std::time::Duration::from_secs(1)),
+    };
+    let page = AbsentList {
+        members: [absentee].into_iter().collect(),
+        overflow: None,
+    };
     let responses = [
         Response::Credentials {
             cluster,

@@ -96,7 +96,7 @@ impl Handle {
         if !removed.is_empty() {
             let absent = shared.command(Command::ListAbsent).await;
             let absent = absent.ok_or(ServiceError::Stopped)?;
-            removed.retain(|name| absent.get(name.id()).is_none());
+            removed.retain(|name| absent.members.get(name.id()).is_none());
         }
         let mut gone = Vec::new();
         if !files.is_empty() {

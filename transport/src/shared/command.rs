@@ -6,13 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use convoke_core::absentees::Absentees;
 use convoke_core::marker::Marker;
 use convoke_core::output::{ForceLeaveError, JoinError, Keys, LeaveError, TagsError};
 use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal, Seed};
-use convoke_core::{ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName, Target};
+use convoke_core::{
+    Acquaintance, ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName, Redial, Target,
+};
 use tokio::sync::oneshot;
 
-use crate::reaped::{Absentees, ReapedMember};
+use crate::storage::absent_file::AbsentList;
 use crate::storage::writer::StateWriter;
 use crate::view::Entries;
 use crate::view::serving::{KeyState, NotServing};
@@ -79,13 +82,14 @@ pub(crate) enum Command {
     /// The target has begun to answer, so a dial that waits for it need not wait for its next retransmission.
     Redial(Target),
     /// List the members that are not running.
-    ListAbsent(Reply<Absentees>),
+    ListAbsent(Reply<AbsentList>),
     /// The same without workers.
     ListAbsentVoters(Reply<Absentees>),
-    ListReaped(Reply<Vec<ReapedMember>>),
+    /// List the reaped members whose addresses are known, with the times of their reaping.
+    ListReaped(Reply<Vec<(Acquaintance, Instant, Redial)>>),
     /// Record the absent members that other nodes of this cluster reported, and reply with the full
     /// list.
-    LearnAbsent(ClusterId, Absentees, Reply<Absentees>),
+    LearnAbsent(ClusterId, AbsentList, Reply<AbsentList>),
     /// Start to gossip a marker, and reply with the time at which it was sent.
     SendMarker(Marker, Reply<Instant>),
     /// List the markers that have arrived for this measurement run, with their arrival times.

@@ -23,8 +23,9 @@ pub(super) fn outdated_delay(entries: usize) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use convoke_core::absentees::RECORDED_MAX;
+
     use super::*;
-    use crate::reaped::RECORDED_MAX;
 
     #[test]
     fn routine_changes_cost_less_than_200_megabytes_a_day_up_to_20_000_members() {

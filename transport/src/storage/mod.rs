@@ -4,6 +4,7 @@
 //! [`mod@file`] defines the format. The driver never waits for the disk, an incarnation is never
 //! reused after a crash, and a vote is sent only once it is durable.
 
+pub(crate) mod absent_file;
 pub(crate) mod cadence;
 pub(crate) mod checkpoint;
 mod damaged;
@@ -16,7 +17,6 @@ pub(crate) mod kv_notes;
 pub(crate) mod maintenance;
 pub(crate) mod missing_keys;
 pub(crate) mod neighbors;
-pub(crate) mod reaped;
 pub(crate) mod tags;
 mod whole_file;
 pub(crate) mod writer;

@@ -3,6 +3,7 @@
 use super::limits::{With, Without, assert_means, limit};
 use super::{World, group, ms, s, seeded};
 use convoke_core::Config;
+use convoke_core::absentees::Absentee;
 use convoke_core::config::{QuorumRule, SplitBrain};
 use convoke_core::sim::Health;
 
@@ -179,16 +180,23 @@ fn a_partition_of_three_days_heals_in_seconds_under_every_rule() {
         let mut world = seeded::new(seed);
         (world.config.quorum, world.config.split_brain) = setting;
         world.config.autoclean = Some(s(30));
+        world.run_for(s(3 * 86_400));
         world.grow(5);
         world.network.cut_into(&[group(0, 3), group(3, 5)]);
         world.run_for(s(90));
         for node in 0..5 {
             world.tell(node, |engine, now| {
-                let reaped: Vec<_> = engine.reaped(now).map(|(it, _)| it.name.id()).collect();
-                for id in reaped {
-                    engine.set_reaped_ago(now, id, s(3 * 86_400));
-                }
+                let aged = engine.reaped_record().0.iter().map(|it| Absentee {
+                    listed: now.before(s(3 * 86_400)),
+                    ..it.clone()
+                });
+                engine.restore_reaped(now, aged.collect(), None);
             });
+        }
+        if setting == (QuorumRule::Majority, SplitBrain::Off) {
+            let reaped = world.nodes[0].engine().reaped(world.now);
+            let redials: Vec<_> = reaped.map(|(_, redial)| redial).collect();
+            assert_eq!(redials, [convoke_core::Redial::Rarely; 2]);
         }
         world.run_for(s(40));
         world.network.mend();

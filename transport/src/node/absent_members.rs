@@ -3,21 +3,22 @@
 //! A node fetches the record when it joins or rejoins a cluster, when it gains quorum, and once an
 //! hour. It asks two members: a random one, and the longest-running one, which has seen the most.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use convoke_core::NodeName;
+use convoke_core::{Incarnation, NodeName, Redial, absentees};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Node;
-use crate::reaped::{Absentees, ReapedMember};
 use crate::rpc::{Answer, RpcClient};
 use crate::runtime::random;
 use crate::security::Secrets;
 use crate::shared::Shared;
 use crate::shared::command::{Command, Reply};
 use crate::shared::input::Input;
+use crate::storage::absent_file::AbsentList;
 use crate::view::publish::Published;
 use crate::view::{MemberView, View};
 
@@ -34,13 +35,29 @@ const SOURCES: usize = 2;
 /// Maximum number of members asked in one fetch. If a member gives no list, the next one is asked.
 const ASKED_MAX: usize = 4;
 
+/// A member that autoclean has reaped, from [`Node::reaped_members`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReapedMember {
+    /// The member's name.
+    pub name: NodeName,
+    /// Its last gossip address.
+    pub address: SocketAddr,
+    /// Its last incarnation.
+    pub incarnation: Incarnation,
+    /// When it was reaped, to the second.
+    pub at: SystemTime,
+    /// How often this node still dials it.
+    pub redial: Redial,
+}
+
 impl Node {
     /// The members known to this node that are not running and were not removed, sorted by name. Unlike
     /// a [`View`], this includes reaped members. Empty once the node has stopped. Cancel safe.
     #[doc(hidden)]
     pub async fn absent_members(&self) -> Vec<NodeName> {
         let absent = self.command(Command::ListAbsent).await.unwrap_or_default();
-        absent.names()
+        absent.members.names()
     }
 
     /// As [`Node::absent_members`]. But once this node has seen a worker, it lists only the members that
@@ -54,7 +71,16 @@ impl Node {
     /// The members that this node has reaped, and that have neither returned nor been removed, sorted by
     /// name. It keeps the last 4,096, also across a restart. Empty once the node has stopped. Cancel safe.
     pub async fn reaped_members(&self) -> Vec<ReapedMember> {
-        self.command(Command::ListReaped).await.unwrap_or_default()
+        let mut reaped = self.command(Command::ListReaped).await.unwrap_or_default();
+        reaped.sort_by(|a, b| a.0.name.cmp(&b.0.name));
+        let described = reaped.into_iter().map(|(entry, at, redial)| ReapedMember {
+            name: entry.name,
+            address: entry.address,
+            incarnation: entry.standing.life.incarnation,
+            at: SystemTime::UNIX_EPOCH + Duration::from_secs(absentees::seconds(at)),
+            redial,
+        });
+        described.collect()
     }
 }
 
@@ -102,8 +128,11 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
 
 /// Returns `None` if the fetch has to be repeated.
 async fn fetch(shared: &Arc<Shared>, view: &View) -> Option<()> {
-    let known = ask_driver(shared, Command::ListAbsent).await?.digest();
-    let (rpc, mut theirs) = (RpcClient::new(shared.clone()), Absentees::default());
+    let known = ask_driver(shared, Command::ListAbsent)
+        .await?
+        .members
+        .digest();
+    let (rpc, mut theirs) = (RpcClient::new(shared.clone()), AbsentList::default());
     let (mut lists, mut failures) = (0, 0);
     for member in sources(view) {
         match rpc.absent(view, member, known, REQUEST_TIMEOUT).await {
@@ -135,8 +164,8 @@ fn sources(view: &View) -> Vec<&MemberView> {
 
 async fn ask_driver(
     shared: &Shared,
-    command: impl FnOnce(Reply<Absentees>) -> Command,
-) -> Option<Absentees> {
+    command: impl FnOnce(Reply<AbsentList>) -> Command,
+) -> Option<AbsentList> {
     let (reply, list) = oneshot::channel();
     shared.submit(Input::Command(command(reply))).await;
     list.await.ok()

@@ -9,10 +9,10 @@ use super::RpcClient;
 use super::client::malformed;
 use super::wire::{MESSAGE_BYTES_MAX, Request, Response};
 use crate::error::RpcError;
-use crate::reaped::Absentees;
 use crate::shared::Shared;
 use crate::shared::command::Command;
 use crate::shared::input::Input;
+use crate::storage::absent_file::AbsentList;
 use crate::view::{MemberView, View};
 
 /// Room for the entries of a page.
@@ -25,7 +25,7 @@ const PAGES_MAX: usize = 1024;
 /// A member's response to the request.
 pub(crate) enum Answer {
     /// The member's list. It is sent empty if the caller already has the same list.
-    Listed(Absentees),
+    Listed(AbsentList),
     /// The member does not list the caller as running.
     NotAMember,
 }
@@ -40,9 +40,9 @@ impl RpcClient {
         known: u64,
         limit: Duration,
     ) -> Result<Answer, RpcError> {
-        let mut all = Absentees::default();
+        let mut all = AbsentList::default();
         for _ in 0..PAGES_MAX {
-            let after = all.iter().last().map(|it| it.name.id());
+            let after = all.members.iter().last().map(|it| it.name.id());
             let request = Request::Absent { known, after };
             match self.ask(view, member, &request, limit).await? {
                 Response::Absent { page: None, .. } => return Ok(Answer::NotAMember),
@@ -77,15 +77,15 @@ pub(super) async fn page(
         let command = Command::ListAbsent(reply);
         shared.submit(Input::Command(command)).await;
         let mut list = list.await.ok()?;
-        let is_known = list.digest() == known;
-        list.retain(|id| !is_known && Some(id) > after);
+        let is_known = list.members.digest() == known;
+        list.members.retain(|id| !is_known && Some(id) > after);
         let mut bytes = 0;
-        let next = list.iter().find(|it| {
+        let next = list.members.iter().find(|it| {
             bytes += it.name.as_str().len() + ENTRY_BYTES;
             bytes > PAGE_BYTES
         });
         if let Some(next) = next.map(|it| it.name.id()) {
-            list.retain(|id| id < next);
+            list.members.retain(|id| id < next);
             has_more = true;
         }
         page = Some(list);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use convoke_core::ClusterId;
+use convoke_core::absentees::Absentees;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -14,7 +15,6 @@ use super::health::{DataFile, DiskHealth};
 use super::writer::{RETRY_INTERVAL, attempt};
 use super::{damaged, data_dir, whole_file};
 use crate::error::StoreError;
-use crate::reaped::Absentees;
 use crate::runtime::tasks::Tasks;
 use crate::warning::Warning;
 
@@ -22,14 +22,30 @@ const FILE: &str = DataFile::Absent.name();
 /// A full record takes less than 2 MiB.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
+/// Absent members, as they are stored and sent by RPC.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct AbsentList {
+    pub(crate) members: Absentees,
+    /// Set if a full record dropped members. The value is the fingerprint of the secret that those
+    /// members may hold, and has no meaning once that secret is retired.
+    pub(crate) overflow: Option<String>,
+}
+
+impl AbsentList {
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.members.merge(other.members);
+        self.overflow = other.overflow.or(self.overflow.take());
+    }
+}
+
 /// The content of the file.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct StoredAbsentees {
     cluster_id: String,
-    absent: Absentees,
+    absent: AbsentList,
     /// The members that may vote, in a cluster with workers. Absent in a file from before 0.1.7.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    voters: Option<Absentees>,
+    voters: Option<AbsentList>,
 }
 
 impl StoredAbsentees {
@@ -49,9 +65,9 @@ impl StoredAbsentees {
     }
 
     /// The reaped members and those that may vote, unless they belong to another cluster.
-    pub(crate) fn of(self, cluster: ClusterId) -> (Absentees, Option<Absentees>) {
+    pub(crate) fn of(self, cluster: ClusterId) -> (AbsentList, Option<Absentees>) {
         if self.cluster_id == cluster.to_string() {
-            (self.absent, self.voters)
+            (self.absent, self.voters.map(|it| it.members))
         } else {
             Default::default()
         }
@@ -59,12 +75,12 @@ impl StoredAbsentees {
 }
 
 /// Writes the newest record in the background. Records are numbered from 1.
-pub(crate) struct ReapedWriter {
+pub(crate) struct AbsentWriter {
     newest: watch::Sender<(u64, Arc<StoredAbsentees>)>,
     attempted: watch::Receiver<u64>,
 }
 
-impl ReapedWriter {
+impl AbsentWriter {
     pub(crate) fn start(dir: PathBuf, tasks: &Tasks, health: DiskHealth) -> Self {
         let (newest, records) = watch::channel(Default::default());
         let (progress, attempted) = watch::channel(0);
@@ -75,11 +91,14 @@ impl ReapedWriter {
         Self { newest, attempted }
     }
 
-    pub(crate) fn write(&self, cluster: ClusterId, absent: Absentees, voters: Option<Absentees>) {
+    pub(crate) fn write(&self, cluster: ClusterId, absent: AbsentList, voters: Option<Absentees>) {
         let record = Arc::new(StoredAbsentees {
             cluster_id: cluster.to_string(),
             absent,
-            voters,
+            voters: voters.map(|members| AbsentList {
+                members,
+                overflow: None,
+            }),
         });
         self.newest
             .send_modify(|newest| *newest = (newest.0 + 1, record));

@@ -1,0 +1,148 @@
+//! Decides when the engine's record of reaped members is written, and marks a record that has overflowed.
+
+use convoke_core::absentees::{Absentees, RECORDED_MAX};
+use convoke_core::voting::{Removal, Seed};
+use convoke_core::{ClusterId, Engine, Instant, Member, NodeId, NodeName};
+
+use super::Driver;
+use super::replies::answer;
+use crate::shared::command::{AbsentSeeds, Reply};
+use crate::storage::absent_file::{AbsentList, AbsentWriter};
+use crate::storage::cadence;
+
+/// The state of `absent.json`.
+pub(crate) struct AbsentRecord {
+    /// `None` without a data directory.
+    writer: Option<AbsentWriter>,
+    /// [`AbsentList::overflow`], and the cluster that it is about.
+    overflow: Option<(ClusterId, String)>,
+    /// The earliest time to write a change that a restarted node would learn again from other members.
+    routine: Instant,
+    /// The earliest time to write any other change.
+    urgent: Instant,
+    pub(super) due: Option<Instant>,
+}
+
+impl AbsentRecord {
+    /// Gives the stored record to the engine.
+    pub(crate) fn restore(
+        engine: &mut Engine,
+        now: Instant,
+        (stored, voters): (AbsentList, Option<Absentees>),
+        writer: Option<AbsentWriter>,
+    ) -> Self {
+        let routine = now + (cadence::routine_delay(stored.members.count()) - cadence::DELAY_MIN);
+        engine.restore_reaped(now, stored.members, voters);
+        Self {
+            writer,
+            overflow: stored.overflow.map(|it| (engine.membership().cluster, it)),
+            routine,
+            urgent: now,
+            due: None,
+        }
+    }
+
+    fn schedule(&mut self, is_urgent: bool) {
+        let due = if is_urgent { self.urgent } else { self.routine };
+        self.due = Some(self.due.map_or(due, |earlier| earlier.min(due)));
+    }
+}
+
+impl Driver {
+    pub(super) fn on_reaped_changed(&mut self, is_urgent: bool, is_full: bool) {
+        self.absent.schedule(is_urgent);
+        if is_full
+            && let Some(secret) = self.shared.credential_store.status().secrets.first()
+            && self.mark_overflow(secret)
+        {
+            tracing::warn!(node = %self.shared.name(), "more than {RECORDED_MAX} members are absent, so a secret rotation cannot name them all: force-leave members that are gone for good");
+        }
+    }
+
+    /// Returns whether the mark is new.
+    fn mark_overflow(&mut self, secret: &str) -> bool {
+        let mark = Some((self.engine.membership().cluster, secret.to_owned()));
+        let is_new = std::mem::replace(&mut self.absent.overflow, mark) != self.absent.overflow;
+        if is_new {
+            self.absent.schedule(true);
+        }
+        is_new
+    }
+
+    /// Adds the mark of an overflow, unless its secret is retired or its cluster was left.
+    pub(super) fn absent_list(&self, members: Absentees) -> AbsentList {
+        let overflow = self.absent.overflow.clone().filter(|(cluster, secret)| {
+            *cluster == self.engine.membership().cluster && self.accepts(secret)
+        });
+        let overflow = overflow.map(|(_, secret)| secret);
+        AbsentList { members, overflow }
+    }
+
+    fn accepts(&self, secret: &String) -> bool {
+        let status = self.shared.credential_store.status();
+        status.secrets.contains(secret)
+    }
+
+    /// Records what other members of `cluster` have listed, and returns the union.
+    pub(super) fn learn_absent(&mut self, cluster: ClusterId, theirs: AbsentList) -> AbsentList {
+        if cluster == self.engine.membership().cluster {
+            self.engine.learn_absentees(theirs.members);
+            if let Some(secret) = theirs.overflow.filter(|it| self.accepts(it)) {
+                self.mark_overflow(&secret);
+            }
+        }
+        self.absent_list(self.engine.absentees())
+    }
+
+    pub(super) fn write_absent(&mut self, now: Instant) {
+        let (members, voters) = self.engine.reaped_record();
+        self.absent.due = None;
+        self.absent.routine = now + cadence::routine_delay(members.count());
+        self.absent.urgent = now + cadence::DELAY_MIN;
+        if let Some(writer) = &self.absent.writer {
+            let cluster = self.engine.membership().cluster;
+            writer.write(cluster, self.absent_list(members.clone()), voters.cloned());
+        }
+    }
+
+    /// Writes any change at once, and then replies.
+    pub(super) fn flush_absent(&mut self, now: Instant, reply: Reply<()>) {
+        if self.absent.due.is_some() {
+            self.write_absent(now);
+        }
+        let Some(attempted) = self.absent.writer.as_ref().map(AbsentWriter::attempted) else {
+            return answer(reply, ());
+        };
+        self.shared.tasks.spawn(async move {
+            attempted.await;
+            answer(reply, ());
+        });
+    }
+}
+
+/// Sorts out those of these seeds that are not running, by name where that is known.
+pub(super) fn missing_seeds(engine: &Engine, seeds: Vec<(Seed, Option<NodeId>)>) -> AbsentSeeds {
+    let (known, tombstones) = (engine.acquaintances(), engine.tombstones());
+    let mut absent = AbsentSeeds::default();
+    for (seed, id) in seeds {
+        let former = known.iter().find(|it| match id {
+            Some(id) => it.name.id() == id,
+            None => seed == Seed::Address(it.address),
+        });
+        let name = former.map(|former| &former.name);
+        let group = match (name, id.or(name.map(NodeName::id))) {
+            (_, Some(id)) if is_running(engine, id) => continue,
+            (Some(name), _) if engine.removal(name) == Removal::Done => &mut absent.removed,
+            (None, Some(id)) if tombstones.iter().any(|it| it.0 == id) => &mut absent.removed,
+            // A tombstone has no address, so any of them may be this seed's.
+            (None, None) if !tombstones.is_empty() => &mut absent.unidentified,
+            _ => &mut absent.missing,
+        };
+        group.insert(name.cloned().map_or(seed, Seed::Name));
+    }
+    absent
+}
+
+fn is_running(engine: &Engine, id: NodeId) -> bool {
+    engine.member(id).is_some_and(Member::is_present)
+}
