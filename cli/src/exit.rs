@@ -42,6 +42,8 @@ pub(crate) struct Exit {
     /// If this error is an API response, the last part of its RFC 9457 problem type, such as `malformed`.
     /// `permission-denied` is for a local node that this user may not reach.
     pub(crate) problem: Option<String>,
+    /// The `cause` of that response.
+    pub(crate) cause: Option<Box<str>>,
 }
 
 impl Exit {
@@ -50,6 +52,7 @@ impl Exit {
             code,
             message: message.into(),
             problem: None,
+            cause: None,
         }
     }
 

@@ -165,6 +165,7 @@ pub mod release;
 pub mod remedy;
 mod retraction;
 mod roll_call;
+mod seed;
 #[doc(hidden)]
 pub mod services;
 #[doc(hidden)]
@@ -193,6 +194,7 @@ pub use message::{ClusterId, Contact, Packet};
 pub use name::{Host, NodeId, NodeName};
 pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};
 pub use reconnect::Redial;
+pub use seed::{Seed, SeedError};
 #[doc(hidden)]
 pub use sizes::ALL_TO_ALL_MAX;
 pub use stats::Stats;

@@ -20,10 +20,12 @@ pub(crate) fn defect(error: &CertificateError) -> Option<&'static str> {
             "has the wrong extended key usage: servers need serverAuth, clients clientAuth"
         }
         // rustls has no variants for these errors of webpki.
-        E::Other(other) if other.to_string().contains("CaUsedAsEndEntity") => {
+        E::Other(other) if other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity) => {
             "is a CA certificate: issue one with basicConstraints CA:FALSE"
         }
-        E::Other(other) if other.to_string().contains("UnsupportedCertVersion") => {
+        E::Other(other)
+            if other.0.downcast_ref() == Some(&webpki::Error::UnsupportedCertVersion) =>
+        {
             "is not X.509 version 3: issue one with a subjectAltName extension"
         }
         _ => return None,

@@ -79,11 +79,11 @@ mod me;
 #[cfg(feature = "pem")]
 #[doc(hidden)]
 pub mod pem;
-mod seed;
 mod static_list;
 mod strategy;
 mod watch;
 
+pub use convoke_core::{Seed, SeedError};
 #[cfg(feature = "dns")]
 pub use dns::{Dns, DnsError, DnsOptions, DnsOptionsError, DnsRecord};
 pub use manual::Manual;
@@ -95,7 +95,6 @@ pub use mcast::{
     BeaconKey, Iface, IfaceError, Mcast, McastError, McastOptions, McastOptionsError, PORTS_MAX,
 };
 pub use me::Me;
-pub use seed::{Seed, SeedError};
 pub use static_list::Static;
 pub use strategy::{BoxFuture, DiscoverError, Strategy};
 pub use watch::{

@@ -1,6 +1,6 @@
 //! The strategy that finds nothing, for clusters that operators join by hand.
 
-use crate::seed::Seed;
+use crate::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
 /// A strategy that finds no seeds, for clusters whose nodes are joined explicitly.

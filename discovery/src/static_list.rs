@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use arc_swap::ArcSwap;
 
-use crate::seed::Seed;
+use crate::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
 /// A strategy that returns a fixed list of seeds. The list may be partial and may include the local

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use convoke_core::NodeName;
 
-use crate::seed::Seed;
+use crate::Seed;
 
 /// The boxed future that [`Strategy`] methods return, which keeps the trait usable as
 /// `dyn Strategy`.

@@ -157,21 +157,24 @@ impl Options {
     }
 
     pub(crate) fn address_policy(&self) -> Policy {
-        let seeds = match &self.bootstrap {
-            Bootstrap::Seeds(seeds) => &seeds[..],
-            _ => &[],
-        };
+        let seeds = self.bootstrap.seeds();
+        let domains = self.bootstrap.hosts();
         // Any other seed is sure to mean its host, so the words must not compete with it.
-        let has_only_words = seeds.iter().all(|seed| match seed {
-            Seed::Name(name) => name.host() == LOOPBACK || *name == self.name,
-            _ => false,
+        let has_only_words = domains.is_empty()
+            && seeds.iter().all(|seed| match seed {
+                Seed::Name(name) => name.host() == LOOPBACK || *name == self.name,
+                Seed::Address(_) => false,
+            });
+        let hosts = seeds.iter().map(|seed| match seed {
+            Seed::Name(name) if has_only_words => self.host_of_seed(name),
+            Seed::Name(name) => name.host(),
+            Seed::Address(address) => Host::Ip(address.ip()),
         });
-        let hosts = seeds.iter().filter_map(|seed| match seed {
-            Seed::Name(name) if has_only_words => Some(self.host_of_seed(name)),
-            Seed::Name(name) => Some(name.host()),
-            Seed::Address(address) => Some(Host::Ip(address.ip())),
-            _ => None,
-        });
+        let hosts = hosts.chain(
+            domains
+                .iter()
+                .map(|(domain, _)| Host::Domain(domain.clone())),
+        );
         let policy = Policy {
             name: self.name.clone(),
             listen: self.listen.map(|listen| listen.ip()).or(self.listen_ip),

@@ -57,6 +57,16 @@ const OF_FILES: [(Errno, Shortage); 10] = [
     (Errno::NODEV, Shortage::Volume),
 ];
 
+/// The kinds that identify a shortage without its number.
+const KINDS: [io::ErrorKind; 6] = [
+    io::ErrorKind::OutOfMemory,
+    io::ErrorKind::WouldBlock,
+    io::ErrorKind::StorageFull,
+    io::ErrorKind::QuotaExceeded,
+    io::ErrorKind::StaleNetworkFileHandle,
+    io::ErrorKind::NotConnected,
+];
+
 impl Shortage {
     /// The shortage behind the error of any operation. No network error is one.
     pub fn of(error: &io::Error) -> Option<Self> {
@@ -81,32 +91,13 @@ impl Shortage {
     }
 }
 
-/// The error of a possible shortage that a message quotes, with its number. This is the only search of a
-/// text for one. It serves the public variants that keep their cause as text.
-pub(crate) fn quoted_in(message: &str) -> Option<io::Error> {
-    let rows = OF_ANY.iter().chain(&OF_FILES);
-    let mut errors = rows.map(|&(number, _)| io::Error::from(number));
-    errors.find(|error| message.contains(&error.to_string()))
-}
-
-/// The remedy for a failed lookup whose `cause` is a shortage, and otherwise `usual`.
-pub(crate) fn lookup_remedy_or<'a>(cause: &str, usual: &'a str) -> &'a str {
-    let shortage = quoted_in(cause).as_ref().and_then(Shortage::of);
-    shortage.map_or(usual, |shortage| shortage.remedy())
-}
-
 fn find(table: &[(Errno, Shortage)], error: &io::Error) -> Option<Shortage> {
-    let number = match Errno::from_io_error(error) {
-        Some(number) => number,
-        // A library that adds a path to an error, as tempfile does, keeps the number only in the text.
-        None => {
-            let quoted = quoted_in(&error.get_ref()?.to_string())?;
-            // With another kind, the text is part of the path.
-            let is_cause = [quoted.kind(), io::ErrorKind::Other].contains(&error.kind());
-            Errno::from_io_error(&quoted).filter(|_| is_cause)?
-        }
+    let is_cause = |number: Errno| match Errno::from_io_error(error) {
+        Some(own) => own == number,
+        // An error that was given more context has lost its number, but not its kind.
+        None => KINDS.contains(&error.kind()) && error.kind() == number.kind(),
     };
-    let row = table.iter().find(|(listed, _)| *listed == number);
+    let row = table.iter().find(|&&(number, _)| is_cause(number));
     row.map(|&(_, shortage)| shortage)
 }
 
@@ -139,9 +130,16 @@ mod tests {
 
     #[test]
     fn an_error_keeps_its_meaning_inside_another() {
-        for number in 1..=130 {
-            let error = io::Error::from_raw_os_error(number);
-            let outer = io::Error::other(format!("{error} at path /Too many open files"));
+        for number in [
+            Errno::NOMEM,
+            Errno::AGAIN,
+            Errno::NOSPC,
+            Errno::DQUOT,
+            Errno::STALE,
+            Errno::NOENT,
+        ] {
+            let error = io::Error::from(number);
+            let outer = io::Error::new(error.kind(), "at path /Too many open files");
             assert_eq!(Shortage::of(&outer), Shortage::of(&error), "{error}");
             assert_eq!(
                 Shortage::of_file(&outer),

@@ -10,7 +10,7 @@ use crate::args::{ConfigCommand, StartArgs};
 use crate::config::{self, ConfigError, Effective, Problem, Sources};
 use crate::exit::Exit;
 use crate::host::environment::Environment;
-use crate::host::logging::print_error;
+use crate::host::logging::{print_error, print_warning};
 use crate::host::paths::Places;
 
 pub(super) fn run(command: &ConfigCommand, out: &mut dyn Write) -> anyhow::Result<()> {
@@ -63,7 +63,7 @@ fn check(effective: &Effective, default_secret: Option<&Path>) -> Result<(), Exi
 }
 
 fn warn(warning: &Problem) {
-    print_error(&format!("convoke: warning: {warning}\n"));
+    print_warning(&format!("convoke: warning: {warning}\n"));
 }
 
 /// The report goes to stderr, so that stdout can be redirected to a file.

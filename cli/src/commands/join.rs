@@ -5,14 +5,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use convoke::diagnose::Check;
-use convoke_core::output::KEYS_AT_RISK;
 use futures_util::future::maybe_done;
 use tokio::time::{sleep, timeout};
 
 use super::diagnose;
 use crate::client::Client;
 use crate::exit::{Code, Exit, problem};
-use crate::host::logging::print_error;
+use crate::host::logging::print_warning;
 use crate::model::diagnosis::Diagnosis;
 use crate::model::{Done, NodeRequest, Status};
 use crate::text::target::Target;
@@ -107,7 +106,7 @@ async fn join_any(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
             Ok(done) if done.changed => return Ok(done),
             Ok(done) => unchanged = Some(done),
             Err(error) if is_failed_attempt(&error) => {
-                print_error(&format!("convoke: cannot join {target}: {error}\n"));
+                print_warning(&format!("convoke: cannot join {target}: {error}\n"));
                 failed = true;
             }
             Err(error) => return Err(error),
@@ -134,8 +133,12 @@ async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
 /// Whether to try the next target. A target that has admitted this node, is already in its cluster or has
 /// to join it ends the search, because a later target could be in another cluster.
 fn is_failed_attempt(error: &anyhow::Error) -> bool {
-    // The refusal that protects the keys has the same problem type as the others.
-    refusal(error).is_some_and(|exit| !exit.message.contains(KEYS_AT_RISK))
+    // A refusal without a cause may be the one that protects the keys.
+    let protects_keys = |exit: &Exit| {
+        problem(error) == Some("refused")
+            && matches!(exit.cause.as_deref(), None | Some("keys_at_risk"))
+    };
+    refusal(error).is_some_and(|exit| !protects_keys(exit))
         && !has_taken_effect(error)
         && !is_already_member(error)
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use convoke::Maintenance;
 
-use super::{Wanted, config, report};
+use super::{Wanted, config, report_problem};
 use crate::args::{MaintenanceCommand, StartArgs, StoppedNodeArgs};
 use crate::client::{self, Client};
 use crate::exit::{Code, Exit};
@@ -77,7 +77,7 @@ async fn set_running(
         return Ok(writeln!(out, "{name} is in service.")?);
     };
     if !state.last_tags.is_empty() {
-        report(&format!(
+        report_problem(&format!(
             "warning: no other running member has {}: `convoke maintenance disable` puts {name} back \
              into service",
             state.last_tags.join(", ")

@@ -323,13 +323,7 @@ impl Settings {
                 Bootstrap::JoinOnly
             }
             (Some(nodes), _) => Bootstrap::Expect(nodes),
-            (None, Discovery::Static) => Bootstrap::Seeds(
-                self.cluster
-                    .seeds
-                    .iter()
-                    .map(Target::bootstrap_seed)
-                    .collect(),
-            ),
+            (None, Discovery::Static) => convoke::seeds::bootstrap(&self.cluster.seeds),
             (None, _) if self.cluster.founder != Founder::Any => Bootstrap::Founder,
             (None, _) => Bootstrap::Alone,
         }

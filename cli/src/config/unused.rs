@@ -1,6 +1,5 @@
 //! Warnings about keys that are set but have no effect, given the other settings.
 
-use convoke::Bootstrap;
 use convoke_core::ALL_TO_ALL_MAX;
 use convoke_core::config::QuorumRule;
 
@@ -34,7 +33,8 @@ fn lone_seed_without_autoheal(effective: &Effective) -> Option<Problem> {
                    data directory: list three seeds, or set cluster.founder = \"none\" once the \
                    cluster has formed";
     let settings = &effective.settings;
-    let is_lone_seed = matches!(settings.bootstrap(), Bootstrap::Seeds(seeds) if seeds.len() == 1);
+    let bootstrap = settings.bootstrap();
+    let is_lone_seed = bootstrap.seeds().len() + bootstrap.hosts().len() == 1;
     (is_lone_seed && settings.cluster.voter && !settings.engine.autoheal)
         .then(|| Problem::of_key(effective.origin(PATH), PATH, message.to_owned()))
 }

@@ -24,6 +24,10 @@ pub(crate) struct Problem {
     pub(crate) status: u16,
     /// What went wrong with this request, and what to do.
     pub(crate) detail: String,
+    /// Why a join was `refused`: `keys_at_risk`, `name_in_use`, `other_cluster_name`, `removed`, `busy`, `full`,
+    /// `withdrawn`, `down` or `old_release`. Later releases may add others.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cause: Option<Box<str>>,
 }
 
 impl Problem {
@@ -34,6 +38,7 @@ impl Problem {
             title: slug.replace('-', " "),
             status: status.as_u16(),
             detail: escape::message(&detail.into()),
+            cause: None,
         }
     }
 

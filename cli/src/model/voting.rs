@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use convoke::diagnose::DIFFERENT_SECRET;
+use convoke::failure::Cause;
 use convoke::{NoQuorum, Uncertainty, View};
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
@@ -37,6 +37,36 @@ pub(crate) struct SeedFailure {
     pub(crate) seed: String,
     /// Names the seed, and may quote the peer.
     pub(crate) reason: String,
+    /// `unresolved`, `unreachable`, `busy`, `other_secret`, `credentials`, `other_node`, `other_cluster_name`,
+    /// `refused`, `same_name` or `myself`. Later releases may add others.
+    #[serde(default)]
+    pub(crate) cause: String,
+}
+
+impl SeedFailure {
+    /// Without a `cause`, the seed did not resolve.
+    pub(crate) fn new(seed: String, reason: String, cause: Option<&Cause>) -> Self {
+        let cause = cause.map_or("unresolved", word).to_owned();
+        Self {
+            seed,
+            reason,
+            cause,
+        }
+    }
+}
+
+fn word(cause: &Cause) -> &'static str {
+    match cause {
+        Cause::Unreachable => "unreachable",
+        Cause::Busy => "busy",
+        Cause::OtherSecret => "other_secret",
+        Cause::Credentials => "credentials",
+        Cause::OtherNode { .. } => "other_node",
+        Cause::OtherClusterName => "other_cluster_name",
+        Cause::Refused => "refused",
+        Cause::SameName => "same_name",
+        Cause::Myself => "myself",
+    }
 }
 
 /// A condition that breaks a guarantee.
@@ -77,7 +107,7 @@ impl Voting {
         let shown = self.seed_failures.iter().take(SEEDS_SHOWN_MAX);
         let mut is_secret_explained = false;
         let line = move |failure: &SeedFailure| {
-            let is_secret = failure.reason.contains(DIFFERENT_SECRET);
+            let is_secret = failure.cause == word(&Cause::OtherSecret);
             if is_secret && std::mem::replace(&mut is_secret_explained, true) {
                 return format!(
                     "cannot join seed: {} has another secret too",
@@ -122,6 +152,7 @@ mod tests {
     fn seed_failures_are_escaped_and_limited() {
         let failure = SeedFailure {
             seed: "a@h".into(),
+            cause: "refused".into(),
             reason: "\"zürich\"\x1b[2J\n\u{202e}".into(),
         };
         let voting = Voting {
@@ -131,5 +162,25 @@ mod tests {
         let lines: Vec<_> = voting.seed_lines().collect();
         assert_eq!(lines[0], r#"cannot join seed: "zürich"\u{1b}[2J\n\u{202e}"#);
         assert_eq!(lines[SEEDS_SHOWN_MAX..], ["and 2 more"]);
+    }
+
+    #[test]
+    fn another_secret_is_explained_once_whatever_the_words() {
+        let failure = |seed: &str, cause| {
+            SeedFailure::new(seed.into(), "a different secret".into(), Some(cause))
+        };
+        let causes = [
+            ("a", &Cause::OtherSecret),
+            ("b", &Cause::Refused),
+            ("c", &Cause::OtherSecret),
+        ];
+        let voting = Voting {
+            seed_failures: causes.map(|(seed, cause)| failure(seed, cause)).into(),
+            ..Voting::default()
+        };
+        let is_short = voting
+            .seed_lines()
+            .map(|it| it.ends_with("has another secret too"));
+        assert_eq!(is_short.collect::<Vec<_>>(), [false, false, true]);
     }
 }

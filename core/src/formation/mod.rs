@@ -289,7 +289,7 @@ impl Formation {
             awaits_seeds: seeds.are_awaited(cx, bootstrap.rivals_min(met))
                 || (bootstrap.awaits_silent_seeds(cx.config) && seeds.unheard().next().is_some()),
             awaits_probe: is_seed && cx.now < self.probe_due(cx),
-            awaits_dial: suffices && !bootstrap.seeds().is_empty() && cx.now < self.dial_due,
+            awaits_dial: suffices && bootstrap.listed() > 0 && cx.now < self.dial_due,
             has_peers: met > 1,
             is_join_only: *bootstrap == Bootstrap::JoinOnly,
             suffices,

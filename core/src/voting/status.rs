@@ -54,6 +54,8 @@ pub enum NoQuorum {
         needed: usize,
         /// The listed seeds that it has not met.
         seeds: Vec<Seed>,
+        /// The listed hosts at which no node is known, as `host:port`.
+        hosts: Vec<String>,
     },
     /// The node is new, and waits for discovery, or for the seeds at these addresses to say whether
     /// they have a cluster.
@@ -172,9 +174,9 @@ impl NoQuorum {
     /// `awaited`: why the node abstains from the first vote, if it does.
     pub(super) fn bootstrap(bootstrap: &Bootstrap, roster: &Roster, awaited: Option<Self>) -> Self {
         let is_met = |seed: &Seed| {
-            roster
-                .members()
-                .any(|(_, member)| member.is_present() && seed.is(&member.profile))
+            roster.members().any(|(_, member)| {
+                member.is_present() && seed.is(&member.profile.name, member.profile.address)
+            })
         };
         let seeds: Vec<_> = bootstrap
             .seeds()
@@ -182,23 +184,40 @@ impl NoQuorum {
             .filter(|seed| !is_met(seed))
             .cloned()
             .collect();
-        let met = match bootstrap.seeds().len() {
+        let met = match bootstrap.listed() {
             0 => roster.present() - roster.workers(),
-            listed => listed - seeds.len(),
+            _ => bootstrap.seeds().len() - seeds.len(),
         };
+        let hosts = bootstrap.hosts().iter();
+        let hosts = hosts.map(|(host, port)| format!("{host}:{port}")).collect();
         let needed = bootstrap.needed();
         match awaited {
             Some(Self::Removed) => Self::Removed,
             _ if *bootstrap == Bootstrap::JoinOnly => Self::JoinOnly,
             Some(awaited) if met >= needed => awaited,
-            _ => Self::Bootstrap { met, needed, seeds },
+            _ => Self::Bootstrap {
+                met,
+                needed,
+                seeds,
+                hosts,
+            },
         }
+    }
+
+    /// The seeds and hosts of the bootstrap condition that have not been met.
+    pub(crate) fn unmet(&self) -> Vec<String> {
+        let Self::Bootstrap { seeds, hosts, .. } = self else {
+            return Vec::new();
+        };
+        let seeds = seeds.iter().map(Seed::to_string);
+        seeds.chain(hosts.iter().cloned()).collect()
     }
 
     pub(crate) fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Bootstrap { met, needed, .. } if met >= needed => f.write_str("waiting for the vote on the first voter set"),
-            Self::Bootstrap { met, needed, seeds } => {
+            Self::Bootstrap { met, needed, .. } => {
+                let seeds = &self.unmet();
                 f.write_str("waiting to join a member that has quorum, or to meet ")?;
                 match seeds.is_empty() {
                     true => write!(f, "a majority of {} (met {met}, need {needed})", Setting("cluster.expect")),

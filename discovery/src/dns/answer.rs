@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::seed::Seed;
+use crate::Seed;
 
 /// Minimum cache time, so that passes in quick succession share one query.
 const TTL_MIN: Duration = Duration::from_secs(1);

@@ -22,7 +22,7 @@ use std::net::{IpAddr, SocketAddr};
 use arc_swap::ArcSwapOption;
 use tokio::time::Instant;
 
-use crate::seed::Seed;
+use crate::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 use answer::{Answer, Cache};
 pub use error::DnsError;

@@ -14,7 +14,7 @@ use super::error::DnsError;
 use super::hosts::Hosts;
 use super::options::{DnsOptions, DnsRecord};
 use super::resolver::Resolver;
-use crate::seed::Seed;
+use crate::Seed;
 use crate::{backoff, family};
 
 /// Maximum number of SRV targets resolved per pass, if the response lacks their addresses. If there

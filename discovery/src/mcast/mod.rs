@@ -41,8 +41,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 
+use crate::Seed;
 use crate::me::Me;
-use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 use beacon::Sealer;
 pub use beacon::{BeaconKey, fuzz_beacon};

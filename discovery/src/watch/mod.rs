@@ -20,8 +20,8 @@ use self::clock::Clock;
 use self::poller::Poller;
 use self::requests::{Request, Requests};
 use self::rest::{Rest, RestHandle};
+use crate::Seed;
 use crate::backoff;
-use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
 /// The maximum number of seeds that one pass proposes. If the strategy returns more, each pass

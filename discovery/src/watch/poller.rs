@@ -13,8 +13,8 @@ use super::mode::{Action, Input, Mode, Need, step};
 use super::requests::{Request, Requests};
 use super::rest::Rest;
 use super::{Clock, Counters, Found, Pass, Registration, SEEDS_MAX, Status, WatchOptions};
+use crate::Seed;
 use crate::backoff;
-use crate::seed::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
 
 /// Maximum number of seeds proposed concurrently. Each may wait for a DNS lookup.

@@ -5,9 +5,8 @@ use std::net::IpAddr;
 use convoke_core::NodeName;
 use thiserror::Error;
 
-use super::Interface;
+use super::{Interface, LookupError};
 use crate::setting_names::Setting;
-use crate::shortage::lookup_remedy_or;
 
 const ADVERTISE: Setting = Setting("node.advertise");
 const INTERFACE: Setting = Setting("node.interface");
@@ -23,7 +22,7 @@ pub enum AddressError {
         /// The node name.
         name: NodeName,
         /// The resolver's error.
-        cause: String,
+        cause: LookupError,
     },
     /// The host in the node name resolves only to other machines.
     #[error(
@@ -74,7 +73,7 @@ impl AddressError {
     }
 }
 
-fn lookup_remedy(cause: &str) -> String {
+fn lookup_remedy(cause: &LookupError) -> String {
     let usual = format!("add it to DNS or /etc/hosts, or set {INTERFACE}, {LISTEN} or {ADVERTISE}");
-    lookup_remedy_or(cause, &usual).to_owned()
+    cause.remedy_or(&usual).to_owned()
 }

@@ -19,5 +19,6 @@ pub(crate) use choice::{Choice, Policy, Source};
 pub use error::AddressError;
 pub(crate) use interfaces::Interfaces;
 pub use interfaces::{Interface, InterfaceError};
+pub use resolve::LookupError;
 pub(crate) use resolve::{lookup, lookup_host, serves_family};
 pub(crate) use tracker::{SLOW_EVERY, Tracker};

@@ -11,7 +11,7 @@ use super::advertised::name_conflict;
 use super::comparison::other_version;
 use super::findings::Findings;
 use super::handshake::{Handshake, try_handshake};
-use super::{Check, DIFFERENT_SECRET, Diagnosis, Outcome, hints, path};
+use super::{Check, Diagnosis, Outcome, hints, path};
 use crate::identity::{self, Identity};
 use crate::network::Network;
 use crate::peer::Peer;
@@ -245,14 +245,14 @@ impl Diagnoser<'_> {
                 let fingerprint = self.identity.fingerprint();
                 findings.bad(
                     Check::Secret,
-                    format!("the peer uses {DIFFERENT_SECRET} (local fingerprint {fingerprint})"),
+                    format!("the peer uses a different secret (local fingerprint {fingerprint})"),
                     "compare `convoke secret fingerprint` on both hosts, and copy the correct secret file to the other host (mode 0600): the current one, if the secret was rotated. A running agent reads it within 3 s",
                 );
             }
             Refused::Certificate(rejection) => {
                 findings.good(Check::Tls, "the peer is a Convoke node and responds over QUIC");
-                let found = words.strip_suffix(&rejection.fix()).unwrap_or(&words);
-                findings.bad(Check::Secret, found.trim_end_matches([':', ' ']), rejection.fix());
+                let found = errors::describe_defect(rejection, errors::is_ours(error));
+                findings.bad(Check::Secret, format!("{to} {found}"), rejection.fix());
             }
             Refused::Busy => findings.bad(Check::Tls, words, "try again; if the problem persists, check the load on the peer's host"),
             _ => findings.bad(Check::Tls, words, format!("check whether another program is using UDP port {} (`ss -ulpn` on that host), and compare `convoke --version` on both hosts", to.port())),

@@ -21,8 +21,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use convoke_core::NodeName;
 
 use crate::credentials::store::CredentialStore;
-#[doc(hidden)]
-pub use crate::identity::rejection::DIFFERENT_SECRET;
 use crate::options::Options;
 use crate::peer::Peer;
 use crate::port_map::PortMap;

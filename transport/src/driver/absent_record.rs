@@ -1,12 +1,11 @@
 //! Decides when the engine's record of reaped members is written, and marks a record that has overflowed.
 
 use convoke_core::absentees::{Absentees, RECORDED_MAX};
-use convoke_core::voting::{Removal, Seed};
-use convoke_core::{ClusterId, Engine, Instant, Member, NodeId, NodeName};
+use convoke_core::{ClusterId, Engine, Instant};
 
 use super::Driver;
 use super::replies::answer;
-use crate::shared::command::{AbsentSeeds, Reply};
+use crate::shared::command::Reply;
 use crate::storage::absent_file::{AbsentList, AbsentWriter};
 use crate::storage::cadence;
 
@@ -118,31 +117,4 @@ impl Driver {
             answer(reply, ());
         });
     }
-}
-
-/// Sorts out those of these seeds that are not running, by name where that is known.
-pub(super) fn missing_seeds(engine: &Engine, seeds: Vec<(Seed, Option<NodeId>)>) -> AbsentSeeds {
-    let (known, tombstones) = (engine.acquaintances(), engine.tombstones());
-    let mut absent = AbsentSeeds::default();
-    for (seed, id) in seeds {
-        let former = known.iter().find(|it| match id {
-            Some(id) => it.name.id() == id,
-            None => seed == Seed::Address(it.address),
-        });
-        let name = former.map(|former| &former.name);
-        let group = match (name, id.or(name.map(NodeName::id))) {
-            (_, Some(id)) if is_running(engine, id) => continue,
-            (Some(name), _) if engine.removal(name) == Removal::Done => &mut absent.removed,
-            (None, Some(id)) if tombstones.iter().any(|it| it.0 == id) => &mut absent.removed,
-            // A tombstone has no address, so any of them may be this seed's.
-            (None, None) if !tombstones.is_empty() => &mut absent.unidentified,
-            _ => &mut absent.missing,
-        };
-        group.insert(name.cloned().map_or(seed, Seed::Name));
-    }
-    absent
-}
-
-fn is_running(engine: &Engine, id: NodeId) -> bool {
-    engine.member(id).is_some_and(Member::is_present)
 }

@@ -3,7 +3,7 @@
 use convoke_core::voting::Removal;
 use convoke_core::{Instant, NodeName, SeedFault};
 
-use super::{Driver, absent_record};
+use super::Driver;
 use crate::driver::replies::answer;
 use crate::quic::address_of;
 use crate::shared::command::{Command, RemovalReply};
@@ -45,7 +45,7 @@ impl Driver {
                 answer(reply, ());
             }
             Command::SetBootstrap(bootstrap, reply) => {
-                self.bootstrap.set(bootstrap);
+                self.bootstrap = bootstrap;
                 self.update_bootstrap(now);
                 self.drain();
                 answer(reply, ());
@@ -89,8 +89,11 @@ impl Driver {
                 self.engine.set_version(now, &self.local_state.version());
             }
             Command::KeysStored(entries) => self.checkpointer.on_keys_stored(&self.engine, entries),
-            Command::ListMissing(seeds, reply) => {
-                answer(reply, absent_record::missing_seeds(&self.engine, seeds));
+            Command::ListFormer(reply) => {
+                answer(
+                    reply,
+                    (self.engine.acquaintances(), self.engine.tombstones()),
+                );
             }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {
@@ -116,7 +119,7 @@ impl Driver {
             Command::ListAbsent(reply) => answer(reply, self.absent_list(self.engine.absentees())),
             Command::ListAbsentVoters(reply) => answer(reply, self.engine.absent_voters()),
             Command::LearnAbsent(cluster, theirs, reply) => {
-                answer(reply, self.learn_absent(cluster, theirs))
+                answer(reply, self.learn_absent(cluster, theirs));
             }
             Command::SendMarker(marker, reply) => {
                 self.engine.send_marker(now, marker);

@@ -26,6 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::setting_names::Setting;
+use convoke_core::voting::Bootstrap;
 use convoke_core::{Engine, Instant};
 use futures_util::FutureExt;
 use tokio::sync::mpsc;
@@ -45,9 +46,8 @@ use crate::quic::datagrams::Datagrams;
 use crate::quic::dial::Dials;
 use crate::runtime::tasks::Failure;
 use crate::runtime::timer::Timer;
-use crate::seeds::bootstrap::BootstrapSeeds;
 use crate::seeds::dials::SeedDials;
-use crate::seeds::status::SeedTable;
+use crate::seeds::table::SeedTable;
 use crate::shared::Shared;
 use crate::shared::input::Input;
 use crate::storage::checkpoint::Checkpointer;
@@ -81,7 +81,8 @@ pub(crate) struct Driver {
     checker: Arc<PeerChecker>,
     observer: Observer,
     pub(crate) seeds: Arc<SeedTable>,
-    bootstrap: BootstrapSeeds,
+    /// As configured, with its seeds in the forms in which they are listed.
+    bootstrap: Bootstrap,
     publisher: Publisher,
     checkpointer: Checkpointer,
     absent: AbsentRecord,
@@ -122,7 +123,7 @@ impl Driver {
             dials: Dials::new(shared.clone(), checker.clone(), ports, engine.config()),
             seed_dials: SeedDials::default(),
             seeds: Arc::default(),
-            bootstrap: BootstrapSeeds::new(options.first_quorum()),
+            bootstrap: options.first_quorum(),
             caller: CallbackRunner::start(options.callbacks.clone(), shared.clone(), campaigns),
             replies: Replies::new(checkpointer.writer(), shared.tasks.clone()),
             swept: now,
@@ -319,9 +320,7 @@ impl Driver {
                 self.datagrams.open(&self.shared, link);
             }
             Input::Dialed { target, result } => self.on_dialed(now, &target, result),
-            Input::Unreachable { target, cause } => {
-                self.on_unreachable(now, &target, &cause);
-            }
+            Input::Unreachable { target, failure } => self.on_unreachable(now, &target, failure),
             Input::Severed { link, cause } => self.on_severed(now, &link, &cause),
             Input::PortClosed(contact) => self.engine.handle_refused(now, &contact),
             Input::CrashHint(contact) => self.engine.handle_crash_hint(now, &contact),

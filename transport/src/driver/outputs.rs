@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use convoke_core::message::Refusal;
 use convoke_core::output::{JoinError, Keys};
 use convoke_core::remedy::{self, Circumstances};
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
@@ -10,6 +11,7 @@ use super::Driver;
 use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
 use crate::driver::joining::is_request_of_join;
+use crate::failure::{Cause, Failure};
 use crate::quic::link::Close;
 use crate::seeds::dials::is_request_of_discovery;
 use crate::shared::input::Input;
@@ -60,7 +62,7 @@ impl Driver {
                 }
                 Output::StoreVotes(_) => self.checkpointer.store_votes(&mut self.engine, now),
                 Output::StoreReaped { is_urgent, is_full } => {
-                    self.on_reaped_changed(is_urgent, is_full)
+                    self.on_reaped_changed(is_urgent, is_full);
                 }
                 Output::HostCheck(suspect) => check_host(&self.shared, suspect),
                 Output::Marker(to, marker) => {
@@ -109,7 +111,7 @@ impl Driver {
         match &event {
             Event::MemberJoined(member) => {
                 self.seeds.joined(member);
-                if self.bootstrap.lists(member.address) {
+                if self.bootstrap.seeds().contains(&member.address.into()) {
                     self.update_bootstrap(now);
                 }
             }
@@ -214,12 +216,13 @@ impl Driver {
                 by_us: false,
                 refusal,
             } => {
-                let reason = format!("({}) refused this node: {refusal}", peer.name);
-                self.on_seed_failed(peer.address, &format!("{} {reason}", peer.address));
-                if matches!(refusal, convoke_core::message::Refusal::ClusterName { .. }) {
-                    self.seeds.mismatched(peer.address);
-                }
-                self.shared.log_limited(peer.address, || reason);
+                let words = format!("({}) refused this node: {refusal}", peer.name);
+                let cause = match refusal {
+                    Refusal::ClusterName { .. } => Cause::OtherClusterName,
+                    _ => Cause::Refused,
+                };
+                self.shared.log_limited(peer.address, || words.clone());
+                self.on_seed_failed(peer.address, Failure::new(peer.address, cause, words));
             }
         }
     }

@@ -7,13 +7,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use convoke_core::{
-    Class, Contact, Hazard, Instant, Member, NodeName, Packet, SeedFault, Target, Uncertainty,
-    codec,
+    Class, Contact, Instant, Member, NodeName, Packet, SeedFault, Target, Uncertainty, codec,
 };
 
 use super::Driver;
+use crate::failure::{Cause, Failure};
 use crate::quic::address_of;
-use crate::quic::attempt::DialError;
 use crate::quic::link::Link;
 use crate::setting_names::Setting;
 
@@ -86,15 +85,19 @@ impl Driver {
         &mut self,
         now: Instant,
         target: &Target,
-        result: Result<Arc<Link>, DialError>,
+        result: Result<Arc<Link>, Failure>,
     ) {
         let result = result.or_else(|error| self.replace_dial(now, target).ok_or(error));
         if !self.dials.end(target, result.as_ref().map_err(drop)) {
             return;
         }
         match result {
+            // Another process with this node's name ignores this node's packets.
             Ok(link) if link.contact().name == *self.shared.name() => {
-                self.on_same_name(now, target);
+                self.engine
+                    .handle_seed_fault(now, target, SeedFault::SameName);
+                let failure = Failure::new(address_of(target), Cause::SameName, "");
+                self.on_unreachable(now, target, failure);
             }
             Ok(link) => {
                 self.route_join(target, &link);
@@ -102,75 +105,61 @@ impl Driver {
                 self.report_detour(target, link.contact());
                 self.on_seed_answered(now, target, &link.contact().name);
             }
-            Err(error) => {
-                let cause = error.to_string();
-                let is_mismatch = matches!(error, DialError::Refused(SeedFault::Mismatch, _));
-                if let DialError::Refused(fault, _) = error {
-                    self.engine.handle_seed_fault(now, target, fault);
-                }
-                if let DialError::Myself(_) = error {
-                    self.on_seed_answered(now, target, &self.shared.name().clone());
-                    // The node is one of its seeds, under another address.
-                    let own = Target::Address(self.engine.profile().address);
-                    self.engine.propose(now, own);
-                    self.engine
-                        .handle_seed_fault(now, target, SeedFault::NoPeer);
-                } else if self.seeds.dialed(address_of(target), None) {
-                    self.log_lost_seed(address_of(target), &cause, is_mismatch);
-                }
-                self.on_unreachable(now, target, &cause);
-                if is_mismatch {
-                    self.seeds.mismatched(address_of(target));
-                }
+            Err(failure) => self.on_dial_failed(now, target, failure),
+        }
+    }
+
+    fn on_dial_failed(&mut self, now: Instant, target: &Target, failure: Failure) {
+        if failure.cause == Cause::Myself {
+            // The node is one of its seeds, under another address.
+            self.on_seed_answered(now, target, &self.shared.name().clone());
+            let own = Target::Address(self.engine.profile().address);
+            self.engine.propose(now, own);
+        } else if self.seeds.dialed(address_of(target), None) {
+            if failure.cause.is_mismatch() {
+                // This shares the rate limit of the handshake, which has usually just logged it.
+                self.shared
+                    .log_limited(failure.address, || failure.words.clone());
+            } else {
+                tracing::warn!(node = %self.shared.name(), "cannot reach seed: {failure}");
             }
         }
-    }
-
-    /// A mismatch shares the rate limit of the handshake, which has usually just logged it.
-    fn log_lost_seed(&self, address: SocketAddr, cause: &str, is_mismatch: bool) {
-        if is_mismatch && let Some(words) = cause.strip_prefix(&format!("{address} ")) {
-            self.shared.log_limited(address, || words.to_owned());
-        } else {
-            tracing::warn!(node = %self.shared.name(), "cannot reach seed: {cause}");
+        if let Some(fault) = failure.cause.fault() {
+            self.engine.handle_seed_fault(now, target, fault);
         }
+        self.on_unreachable(now, target, failure);
     }
 
-    pub(super) fn on_unreachable(&mut self, now: Instant, target: &Target, cause: &str) {
-        self.on_seed_failed(address_of(target), cause);
+    pub(super) fn on_unreachable(&mut self, now: Instant, target: &Target, failure: Failure) {
+        let reason = failure.to_string();
+        self.on_seed_failed(address_of(target), failure);
         self.forget_join_route(target);
-        self.engine.handle_unreachable(now, target, cause);
+        self.engine.handle_unreachable(now, target, &reason);
     }
 
-    pub(super) fn on_seed_failed(&mut self, address: SocketAddr, reason: &str) {
+    pub(super) fn on_seed_failed(&mut self, seed: SocketAddr, failure: Failure) {
         let is_present = |id| self.engine.member(id).is_some_and(Member::is_present);
-        self.seeds.failed(address, reason, is_present);
+        self.seeds.failed(seed, failure, is_present);
+    }
+
+    fn on_seed_answered(&mut self, now: Instant, target: &Target, name: &NodeName) {
+        let address = address_of(target);
+        if self.seeds.dialed(address, Some(name.id())) {
+            tracing::info!(node = %self.shared.name(), seed = %address, "seed is now reachable");
+        }
+        if self.bootstrap.seeds().contains(&address.into()) && self.seeds.identify(address, name) {
+            self.update_bootstrap(now);
+        }
     }
 
     pub(super) fn update_bootstrap(&mut self, now: Instant) {
         if self.engine.quorum_status().epoch().is_none() {
-            let bootstrap = self.bootstrap.named(|address| {
+            let bootstrap = self.seeds.name_seeds(self.bootstrap.clone(), |address| {
                 let mut members = self.engine.members().map(|(_, member)| member);
                 let found = members.find(|of| of.is_present() && of.profile.address == address);
                 Some(found?.profile.name.clone())
             });
             self.engine.set_bootstrap(now, bootstrap);
-        }
-    }
-
-    /// Another process with this node's name answered. It ignores this node's packets.
-    fn on_same_name(&mut self, now: Instant, target: &Target) {
-        let address = address_of(target);
-        self.engine
-            .handle_seed_fault(now, target, SeedFault::SameName);
-        self.on_unreachable(now, target, &Hazard::NameInUse(address).to_string());
-    }
-
-    fn on_seed_answered(&mut self, now: Instant, target: &Target, name: &NodeName) {
-        if self.seeds.dialed(address_of(target), Some(name.id())) {
-            tracing::info!(node = %self.shared.name(), seed = %address_of(target), "seed is now reachable");
-        }
-        if self.bootstrap.identify(address_of(target), name) {
-            self.update_bootstrap(now);
         }
     }
 

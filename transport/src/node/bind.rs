@@ -112,7 +112,7 @@ fn blame_shortage(options: &Options, error: AddressError) -> AddressError {
         Err(cause) if error.is_temporary() && Shortage::of(&cause).is_some() => {
             AddressError::Unresolved {
                 name: options.name.clone(),
-                cause: cause.to_string(),
+                cause: cause.into(),
             }
         }
         _ => error,

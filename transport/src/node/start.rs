@@ -35,9 +35,8 @@ use crate::quic::accept;
 use crate::rpc;
 use crate::runtime::random;
 use crate::runtime::tasks::Tasks;
-use crate::seeds::bootstrap::BootstrapSeeds;
 use crate::seeds::probes;
-use crate::seeds::status::SeedTable;
+use crate::seeds::table::SeedTable;
 use crate::services;
 use crate::setting_names::renamed;
 use crate::shared::input::{INPUTS_MAX, Input};
@@ -475,7 +474,7 @@ fn engine(
         options.engine.clone(),
         start,
         votes,
-        BootstrapSeeds::new(options.first_quorum()).named(own_name),
+        SeedTable::default().name_seeds(options.first_quorum(), own_name),
         u64::from_le_bytes(random()),
         shared.now(),
     )

@@ -134,7 +134,7 @@ async fn report(shared: &Shared, link: &Arc<Link>, ended: &ConnectionError) {
         shared
             .submit(Input::Unreachable {
                 target,
-                cause: link.describe(ended),
+                failure: link.failure(ended),
             })
             .await;
     }
@@ -143,7 +143,7 @@ async fn report(shared: &Shared, link: &Arc<Link>, ended: &ConnectionError) {
         link.finish_streams().await;
         let severed = Input::Severed {
             link: Arc::downgrade(link),
-            cause: link.describe(ended),
+            cause: link.failure(ended).to_string(),
         };
         shared.submit(severed).await;
     }

@@ -10,16 +10,14 @@ use std::sync::atomic::{AtomicU8, Ordering::Relaxed};
 use std::time::Duration;
 
 use convoke_core::dial_policy::{DIAL_TIMEOUT, LAST_TRY_DIVISOR, RETRANSMIT_AFTER};
-use convoke_core::{Contact, SeedFault, Target};
+use convoke_core::{Contact, Target};
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use quinn::{ClientConfig, Connecting, Connection, ConnectionError, VarInt};
-use thiserror::Error;
 
 use crate::address::Candidates;
-use crate::error::OtherNode;
+use crate::failure::{Cause, Failure};
 use crate::identity::server_name;
 use crate::quic::checker::PeerChecker;
-use crate::quic::errors::Refused;
 use crate::quic::link::{Close, Link};
 use crate::quic::peers::{Admitted, Port};
 use crate::quic::{accept, address_of, as_family_of, canonical, errors};
@@ -31,19 +29,6 @@ use crate::shared::Shared;
 /// Time limit of a handshake with a bare address. Such an address is a seed, which may have hundreds of
 /// joiners waiting. The limit is long because a new attempt would go to the end of the seed's queue.
 const UNNAMED_TIMEOUT: Duration = Duration::from_secs(4);
-
-/// Why an attempt gave no connection.
-#[derive(Debug, Error)]
-pub(crate) enum DialError {
-    #[error("{0} is this node itself")]
-    Myself(SocketAddr),
-    /// The reason starts with the address.
-    #[error("{0}")]
-    Failed(String),
-    /// A node answered, and the handshake failed. The reason starts with the address.
-    #[error("{1}")]
-    Refused(SeedFault, String),
-}
 
 /// Which kind of packet is waiting for an attempt. With a reliable packet, the attempt may take longer.
 #[derive(Default)]
@@ -91,7 +76,7 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    pub(super) async fn dial(&self) -> Result<Arc<Link>, DialError> {
+    pub(super) async fn dial(&self) -> Result<Arc<Link>, Failure> {
         let mut first = pin!(self.at_target());
         let early = within(RETRANSMIT_AFTER, &mut first).await;
         // Boxed, because most attempts never need it.
@@ -117,7 +102,7 @@ impl Attempt {
         accept::establish(&self.shared, connection, contact, Some(self.target.clone()))
     }
 
-    async fn at_target(&self) -> Result<(Admitted, Contact), DialError> {
+    async fn at_target(&self) -> Result<(Admitted, Contact), Failure> {
         let (shared, address) = (&self.shared, address_of(&self.target));
         let begin = || {
             connect(shared, self.config.clone(), &self.target, address)
@@ -135,19 +120,14 @@ impl Attempt {
         match answer {
             Some(Ok(connection)) => self.identify(connection),
             Some(Err(error)) => {
-                let cause = errors::describe(&error);
+                let failure = errors::failure(address, &error);
                 if errors::is_refusal(&error) {
-                    shared.log_limited(address, || cause.clone());
+                    shared.log_limited(address, || failure.words.clone());
                     // A peer with other credentials answers no reset probe. So keep dialing after
                     // unanswered probes, because only a handshake reveals why the peer refuses.
                     self.probe_policy.on_try(true);
                 }
-                let reason = format!("{address} {cause}");
-                Err(match errors::kind(&error) {
-                    Refused::Busy => DialError::Refused(SeedFault::Busy, reason),
-                    Refused::Protocol | Refused::Otherwise => DialError::Failed(reason),
-                    _ => DialError::Refused(SeedFault::Mismatch, reason),
-                })
+                Err(failure)
             }
             None => Err(self.unreachable(
                 address,
@@ -176,12 +156,13 @@ impl Attempt {
     }
 
     /// An error that reports a problem with the local route if there is one, and `symptom` otherwise.
-    fn unreachable(&self, address: SocketAddr, symptom: &str) -> DialError {
+    fn unreachable(&self, address: SocketAddr, symptom: &str) -> Failure {
         let listen = self.shared.bound().gossip.ip();
-        DialError::Failed(match RouteProblem::find(listen, address) {
-            Some(problem) => format!("{address} is unreachable: {problem}: {}", problem.fix()),
-            None => format!("{address} {symptom}"),
-        })
+        let words = match RouteProblem::find(listen, address) {
+            Some(problem) => format!("is unreachable: {problem}: {}", problem.fix()),
+            None => symptom.to_owned(),
+        };
+        Failure::new(address, Cause::Unreachable, words)
     }
 
     /// Whether the target answers a reset probe. Returns true without probing if reset probes are not
@@ -227,7 +208,7 @@ impl Attempt {
     }
 
     /// Checks that the node that answered is the target, and closes the connection otherwise.
-    fn identify(&self, connection: Connection) -> Result<(Admitted, Contact), DialError> {
+    fn identify(&self, connection: Connection) -> Result<(Admitted, Contact), Failure> {
         let address = canonical(connection.remote_address());
         let connection = self
             .shared
@@ -235,7 +216,7 @@ impl Attempt {
             .admit(connection, Port::Gossip)
             .map_err(|refusal| {
                 self.shared.log_limited(address, || refusal.clone());
-                DialError::Refused(SeedFault::Mismatch, format!("{address} {refusal}"))
+                Failure::new(address, Cause::Credentials, refusal)
             })?;
         let name = connection.peer().clone();
         let close = |why: Close, reason: &str| {
@@ -248,16 +229,16 @@ impl Attempt {
                 Close::OtherNode,
                 &format!("{meant} was dialed, and {name} answered"),
             );
-            let other = OtherNode {
+            let words = format!("is another node ({name}), not {meant}");
+            let cause = Cause::OtherNode {
                 found: name,
                 meant: meant.clone(),
             };
-            let reason = format!("{address} {other}");
-            return Err(DialError::Refused(SeedFault::Mismatch, reason));
+            return Err(Failure::new(address, cause, words));
         }
         if self.shared.identity.is_own(&connection) {
             close(Close::OtherNode, "this is the node itself");
-            return Err(DialError::Myself(address));
+            return Err(Failure::new(address, Cause::Myself, "is this node itself"));
         }
         Ok((connection, Contact { name, address }))
     }

@@ -9,7 +9,8 @@ use convoke_core::Instant;
 use dashmap::DashMap;
 use quinn::{ConnectionError, TransportErrorCode};
 
-use crate::identity::rejection::{DIFFERENT_SECRET, Rejection};
+use crate::failure::{Cause, Failure};
+use crate::identity::rejection::Rejection;
 
 /// Minimum time between two log lines about one address.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -30,8 +31,7 @@ const NO_APPLICATION_PROTOCOL: u64 = 120;
 /// Why a connection ended, worded to follow the peer's address in a message.
 pub(crate) fn describe(error: &ConnectionError) -> String {
     if let Some(rejection) = rejection(error) {
-        let by_us = matches!(error, ConnectionError::TransportError(_));
-        return describe_rejection(rejection, by_us);
+        return describe_rejection(rejection, is_ours(error));
     }
     match error {
         ConnectionError::TransportError(ours) => describe_local_error(ours.code, &ours.reason),
@@ -52,11 +52,32 @@ pub(crate) fn describe(error: &ConnectionError) -> String {
 
 /// Why a certificate was rejected, worded to follow the peer's address in a message.
 pub(crate) fn describe_rejection(rejection: Rejection, by_us: bool) -> String {
+    format!("{}: {}", describe_defect(rejection, by_us), rejection.fix())
+}
+
+/// The same without the fix.
+pub(crate) fn describe_defect(rejection: Rejection, by_us: bool) -> String {
     let subject = match by_us {
         true => "was refused: its certificate",
         false => "refused this node's certificate, which",
     };
-    format!("{subject} {}: {}", rejection.defect(), rejection.fix())
+    format!("{subject} {}", rejection.defect())
+}
+
+/// Whether this node has ended the handshake.
+pub(crate) fn is_ours(error: &ConnectionError) -> bool {
+    matches!(error, ConnectionError::TransportError(_))
+}
+
+/// Classifies and describes the end of a connection to `address`.
+pub(crate) fn failure(address: SocketAddr, error: &ConnectionError) -> Failure {
+    let cause = match kind(error) {
+        Refused::Secret | Refused::Certificate(Rejection::OtherSecret) => Cause::OtherSecret,
+        Refused::Certificate(_) => Cause::Credentials,
+        Refused::Busy => Cause::Busy,
+        Refused::Protocol | Refused::Otherwise => Cause::Unreachable,
+    };
+    Failure::new(address, cause, describe(error))
 }
 
 fn rejection(error: &ConnectionError) -> Option<Rejection> {
@@ -124,7 +145,7 @@ pub(crate) fn is_refusal(error: &ConnectionError) -> bool {
 fn describe_local_error(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            format!("was refused: its certificate is not signed by this cluster's secret (it probably uses {DIFFERENT_SECRET}): copy the same secret file to every node, and the current one if the secret was rotated")
+            "was refused: its certificate is not signed by this cluster's secret (it probably uses a different secret): copy the same secret file to every node, and the current one if the secret was rotated".to_owned()
         }
         Some(CERTIFICATE_EXPIRED) => {
             "was refused: its certificate is expired or not yet valid (compare the clocks of both hosts)"
@@ -144,7 +165,7 @@ fn describe_local_error(code: TransportErrorCode, reason: &str) -> String {
 fn describe_peer_error(code: TransportErrorCode, reason: &str) -> String {
     match alert(code) {
         Some(UNKNOWN_CA | DECRYPT_ERROR | BAD_CERTIFICATE | CERTIFICATE_UNKNOWN) => {
-            format!("refused this node's certificate: it uses {DIFFERENT_SECRET}, or one side missed a rotation")
+            "refused this node's certificate: it uses a different secret, or one side missed a rotation".to_owned()
         }
         Some(CERTIFICATE_EXPIRED) => {
             "refused this node's certificate as expired or not yet valid: compare the clocks of both hosts"

@@ -13,6 +13,7 @@ use futures_util::{Stream, stream};
 use quinn::{ConnectionError, RecvStream, SendDatagramError, VarInt};
 use tokio::time::timeout;
 
+use crate::failure::{Cause, Failure};
 use crate::quic::liveness::Liveness;
 use crate::quic::peers::Admitted;
 use crate::quic::{address_of, errors};
@@ -225,24 +226,25 @@ impl Link {
         let work = self.connection.work();
         shared.tasks.spawn(async move {
             let _held = (permit, work);
-            let cause =
-                match timeout(STREAM_TIMEOUT * task_shared.slowdown(), link.write(&bytes)).await {
-                    Ok(Ok(())) => return,
-                    Ok(Err(cause)) => cause,
-                    Err(_) => format!("{} did not respond", link.contact.address),
-                };
+            let failure = match timeout(STREAM_TIMEOUT * task_shared.slowdown(), link.write(&bytes))
+                .await
+            {
+                Ok(Ok(())) => return,
+                Ok(Err(failure)) => failure,
+                Err(_) => Failure::new(link.contact.address, Cause::Unreachable, "did not respond"),
+            };
             let target = link
                 .dialed
                 .clone()
                 .unwrap_or(Target::Node(link.contact.clone()));
             task_shared
-                .submit(Input::Unreachable { target, cause })
+                .submit(Input::Unreachable { target, failure })
                 .await;
         });
     }
 
-    async fn write(&self, bytes: &[u8]) -> Result<(), String> {
-        let lost = |error: &ConnectionError| self.describe(error);
+    async fn write(&self, bytes: &[u8]) -> Result<(), Failure> {
+        let lost = |error: &ConnectionError| self.failure(error);
         let mut stream = self
             .connection
             .open_uni()
@@ -250,7 +252,11 @@ impl Link {
             .map_err(|error| lost(&error))?;
         stream.write_all(bytes).await.map_err(|error| match error {
             quinn::WriteError::ConnectionLost(error) => lost(&error),
-            other => format!("{}: {other}", self.contact.address),
+            other => Failure::new(
+                self.contact.address,
+                Cause::Unreachable,
+                format!("ended a stream: {other}"),
+            ),
         })?;
         // This fails only if the stream is already finished or reset, and it is neither.
         let _ = stream.finish();
@@ -292,8 +298,8 @@ impl Link {
         self.dialed.clone().filter(|_| !self.liveness.is_proven())
     }
 
-    pub(crate) fn describe(&self, error: &ConnectionError) -> String {
-        format!("{} {}", self.contact.address, errors::describe(error))
+    pub(crate) fn failure(&self, error: &ConnectionError) -> Failure {
+        errors::failure(self.contact.address, error)
     }
 
     fn receive_stream(self: Arc<Self>, shared: &Arc<Shared>, mut stream: RecvStream) {

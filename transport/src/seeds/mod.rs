@@ -3,11 +3,15 @@
 //! Pass a list of [`Target`]s to [`SeedList`](crate::discovery::SeedList), or find the peer for one
 //! with [`Node::locate`](crate::Node::locate).
 
-pub(crate) mod bootstrap;
+mod counting;
 pub(crate) mod dials;
 pub(crate) mod probes;
 mod resolve;
-pub(crate) mod status;
+pub(crate) mod running;
+pub(crate) mod table;
 mod target;
 
+#[doc(hidden)]
+pub use counting::AbsentSeeds;
+pub use counting::bootstrap;
 pub use target::{Target, TargetError};

@@ -25,7 +25,7 @@ impl Target {
             Ok(ips) => Ok(ips.into_iter().map(|ip| (ip, port).into()).collect()),
             Err(cause) => Err(format!(
                 "cannot resolve {host} ({cause}): {}",
-                crate::shortage::lookup_remedy_or(&cause, "check the name, or use an IP address")
+                cause.remedy_or("check the name, or use an IP address")
             )),
         }
     }

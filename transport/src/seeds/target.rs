@@ -5,14 +5,13 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 
 use convoke_core::name::GOSSIP_PORT_BASE;
-use convoke_core::voting::Seed as BootstrapSeed;
 use convoke_core::{Host, NodeName};
 
 use crate::excerpt;
 use crate::peer::Peer;
 
 /// A seed or the target of a join. Parse it from a string.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
 pub enum Target {
     /// `name@host`, or an IP address with an optional port (default 4370).
@@ -55,26 +54,30 @@ impl Target {
         }
     }
 
-    /// How this seed counts towards the first quorum before any lookup, for
-    /// [`Bootstrap::Seeds`](crate::Bootstrap::Seeds).
-    pub fn bootstrap_seed(&self) -> BootstrapSeed {
+    /// The host as it is written. That of a single word is the loopback address.
+    #[doc(hidden)]
+    pub fn host(&self) -> Host {
         match self {
-            Self::Peer(Peer::Address(address)) => BootstrapSeed::Address(*address),
-            Self::Peer(Peer::Name(name)) | Self::NameAt(name, _) | Self::Word(name) => {
-                BootstrapSeed::Name(name.clone())
-            }
-            Self::Domain(domain, port) => BootstrapSeed::unresolved(domain, *port)
-                .expect("the domain was validated when it was parsed"),
+            Self::Peer(Peer::Address(address)) => Host::Ip(address.ip()),
+            Self::Peer(Peer::Name(name)) | Self::NameAt(name, _) | Self::Word(name) => name.host(),
+            Self::Domain(domain, _) => Host::Domain(domain.clone()),
         }
     }
 
-    /// Like [`Target::bootstrap_seed`], but a single word counts as its host.
-    pub(crate) fn host_seed(&self) -> BootstrapSeed {
-        let host = match self {
-            Self::Word(name) => BootstrapSeed::unresolved(name.local_part(), GOSSIP_PORT_BASE),
-            Self::Peer(_) | Self::Domain(..) | Self::NameAt(..) => None,
-        };
-        host.unwrap_or_else(|| self.bootstrap_seed())
+    /// What this seed stands for before any lookup: a peer, or a domain at which no node is known.
+    pub(crate) fn as_written(&self) -> Self {
+        match self {
+            Self::NameAt(name, _) | Self::Word(name) => Self::Peer(name.clone().into()),
+            Self::Peer(_) | Self::Domain(..) => self.clone(),
+        }
+    }
+
+    /// Like [`Target::as_written`], but a single word stands for its host.
+    pub(crate) fn as_host(&self) -> Self {
+        match (self, self.endpoint()) {
+            (Self::Word(_), Some((host, port))) => Self::Domain(host.to_string(), port),
+            _ => self.as_written(),
+        }
     }
 
     fn read(text: &str) -> Result<Self, String> {
@@ -144,11 +147,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_bootstrap_seed_is_displayed_as_its_target() {
-        for text in ["late.invalid:4371", "a2@late.invalid", "10.0.0.1:4370"] {
-            let target: Target = text.parse().unwrap();
-            assert_eq!(target.bootstrap_seed().to_string(), text);
-        }
+    fn a_host_counts_as_a_seed_but_not_as_a_node() {
+        let targets = ["late.invalid:4371", "a2@late.invalid:4999", "10.0.0.1"];
+        let bootstrap = crate::seeds::bootstrap(&targets.map(|it| it.parse().unwrap()));
+        let seeds = ["a2@late.invalid", "10.0.0.1:4370"].map(|it| it.parse::<Peer>().unwrap());
+        assert_eq!(bootstrap.seeds(), seeds);
+        assert_eq!(bootstrap.hosts(), [("late.invalid".to_owned(), 4371)]);
     }
 
     #[test]

@@ -2,16 +2,17 @@
 //!
 //! Commands run in queue order. A dropped reply means that the node has stopped.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use convoke_core::absentees::Absentees;
 use convoke_core::marker::Marker;
 use convoke_core::output::{ForceLeaveError, JoinError, Keys, LeaveError, TagsError};
-use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal, Seed};
+use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal};
 use convoke_core::{
-    Acquaintance, ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName, Redial, Target,
+    Acquaintance, Admission, ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName,
+    Redial, Target,
 };
 use tokio::sync::oneshot;
 
@@ -23,6 +24,7 @@ use crate::view::serving::{KeyState, NotServing};
 /// Where the outcome of a command goes.
 pub(crate) type Reply<T> = oneshot::Sender<T>;
 pub(crate) type JoinReply = Reply<Result<Keys, JoinError>>;
+pub(crate) type Former = (Vec<Acquaintance>, Vec<(NodeId, Admission)>);
 pub(crate) type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
 
 /// A request from the application.
@@ -73,8 +75,8 @@ pub(crate) enum Command {
     AnnounceKeys(KeyState),
     /// The disk has the keys as these entries have left them.
     KeysStored(Entries),
-    /// List those of these seeds that are not running. Each has its node, if known.
-    ListMissing(Vec<(Seed, Option<NodeId>)>, Reply<AbsentSeeds>),
+    /// List the known peers and the tombstones.
+    ListFormer(Reply<Former>),
     /// Give up the name to the process that answers at the advertised address.
     ConcedeName,
     /// Discovery found an address.
@@ -98,15 +100,4 @@ pub(crate) enum Command {
     Persist(Reply<StateWriter>),
     /// Write the record of absent members, if it has changed.
     PersistAbsent(Reply<()>),
-}
-
-/// The static seeds that are not running members.
-#[derive(Debug, Default)]
-pub struct AbsentSeeds {
-    /// Those that were not removed.
-    pub missing: BTreeSet<Seed>,
-    /// Those that were.
-    pub removed: BTreeSet<Seed>,
-    /// The addresses that may be of either kind.
-    pub unidentified: BTreeSet<Seed>,
 }

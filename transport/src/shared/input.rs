@@ -6,7 +6,7 @@ use convoke_core::marker::MarkerPacket;
 use convoke_core::voting::VotePacket;
 use convoke_core::{Class, Contact, NodeId, Packet, Target};
 
-use crate::quic::attempt::DialError;
+use crate::failure::Failure;
 use crate::quic::link::Link;
 use crate::shared::command::Command;
 
@@ -34,10 +34,10 @@ pub(crate) enum Input {
     /// A dial has ended.
     Dialed {
         target: Target,
-        result: Result<Arc<Link>, DialError>,
+        result: Result<Arc<Link>, Failure>,
     },
     /// A packet could not be sent, or a connection was refused or reset after its handshake.
-    Unreachable { target: Target, cause: String },
+    Unreachable { target: Target, failure: Failure },
     /// A connection was closed because one of its two nodes considers the other gone or failed.
     Severed { link: Weak<Link>, cause: String },
     /// A port check found the port closed.

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::ops::Index;
 use std::time::{Duration, SystemTime};
 
-use convoke_core::voting::{Bootstrap, Seed as BootstrapSeed};
+use convoke_core::voting::Bootstrap;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
@@ -98,7 +98,13 @@ impl Cluster {
         let bootstrap = match names.is_empty() {
             true => Bootstrap::Alone,
             false if self.hosts.len() == 1 => Bootstrap::Expect(1),
-            false => Bootstrap::Seeds(names.iter().cloned().map(BootstrapSeed::Name).collect()),
+            false => Bootstrap::Seeds(
+                names
+                    .iter()
+                    .cloned()
+                    .map(convoke_core::Seed::Name)
+                    .collect(),
+            ),
         };
         for host in &self.hosts {
             host.set_seeds(names.iter().cloned().map(Seed::Name).collect());

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use convoke::security::ConcernKind;
-use convoke::{BootstrapSeed, Hazard, Warning};
+use convoke::seeds::Target;
+use convoke::{Hazard, Warning};
 use convoke_core::NodeName;
 use convoke_core::config::QuorumRule;
 use convoke_core::voting::NoQuorum;
@@ -83,7 +84,11 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::NotReached => {
             voting.reason = Some(facts.wait.insert(NoQuorum::JoinOnly).to_string());
             let (seed, reason) = ("c@h".into(), "c@h uses a <s>different</s> secret".into());
-            voting.seed_failures.push(SeedFailure { seed, reason });
+            voting.seed_failures.push(SeedFailure {
+                seed,
+                reason,
+                cause: "other_secret".into(),
+            });
         }
         Kind::Withdrawn => hazard(Hazard::Withdrawn),
         Kind::NoMargin => {
@@ -229,7 +234,7 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
         },
         &|_, facts| {
             (facts.expected, facts.absent) = (Expected::Seeds(3), names.clone());
-            facts.missing_seeds = vec![BootstrapSeed::Name(names[0].clone())];
+            facts.missing_seeds = vec![Target::Peer(names[0].clone().into())];
         },
     ];
     let changed = changes.iter().flat_map(|change| {

@@ -1,7 +1,8 @@
 use std::fs;
 use std::path::Path;
 
-use convoke::{BootstrapSeed, Hazard, NoQuorum};
+use convoke::seeds::Target;
+use convoke::{Hazard, NoQuorum};
 
 use super::examples::{cause, healthy};
 use super::*;
@@ -120,7 +121,7 @@ fn the_size_is_judged_against_what_the_cluster_is_meant_to_be() {
 #[test]
 fn added_hosts_do_not_make_up_for_a_seed_unless_the_stated_size_is_met() {
     let (status, mut facts) = (healthy(), Facts::default());
-    facts.missing_seeds = vec![BootstrapSeed::Name("c@h".parse().unwrap())];
+    facts.missing_seeds = vec!["c@h".parse().unwrap()];
     facts.expected = Expected::Seeds(3);
     assert_eq!(ids(&status, &facts), ["members_missing"]);
     facts.expected = Expected::Stated(5);
@@ -250,7 +251,7 @@ fn an_ipv6_target_is_quoted_for_the_shell() {
     convoke::setting_names::use_agent_keys();
     let seed = "[fd00::1]:4370".parse().unwrap();
     let facts = Facts {
-        missing_seeds: vec![BootstrapSeed::Address(seed)],
+        missing_seeds: vec![Target::Peer(convoke::Peer::Address(seed))],
         ..Facts::default()
     };
     for text in [
@@ -318,7 +319,11 @@ fn a_remedy_removes_several_members_with_one_command() {
     let (mut status, mut facts) = cause(Kind::NoQuorum);
     status.stopped_nodes.clone_from(&lost);
     facts.wait = Some(NoQuorum::VotersUnreachable(lost.clone()));
-    facts.missing_seeds = lost.iter().cloned().map(BootstrapSeed::Name).collect();
+    facts.missing_seeds = lost
+        .iter()
+        .cloned()
+        .map(|it| Target::Peer(it.into()))
+        .collect();
     facts.absent = lost;
     let remedies = [
         list(&status, &facts).remove(0).remedy,
@@ -364,7 +369,7 @@ fn no_restart_is_advised_that_would_fail_or_rename_the_node() {
 #[test]
 fn a_removed_seed_is_named_and_is_not_to_be_started() {
     let (status, mut facts) = cause(Kind::MembersMissing);
-    facts.removed_seeds = vec![BootstrapSeed::Name("c@h".parse().unwrap())];
+    facts.removed_seeds = vec!["c@h".parse().unwrap()];
     assert_eq!(list(&status, &facts)[0].details, ["removed seeds: c@h"]);
     facts.expected = Expected::Seeds(6);
     assert!(

@@ -124,14 +124,16 @@ impl Discovery {
         if !self.node.discovery_enabled() {
             return Vec::new();
         }
-        let failed = self.node.seed_failures().into_iter();
-        let unresolved = self.attached.unresolved().into_iter();
-        failed
-            .map(|(address, reason)| (address.to_string(), self.name_check.explain(reason)))
-            .chain(unresolved.map(|(seed, reason)| (seed.to_string(), reason)))
+        let failed = self.node.failed_seeds().into_iter().map(|failure| {
+            let reason = self.name_check.explain(&failure);
+            SeedFailure::new(failure.address.to_string(), reason, Some(&failure.cause))
+        });
+        let names = self.attached.unresolved().into_iter();
+        let unresolved = names
+            .map(|(seed, reason)| (seed.to_string(), reason))
             .chain(self.list.iter().flat_map(|list| list.unresolved()))
-            .map(|(seed, reason)| SeedFailure { seed, reason })
-            .collect()
+            .map(|(seed, reason)| SeedFailure::new(seed, reason, None));
+        failed.chain(unresolved).collect()
     }
 
     /// Seeds that start on empty disks look like a first start to themselves, while the members that are
@@ -161,10 +163,10 @@ impl Discovery {
 
     /// The seeds that run, but with other credentials or another name. Empty while discovery is disabled.
     pub(crate) fn mismatched_seeds(&self) -> Vec<SocketAddr> {
-        match self.node.discovery_enabled() {
-            true => self.node.mismatched_seeds(),
-            false => Vec::new(),
-        }
+        let failed = self.node.failed_seeds().into_iter();
+        let mismatched =
+            failed.filter(|it| it.cause.is_mismatch() && self.node.discovery_enabled());
+        mismatched.map(|it| it.address).collect()
     }
 
     /// The mistake in the settings that explains why the seeds fail, with its fix.
@@ -286,5 +288,8 @@ impl Discovery {
 
 /// Whether the first quorum needs a majority of the static seeds.
 fn counts_seeds(settings: &Settings) -> bool {
-    matches!(settings.bootstrap(), Bootstrap::Seeds(_))
+    matches!(
+        settings.bootstrap(),
+        Bootstrap::Seeds(_) | Bootstrap::SeedsAndHosts(..)
+    )
 }

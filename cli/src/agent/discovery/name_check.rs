@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use convoke::error::OtherNode;
+use convoke::failure::{Cause, Failure};
 use convoke::{Host, Node, Warning};
 use convoke_discovery::etcd::Server;
 use convoke_discovery::{Seed, Strategy, Watch, blocking};
@@ -96,12 +96,14 @@ impl NameCheck {
     }
 
     /// Adds the key to a seed's failure, if the node there has another name before the `@`.
-    pub(super) fn explain(&self, reason: String) -> String {
-        match self.app_key.zip(OtherNode::of_seed_failure(&reason)) {
-            Some((key, other)) if other.found.local_part() != other.meant.local_part() => {
-                format!("{reason}: the part of each name before the @ must be {key}")
+    pub(super) fn explain(&self, failure: &Failure) -> String {
+        match (self.app_key, &failure.cause) {
+            (Some(key), Cause::OtherNode { found, meant })
+                if found.local_part() != meant.local_part() =>
+            {
+                format!("{failure}: the part of each name before the @ must be {key}")
             }
-            _ => reason,
+            _ => failure.to_string(),
         }
     }
 

@@ -61,10 +61,7 @@ fn is_undecided(of: &SeedState) -> bool {
 
 fn state(view: &View, unresolved: &BTreeMap<Seed, String>, seed: &Seed) -> SeedState {
     let mut running = view.members().filter(|member| member.state.is_running());
-    let is_member = running.any(|member| match seed {
-        Seed::Name(name) => member.name == *name,
-        Seed::Address(address) => member.address == *address,
-    });
+    let is_member = running.any(|member| seed.is(&member.name, member.address));
     let reason = unresolved.get(seed).cloned().filter(|_| !is_member);
     let state = match (is_member, &reason) {
         (true, _) => SeedStanding::Member,

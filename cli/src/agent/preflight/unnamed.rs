@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::path::Path;
 
-use convoke::{Bootstrap, BootstrapSeed, Host};
+use convoke::{Bootstrap, Host};
 
 use crate::agent::discovery::other_hosts::{are_remote, name_flag};
 use crate::agent::stored_state;
@@ -41,12 +41,7 @@ pub(crate) fn refuse_remote_seeds(effective: &Effective, data_dir: &Path) -> Res
 }
 
 fn ip_of(seed: &Target) -> Option<IpAddr> {
-    let host = match seed.bootstrap_seed() {
-        BootstrapSeed::Address(address) => Host::Ip(address.ip()),
-        BootstrapSeed::Name(name) => name.host(),
-        _ => return None,
-    };
-    match host {
+    match seed.host() {
         Host::Ip(ip) => Some(ip.to_canonical()),
         Host::Domain(_) => None,
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use convoke::{BootstrapSeed, Host, excerpt};
+use convoke::{Host, excerpt};
 use convoke_core::name::{GOSSIP_PORT_BASE, HTTP_PORT_BASE};
 
 use self::source::{Open, Setting, Source, is_within};
@@ -219,11 +219,7 @@ impl Conversion {
     /// Why the node needs an address that other hosts can reach.
     fn remote_peers(&self) -> Option<String> {
         let cluster = &self.settings.cluster;
-        let is_remote = |seed: &&Target| match seed.bootstrap_seed() {
-            BootstrapSeed::Name(name) => !is_loopback(&name.host()),
-            BootstrapSeed::Address(address) => !is_loopback(&Host::Ip(address.ip())),
-            _ => true,
-        };
+        let is_remote = |seed: &&Target| !is_loopback(&seed.host());
         match cluster.discovery {
             Discovery::Manual => None,
             Discovery::Static => (cluster.seeds.iter().find(is_remote))

@@ -63,13 +63,10 @@ pub(crate) fn print(text: &str) -> io::Result<()> {
 
 /// Writes to stderr, after the queued log lines if logging has started.
 pub(crate) fn print_error(text: &str) {
-    match text.starts_with("convoke: warning: ") || text.starts_with("convoke: cannot ") {
-        true => print_warning(text),
-        false => write_error(&escape::messages(text)),
-    }
+    write_error(&escape::messages(text));
 }
 
-/// Like [`print_error`], for a problem whose text does not say that it is one.
+/// Like [`print_error`], with the priority of a warning.
 pub(crate) fn print_warning(text: &str) {
     write_error(&with_priority(Level::WARN, &escape::messages(text)));
 }

@@ -1,11 +1,8 @@
 //! When new nodes may form their first voter set.
 
-use std::fmt;
-use std::net::SocketAddr;
-
 use crate::config::{Config, QuorumRule};
 use crate::member::Profile;
-use crate::name::NodeName;
+pub use crate::seed::Seed;
 
 /// What a node that has never been in a cluster waits for before it has quorum. Joining a member
 /// that has quorum always ends the wait.
@@ -23,6 +20,10 @@ pub enum Bootstrap {
     /// A majority of these seeds. The node itself counts if it is listed. If it is the only seed, it
     /// waits for one discovery interval before it runs alone, because it may be replacing a member.
     Seeds(Vec<Seed>),
+    /// Like `Seeds`, while no node is known at some of the listed hosts, which are given with their ports.
+    /// Each counts as a seed that has not been met.
+    #[doc(hidden)]
+    SeedsAndHosts(Vec<Seed>, Vec<(String, u16)>),
     /// A majority of this many nodes, the node itself included. Nodes that may not vote do not count.
     Expect(u32),
     /// A cluster that another node formed. The node never proposes the first voter set, but it
@@ -31,16 +32,6 @@ pub enum Bootstrap {
     /// Like `Alone`, for the only node that is not [`Bootstrap::JoinOnly`]. It also forms the cluster if
     /// it joins one of the others, instead of being joined.
     Founder,
-}
-
-/// An entry of [`Bootstrap::Seeds`].
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
-pub enum Seed {
-    /// The node with this name.
-    Name(NodeName),
-    /// The node that advertises this gossip address.
-    Address(SocketAddr),
 }
 
 impl Bootstrap {
@@ -55,25 +46,45 @@ impl Bootstrap {
 
     /// The same condition without repeated seeds.
     pub(crate) fn normalized(mut self) -> Self {
-        if let Self::Seeds(seeds) = &mut self {
+        if let Self::Seeds(seeds) | Self::SeedsAndHosts(seeds, _) = &mut self {
             seeds.sort_unstable();
             seeds.dedup();
+        }
+        if let Self::SeedsAndHosts(_, hosts) = &mut self {
+            hosts.sort_unstable();
+            hosts.dedup();
         }
         self
     }
 
-    pub(crate) fn seeds(&self) -> &[Seed] {
+    /// The listed nodes.
+    #[doc(hidden)]
+    pub fn seeds(&self) -> &[Seed] {
         match self {
-            Self::Seeds(seeds) => seeds,
+            Self::Seeds(seeds) | Self::SeedsAndHosts(seeds, _) => seeds,
             _ => &[],
         }
+    }
+
+    /// The listed hosts at which no node is known.
+    #[doc(hidden)]
+    pub fn hosts(&self) -> &[(String, u16)] {
+        match self {
+            Self::SeedsAndHosts(_, hosts) => hosts,
+            _ => &[],
+        }
+    }
+
+    /// The number of listed nodes and hosts.
+    pub(crate) fn listed(&self) -> usize {
+        self.seeds().len() + self.hosts().len()
     }
 
     /// How many members the configuration provides for, or 0 if it does not say.
     pub(in crate::voting) fn planned(&self) -> usize {
         match self {
             Self::Expect(nodes) => *nodes as usize,
-            _ => self.seeds().len(),
+            _ => self.listed(),
         }
     }
 
@@ -82,12 +93,14 @@ impl Bootstrap {
         match self {
             Self::Expect(nodes) => *nodes as usize / 2 + 1,
             Self::JoinOnly => usize::MAX,
-            _ => self.seeds().len() / 2 + 1,
+            _ => self.listed() / 2 + 1,
         }
     }
 
     pub(crate) fn lists(&self, node: &Profile) -> bool {
-        self.seeds().iter().any(|seed| seed.is(node))
+        self.seeds()
+            .iter()
+            .any(|seed| seed.is(&node.name, node.address))
     }
 
     /// Whether `node` meets the condition by itself.
@@ -98,8 +111,10 @@ impl Bootstrap {
     /// Whether no cluster may form while a listed node may be running unheard. A founder, and a node that
     /// may run alone, wait only for a time.
     pub(crate) fn awaits_silent_seeds(&self, config: &Config) -> bool {
-        matches!(self, Self::Seeds(_) | Self::Expect(2..))
-            && !config.has_founder
+        matches!(
+            self,
+            Self::Seeds(_) | Self::SeedsAndHosts(..) | Self::Expect(2..)
+        ) && !config.has_founder
             && config.quorum != QuorumRule::None
     }
 
@@ -115,63 +130,11 @@ impl Bootstrap {
 
     /// How many seeds or nodes `node` counts as. It may be listed twice: by name and by address.
     pub(in crate::voting) fn weight(&self, node: &Profile) -> usize {
-        match self.seeds() {
-            [] => usize::from(
-                !(matches!(self, Self::Expect(_)) && node.announcement().words.is_worker),
-            ),
-            seeds => seeds.iter().filter(|seed| seed.is(node)).count(),
+        if self.listed() == 0 {
+            let is_worker = node.announcement().words.is_worker;
+            return usize::from(!(matches!(self, Self::Expect(_)) && is_worker));
         }
-    }
-}
-
-impl Seed {
-    pub(in crate::voting) fn is(&self, node: &Profile) -> bool {
-        match self {
-            Self::Name(name) => *name == node.name,
-            Self::Address(address) => *address == node.address,
-        }
-    }
-
-    /// A seed that stands in for the node at a host until the host is resolved. It is displayed as
-    /// `host:port`. `None` if the host is invalid.
-    #[doc(hidden)]
-    pub fn unresolved(host: &str, port: u16) -> Option<Self> {
-        let host = host.to_owned();
-        UnresolvedHost { host, port }.encode().map(Self::Name)
-    }
-}
-
-impl fmt::Display for Seed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Name(name) => match UnresolvedHost::decode(name) {
-                Some(UnresolvedHost { host, port }) => write!(f, "{host}:{port}"),
-                None => name.fmt(f),
-            },
-            Self::Address(address) => address.fmt(f),
-        }
-    }
-}
-
-/// A seed of which only the host is known. The public API encodes it as the [`Seed::Name`]
-/// `unresolved-PORT@HOST`, because released callers read its host from that variant.
-struct UnresolvedHost {
-    host: String,
-    port: u16,
-}
-
-impl UnresolvedHost {
-    const PREFIX: &str = "unresolved-";
-
-    fn encode(&self) -> Option<NodeName> {
-        format!("{}{}@{}", Self::PREFIX, self.port, self.host)
-            .parse()
-            .ok()
-    }
-
-    fn decode(name: &NodeName) -> Option<Self> {
-        let port = name.local_part().strip_prefix(Self::PREFIX)?.parse().ok()?;
-        let host = name.host().to_string();
-        Some(Self { host, port })
+        let seeds = self.seeds().iter();
+        seeds.filter(|it| it.is(&node.name, node.address)).count()
     }
 }

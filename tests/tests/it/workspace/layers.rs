@@ -16,6 +16,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
         &[
             &[
                 "excerpt",
+                "failure",
                 "filesystem",
                 "ports",
                 "shortage",
@@ -56,7 +57,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
         &[
             &["setting_names", "sizes"],
             &["config", "dial_policy", "limit", "name", "stats", "time"],
-            &["release"],
+            &["release", "seed"],
             &["hazard", "id_map", "member", "overload", "uncertainty"],
             &["absentees", "identity"],
             &["case", "dial_budget", "message"],

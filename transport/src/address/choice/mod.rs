@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use convoke_core::{Host, NodeName};
 
+use super::LookupError;
 use super::evidence::{Evidence, PEERS_MAX};
 use super::interfaces::{Assigned, wildcard};
 use super::rank::Rank;
@@ -113,7 +114,7 @@ impl Policy {
     fn decide(
         &self,
         machine: Machine<'_>,
-        resolved: Result<Vec<IpAddr>, String>,
+        resolved: Result<Vec<IpAddr>, LookupError>,
     ) -> Result<Choice, AddressError> {
         let by_name = || self.by_name(machine, resolved);
         self.by_settings(machine)?
@@ -263,7 +264,7 @@ impl Policy {
     fn by_name(
         &self,
         machine: Machine<'_>,
-        resolved: Result<Vec<IpAddr>, String>,
+        resolved: Result<Vec<IpAddr>, LookupError>,
     ) -> Result<Choice, AddressError> {
         let (host, is_literal) = (self.host(), matches!(self.name.host(), Host::Ip(_)));
         let source = if is_literal {

@@ -18,7 +18,7 @@ impl Policy {
         &self,
         interfaces: &Interfaces,
         former: &[IpAddr],
-        resolved: Result<Vec<IpAddr>, String>,
+        resolved: Result<Vec<IpAddr>, LookupError>,
     ) -> Result<Choice, AddressError> {
         let evidence = &Evidence {
             named: resolved.clone().unwrap_or_default(),
@@ -40,9 +40,10 @@ const ROUTED: &str = "lo 127.0.0.1, docker0 172.17.0.1, eth0 fd00::1 0, eth0 10.
 /// A row is `listen advertise interface resolved,...`, with `-` for none.
 fn choose(row: &str, machine: &str) -> Result<Choice, AddressError> {
     let (settings, resolved) = row.rsplit_once(' ').unwrap();
-    let resolved = resolved
-        .split(',')
-        .map(|ip| ip.parse().map_err(|_| "unknown".to_owned()));
+    let resolved = resolved.split(',').map(|ip| {
+        ip.parse()
+            .map_err(|_| std::io::Error::other("unknown").into())
+    });
     Policy::parse(settings).choose_resolved(&Interfaces::parse(machine), &[], resolved.collect())
 }
 

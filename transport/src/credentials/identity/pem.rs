@@ -24,7 +24,7 @@ pub(crate) struct PemFile<'a> {
 impl<'a> PemFile<'a> {
     pub(crate) fn read(purpose: &'static str, path: &'a Path) -> Result<Self, CredentialError> {
         let pem = Pem::read(path).map_err(|cause| match cause {
-            PemError::Io(cause) => error(purpose, path, unreadable(path, cause)),
+            PemError::Io(cause) => unreadable(purpose, path, cause),
             cause => error(purpose, path, cause),
         })?;
         Ok(Self { purpose, path, pem })
@@ -57,7 +57,7 @@ impl<'a> PemFile<'a> {
     /// The first private key. Fails if other users can access the file.
     pub(crate) fn key(&self) -> Result<PrivateKeyDer<'static>, CredentialError> {
         let key = self.pem.key().map_err(|cause| self.error(cause))?;
-        let failed = |cause| self.error(unreadable(self.path, cause));
+        let failed = |cause| unreadable(self.purpose, self.path, cause);
         let file = File::open(self.path).map_err(failed)?;
         let mode = file.metadata().map_err(failed)?.mode() & 0o7777;
         if is_exposed(mode, self.path, &file) {
@@ -70,14 +70,21 @@ impl<'a> PemFile<'a> {
     }
 }
 
-fn unreadable(path: &Path, cause: io::Error) -> String {
-    if let Some(shortage) = Shortage::of_file(&cause) {
+fn unreadable(purpose: &'static str, path: &Path, cause: io::Error) -> CredentialError {
+    let shortage = Shortage::of_file(&cause);
+    let problem = if let Some(shortage) = shortage {
         format!("{cause}: {}", shortage.remedy())
     } else if cause.kind() == ErrorKind::PermissionDenied {
         let fix = "let this user read it, or under systemd pass it with LoadCredential=";
         format!("{cause}: {fix}{}", remedy::of_denial(path, &cause))
     } else {
         PemError::Io(cause).to_string()
+    };
+    CredentialError::File {
+        purpose,
+        path: path.into(),
+        problem,
+        is_shortage: shortage.is_some(),
     }
 }
 
@@ -86,5 +93,6 @@ pub(super) fn error(purpose: &'static str, path: &Path, problem: impl Display) -
         purpose,
         path: path.into(),
         problem: problem.to_string(),
+        is_shortage: false,
     }
 }

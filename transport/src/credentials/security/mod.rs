@@ -163,6 +163,8 @@ pub enum CredentialError {
         path: PathBuf,
         /// What is wrong, and how to fix it.
         problem: String,
+        /// Whether the host lacks a resource or the volume, so that a later attempt may succeed.
+        is_shortage: bool,
     },
     /// [`Security::pki`] is required and missing.
     #[error("{}", renamed(&"certificates are required: set security.ca, security.cert and security.key"))]
@@ -176,7 +178,7 @@ impl CredentialError {
     pub(crate) fn is_shortage(&self) -> bool {
         match self {
             Self::Secret(KeyringError::File(error)) => error.is_shortage(),
-            Self::File { problem, .. } => crate::shortage::quoted_in(problem).is_some(),
+            Self::File { is_shortage, .. } => *is_shortage,
             Self::Secret(_) | Self::NoPkiFiles | Self::Generate(_) => false,
         }
     }

@@ -231,6 +231,7 @@ fn load_keyring(path: &Path, previous: Option<&Credentials>) -> Result<Keyring, 
     }
     Err(CredentialError::File {
         purpose: "the secret file",
+        is_shortage: false,
         path: path.into(),
         problem: format!(
             "it has gone back to a retired secret (fingerprint {}): update whatever restored it, and copy another member's file to this host, or {}",

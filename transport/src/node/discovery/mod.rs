@@ -28,7 +28,7 @@ use crate::peer::{Peer, ResolveError};
 use crate::runtime::tasks::Failure;
 use crate::seeds::Target;
 use crate::seeds::probes::can_probe;
-use crate::seeds::status::SeedTable;
+use crate::seeds::table::SeedTable;
 use crate::services::lock;
 use crate::shared::Shared;
 use crate::shared::command::Command;
@@ -216,21 +216,14 @@ impl Node {
     /// The [proposed](Node::propose) seeds that could not be joined, sorted by address, each with
     /// the latest reason. The reason includes the address.
     pub fn seed_failures(&self) -> Vec<(SocketAddr, String)> {
-        self.0
-            .started
-            .seeds
-            .failures(|seed, is_unlisted| match seed {
-                Target::Peer(Peer::Address(address)) if !is_unlisted => Some(*address),
-                _ => None,
-            })
+        let failures = self.failed_seeds().into_iter();
+        failures.map(|it| (it.address, it.to_string())).collect()
     }
 
-    /// Those of the [failed seeds](Node::seed_failures) that run, but do not match this node: they have
-    /// other credentials, another cluster name, or not the expected node name.
+    /// Like [`Node::seed_failures`], with the causes.
     #[doc(hidden)]
-    pub fn mismatched_seeds(&self) -> Vec<SocketAddr> {
-        let failed = self.seed_failures().into_iter().map(|(address, _)| address);
-        Vec::from_iter(failed.filter(|it| self.0.started.seeds.is_mismatch(*it)))
+    pub fn failed_seeds(&self) -> Vec<crate::failure::Failure> {
+        self.0.started.seeds.failures()
     }
 
     /// Warns if the first strategy comes too late to keep the node from forming its own cluster.
@@ -313,7 +306,7 @@ impl Discovery {
         // The last pass of a resting node may be hours old, so its failures expire.
         let found = found.filter(|_| !self.watch.is_resting());
         let listed: Option<BTreeSet<_>> = found.as_ref().map(|it| it.seeds.iter().collect());
-        self.seeds.failures(|seed, is_unlisted| match seed {
+        self.seeds.unresolved(|seed, is_unlisted| match seed {
             Target::Peer(Peer::Name(name)) => Some(Seed::Name(name.clone()))
                 .filter(|seed| listed.as_ref().map_or(!is_unlisted, |it| it.contains(seed))),
             _ => None,
@@ -335,13 +328,11 @@ impl Discovery {
     /// Tells the engine how far the strategy has come, until the node has reached its cluster.
     async fn report(self, shared: Arc<Shared>, published: Arc<Published>, interval: Duration) {
         let report = |step| shared.submit(Input::Command(Command::Discovery(step)));
-        let is_name = |seed: &Target, is_unlisted: bool| {
-            (!is_unlisted && !matches!(seed, Target::Peer(Peer::Address(_)))).then_some(())
-        };
+        let is_listed = |_: &Target, is_unlisted: bool| (!is_unlisted).then_some(());
         report(DiscoveryStep::Asking(interval)).await;
         self.watch.proposed(1).await;
         for lookups in 0.. {
-            let unresolved = self.seeds.failures(is_name).len();
+            let unresolved = self.seeds.unresolved(is_listed).len();
             report(DiscoveryStep::Answered(unresolved)).await;
             sleep(if lookups < LOOKUPS_MAX {
                 LOOKUP_INTERVAL

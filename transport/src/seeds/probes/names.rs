@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::SEEDS_MAX;
 use crate::address::{lookup_host, serves_family};
 use crate::quic::address_of;
-use crate::seeds::status::SeedTable;
+use crate::seeds::table::SeedTable;
 use crate::shared::Shared;
 
 /// For how long a missing seed's name is looked up as often as the seed is probed.

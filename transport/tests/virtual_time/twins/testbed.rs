@@ -96,12 +96,14 @@ impl Testbed {
         let targets = &Vec::from_iter(seeds.iter().map(target));
         let start = async |n: usize| {
             let bootstrap = self[n].options().bootstrap;
-            let counts_seeds = matches!(bootstrap, Bootstrap::Alone | Bootstrap::Seeds(_));
+            let counts_seeds = matches!(
+                bootstrap,
+                Bootstrap::Alone | Bootstrap::Seeds(_) | Bootstrap::SeedsAndHosts(..)
+            );
             self[n].configure(|options| {
                 options.discovery = true;
                 if counts_seeds {
-                    let seeds = targets.iter().map(Target::bootstrap_seed);
-                    options.bootstrap = Bootstrap::Seeds(seeds.collect());
+                    options.bootstrap = convoke::seeds::bootstrap(targets);
                 }
             });
             let node = self.start_node(n).await;

@@ -6,33 +6,19 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use convoke_core::voting::Seed as BootstrapSeed;
 use convoke_core::{Host, NodeName};
 
-use super::{SeedList, running_member};
+use super::SeedList;
 use crate::diagnose::occupant::{Occupant, occupant};
 use crate::node::Node;
 use crate::peer::Peer;
 use crate::quic::address_of;
 use crate::seeds::Target;
-use crate::services::lock;
-
-/// What a seed of one word has turned out to be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Meaning {
-    /// The node `word@127.0.0.1` has run.
-    Local,
-    /// A member has run on the host `word`.
-    Host,
-}
+use crate::seeds::table::Meaning;
 
 impl SeedList {
     /// The peers that a target stands for at present, and how it counts towards the first quorum.
-    pub(super) async fn resolve(
-        &self,
-        node: &Node,
-        target: &Target,
-    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
+    pub(super) async fn resolve(&self, node: &Node, target: &Target) -> (Vec<Peer>, Vec<Target>) {
         let Target::Word(word) = target else {
             let literal = target.literal();
             propose(node, literal.as_slice()).await;
@@ -41,14 +27,14 @@ impl SeedList {
             if literal.is_none() {
                 node.record_lookup(target, found.as_ref().err());
             }
-            return self.conclude(target, literal, found.ok(), target.bootstrap_seed());
+            return self.conclude(target, literal, found.ok(), target.as_written());
         };
-        if running_member(node, target).is_some() {
-            self.learn(word, Meaning::Local);
+        if self.running_member(target).is_some() {
+            self.seeds.set_meaning(target, Meaning::Local);
             node.record_lookup(target, None::<&str>);
-            let found = (vec![word.clone().into()], vec![target.bootstrap_seed()]);
+            let found = (vec![word.clone().into()], vec![target.as_written()]);
             propose(node, &found.0).await;
-            self.remember(target, &found.1, true);
+            self.seeds.set_stands_for(target, &found.1, true);
             return found;
         }
         self.resolve_word(node, target, word).await
@@ -60,8 +46,8 @@ impl SeedList {
         node: &Node,
         target: &Target,
         word: &NodeName,
-    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
-        let meaning = lock(&self.state).words.get(word).copied();
+    ) -> (Vec<Peer>, Vec<Target>) {
+        let meaning = self.seeds.meaning(target);
         let local = Peer::Name(word.clone());
         if is_on_loopback(node) || target.endpoint().is_none() || meaning == Some(Meaning::Local) {
             let literal = (meaning != Some(Meaning::Host)).then_some(local);
@@ -69,7 +55,7 @@ impl SeedList {
             let found = self.look_up(node, target).await;
             // The word need not be a host name.
             node.record_lookup(target, None::<&str>);
-            return self.conclude(target, literal, found.ok(), target.bootstrap_seed());
+            return self.conclude(target, literal, found.ok(), target.as_written());
         }
         let ask_local = async {
             if meaning == Some(Meaning::Host) {
@@ -78,7 +64,7 @@ impl SeedList {
             let at = address_of(&node.resolve(&local).await.ok()?);
             let found = occupant(&node.0.started.shared, at).await?;
             if found == Occupant::Named(word.clone()) {
-                self.learn(word, Meaning::Local);
+                self.seeds.set_meaning(target, Meaning::Local);
                 propose(node, std::slice::from_ref(&local)).await;
             }
             Some(found)
@@ -92,28 +78,16 @@ impl SeedList {
         };
         node.record_lookup(target, found.as_ref().err().filter(|_| !is_local));
         if is_local {
-            self.conclude(target, Some(local), found.ok(), target.bootstrap_seed())
+            self.conclude(target, Some(local), found.ok(), target.as_written())
         } else {
-            self.conclude(target, None, found.ok(), target.host_seed())
+            self.conclude(target, None, found.ok(), target.as_host())
         }
-    }
-
-    /// Keeps the previous result if the lookup has failed, so that a DNS outage changes no count.
-    fn remember(&self, target: &Target, seeds: &[BootstrapSeed], is_found: bool) {
-        let resolved = &mut lock(&self.state).resolved;
-        if is_found || !resolved.contains_key(target) {
-            resolved.insert(target.clone(), seeds.to_vec());
-        }
-    }
-
-    fn learn(&self, word: &NodeName, meaning: Meaning) {
-        lock(&self.state).words.insert(word.clone(), meaning);
     }
 
     /// Looks up the host of a target, and proposes its addresses.
     async fn look_up(&self, node: &Node, target: &Target) -> Result<Found, String> {
         let mut counts_as = None;
-        let peers = match (target, running_member(node, target)) {
+        let peers = match (target, self.running_member(target)) {
             (Target::NameAt(..), Some(member)) => vec![member.address.into()],
             (Target::NameAt(..), None) => {
                 vec![node.locate(target).await.map_err(|it| it.to_string())?]
@@ -121,8 +95,8 @@ impl SeedList {
             _ => {
                 let addresses = target.addresses().await?;
                 if let Some((seeds, has_member)) = count(node, target, &addresses) {
-                    if has_member && let Target::Word(word) = target {
-                        self.learn(word, Meaning::Host);
+                    if has_member && matches!(target, Target::Word(_)) {
+                        self.seeds.set_meaning(target, Meaning::Host);
                     }
                     counts_as = Some(seeds);
                 }
@@ -148,12 +122,12 @@ impl SeedList {
         target: &Target,
         literal: Option<Peer>,
         found: Option<Found>,
-        written: BootstrapSeed,
-    ) -> (Vec<Peer>, Vec<BootstrapSeed>) {
+        written: Target,
+    ) -> (Vec<Peer>, Vec<Target>) {
         let is_found = found.is_some();
         let Found { peers, counts_as } = found.unwrap_or_default();
         let counts_as = counts_as.unwrap_or_else(|| vec![written]);
-        self.remember(target, &counts_as, is_found);
+        self.seeds.set_stands_for(target, &counts_as, is_found);
         (literal.into_iter().chain(peers).collect(), counts_as)
     }
 }
@@ -163,7 +137,7 @@ impl SeedList {
 struct Found {
     peers: Vec<Peer>,
     /// `None` if the target counts as it is written.
-    counts_as: Option<Vec<BootstrapSeed>>,
+    counts_as: Option<Vec<Target>>,
 }
 
 /// Proposes peers before the pass ends, so that another seed's slow lookup does not delay them.
@@ -185,15 +159,11 @@ fn is_on_loopback(node: &Node) -> bool {
 /// A host that appears in a member's name counts as one seed. Any other host name may stand for
 /// several nodes, which must not each form a cluster. Each of its addresses therefore counts as a
 /// seed, but only within one address family.
-fn count(
-    node: &Node,
-    target: &Target,
-    addresses: &[SocketAddr],
-) -> Option<(Vec<BootstrapSeed>, bool)> {
+fn count(node: &Node, target: &Target, addresses: &[SocketAddr]) -> Option<(Vec<Target>, bool)> {
     let ((host, port), view) = (target.endpoint()?, node.view());
     let running = || view.members().filter(|member| member.state.is_running());
     if let Some(member) = running().find(|of| of.address.port() == port && of.name.host() == host) {
-        return Some((vec![BootstrapSeed::Name(member.name.clone())], true));
+        return Some((vec![Target::Peer(member.name.clone().into())], true));
     }
     let own = node.discovery_identity().address;
     let in_family = |address: &SocketAddr| address.is_ipv4() == own.is_ipv4();
@@ -206,5 +176,8 @@ fn count(
     let has_member = counted
         .clone()
         .any(|at| running().any(|of| of.address == at));
-    Some((counted.map(BootstrapSeed::Address).collect(), has_member))
+    Some((
+        counted.map(|at| Target::Peer(at.into())).collect(),
+        has_member,
+    ))
 }

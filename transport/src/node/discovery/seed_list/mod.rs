@@ -3,24 +3,22 @@
 mod lookup;
 mod moved_port;
 
-use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
 
-use convoke_core::voting::{Bootstrap, Seed as BootstrapSeed};
-use convoke_core::{Contact, NodeName};
+use convoke_core::Contact;
 use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 
-use self::lookup::Meaning;
 use crate::node::{Node, WeakNode};
 use crate::peer::Peer;
-use crate::seeds::Target;
-use crate::seeds::status::SeedTable;
+use crate::seeds::running::Running;
+use crate::seeds::table::SeedTable;
+use crate::seeds::{AbsentSeeds, Target, bootstrap};
 use crate::services::lock;
-use crate::shared::command::{AbsentSeeds, Command};
+use crate::shared::command::Command;
+use crate::view::View;
 use crate::view::publish::Published;
-use crate::view::{MemberView, View};
 
 /// A strategy like [`Static`](crate::discovery::Static) that accepts every form of [`Target`].
 ///
@@ -44,19 +42,15 @@ struct State {
     is_replaced: bool,
     /// Whether [`SeedList::port_advice`] has been logged.
     has_warned_of_port: bool,
-    /// What each `Target::Word` has turned out to be.
-    words: HashMap<NodeName, Meaning>,
     /// The member for each target. `None` unless all were running when the last pass began.
     running: Option<Vec<Contact>>,
-    /// What each host stood for at its last successful lookup, or else as it is written.
-    resolved: HashMap<Target, Vec<BootstrapSeed>>,
 }
 
 impl SeedList {
     /// Creates the strategy for `node`.
     ///
-    /// Set `bootstraps` if the node's [`Bootstrap::Seeds`] holds the [`Target::bootstrap_seed`] of each
-    /// target. Every pass then updates that bootstrap condition with the addresses of the hosts.
+    /// Set `bootstraps` if the node was started with the [`bootstrap`] condition of these targets.
+    /// Every pass then updates that condition with the addresses of the hosts.
     pub fn new(node: &Node, targets: Vec<Target>, bootstraps: bool) -> Self {
         Self {
             node: node.downgrade(),
@@ -75,7 +69,8 @@ impl SeedList {
     pub fn replace(&self, targets: Vec<Target>, bootstraps: bool) {
         let mut state = lock(&self.state);
         state.is_replaced |= state.targets != targets;
-        state.resolved.retain(|target, _| targets.contains(target));
+        let unlisted = state.targets.iter().filter(|it| !targets.contains(it));
+        unlisted.for_each(|target| self.seeds.unlist(target));
         (state.targets, state.bootstraps) = (targets, bootstraps);
         self.reloaded.notify_one();
     }
@@ -83,10 +78,10 @@ impl SeedList {
     /// The hosts that could not be resolved, each with the reason. Failures of seeds in the form
     /// `name@host` are instead in [`Discovery::unresolved`](crate::discovery::Discovery::unresolved).
     pub fn unresolved(&self) -> Vec<(String, String)> {
-        let targets = lock(&self.state).targets.clone();
+        let targets = self.targets();
         let is_listed = |seed: &Target| seed.endpoint().is_some() && targets.contains(seed);
         let select = |seed: &Target, _| is_listed(seed).then(|| seed.to_string());
-        self.seeds.failures(select)
+        self.seeds.unresolved(select)
     }
 
     /// The number of distinct nodes that the seeds stand for, running or not.
@@ -94,34 +89,13 @@ impl SeedList {
     /// As for the first quorum, a host name may stand for several nodes, and a node that is listed in
     /// several forms counts once. A host does not count until a pass has looked it up.
     pub fn node_count(&self) -> usize {
-        let view = self.published.view.load();
-        let (mut nodes, mut addresses) = (BTreeSet::new(), BTreeSet::new());
-        for seed in self.counted() {
-            match seed {
-                BootstrapSeed::Name(name) => nodes.insert(name.id()),
-                BootstrapSeed::Address(address) => addresses.insert(address),
-                _ => false,
-            };
-        }
-        // Every scrape of the metrics counts the seeds, so the walk ends once all addresses are found.
-        // It begins with the nodes that last answered there, which usually suffice.
-        let answered = addresses.iter().filter_map(|at| self.seeds.node_at(*at));
-        let likely: Vec<_> = answered.filter_map(|id| view.members.by_id(id)).collect();
-        for member in likely.into_iter().chain(view.members.unordered()) {
-            if addresses.is_empty() {
-                break;
-            }
-            if member.state.is_running() && addresses.remove(&member.address) {
-                nodes.insert(member.name.id());
-            }
-        }
-        addresses.retain(|at| self.seeds.node_at(*at).map(|id| nodes.insert(id)).is_none());
-        nodes.len() + addresses.len()
+        self.seeds
+            .node_count(&self.targets(), &self.published.view.load())
     }
 
     /// The seeds that are not running members and were not removed, sorted. One that has been a member
     /// is listed by its name. Empty once the node has stopped. Cancel safe.
-    pub async fn missing(&self) -> Vec<BootstrapSeed> {
+    pub async fn missing(&self) -> Vec<Target> {
         self.absent().await.missing.into_iter().collect()
     }
 
@@ -131,27 +105,16 @@ impl SeedList {
         let Some(node) = self.node.upgrade() else {
             return AbsentSeeds::default();
         };
-        let view = node.view();
-        let identify = |seed: BootstrapSeed| {
-            let id = match &seed {
-                BootstrapSeed::Name(name) => Some(name.id()),
-                BootstrapSeed::Address(address) => self.seeds.node_at(*address),
-                _ => None,
-            };
-            let member = id.and_then(|id| view.members.by_id(id));
-            let is_here = |it: &MemberView| {
-                it.state.is_running() && seed == BootstrapSeed::Address(it.address)
-            };
-            let runs = member.is_some_and(|it| it.state.is_running())
-                || view.members.unordered().any(is_here);
-            (!runs).then_some((seed, id))
-        };
-        let seeds = Vec::from_iter(self.counted().into_iter().filter_map(identify));
-        if seeds.is_empty() {
+        let targets = self.targets();
+        if self.seeds.not_running(&targets, &node.view()).is_empty() {
             return AbsentSeeds::default();
         }
-        let missing = node.command(|reply| Command::ListMissing(seeds, reply));
-        missing.await.unwrap_or_default()
+        let Some(former) = node.command(Command::ListFormer).await else {
+            return AbsentSeeds::default();
+        };
+        // The view that follows the reply is as new as the reply.
+        let seeds = self.seeds.not_running(&targets, &node.view());
+        self.seeds.sort_out(seeds, former)
     }
 
     /// The cause and the fix, if the node finds no cluster, and the number in its name seems to have
@@ -163,32 +126,36 @@ impl SeedList {
         if view.size() > 1 && view.quorum_status().epoch().is_some() {
             return None;
         }
-        let failed = node.seed_failures().into_iter().map(|(address, _)| address);
-        let silent: Vec<_> = failed.filter(|at| !self.seeds.is_mismatch(*at)).collect();
-        moved_port::advice(&node.discovery_identity(), &self.counted(), &silent)
+        let failed = self.seeds.failures().into_iter();
+        let silent = failed.filter(|it| !it.cause.is_mismatch());
+        let silent: Vec<_> = silent.map(|it| it.address).collect();
+        let seeds = self.seeds.expand(&self.targets(), &view);
+        let seeds: Vec<_> = seeds.iter().filter_map(Target::literal).collect();
+        moved_port::advice(&node.discovery_identity(), &seeds, &silent)
     }
 
-    /// What the targets stand for. A host that no pass has looked up is left out.
-    fn counted(&self) -> Vec<BootstrapSeed> {
+    fn targets(&self) -> Vec<Target> {
+        lock(&self.state).targets.clone()
+    }
+
+    /// The running member that a target stands for without a lookup. One that only answered at the
+    /// target's address does not count, because it may have made way for another node.
+    fn running_member(&self, target: &Target) -> Option<Contact> {
         let view = self.published.view.load();
-        let state = lock(&self.state);
-        let seeds = |target: &Target| {
-            // A pass may still be waiting for the lookup of such a word.
-            let is_local =
-                matches!(target, Target::Word(word) if view.running_member(word).is_some());
-            if is_local || target.endpoint().is_none() {
-                return vec![target.bootstrap_seed()];
-            }
-            state.resolved.get(target).cloned().unwrap_or_default()
-        };
-        state.targets.iter().flat_map(seeds).collect()
+        let member = Running::new(&view, &self.seeds).member(target)?;
+        let is_elsewhere =
+            matches!(target, Target::Peer(Peer::Address(at)) if *at != member.address);
+        (!is_elsewhere).then(|| Contact {
+            name: member.name.clone(),
+            address: member.address,
+        })
     }
 
     async fn peers(&self, node: &Node) -> Vec<Peer> {
         let (targets, is_replaced) = {
             // The view is read under the lock, so that `changed` cannot miss a later view.
             let mut state = lock(&self.state);
-            let running = state.targets.iter().map(|it| running_member(node, it));
+            let running = state.targets.iter().map(|it| self.running_member(it));
             state.running = running.collect();
             (
                 state.targets.clone(),
@@ -211,7 +178,7 @@ impl SeedList {
         let (peers, seeds): (Vec<_>, Vec<_>) = resolved.into_iter().unzip();
         let is_current = |state: &State| state.bootstraps && state.targets == targets;
         if is_current(&lock(&self.state)) {
-            node.set_bootstrap(Bootstrap::Seeds(seeds.concat())).await;
+            node.set_bootstrap(bootstrap(&seeds.concat())).await;
         }
         peers.concat()
     }
@@ -235,13 +202,9 @@ impl Strategy for SeedList {
     }
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
-        let seed = |peer| match peer {
-            Peer::Name(name) => Seed::Name(name),
-            Peer::Address(address) => Seed::Address(address),
-        };
         Box::pin(async move {
             let node = self.node.upgrade().ok_or(DiscoverError::Ended)?;
-            Ok(self.peers(&node).await.into_iter().map(seed).collect())
+            Ok(self.peers(&node).await)
         })
     }
 
@@ -254,7 +217,8 @@ impl Strategy for SeedList {
             let is_new_local = |target: &Target| {
                 target.endpoint().is_some()
                     && matches!(target, Target::Word(word)
-                    if !state.words.contains_key(word) && view.running_member(word).is_some())
+                    if view.running_member(word).is_some())
+                    && self.seeds.meaning(target).is_none()
             };
             (state.running.iter().flatten().any(is_gone) || state.targets.iter().any(is_new_local))
                 .then_some(())
@@ -273,45 +237,10 @@ impl Strategy for SeedList {
 
     /// A host is looked up until its nodes run, so that [`SeedList::missing`] follows a new address.
     fn may_rest(&self) -> bool {
-        let (state, view) = (lock(&self.state), self.published.view.load());
-        let runs = |seed: &BootstrapSeed| match seed {
-            BootstrapSeed::Name(name) => view.running_member(name).is_some(),
-            BootstrapSeed::Address(address) => {
-                let member = self
-                    .seeds
-                    .node_at(*address)
-                    .and_then(|id| view.members.by_id(id));
-                let is_here = |it: &MemberView| it.state.is_running() && it.address == *address;
-                member.is_some_and(|it| it.state.is_running())
-                    || view.members.unordered().any(is_here)
-            }
-            _ => false,
-        };
-        let is_found = |target| {
-            state
-                .resolved
-                .get(target)
-                .is_some_and(|it| it.iter().all(runs))
-        };
+        let state = lock(&self.state);
         !state.is_replaced
-            && (state.targets.iter()).all(|it| it.endpoint().is_none() || is_found(it))
+            && self
+                .seeds
+                .are_found(&state.targets, &self.published.view.load())
     }
-}
-
-/// The running member that a target stands for without a lookup.
-fn running_member(node: &Node, target: &Target) -> Option<Contact> {
-    let view = node.view();
-    let member = match target {
-        Target::Peer(Peer::Address(address)) => view
-            .members()
-            .find(|member| member.address == *address && member.state.is_running()),
-        Target::Peer(Peer::Name(name)) | Target::NameAt(name, _) | Target::Word(name) => {
-            view.running_member(name)
-        }
-        Target::Domain(..) => None,
-    };
-    member.map(|member| Contact {
-        name: member.name.clone(),
-        address: member.address,
-    })
 }

@@ -6,8 +6,8 @@
 
 use std::net::SocketAddr;
 
+use convoke_core::Seed;
 use convoke_core::name::GOSSIP_PORT_BASE;
-use convoke_core::voting::Seed;
 use convoke_discovery::Me;
 
 /// The advice, if no seed stands for this node, and a silent one would without the number in its name.

@@ -4,11 +4,12 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::str::FromStr;
 
-use convoke_core::NodeName;
-use convoke_core::name::NameError;
+use crate::name::{NAME_BYTES_MAX, NameError, NodeName};
 
-/// A possible member of the cluster. Parses from a node name, such as `app2@10.0.0.7`, or from an
-/// IP address with a port, such as `10.0.0.7:4372`.
+/// A possible member of the cluster: a seed, or the target of a join or a diagnosis.
+///
+/// Parses from a node name, such as `app2@10.0.0.7`, or from an IP address with a port, such as
+/// `10.0.0.7:4372`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Seed {
     /// The node with this name. Its host is resolved, and its port is computed or looked up, when
@@ -28,6 +29,29 @@ pub struct SeedError {
     reason: String,
 }
 
+impl Seed {
+    /// Whether this is the node with that name, which advertises that gossip address.
+    #[doc(hidden)]
+    pub fn is(&self, name: &NodeName, address: SocketAddr) -> bool {
+        match self {
+            Self::Name(own) => own == name,
+            Self::Address(own) => *own == address,
+        }
+    }
+}
+
+impl From<NodeName> for Seed {
+    fn from(name: NodeName) -> Self {
+        Self::Name(name)
+    }
+}
+
+impl From<SocketAddr> for Seed {
+    fn from(address: SocketAddr) -> Self {
+        Self::Address(address)
+    }
+}
+
 impl FromStr for Seed {
     type Err = SeedError;
 
@@ -37,10 +61,7 @@ impl FromStr for Seed {
         }
         let named = text.parse().map(Self::Name);
         named.map_err(|error: NameError| SeedError {
-            text: text
-                .chars()
-                .take(convoke_core::name::NAME_BYTES_MAX)
-                .collect(),
+            text: text.chars().take(NAME_BYTES_MAX).collect(),
             reason: if text.contains('@') {
                 format!(": {error}")
             } else {
@@ -86,5 +107,7 @@ mod tests {
                 "{error}"
             );
         }
+        let long = "x".repeat(1 << 20).parse::<Seed>().unwrap_err();
+        assert!(long.to_string().len() < 1000);
     }
 }
