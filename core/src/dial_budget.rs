@@ -30,6 +30,7 @@ impl DialBudget {
     pub(crate) fn take(&mut self, slowdown: u32, is_essential: bool, now: Instant) -> bool {
         let interval = INTERVAL * slowdown;
         let reserve = if is_essential { RESERVE } else { 0 };
+        // Rule: dial-budget
         let allowed = self.refilled <= now + interval * reserve;
         if allowed {
             self.refilled = self.refilled.max(now) + interval;

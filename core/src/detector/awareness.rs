@@ -62,6 +62,7 @@ impl Awareness {
     /// Adds `silent`, the number of relays that sent no nack, to the score. Does nothing if a request
     /// sent since `since` was answered, because the fault then probably lies with the relays.
     pub(super) fn worsen_unless_replied(&mut self, since: Instant, silent: usize) {
+        // Rule: dead-relays
         if !self.has_reply_since(since) {
             self.worsen(u32::try_from(silent).unwrap_or(u32::MAX));
         }
@@ -108,6 +109,7 @@ impl Awareness {
         gate_timeout: Duration,
         now: Instant,
     ) -> bool {
+        // Rule: silence-blocks-suspicions
         !self.is_gated(present) || self.heard > since || self.silence(now) >= gate_timeout
     }
 
@@ -129,6 +131,7 @@ impl Awareness {
             && now.since(self.answered) <= config.silence_min * REPLY_AGE_SILENCES;
         let hears = silence <= config.silence_min && answered;
         let waited = silence.max(now.since(suspected));
+        // Rule: silence-blocks-declarations
         !self.is_gated(present) || hears || waited >= gate_timeout(config)
     }
 }

@@ -246,6 +246,7 @@ impl Confirmation {
     /// Whether a closed port halves the wait for the ack over the stream. The verification of a
     /// declaration is never shortened, because it has only one try, over a new connection.
     fn is_shortened(&self, seen: &Observations, id: NodeId) -> bool {
+        // Rule: closed-port-shortens-probes
         !matches!(self.reason, Reason::Declaration { .. })
             && seen.ports.is_refused(id, self.started)
     }

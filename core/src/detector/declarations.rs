@@ -106,11 +106,13 @@ impl Declarations {
         }
         // An author that reaches few members may be at fault itself, so only the failed member's
         // observers check its declaration.
+        // Rule: small-sides-are-checked
         let author_cut_off = failed.doubtful && !seen.may_be_cut_off(cx);
         if author_cut_off && !cx.rings().subjects().contains(&id) {
             return None;
         }
         // Weak evidence counts as one report, so that one node cannot evict another.
+        // Rule: few-reporters
         if author_cut_off
             || failed.accusers < failure_quorum(cx)
             || self.may_be_remote(cx, suspects, &[by, from])
@@ -119,6 +121,7 @@ impl Declarations {
             return Some(Received::Report { suspect, by });
         }
         // A closed port means that no process is left to refute.
+        // Rule: grace-period
         if refused {
             Some(Received::Decided(Decision::Accept { failed, from }))
         } else {
@@ -164,6 +167,7 @@ impl Declarations {
             failed.accusers = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
             return Some(Received::Decided(Decision::Accept { failed, from }));
         }
+        // Rule: records-are-verified
         Some(Received::Verify(failed))
     }
 
@@ -253,6 +257,7 @@ impl Declarations {
 
     /// Whether the last sign of merging sides is later than `at - CONTESTED_FOR`.
     pub(super) fn is_contested(&self, at: Instant) -> bool {
+        // Rule: merging-sides
         self.refuted
             .is_some_and(|refuted| at.since(refuted) < CONTESTED_FOR)
     }
@@ -277,6 +282,8 @@ impl Declarations {
     fn may_be_remote(&self, cx: &Context<'_>, suspects: &Suspects, ids: &[NodeId]) -> bool {
         ids.iter().any(|id| {
             let returned = self.returned.get(id);
+            // Rule: returning-members-are-checked
+            // Rule: suspects-are-checked
             returned.is_some_and(|&at| cx.now.since(at) < cx.config.bridge)
                 || suspects.get(*id).is_some()
         })

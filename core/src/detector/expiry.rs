@@ -87,11 +87,15 @@ pub(super) enum Reason {
 }
 
 pub(super) fn decide(facts: &Facts, config: &Config) -> Step {
+    // Rule: closed-ports-need-no-patience
+    // Rule: patience
+    // Rule: small-sides-wait
     if !facts.is_connected {
         Step::Wait(Reason::Disconnected)
     } else if facts.awaits_confirmation(config) {
         // Nobody else suspects the members that a small side could not reach, so only this node can
         // ask them to refute.
+        // Rule: unconfirmed-suspects-are-probed-again
         let may_answer = facts.has_reconnected_since_probe(Duration::ZERO) || facts.lingers(config);
         if may_answer && !facts.is_saturated {
             Step::Recheck
@@ -131,6 +135,7 @@ impl Facts {
         // If others answer and none confirms, the local link is probably lossy, and then it also
         // loses most refutations.
         let doubt = if self.reporters <= 1 && !self.may_be_cut_off {
+            // Rule: refuted-reporters-wait-longer
             wait * SOLE_REPORTER_WAITS
         } else {
             wait
@@ -155,6 +160,7 @@ impl Facts {
             config.suspicion_min
         };
         let is_stale = |age| age > age_max || self.has_reconnected_since_probe(recent);
+        // Rule: recent-probe
         self.since_failed_probe.is_none_or(is_stale)
     }
 
@@ -164,6 +170,7 @@ impl Facts {
             return false;
         }
         let reconnected = self.since_regained_confirmers.zip(self.since_failed_probe);
+        // Rule: small-sides-probe-again
         reconnected.is_some_and(|(ago, age)| ago <= age + slack)
     }
 }

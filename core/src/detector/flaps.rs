@@ -39,6 +39,7 @@ impl Flaps {
         }
         let count = self.count(id, half_life, now).saturating_add(1);
         if self.counts.len() < FLAPS_MEMBERS_MAX || self.counts.contains_key(&id) {
+            // Rule: flapping
             self.counts.insert(id, (count, now));
         }
         if self
@@ -60,6 +61,7 @@ impl Flaps {
             .occasions
             .iter()
             .filter(|&&(_, at)| now.since(at) < half_life);
+        // Rule: widespread-flapping
         if recent.count() >= WIDESPREAD_MEMBERS {
             WIDESPREAD_COUNT
         } else {

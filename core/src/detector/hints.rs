@@ -59,6 +59,7 @@ impl Hints {
         seen.ports.start(cx, id);
         let ping = Message::Ping(Ping::new(cx.ping(id, Purpose::Contact, None), None));
         cx.send(id, Class::Reliable, [ping]);
+        // Rule: hints-send-control-pings
         peers::send_control_ping(cx, id);
         cx.timers.end_slack(at);
         cx.timers.set(Timer::Hint(id), at + seen.timeout(cx, id));
@@ -109,6 +110,7 @@ impl Hints {
             life,
             refused: true,
             source: Source::Hint {
+                // Rule: conclusive-hints
                 conclusive: refused,
             },
         })

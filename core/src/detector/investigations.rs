@@ -177,6 +177,7 @@ impl Investigations {
     }
 
     pub(super) fn on_port_closed(&mut self, cx: &mut Context<'_>, seen: &Observations, id: NodeId) {
+        // Rule: closed-port-shortens-probes
         self.confirmations.hasten(cx, seen, id);
     }
 

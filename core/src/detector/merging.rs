@@ -37,6 +37,7 @@ impl MergePace {
 
     /// `None` unless sides are merging.
     pub(super) fn limit(&self, now: Instant) -> Option<usize> {
+        // Rule: merge-pace
         (now < self.until).then(|| AT_ONCE_MIN + self.confirmed * GROWTH)
     }
 }

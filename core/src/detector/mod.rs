@@ -159,6 +159,7 @@ impl Detector {
     /// waits for the CPU cannot measure this reliably. It counts as calm unless loss is high,
     /// because the extra gossip of a node that is not calm would only add to the load.
     pub(crate) fn is_calm(&self, overload: &Overload) -> bool {
+        // Rule: two-copies-on-a-busy-host
         (self.seen.paths.are_short_and_lossless() && self.suspect_count() == 0)
             || (overload.waits_for_cpu() && !self.is_lossy())
     }
@@ -363,6 +364,7 @@ impl Detector {
                 }
                 // Under overload a refutation is slow, so a late ack clears the suspicion.
                 // Otherwise the node waits for the refutation, which counts as a flap.
+                // Rule: late-acks-clear-suspicions
                 Acked::Late if self.expects_delays(cx) && self.suspects().get(from).is_some() => {
                     return vec![self.withdraw(cx, from)];
                 }
@@ -395,6 +397,7 @@ impl Detector {
 
     pub(crate) fn on_crash_hint(&mut self, cx: &mut Context<'_>, at: &Contact) {
         if !cx.local.is_leaving() && cx.roster.contact(at.id()).as_ref() == Some(at) {
+            // Rule: crash-hints
             self.hints.start(cx, &mut self.seen, at.id());
         }
     }
@@ -549,6 +552,7 @@ impl Detector {
                 .seen
                 .history
                 .was_refuted_within(declarations::CONTESTED_FOR, cx.now);
+            // Rule: refutations-in-a-row-show-a-merge
             let is_one_of_several = self.suspects().len() > 1 || follows_another;
             if !restarted && self.suspects().reported_by(id, cx.me).is_some() {
                 self.seen
@@ -617,6 +621,7 @@ impl Detector {
     /// not indicate a local fault.
     pub(crate) fn on_silence_ended(&mut self, cx: &mut Context<'_>, silence: Duration) {
         if self.seen.awareness.is_gated(cx.roster.present()) {
+            // Rule: silence-extends-suspicions
             self.extend_deadlines(cx, silence);
         }
     }
@@ -627,6 +632,7 @@ impl Detector {
             self.seen.awareness.worsen(1);
         }
         self.seen.awareness.on_stall(stall, cx.now);
+        // Rule: pauses-extend-suspicions
         self.extend_deadlines(cx, stall);
     }
 

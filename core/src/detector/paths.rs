@@ -65,6 +65,7 @@ impl Paths {
     /// Uses a peer's own estimate until there is a measurement. Zero means that the peer has no estimate.
     pub(super) fn on_reported(&mut self, id: NodeId, reported: Duration) {
         let known = self.round_trips.get(&id);
+        // Rule: pings-carry-round-trip
         if reported > Duration::ZERO && known.is_none_or(|rt| !rt.measured) {
             self.start_estimate(id, reported, false);
         }
@@ -106,6 +107,7 @@ impl Paths {
     }
 
     pub(super) fn are_short_and_lossless(&self) -> bool {
+        // Rule: loss-restores-four-copies
         self.loss < LOSS_LOW && self.are_short()
     }
 

@@ -47,6 +47,7 @@ pub(super) fn with_suspects(
     } else {
         SEVERAL
     };
+    // Rule: several-suspects-get-no-patience
     if seen.is_mass_failure(cx.now) || silent.count() >= several {
         Duration::ZERO
     } else {

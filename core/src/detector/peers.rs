@@ -19,6 +19,7 @@ pub(super) fn failure_quorum(cx: &Context<'_>) -> u8 {
 /// Whether a node's reports are ignored because it has failed or left.
 pub(super) fn is_distrusted(cx: &Context<'_>, id: NodeId) -> bool {
     let member = cx.roster.member(id);
+    // Rule: failed-members-are-ignored
     id != cx.me && member.is_some_and(|member| !member.is_present())
 }
 
@@ -48,11 +49,14 @@ pub(super) fn observers_to_contact(cx: &Context<'_>, id: NodeId) -> Vec<NodeId> 
 /// most one neighbor is used. In every case, the relay that last reached the target comes first.
 pub(super) fn relays(cx: &mut Context<'_>, seen: &Observations, target: NodeId) -> Vec<NodeId> {
     let mut relays = observers_to_contact(cx, target);
+    // Rule: last-relay-first
     let last = seen.paths.last_relay(target);
     let last = last.filter(|&last| cx.roster.is_healthy(last));
+    // Rule: fewer-relays
     if seen.avoids_dials(cx) {
         let neighbors = cx.neighbors();
         relays.retain(|relay| neighbors.contains(relay));
+        // Rule: last-relay-without-dials
         let count = relays.len().max(1);
         put_first(&mut relays, last);
         relays.truncate(count);

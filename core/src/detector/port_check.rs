@@ -64,6 +64,7 @@ impl PortChecks {
         match self.permit(id, cx.now) {
             Permit::Granted => {
                 cx.stats.knocks += 1;
+                // Rule: port-checks
                 cx.check_port(contact);
             }
             Permit::Recent => {}

@@ -45,6 +45,7 @@ impl Scan {
     /// the probed members ack, because the failed members then have observers that will report them.
     pub(super) fn step(&mut self, cx: &mut Context<'_>) -> Option<Vec<NodeId>> {
         let is_over = self.remaining.is_empty() || self.failed < self.acked * 3;
+        // Rule: fewer-probes
         if is_over || cx.local.is_leaving() || cx.overload.is_slowed() {
             return None;
         }

@@ -88,6 +88,7 @@ impl Schedule {
         let entry = match pinned {
             Some(&entry) if entry.at > now => entry,
             _ if trusted => Appointment {
+                // Rule: probe-slots
                 at: now
                     + length
                         * first_free(self.taken(other, interval, now), taken, last_slot(length)),

@@ -132,6 +132,7 @@ impl Suspects {
     /// Stops waiting for reports from an unresponsive observer.
     pub(super) fn discount_observer(&mut self, cx: &mut Context<'_>, observer: NodeId) {
         for (&id, suspicion) in &mut self.suspicions {
+            // Rule: unresponsive-observers
             if suspicion.lose_observer(observer) {
                 let deadline = deadline(cx, &self.flaps, id, suspicion);
                 cx.timers.set_by(Timer::Suspicion(id), deadline.max(cx.now));
@@ -175,6 +176,7 @@ impl Suspects {
                 // A node whose neighbors start all probes gets no reply unless it asks for one.
                 let is_idle = cx.requests.is_idle_for(cx.config.silence_min, now);
                 if reason == Reason::Disconnected && is_idle {
+                    // Rule: asking-for-a-reply
                     send_control_ping(cx, id);
                 }
                 // Retry sooner after a conclusive hint, which can arrive before the reply that shows
@@ -263,6 +265,7 @@ fn deadline(cx: &Context<'_>, flaps: &Flaps, id: NodeId, suspicion: &Suspicion) 
         .count(id, half_life, cx.now)
         .max(flaps.count_min(half_life, cx.now));
     // A member that keeps refuting, or an overloaded fleet, would otherwise fail again and again.
+    // Rule: longer-suspicions
     let doublings = flaps.max(cx.overload.factor().ilog2());
     let deadline = suspicion.deadline(cx.config, cx.roster.present(), doublings);
     if suspicion.is_refused(cx.config) {

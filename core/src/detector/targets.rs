@@ -56,6 +56,7 @@ impl Targets {
         let every = cx.config.random_probe_every;
         for target in &mut targets {
             self.count = self.count.wrapping_add(1);
+            // Rule: fewer-probes
             if every > 0 && self.count.is_multiple_of(every) && !cx.overload.is_slowed() {
                 let random = cx.roster.random_present(cx.rng, |id, _| id != me);
                 *target = random.unwrap_or(*target);
@@ -97,6 +98,7 @@ impl Targets {
             ping_at
         } else {
             // Random pings are out. Their acks name no slot, so the next silence needs a timer too.
+            // Rule: random-pings-repeat
             next.min(cx.now + random_ping_silence(cx))
         })
     }
@@ -144,6 +146,7 @@ pub(super) fn random_ping_silence(cx: &Context<'_>) -> Duration {
 /// How often each member is to be checked. Few neighbors leave longer gaps, so small clusters probe
 /// a little more often.
 fn interval(cx: &Context<'_>) -> Duration {
+    // Rule: small-clusters-probe-more
     if cx.roster.present() > OBSERVERS_MAX {
         cx.config.probe_interval
     } else {

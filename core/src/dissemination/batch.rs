@@ -31,8 +31,10 @@ impl Batch {
     /// Adds a rumor unless the batch would exceed `room` bytes or [`RUMORS_MAX`]. The first rumor
     /// always fits. `restated` means that only the version in the rumor's profile is new.
     pub(crate) fn push(&mut self, rumor: &Rumor, restated: bool, room: usize) -> bool {
+        // Rule: compact-refutations
         let in_full = || message_bytes(&Message::Rumor(rumor.clone()));
         let bytes = match rumor {
+            // Rule: compact-declarations
             Rumor::Failed(_) if self.first_failure.is_some() => SHORT_BYTES,
             Rumor::Alive(profile) if restated && self.first_refutation.is_some() => {
                 self.refutations.bytes_of(profile)
@@ -49,6 +51,7 @@ impl Batch {
                 self.refutations.push(profile);
                 self.first_refutation.get_or_insert_with(|| rumor.clone());
             }
+            // Rule: compact-declarations
             Rumor::Failed(failed) => {
                 self.verdicts.push(Short::of(failed));
                 self.first_failure.get_or_insert_with(|| rumor.clone());

@@ -115,6 +115,7 @@ impl Bootstrap {
         } else {
             UNCONFIRMED_FACTOR
         };
+        // Rule: slow-joins-wait-longer
         Some((self.learned + STABLE.max(waited * factor)).min(at + DURATION_MAX))
     }
 
@@ -142,6 +143,7 @@ impl Bootstrap {
         let (seed, ..) = self.joined?;
         if !self.received {
             let asked = self.peers.first().copied().unwrap_or(seed);
+            // Rule: sync-without-updates
             return (self.age(now) >= UPDATE_WITHIN).then_some(asked);
         }
         let stale = self.stale_at().is_some_and(|at| now >= at);
@@ -156,6 +158,7 @@ impl Bootstrap {
     fn stale_at(&self) -> Option<Instant> {
         let (.., waited) = self.joined?;
         let reply_time = UPDATE_WITHIN.max(waited / STALE_DIVISOR);
+        // Rule: sync-without-new-members
         (self.received && self.checks < CHECKS_MAX).then_some(self.learned + reply_time)
     }
 

@@ -31,6 +31,7 @@ pub(super) struct Churn {
 
 impl Churn {
     pub(super) fn delay(&self, now: Instant) -> Duration {
+        // Rule: churn-is-batched
         match now < self.ends {
             true => self.delay,
             false => Duration::ZERO,
@@ -43,6 +44,7 @@ impl Churn {
         }
         let interval = config.gossip_interval;
         let sustained = now.since(self.began + interval * FREE_INTERVALS);
+        // Rule: busy-hosts-batch-for-longer
         let max = (lateness * LATENESS_FACTOR)
             .clamp(interval * IDLE_INTERVALS_MAX, interval * BUSY_INTERVALS_MAX);
         self.delay = (sustained / RUN_DIVISOR).min(max);

@@ -130,6 +130,7 @@ impl Dissemination {
 
     /// How much longer than usual member lists may differ because rumors are batched.
     pub(crate) fn lag(&self, now: Instant) -> Duration {
+        // Rule: anti-entropy-waits-for-batches
         self.churn.delay(now) * HOPS
     }
 
@@ -150,6 +151,7 @@ impl Dissemination {
         traits: Traits,
     ) -> bool {
         let hold = match &rumor {
+            // Rule: urgent-refutations
             _ if traits.urgent || rumor.id() == cx.me => Duration::ZERO,
             Rumor::Alive(_) if traits.restated && !cx.overload.is_busy() => Duration::ZERO,
             Rumor::Alive(_) => self.batching_delay(cx),
@@ -158,6 +160,7 @@ impl Dissemination {
         };
         let pacing = self.backlog.pacing();
         let is_immediate = hold.is_zero() && pacing.is_immediate(&rumor, cx.now);
+        // Rule: leaves-are-repeated
         if is_immediate && traits.near && rumor.is_leave() {
             self.leave = Some(rumor.clone());
             let due = cx.now + cx.config.gossip_interval / REPAIR_DIVISOR;
@@ -175,6 +178,7 @@ impl Dissemination {
             .backlog
             .push(rumor, from, traits.covered, cx.config.rumors_max);
         cx.stats.rumors_dropped += u64::from(dropped);
+        // Rule: two-copies
         if traits.routine {
             self.backlog.queue_mut().mark_routine(id);
         }
@@ -187,6 +191,7 @@ impl Dissemination {
     /// Until when the flush waits, if it would only repeat the seed's announcement of this node.
     fn held_until(&self, now: Instant) -> Option<Instant> {
         let until = self.bootstrap.silent_until(now);
+        // Rule: joiners-announce-later
         until.filter(|_| self.backlog.has_only_own())
     }
 
@@ -212,6 +217,7 @@ impl Dissemination {
     }
 
     pub(crate) fn on_duplicate(&mut self, rumor: &Rumor) {
+        // Rule: duplicates-save-retransmissions
         self.backlog.queue_mut().count_duplicate(rumor);
     }
 
@@ -243,7 +249,9 @@ impl Dissemination {
         if let Some(until) = self.held_until(cx.now) {
             return cx.timers.set(Timer::Flush, until);
         }
+        // Rule: loss-adds-a-recipient
         let fanout = cx.config.fanout.saturating_add(lossy.into());
+        // Rule: bootstrap-peers
         let only_joins = self.backlog.has_only_joins();
         let bootstrap_peers = only_joins.then(|| self.bootstrap_peers(cx)).flatten();
         let fresh = self
@@ -333,6 +341,7 @@ impl Dissemination {
     fn send_due(&mut self, cx: &mut Context<'_>, agrees: impl Fn(NodeId) -> bool) {
         let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| cx.neighbors());
         cx.rng.shuffle(&mut peers);
+        // Rule: silent-predecessor-first
         if self.backlog.queue().has_routine_due() {
             // Predecessors go first: a routine rumor is due only if an expected copy did not
             // arrive, so a predecessor may lack the rumor.
@@ -415,6 +424,7 @@ impl Dissemination {
 
 /// The minimum batching delay under overload.
 fn overload_delay(cx: &Context<'_>) -> Duration {
+    // Rule: later-gossip
     cx.overload.extra(cx.config.gossip_interval)
 }
 

@@ -45,6 +45,7 @@ impl Pacing {
     /// rumor per instant qualifies.
     pub(super) fn is_immediate(&self, rumor: &Rumor, now: Instant) -> bool {
         let is_crash = matches!(rumor, Rumor::Failed(failed) if failed.refused);
+        // Rule: leaves-are-not-batched
         (is_crash || rumor.is_leave()) && self.flushed < now && !self.is_busy(now)
     }
 
@@ -61,6 +62,7 @@ impl Pacing {
     /// Adapts the delay to a flush, up to `max`.
     pub(super) fn on_flush(&mut self, max: Duration, now: Instant) {
         self.current = match self.is_busy(now) {
+            // Rule: batching-delay-grows
             true => self.current.mul_f64(GROWTH).min(max.max(self.min)),
             false => self.delay(now),
         };

@@ -42,9 +42,12 @@ impl TemporaryPeers {
     pub(super) fn add(&mut self, cx: &mut Context<'_>, id: NodeId, cause: Cause) {
         let allowed = match cause {
             Cause::Contact => self.0.len() < PEERS_MAX || self.0.contains_key(&id),
+            // Rule: few-dial-a-returning-member
             Cause::Gossip => cx.is_sampled(INDIRECT_SAMPLE) && self.0.len() < INDIRECT_MAX,
+            // Rule: seed-sends-updates
             Cause::Join => self.0.len() < JOINERS_MAX,
         };
+        // Rule: temporary-peers
         if allowed {
             self.0.insert(id, cx.now + cx.config.bridge);
         }

@@ -16,6 +16,7 @@ impl Engine {
     pub(super) fn sweep_hazards(&mut self, now: Instant) {
         let hazards = self.find_hazards(now);
         let status = self.quorum_status();
+        // Rule: status-changes-are-reported
         if hazards != self.hazards || status != self.swept_status {
             self.hazards = hazards;
             self.swept_status = status;

@@ -140,6 +140,7 @@ impl Engine {
                 }
                 // A suspect that still sends may have missed the suspicion, which the ping repeats.
                 let cx = &mut self.shared.at(now);
+                // Rule: suspects-are-told-again
                 if self.detector.on_heard(id, now) && cx.may_notify(from) {
                     self.detector.ping(cx, id);
                 }

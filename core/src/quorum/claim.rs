@@ -57,6 +57,7 @@ impl Need {
             Self::Members(least) => others.len() + 1 >= least as usize,
             Self::Voters => voting.is_quorum(cx.config, is_here),
             Self::Majority => {
+                // Rule: the-check-needs-a-majority
                 voting.is_quorum(cx.config, is_here) && voting.is_majority(cx.config, is_here)
             }
         }

@@ -115,6 +115,7 @@ impl FailedContacts {
             && let Some(address) =
                 non_member_address(roster, contact.address, |at| roster.present_at(at))
         {
+            // Rule: reaped-addresses-are-dialed-rarely
             if !is_reaped || self.may_dial_reaped_address() {
                 cx.request_join(Target::Address(address), Intent::Return);
             }
@@ -150,6 +151,7 @@ pub enum Redial {
 impl Redial {
     pub(crate) fn of(config: &Config, roster: &Roster, entry: &Acquaintance, now: Instant) -> Self {
         let has_ended = entry.standing.state == State::Left || (entry.forgotten && entry.crashed);
+        // Rule: departed-members-are-contacted-rarely
         match has_ended || (reaps_on_one_side(config) && roster.is_long_gone(entry.name.id(), now))
         {
             true => Self::Rarely,

@@ -62,6 +62,7 @@ impl Canvass {
     }
 
     pub(super) fn deadline(&self) -> Instant {
+        // Rule: small-sides-merge-soon
         let merge_at = self.merge_at.filter(|_| self.witnesses == 0);
         merge_at.map_or(self.until, |at| at.min(self.until))
     }

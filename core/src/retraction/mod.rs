@@ -138,6 +138,7 @@ impl Retraction {
 
     fn applies(&self, cx: &Context<'_>) -> bool {
         let size = cx.roster.cluster_size();
+        // Rule: small-sides-retract
         cx.config.autoheal
             && cx.config.quorum_overlap_max() >= QUORUM_BOUND_MIN
             && !cx.config.has_short_quorum_bound()

@@ -140,6 +140,7 @@ impl Tally {
 
     fn learning_until(&self, fleet: Fleet<'_>) -> Instant {
         let since = fleet.catching_up_since.map_or(self.since, |began| {
+            // Rule: learning-ends-within-the-bound
             let last_renewal = began + renewal_max(fleet.config);
             fleet.now.min(last_renewal).max(self.since)
         });

@@ -59,8 +59,10 @@ impl Poll {
             .corroborated(fleet.me(), fleet.now, cx.peer_clock);
         let is_awaited =
             |id| fleet.is_healthy(id) && !self.consents.is_final(id) && !self.demands.contains(id);
+        // Rule: floors-wait-briefly
         let waits = fleet.now.since(since) < fleet.config.suspicion_min
             && recipients(fleet, cx.set).into_iter().any(is_awaited);
+        // Rule: floors-wait-for-late-voters
         let needed = self.floor(cx).filter(|_| !waits);
         corroborated.max(needed.unwrap_or(0))
     }

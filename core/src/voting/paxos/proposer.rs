@@ -211,6 +211,7 @@ fn timeout(fleet: Fleet<'_>, ballot: Ballot) -> Duration {
 /// How much longer a proposer on a busy host needs to reach all voters. Without this allowance the
 /// next proposer would start as well, and double the work.
 fn busy_allowance(fleet: Fleet<'_>) -> Duration {
+    // Rule: proposers-allow-for-busy-voters
     fleet.patience * fleet.roster.present().min(VOTERS_MAX) as u32 / VOTERS_MAX as u32
 }
 

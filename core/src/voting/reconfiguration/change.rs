@@ -108,6 +108,7 @@ impl Change<'_> {
         let is_sound = |voter: &Voter| match fleet.state(voter.id()) {
             _ if fleet.is_removed(voter) || self.dismisses(voter.id()) => false,
             Some(State::Alive) => !fleet.age_decides(wanted) || fleet.restarted(voter).is_none(),
+            // Rule: failed-voters-do-not-hasten-votes
             Some(State::Failed) if may_yield_later => true,
             Some(State::Left | State::Failed) => wanted.seat(voter.id()).is_some(),
             _ => false,

@@ -93,6 +93,7 @@ fn early_successors(change: &Change<'_>, staying: &[Voter], since: Instant) -> u
     let fleet = change.fleet;
     // A fixed host that returns succeeds nobody.
     let strangers = fleet.roster.arrivals().strangers_after(since);
+    // Rule: early-successors-count
     let is_successor =
         |voter: &&Voter| strangers.contains(&voter.id()) && fleet.is_healthy(voter.id());
     let seated = staying.iter().filter(is_successor).count();
