@@ -14,9 +14,9 @@ use convoke_core::services::ServicesConfig;
 use convoke_core::voting::{Bootstrap, Seed};
 use convoke_core::{Config, Host, NodeName};
 
-use crate::address::{Interface, Policy};
-use crate::network::{Network, Udp};
-use crate::port_map::{PortMap, PortRule};
+use crate::net::address::{Interface, Policy};
+use crate::net::network::{Network, Udp};
+use crate::net::port_map::{PortMap, PortRule};
 use crate::secret::Secret;
 use crate::security::{Limits, NameBinding, Security};
 

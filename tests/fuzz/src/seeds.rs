@@ -18,7 +18,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
             [golden, super::packets::seeds()].concat()
         }
         "rpc" => {
-            let golden = include_str!("../../../transport/src/compatibility/golden.txt");
+            let golden = include_str!("../../../transport/src/harness/compatibility/golden.txt");
             [recorded(golden), convoke::fuzzing::rpc_seeds()].concat()
         }
         "stored_files" => stored_files(),
@@ -32,7 +32,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "services" => super::services::seeds(),
         "voting" => super::voting::seeds(),
         "calls" => {
-            let golden = include_str!("../../../transport/src/compatibility/golden.txt");
+            let golden = include_str!("../../../transport/src/harness/compatibility/golden.txt");
             let calls = golden.lines().filter(|line| line.starts_with("call."));
             calls.flat_map(recorded).collect()
         }
@@ -72,8 +72,8 @@ fn recorded(lines: &str) -> Vec<Vec<u8>> {
 fn stored_files() -> Vec<Vec<u8>> {
     let mut seeds = vec![format!("{SECRET}\n# next\n{}\n", SECRET.replace('5', "7"))];
     for file in [
-        include_str!("../../../transport/src/compatibility/state.json"),
-        include_str!("../../../transport/src/compatibility/state-removed.json"),
+        include_str!("../../../transport/src/harness/compatibility/state.json"),
+        include_str!("../../../transport/src/harness/compatibility/state-removed.json"),
     ] {
         let (_, state) = file.split_once("\"state\":").expect("a state file");
         let state = state.trim_end().strip_suffix('}').expect("an object");

@@ -26,10 +26,10 @@ use time::OffsetDateTime;
 use webpki::{BorrowedCertRevocationList, EndEntityCert};
 use zeroize::Zeroizing;
 
+use crate::host::runtime::random;
 use crate::identity::authorities::{fingerprint, validity};
 use crate::identity::certified_name;
 use crate::identity::pem::PemFile;
-use crate::runtime::random;
 use crate::secret::file;
 use crate::security::CredentialError;
 use crate::setting_names::either;
@@ -117,7 +117,7 @@ impl Authority {
         let mut params = parameters(&key);
         set_validity(&mut params, lifetime, u64::MAX)?;
         let certificate = params.self_signed(&key).map_err(generating)?;
-        crate::filesystem::create(directory, 0o700).map_err(accessing(directory))?;
+        crate::host::filesystem::create(directory, 0o700).map_err(accessing(directory))?;
         let lock = lock(directory)?;
         let files = ["ca.key", "ca.pem", "crl.pem"].map(|name| directory.join(name));
         if let Some(existing) = files.iter().find(|file| file.exists()) {
@@ -199,7 +199,7 @@ impl Authority {
             .map_err(generating)?
             .pem();
         let issued = self.directory.join("issued");
-        crate::filesystem::create(&issued, 0o777).map_err(accessing(&issued))?;
+        crate::host::filesystem::create(&issued, 0o777).map_err(accessing(&issued))?;
         write(
             &issued.join(format!("{serial:032x}.pem")),
             &certificate,

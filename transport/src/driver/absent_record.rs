@@ -5,7 +5,7 @@ use convoke_core::{ClusterId, Engine, Instant};
 
 use super::Driver;
 use super::replies::answer;
-use crate::shared::command::Reply;
+use crate::links::shared::command::Reply;
 use crate::storage::absent_file::{AbsentList, AbsentWriter};
 use crate::storage::cadence;
 

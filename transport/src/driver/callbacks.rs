@@ -12,9 +12,9 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use crate::elections::Campaigns;
+use crate::links::shared::Shared;
+use crate::links::shared::input::Input;
 use crate::options::{BoxFuture, Callbacks};
-use crate::shared::Shared;
-use crate::shared::input::Input;
 
 /// Time limit of one callback. It leaves room within the 10 s limit of a join.
 const CALLBACK_TIMEOUT: Duration = Duration::from_secs(8);

@@ -5,8 +5,8 @@ use convoke_core::{Instant, NodeName, SeedFault};
 
 use super::Driver;
 use crate::driver::replies::answer;
-use crate::quic::address_of;
-use crate::shared::command::{Command, RemovalReply};
+use crate::links::quic::address_of;
+use crate::links::shared::command::{Command, RemovalReply};
 
 impl Driver {
     pub(super) fn on_command(&mut self, now: Instant, command: Command) {

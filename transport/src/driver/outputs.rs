@@ -8,13 +8,13 @@ use convoke_core::remedy::{self, Circumstances};
 use convoke_core::{Class, Event, Instant, NodeId, Output, Signal, Target, Transmit, codec};
 
 use super::Driver;
-use crate::crash_hints::check_host;
 use crate::driver::callbacks::Call;
 use crate::driver::joining::is_request_of_join;
-use crate::failure::{Cause, Failure};
-use crate::quic::link::Close;
+use crate::links::crash_hints::check_host;
+use crate::links::quic::link::Close;
+use crate::links::shared::input::Input;
+use crate::net::failure::{Cause, Failure};
 use crate::seeds::dials::is_request_of_discovery;
-use crate::shared::input::Input;
 
 /// How long connections to a departed member stay open for packets in transit.
 const LINGER_MIN: Duration = Duration::from_millis(500);

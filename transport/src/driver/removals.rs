@@ -12,7 +12,7 @@ use convoke_core::message::{Message, Refusal, Rumor};
 use convoke_core::{Class, Contact, Instant, NodeId, Packet, Target, codec};
 
 use super::Driver;
-use crate::runtime::random;
+use crate::host::runtime::random;
 use crate::security::Security;
 
 /// Minimum time between two queries about one name.

@@ -6,8 +6,8 @@ use convoke_core::output::{JoinError, Keys, LeaveError};
 use convoke_core::voting::Removal;
 use convoke_core::{Departure, Engine, NodeName};
 
-use crate::runtime::tasks::Tasks;
-use crate::shared::command::{JoinReply, RemovalReply, Reply};
+use crate::host::runtime::tasks::Tasks;
+use crate::links::shared::command::{JoinReply, RemovalReply, Reply};
 use crate::storage::writer::StateWriter;
 
 /// How long a reply waits for the disk.

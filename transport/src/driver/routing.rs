@@ -11,9 +11,9 @@ use convoke_core::{
 };
 
 use super::Driver;
-use crate::failure::{Cause, Failure};
-use crate::quic::address_of;
-use crate::quic::link::Link;
+use crate::links::quic::address_of;
+use crate::links::quic::link::Link;
+use crate::net::failure::{Cause, Failure};
 use crate::setting_names::Setting;
 
 impl Driver {

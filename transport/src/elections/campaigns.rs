@@ -13,9 +13,9 @@ use tokio::sync::{RwLock, RwLockReadGuard, Semaphore, oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::leadership::{Grant, Leadership, Loss, Term};
-use crate::runtime::clock::Awake;
-use crate::shared::Shared;
-use crate::shared::command::{Command, Reply};
+use crate::host::runtime::clock::Awake;
+use crate::links::shared::Shared;
+use crate::links::shared::command::{Command, Reply};
 use crate::view::View;
 use crate::view::publish::Published;
 

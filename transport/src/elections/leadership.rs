@@ -7,7 +7,7 @@ use convoke_core::voting::ElectionName;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::runtime::clock::Awake;
+use crate::host::runtime::clock::Awake;
 
 /// The lease of one election, from [`Node::campaign`](crate::Node::campaign).
 ///

@@ -12,12 +12,12 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::Node;
-use crate::rpc::{Answer, RpcClient};
-use crate::runtime::random;
+use crate::host::runtime::random;
+use crate::links::rpc::{Answer, RpcClient};
+use crate::links::shared::Shared;
+use crate::links::shared::command::{Command, Reply};
+use crate::links::shared::input::Input;
 use crate::security::Secrets;
-use crate::shared::Shared;
-use crate::shared::command::{Command, Reply};
-use crate::shared::input::Input;
 use crate::storage::absent_file::AbsentList;
 use crate::view::publish::Published;
 use crate::view::{MemberView, View};

@@ -11,12 +11,12 @@ use std::sync::Arc;
 use convoke_core::Host;
 use quinn::AsyncUdpSocket;
 
-use crate::address::{AddressError, Choice, Interfaces, Policy};
 use crate::error::StartError;
-use crate::network::Network;
+use crate::host::shortage::Shortage;
+use crate::links::shared::Bound;
+use crate::net::address::{AddressError, Choice, Interfaces, Policy};
+use crate::net::network::Network;
 use crate::options::Options;
-use crate::shared::Bound;
-use crate::shortage::Shortage;
 use crate::storage::file::StoredState;
 
 type Socket = (Arc<dyn AsyncUdpSocket>, SocketAddr);

@@ -13,15 +13,15 @@ use zeroize::Zeroizing;
 use super::Node;
 use crate::credentials::store::{CredentialStore, Stamps, enroll, watch_files};
 use crate::error::{RpcError, StartError};
-use crate::file_watch::FileWatch;
+use crate::host::file_watch::FileWatch;
+use crate::host::runtime::tasks::Tasks;
 use crate::identity::following::Following;
 use crate::identity::pki::Pki;
+use crate::links::shared::Shared;
 use crate::options::Options;
-use crate::runtime::tasks::Tasks;
 use crate::security::{
     Concern, ConcernKind, CredentialError, CredentialStatus, Mode, NotPermitted, Security,
 };
-use crate::shared::Shared;
 use crate::view::publish::Published;
 
 /// After the node's certificate changes, the starts of its connections' drains are spread over this time.

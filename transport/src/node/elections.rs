@@ -12,9 +12,9 @@ use super::{Node, answer_or_end};
 use crate::elections::{
     CandidacyState, ElectionError, ElectionName, Elections, Leader, Leadership, WaitReason,
 };
-use crate::health::Health;
-use crate::shared::command::Command;
-use crate::shared::input::Input;
+use crate::links::shared::command::Command;
+use crate::links::shared::input::Input;
+use crate::view::health::Health;
 
 /// How long a non-voter keeps polling a voter after the application last asked for the leaders.
 const OBSERVE_TIME: Duration = Duration::from_secs(30);

@@ -6,16 +6,16 @@ use convoke_core::{Fingerprint, NodeName};
 
 use super::Node;
 use super::start::Started;
-use crate::crash_hints::Listener;
-use crate::diagnose::{self, Diagnosis};
 use crate::error::RpcError;
-use crate::health::Health;
-use crate::peer::Peer;
-use crate::quic::peers::Port;
+use crate::host::warning::Warning;
+use crate::links::crash_hints::Listener;
+use crate::links::diagnose::{self, Diagnosis};
+use crate::links::quic::peers::Port;
+use crate::net::peer::Peer;
 use crate::setting_names::renamed;
-use crate::stats::NodeStats;
-use crate::warning::Warning;
-use crate::why::{self, Witness};
+use crate::view::health::Health;
+use crate::view::stats::NodeStats;
+use crate::view::why::{self, Witness};
 
 impl Node {
     /// Problems that did not prevent the start, such as a default port in use or a damaged file.

@@ -10,10 +10,10 @@ use tokio::time::timeout;
 use super::Node;
 use crate::elections::Loss;
 use crate::error::StoreError;
-use crate::health::Health;
-use crate::quic::link::Close;
+use crate::links::quic::link::Close;
+use crate::links::shared::command::Command;
 use crate::services::{Abandoned, Lifecycle, MissingKeys, Phase, Unreplicated};
-use crate::shared::command::Command;
+use crate::view::health::Health;
 
 /// How long a shutdown waits for the engine's leave after `leave_max` has passed.
 const LEAVE_MARGIN: Duration = Duration::from_secs(1);
@@ -189,8 +189,8 @@ mod tests {
 
     use super::*;
     use crate::identity::GOSSIP_ALPN;
-    use crate::quic::peers::Port;
-    use crate::quic::{accept, attempt};
+    use crate::links::quic::peers::Port;
+    use crate::links::quic::{accept, attempt};
     use crate::{Options, Secret};
 
     /// Starts a node on an address of this process. With a port below the ephemeral range, no other

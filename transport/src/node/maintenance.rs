@@ -9,10 +9,10 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::{Node, answer_or_end};
-use crate::health::Health;
 use crate::services::{ServiceError, lock};
 use crate::storage::data_dir;
 use crate::storage::maintenance::{self as file, Maintenance};
+use crate::view::health::Health;
 
 /// How long a change waits for the disk.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -12,17 +12,17 @@ use convoke_core::{Contact, Target};
 use tokio::sync::watch;
 
 use super::bind::{Ports, Sockets};
-use crate::address::{Changes, Choice, Interfaces, Policy, SLOW_EVERY, Tracker};
-use crate::crash_hints::Listener;
 use crate::error::StartError;
+use crate::host::runtime::timeout::within;
 use crate::identity::{self, GOSSIP_ALPN};
-use crate::quic::attempt::connect;
-use crate::reachability::route::RouteProblem;
-use crate::runtime::timeout::within;
+use crate::links::crash_hints::Listener;
+use crate::links::quic::attempt::connect;
+use crate::links::shared::Shared;
+use crate::links::shared::command::Command;
+use crate::links::shared::input::Input;
+use crate::net::address::{Changes, Choice, Interfaces, Policy, SLOW_EVERY, Tracker};
+use crate::net::reachability::route::RouteProblem;
 use crate::setting_names::renamed;
-use crate::shared::Shared;
-use crate::shared::command::Command;
-use crate::shared::input::Input;
 use crate::view::publish::Published;
 
 /// Time limit of the check for a cloned node in `is_taken`. Behind NAT, it can delay the start by

@@ -14,8 +14,8 @@ use tokio::time::timeout;
 use tokio_util::task::TaskTracker;
 
 use crate::error::StartError;
+use crate::host::runtime::tasks::Tasks;
 use crate::options::Options;
-use crate::runtime::tasks::Tasks;
 use crate::services::lock;
 
 /// Longer than a blocking write can delay the end of a node.

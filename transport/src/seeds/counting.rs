@@ -10,8 +10,8 @@ use convoke_core::{NodeId, NodeName};
 use super::Target;
 use super::running::Running;
 use super::table::SeedTable;
-use crate::peer::Peer;
-use crate::shared::command::Former;
+use crate::links::shared::command::Former;
+use crate::net::peer::Peer;
 use crate::view::View;
 
 /// The bootstrap condition that needs a majority of these seeds.

@@ -7,9 +7,9 @@ use futures_util::stream::{FuturesUnordered, StreamExt};
 use tokio::time::timeout;
 
 use super::{Target, TargetError};
-use crate::address::lookup_host;
-use crate::diagnose::{Check, Diagnosis};
-use crate::peer::Peer;
+use crate::links::diagnose::{Check, Diagnosis};
+use crate::net::address::lookup_host;
+use crate::net::peer::Peer;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of a host's addresses to dial, per address family.

@@ -8,7 +8,7 @@ use convoke_core::NodeId;
 
 use super::Target;
 use super::table::SeedTable;
-use crate::peer::Peer;
+use crate::net::peer::Peer;
 use crate::view::{MemberView, View};
 
 /// Finds seeds among the running members of a view.

@@ -14,7 +14,7 @@ use convoke_core::{Host, Instant, NodeId, NodeName, Profile, Target as EngineTar
 use tokio::sync::Notify;
 
 use super::Target;
-use crate::failure::Failure;
+use crate::net::failure::Failure;
 
 /// Room for the lookups or the addresses of two discovery passes. A full table is emptied. That makes
 /// lasting failures appear in the log again, but no new failure is missed.
@@ -303,7 +303,7 @@ fn row<K: Hash + Eq, R: Default>(rows: &mut HashMap<K, R>, key: K) -> &mut R {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failure::Cause;
+    use crate::net::failure::Cause;
 
     fn address(port: usize) -> SocketAddr {
         ([127, 0, 0, 1], port as u16).into()

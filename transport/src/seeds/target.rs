@@ -7,8 +7,8 @@ use std::str::FromStr;
 use convoke_core::name::GOSSIP_PORT_BASE;
 use convoke_core::{Host, NodeName};
 
-use crate::excerpt;
-use crate::peer::Peer;
+use crate::host::excerpt;
+use crate::net::peer::Peer;
 
 /// A seed or the target of a join. Parse it from a string.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

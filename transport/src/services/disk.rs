@@ -16,8 +16,8 @@ use tokio::task::{JoinError, JoinHandle};
 
 use super::error::ServiceError;
 use crate::error::{StoreError, WriteFault};
+use crate::links::shared::Shared;
 use crate::setting_names::Setting;
-use crate::shared::Shared;
 use crate::storage::health::DataFile;
 use crate::storage::kv_backup::Backup;
 use crate::storage::kv_log::KvLog;

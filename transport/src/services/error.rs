@@ -18,10 +18,10 @@ pub enum ServiceError {
     #[error("invalid tag: the key must not be empty or contain '='")]
     InvalidTag,
     /// A [`HeldTags`](crate::HeldTags) has reserved this key. Nothing has changed.
-    #[error("the tag {} is held by a process or a check: end that holder, or use another key", crate::excerpt::quoted(.0))]
+    #[error("the tag {} is held by a process or a check: end that holder, or use another key", crate::host::excerpt::quoted(.0))]
     TagHeld(String),
     /// This key cannot be held, because the node has it as a plain tag. Nothing has changed.
-    #[error("the tag {} is already set on this node, and would outlast its holder: delete it, or use another key", crate::excerpt::quoted(.0))]
+    #[error("the tag {} is already set on this node, and would outlast its holder: delete it, or use another key", crate::host::excerpt::quoted(.0))]
     TagSet(String),
     /// The data directory cannot be written. Nothing has changed.
     #[error("{0}")]

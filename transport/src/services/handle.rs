@@ -19,13 +19,13 @@ use super::listener::{Feed, Listener};
 use super::lock;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use super::task::{self, Feeds, Input, Task, Weight};
-use crate::quic::peers::Admitted;
-use crate::runtime::random;
-use crate::shared::Shared;
-use crate::stats::ServiceStats;
+use crate::host::runtime::random;
+use crate::links::quic::peers::Admitted;
+use crate::links::shared::Shared;
 use crate::storage::kv_log::Opened;
 use crate::storage::writer::StateWriter;
 use crate::view::publish::Published;
+use crate::view::stats::ServiceStats;
 
 /// Inputs that wait for the task. Further senders wait for room.
 const INPUTS_MAX: usize = 256;

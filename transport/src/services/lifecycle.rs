@@ -23,7 +23,7 @@ use super::error::ServiceError;
 use super::handle::Handle;
 use super::lock;
 use super::task::{Task, Weight};
-use crate::shared::command::Command;
+use crate::links::shared::command::Command;
 use crate::storage::missing_keys::MissingKeys;
 
 /// How long a read or a write waits for the cluster's keys.

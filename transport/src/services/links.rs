@@ -24,14 +24,14 @@ use super::lock;
 use super::task::Input;
 use super::undialed::Undialed;
 use crate::error::RpcError;
+use crate::host::runtime::timeout::within;
 use crate::identity::SERVICES_ALPN;
-use crate::quic::canonical;
-use crate::quic::peers::Admitted;
-use crate::rpc;
-use crate::runtime::timeout::within;
-use crate::shared::Shared;
-use crate::stats::ServiceStats;
+use crate::links::quic::canonical;
+use crate::links::quic::peers::Admitted;
+use crate::links::rpc;
+use crate::links::shared::Shared;
 use crate::view::publish::Published;
+use crate::view::stats::ServiceStats;
 use crate::view::{Entries, MemberView, View};
 
 /// Maximum number of connections, inbound and outbound together. It also bounds the number of members

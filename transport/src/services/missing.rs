@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::error::ServiceError;
 use super::handle::Handle;
 use super::task::Task;
-use crate::shared::command::Command;
+use crate::links::shared::command::Command;
 use crate::storage::missing_keys::{MissingKeys, Trace};
 use crate::view::{MemberView, View};
 

@@ -15,8 +15,8 @@ use super::health::{DataFile, DiskHealth};
 use super::writer::{RETRY_INTERVAL, attempt};
 use super::{damaged, data_dir, whole_file};
 use crate::error::StoreError;
-use crate::runtime::tasks::Tasks;
-use crate::warning::Warning;
+use crate::host::runtime::tasks::Tasks;
+use crate::host::warning::Warning;
 
 const FILE: &str = DataFile::Absent.name();
 /// A full record takes less than 2 MiB.

@@ -8,8 +8,8 @@ use std::path::Path;
 
 use super::whole_file;
 use crate::error::{StoreError, failed};
-use crate::excerpt;
-use crate::warning::Warning;
+use crate::host::excerpt;
+use crate::host::warning::Warning;
 
 /// Renames a damaged file whose content is `bytes`. A rename needs no free disk space. The warning
 /// ends with `consequence`.

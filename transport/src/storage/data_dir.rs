@@ -8,7 +8,7 @@ use std::path::Path;
 use super::health::DataFile;
 use super::maintenance;
 use crate::error::{StoreError, WriteFault, failed};
-use crate::filesystem;
+use crate::host::filesystem;
 
 const LOCK: &str = "lock";
 const LOCK_BYTES_MAX: u64 = 16;

@@ -21,11 +21,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use crate::error::{StoreError, failed};
+use crate::host::warning::Warning;
 use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode, require_claimed};
 use crate::storage::health::DataFile;
 use crate::storage::kv_log::KvLog;
 use crate::storage::{damaged, whole_file};
-use crate::warning::Warning;
 
 const FORMAT: u32 = 1;
 const FILE: &str = DataFile::State.name();

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use crate::error::{StoreError, WriteFault, describe_failure};
-use crate::runtime::tasks::Tasks;
+use crate::host::runtime::tasks::Tasks;
 use crate::setting_names::Setting;
 
 /// How long a write may take before the disk counts as hung. Callers give up after the same time.

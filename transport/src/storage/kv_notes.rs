@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use super::missing_keys::{MissingKeys, Trace};
 use super::{damaged, data_dir, whole_file};
 use crate::error::{StoreError, failed};
-use crate::filesystem;
-use crate::warning::Warning;
+use crate::host::filesystem;
+use crate::host::warning::Warning;
 
 const FILE: &str = "kv.log.notes";
 const FILE_BYTES_MAX: u64 = 16 << 20;

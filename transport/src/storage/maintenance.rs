@@ -11,7 +11,7 @@ use std::time::SystemTime;
 
 use super::{data_dir, whole_file};
 use crate::error::{StoreError, failed};
-use crate::filesystem;
+use crate::host::filesystem;
 
 pub(super) const FILE: &str = "maintenance.json";
 const FILE_BYTES_MAX: u64 = 4096;

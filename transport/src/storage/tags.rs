@@ -11,8 +11,8 @@ use convoke_core::member::{TAGS_BYTES_MAX, tags_fit};
 use super::health::DataFile;
 use super::{damaged, data_dir, whole_file};
 use crate::error::StoreError;
-use crate::excerpt;
-use crate::warning::Warning;
+use crate::host::excerpt;
+use crate::host::warning::Warning;
 
 const FILE: &str = DataFile::Tags.name();
 const FILE_BYTES_MAX: u64 = 1 << 20;

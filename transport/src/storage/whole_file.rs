@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use crate::error::{StoreError, failed};
-use crate::filesystem;
+use crate::host::filesystem;
 
 /// Writes `parts` as the file `name` with mode 0600. Returns the open file, positioned at its end. Blocks.
 pub(crate) fn replace(

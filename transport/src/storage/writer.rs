@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use crate::error::{StoreError, WriteFault, failed};
-use crate::runtime::tasks::Tasks;
+use crate::host::runtime::tasks::Tasks;
 use crate::storage::file::{Store, StoredState};
 use crate::storage::health::{DataFile, DiskHealth};
 

@@ -3,7 +3,7 @@
 use convoke_core::release::Announcement;
 
 use super::serving::{KeyState, LocalState, NotServing};
-use crate::compatibility::golden::golden;
+use crate::harness::compatibility::golden::golden;
 
 #[test]
 fn announced_versions_match_the_release() {

@@ -7,7 +7,7 @@ use convoke_core::NodeId;
 use rpds::RedBlackTreeSetSync;
 
 use super::{MemberView, View};
-use crate::ports::{declared, has_tag, is_scope};
+use crate::view::ports::{declared, has_tag, is_scope};
 
 /// A service's name in lower case, a member and a port.
 type Entry = (Arc<str>, NodeId, u16);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use convoke_core::{Engine, NodeId};
 
-use crate::network::{Network, Udp};
-use crate::runtime::clock::Clock;
+use crate::host::runtime::clock::Clock;
+use crate::net::network::{Network, Udp};
 use crate::view::View;
 use crate::view::publish::{Published, Publisher};
 

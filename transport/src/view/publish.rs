@@ -16,14 +16,14 @@ use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile, Uncertaint
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
-use crate::events::{Notice, Notices, Subscriptions};
-use crate::network::Network;
-use crate::runtime::clock::Clock;
+use crate::host::runtime::clock::Clock;
+use crate::net::network::Network;
 use crate::setting_names::Setting;
-use crate::stats::{EventCounts, NodeStats};
 use crate::view::changes::Changes;
 use crate::view::doubt::{Contact, Doubt};
+use crate::view::events::{Notice, Notices, Subscriptions};
 use crate::view::members::Members;
+use crate::view::stats::{EventCounts, NodeStats};
 use crate::view::{Down, Entries, MemberState, MemberView, Partition, View, serves};
 
 /// How often the counters are published and the system clock is checked for a step.

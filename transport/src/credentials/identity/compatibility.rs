@@ -12,7 +12,7 @@ use rustls::pki_types::{ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 
 use super::*;
-use crate::compatibility::golden::{assert_golden, golden};
+use crate::harness::compatibility::golden::{assert_golden, golden};
 
 fn secret() -> Secret {
     let text = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89";

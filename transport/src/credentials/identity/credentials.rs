@@ -11,7 +11,7 @@ use super::pki::Pki;
 use super::rejection::Rejection;
 use super::verify::Trust;
 use super::{provider, shared_secret};
-use crate::runtime::random;
+use crate::host::runtime::random;
 use crate::secret::{DerivedKeys, SECRETS_MAX, Secret};
 use crate::security::{CredentialError, Mode};
 

@@ -9,10 +9,10 @@ use std::path::Path;
 use convoke_discovery::pem::{Block, Kind, Pem, PemError};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
+use crate::host::shortage::Shortage;
 use crate::secret::file::is_exposed;
 use crate::secret::remedy;
 use crate::security::CredentialError;
-use crate::shortage::Shortage;
 
 /// A file that has been read, and what it is for.
 pub(crate) struct PemFile<'a> {

@@ -21,7 +21,7 @@ pub(super) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretError> {
         _ => SecretError::Io {
             action: "read",
             path: path.into(),
-            cause: crate::filesystem::explain_denial(path, cause),
+            cause: crate::host::filesystem::explain_denial(path, cause),
         },
     };
     // A pipe lets a secret manager supply the secret without storing it.
@@ -133,7 +133,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
         fs::rename(&temporary, &path)
     };
     write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    crate::filesystem::sync_directory(directory)
+    crate::host::filesystem::sync_directory(directory)
 }
 
 /// Excludes other processes that update files in the same directory, until the result is dropped.

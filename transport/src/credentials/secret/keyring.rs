@@ -10,7 +10,7 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 use super::{Secret, SecretError, file};
-use crate::text;
+use crate::host::text;
 
 /// The maximum number of secrets in a [`Keyring`].
 pub const SECRETS_MAX: usize = 8;

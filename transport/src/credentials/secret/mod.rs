@@ -22,8 +22,8 @@ use ring::rand::{SecureRandom, SystemRandom};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
+use crate::host::shortage::Shortage;
 use crate::setting_names::either;
-use crate::shortage::Shortage;
 
 pub use keyring::{Keyring, KeyringError, SECRETS_MAX};
 pub(crate) use keys::DerivedKeys;
@@ -154,7 +154,7 @@ impl Secret {
         match made.map_err(|cause| SecretError::Io {
             action: "create",
             path: path.into(),
-            cause: crate::filesystem::explain_denial(path, cause),
+            cause: crate::host::filesystem::explain_denial(path, cause),
         })? {
             true => Ok((created, true)),
             false => Self::load(path).map(|secret| (secret, false)),
@@ -189,7 +189,7 @@ impl Secret {
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty());
         let folder = parent.unwrap_or(Path::new("."));
-        crate::filesystem::create(folder, 0o700)?;
+        crate::host::filesystem::create(folder, 0o700)?;
         let mut suffix = [0; 8];
         SystemRandom::new()
             .fill(&mut suffix)
@@ -203,7 +203,7 @@ impl Secret {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
             Err(error) => Err(error),
             Ok(()) => removed
-                .and_then(|()| crate::filesystem::sync_directory(folder))
+                .and_then(|()| crate::host::filesystem::sync_directory(folder))
                 .map(|()| true),
         }
     }

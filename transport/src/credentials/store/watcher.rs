@@ -7,8 +7,8 @@ use tokio::task::JoinError;
 use tokio::time::sleep;
 
 use super::{CredentialStore, stamp};
-use crate::file_watch::FileWatch;
-use crate::runtime::tasks::Tasks;
+use crate::host::file_watch::FileWatch;
+use crate::host::runtime::tasks::Tasks;
 
 /// Time between two reloads, and between two checks of files that cannot be watched.
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -23,16 +23,16 @@ use tokio::time::sleep;
 
 use super::{Node, WeakNode};
 use crate::error::StartError;
+use crate::host::runtime::tasks::Failure;
+use crate::links::shared::Shared;
+use crate::links::shared::command::Command;
+use crate::links::shared::input::Input;
+use crate::net::peer::{Peer, ResolveError};
 use crate::options::Options;
-use crate::peer::{Peer, ResolveError};
-use crate::runtime::tasks::Failure;
 use crate::seeds::Target;
 use crate::seeds::probes::can_probe;
 use crate::seeds::table::SeedTable;
 use crate::services::lock;
-use crate::shared::Shared;
-use crate::shared::command::Command;
-use crate::shared::input::Input;
 use crate::view::View;
 use crate::view::publish::Published;
 
@@ -222,7 +222,7 @@ impl Node {
 
     /// Like [`Node::seed_failures`], with the causes.
     #[doc(hidden)]
-    pub fn failed_seeds(&self) -> Vec<crate::failure::Failure> {
+    pub fn failed_seeds(&self) -> Vec<crate::net::failure::Failure> {
         self.0.started.seeds.failures()
     }
 

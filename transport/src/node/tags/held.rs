@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::table::HolderId;
-use crate::health::Health;
 use crate::node::{Node, WeakNode};
 use crate::services::ServiceError;
+use crate::view::health::Health;
 
 /// How long a drain waits for the engine to apply the withdrawal of the held tags.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);

@@ -10,10 +10,10 @@ use convoke_core::{Contact, Host, NodeId, Target};
 use tokio::time::Instant;
 
 use super::SEEDS_MAX;
-use crate::address::{lookup_host, serves_family};
-use crate::quic::address_of;
+use crate::links::quic::address_of;
+use crate::links::shared::Shared;
+use crate::net::address::{lookup_host, serves_family};
 use crate::seeds::table::SeedTable;
-use crate::shared::Shared;
 
 /// For how long a missing seed's name is looked up as often as the seed is probed.
 const LOOK_UP_FOR: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use convoke_core::ClusterId;
 
 use super::{Request, Response};
-use crate::compatibility::golden::{assert_golden, golden};
+use crate::harness::compatibility::golden::{assert_golden, golden};
 
 #[test]
 fn a_request_matches_the_release() {

@@ -31,8 +31,8 @@ use super::kv_notes::Notes;
 use super::missing_keys::{self, Kind, Trace};
 use super::{damaged, data_dir, whole_file};
 use crate::error::{StoreError, failed};
-use crate::filesystem;
-use crate::warning::Warning;
+use crate::host::filesystem;
+use crate::host::warning::Warning;
 
 const FILE: &str = DataFile::Keys.name();
 const MAGIC: &[u8] = b"convoke-kv\n";

@@ -9,10 +9,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use convoke_core::{Host, NodeName};
 
 use super::SeedList;
-use crate::diagnose::occupant::{Occupant, occupant};
+use crate::links::diagnose::occupant::{Occupant, occupant};
+use crate::links::quic::address_of;
+use crate::net::peer::Peer;
 use crate::node::Node;
-use crate::peer::Peer;
-use crate::quic::address_of;
 use crate::seeds::Target;
 use crate::seeds::table::Meaning;
 

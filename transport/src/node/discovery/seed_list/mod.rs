@@ -10,13 +10,13 @@ use convoke_discovery::{BoxFuture, DiscoverError, Seed, Strategy};
 use futures_util::future::join_all;
 use tokio::sync::Notify;
 
+use crate::links::shared::command::Command;
+use crate::net::peer::Peer;
 use crate::node::{Node, WeakNode};
-use crate::peer::Peer;
 use crate::seeds::running::Running;
 use crate::seeds::table::SeedTable;
 use crate::seeds::{AbsentSeeds, Target, bootstrap};
 use crate::services::lock;
-use crate::shared::command::Command;
 use crate::view::View;
 use crate::view::publish::Published;
 

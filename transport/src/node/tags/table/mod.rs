@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use convoke_core::member::TAGS_BYTES_MAX;
 use convoke_core::services::Rejected;
 
-use crate::ports::{instance_key, scopes};
 use crate::services::ServiceError;
 use crate::storage::tags::{Changes, apply};
+use crate::view::ports::{instance_key, scopes};
 
 pub(super) type Tags = BTreeMap<String, String>;
 

@@ -1,0 +1,110 @@
+//! Checks whether two nodes that trust each other can form a cluster, using the peer's hello.
+
+use convoke_core::release::Announcement;
+
+use super::Check;
+use super::diagnoser::Diagnoser;
+use super::findings::Findings;
+use crate::identity::GOSSIP_ALPN;
+use crate::links::quic::hello::Hello;
+
+/// The maximum number of characters shown of a string from the peer.
+const CHARS_MAX: usize = 100;
+
+/// Truncates a string from the peer and removes control characters, so that it is safe to print.
+fn printable(text: &str) -> String {
+    let printable = text.chars().filter(|c| !c.is_control());
+    printable.take(CHARS_MAX).collect()
+}
+
+impl Diagnoser<'_> {
+    /// Compares the peer's hello with the local settings.
+    pub(super) async fn compare(&self, heard: Option<Hello>, findings: &mut Findings) {
+        let Some(heard) = heard else {
+            findings.bad(
+                Check::Version,
+                "the peer did not report its version: it is overloaded or runs an incompatible version",
+                "try again; if the problem persists, compare `convoke --version` on both hosts",
+            );
+            return;
+        };
+        let ours = self.cluster_name;
+        let theirs = printable(&heard.cluster_name);
+        if heard.cluster_name == ours {
+            let found = format!(
+                "{ours:?} on both sides (peer's cluster: {}, {} running)",
+                heard.cluster, heard.size
+            );
+            findings.good(Check::Cluster, found);
+        } else {
+            findings.bad(
+                Check::Cluster,
+                format!(
+                    "the peer belongs to a cluster named {theirs:?}, but this node is configured for {ours:?}"
+                ),
+                "check that this is the right peer; if one of the two has never had peers or keys, give it the other's cluster.name and restart it",
+            );
+        }
+        compare_versions(&heard.version, &heard.protocol, findings);
+        self.admits(&heard, findings);
+        self.is_reached(&heard, findings);
+        self.check_advertised(heard.seen_at, findings).await;
+    }
+
+    fn is_reached(&self, heard: &Hello, findings: &mut Findings) {
+        // Behind NAT, the peer tested the translated address, which says nothing about the
+        // advertised one.
+        let Some(own) = self.advertised.filter(|own| *own == heard.seen_at) else {
+            return;
+        };
+        if heard.reached_back {
+            return findings.good(
+                Check::Return,
+                format!("the peer can initiate traffic to this node at {own}"),
+            );
+        }
+        findings.bad(
+            Check::Return,
+            format!("the peer cannot initiate traffic to this node at {own}: unsolicited packets to UDP port {} are dropped", own.port()),
+            format!("open UDP port {} to new inbound traffic in this host's firewall and any upstream firewall", own.port()),
+        );
+    }
+
+    fn admits(&self, heard: &Hello, findings: &mut Findings) {
+        match (heard.same_name_at, self.advertised) {
+            (Some(there), Some(own)) if there != own => findings.bad(
+                Check::Admission,
+                format!("the peer's cluster already has a member with this node's name at {there}"),
+                format!("rename one of the nodes or stop the other one; if that entry is this node, set node.advertise to {there} or wait until the entry is marked failed"),
+            ),
+            (Some(_), _) => findings.good(Check::Admission, "this node is a member of the peer's cluster"),
+            (None, _) => findings.good(Check::Admission, "no name conflict in the peer's cluster"),
+        }
+    }
+}
+
+fn compare_versions(version: &str, protocol: &str, findings: &mut Findings) {
+    let (theirs, ours) = (printable(version), env!("CARGO_PKG_VERSION"));
+    if protocol.as_bytes() != GOSSIP_ALPN {
+        other_version(protocol, findings);
+    } else if Announcement::parse(version).is_too_old() {
+        findings.bad(
+            Check::Version,
+            format!("the peer runs {theirs}, which cannot share a cluster with {ours}"),
+            "upgrade all members of its cluster to 0.1.11 first",
+        );
+    } else {
+        let found = format!("peer {theirs}, local {ours}, same protocol ({protocol})");
+        findings.good(Check::Version, found);
+    }
+}
+
+/// Records that the peer uses another version of the gossip protocol.
+pub(super) fn other_version(theirs: &str, findings: &mut Findings) {
+    let (theirs, ours) = (printable(theirs), String::from_utf8_lossy(GOSSIP_ALPN));
+    findings.bad(
+        Check::Version,
+        format!("protocol version mismatch: the peer uses {theirs}, this node uses {ours}"),
+        "run the same version of convoke on both hosts (`convoke --version`)",
+    );
+}
