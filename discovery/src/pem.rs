@@ -1,27 +1,23 @@
-//! The PEM reader (RFC 7468) for every certificate, key and revocation list that Convoke loads.
+//! The PEM files (RFC 7468) of every certificate, key and revocation list that Convoke loads.
 //!
-//! Every block is either returned or reported as an error, because a skipped revocation list would
-//! keep a revoked node in the cluster. The reader therefore accepts a block that starts in the middle
-//! of a line, as it does after a byte order mark or when appended to a file without a final newline.
-//! Text between blocks is ignored, unless it is binary or looks like part of a damaged block. Errors
-//! never quote the input, which may hold a key.
+//! The `pem` crate parses the blocks, but passes over anything that it does not recognize as one. A skipped
+//! revocation list would keep a revoked node in the cluster, so this module refuses a file with the remains
+//! of a block. Errors never quote the input, which may hold a key.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::Path;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
+use pem::{EncodeConfig, LineEnding};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
 const FILE_BYTES_MAX: u64 = 16 << 20;
 const LABEL_BYTES_MAX: usize = 40;
-/// A line with this many base64 characters is data, not a remark. Tools wrap at 64 or 76.
-const DATA_LINE_BYTES_MIN: usize = 60;
-const DASHES: &[u8] = b"-----";
-const BEGIN: &[u8] = b"-----BEGIN ";
-const END: &[u8] = b"-----END ";
+const BEGIN: &str = "-----BEGIN ";
+const END: &str = "-----END ";
+/// The beginning of a block after a word processor has changed its dashes, and in base64.
+const DISGUISES: [&str; 3] = ["\u{2013}BEGIN ", "\u{2014}BEGIN ", "LS0tLS1CRUdJT"];
 
 /// The blocks of a PEM file, in order.
 #[derive(Clone, PartialEq, Eq)]
@@ -68,7 +64,7 @@ pub enum PemError {
     )]
     Binary(usize),
     #[error(
-        "line {0} belongs to no block: restore the `-----BEGIN` line before it, or decode the file if all of it is base64"
+        "line {0} belongs to no block: restore the block's `-----BEGIN` line, or decode the file if it is in base64"
     )]
     Unmarked(usize),
     #[error("the block at line {0} is damaged or incomplete: copy the file again")]
@@ -108,19 +104,25 @@ impl Pem {
     /// Parses UTF-8 or UTF-16 text in linear time. A line that starts with `#` is a comment.
     ///
     /// # Errors
-    /// If any block is damaged, or there is data outside the blocks.
+    /// If any block is damaged, or has lost its first line.
     pub fn parse(input: &[u8]) -> Result<Self, PemError> {
-        let text = narrow(input);
-        let (mut rest, mut line, mut blocks) = (&text[..], 1, Vec::new());
-        while !rest.is_empty() {
-            let mut length = skip_text(rest, line)?;
-            if length == 0 {
-                let (block, block_length) = Block::parse(rest, line)?;
-                blocks.push(block);
-                length = block_length;
+        let text = without_comments(input)?;
+        let starts = text.match_indices(BEGIN).map(|(at, _)| at);
+        let bounds: Vec<_> = [0].into_iter().chain(starts).chain([text.len()]).collect();
+        let mut blocks = Vec::new();
+        let mut line = 1;
+        for bound in bounds.windows(2) {
+            let part = &text[bound[0]..bound[1]];
+            let is_block = part.starts_with(BEGIN);
+            if is_block {
+                blocks.push(Block::parse(part, line)?);
             }
-            line += rest[..length].iter().filter(|byte| **byte == b'\n').count();
-            rest = &rest[length..];
+            let ends = part.match_indices(END).skip(is_block.into());
+            let disguised = DISGUISES.iter().flat_map(|it| part.match_indices(it));
+            if let Some((at, _)) = ends.chain(disguised).min() {
+                return Err(PemError::Unmarked(line + part[..at].matches('\n').count()));
+            }
+            line += part.matches('\n').count();
         }
         Ok(Self(blocks))
     }
@@ -176,16 +178,10 @@ impl Pem {
 
     /// The blocks in the strict form that every other reader accepts.
     pub fn to_text(&self) -> Zeroizing<String> {
-        let mut text = Zeroizing::new(String::new());
-        for Block { label, der, .. } in &self.0 {
-            text.push_str(&format!("-----BEGIN {label}-----\n"));
-            for chunk in der.chunks(48) {
-                STANDARD.encode_string(chunk, &mut text);
-                text.push('\n');
-            }
-            text.push_str(&format!("-----END {label}-----\n"));
-        }
-        text
+        let block = |it: &Block| pem::Pem::new(&it.label, it.der.to_vec());
+        let form = EncodeConfig::new().set_line_ending(LineEnding::LF);
+        let blocks = self.0.iter().map(|it| pem::encode_config(&block(it), form));
+        Zeroizing::new(blocks.collect())
     }
 }
 
@@ -208,83 +204,55 @@ impl Block {
         format!("the {label} block at line {line} is not used: {remedy}")
     }
 
-    /// Parses the block at the start of `text`, and returns its length in bytes.
-    fn parse(text: &[u8], line: usize) -> Result<(Self, usize), PemError> {
-        let damaged = || PemError::Damaged(line);
-        let (label, rest) = split(&text[BEGIN.len()..], DASHES).ok_or_else(damaged)?;
-        let is_printable = label.iter().all(|byte| (b' '..=b'~').contains(byte));
-        let (body, rest) = split(rest, END).ok_or_else(damaged)?;
-        let rest = rest
-            .strip_prefix(label)
-            .and_then(|it| it.strip_prefix(DASHES));
-        let rest = rest.filter(|_| is_printable && label.len() <= LABEL_BYTES_MAX);
-        let rest = rest.ok_or_else(damaged)?;
-        if split(body, b"4,ENCRYPTED").is_some() {
+    /// Parses the block at the start of `text`.
+    fn parse(text: &str, line: usize) -> Result<Self, PemError> {
+        let (body, _) = text.split_once(END).ok_or(PemError::Damaged(line))?;
+        if body.contains("4,ENCRYPTED") {
             return Err(PemError::Encrypted(line));
         }
-        if split(body, b"\\n").is_some() {
+        if body.contains("\\n") {
             return Err(PemError::Escaped(line));
         }
-        let mut data = Zeroizing::new(body.to_vec());
-        data.retain(|byte| !byte.is_ascii_whitespace());
-        while data.pop_if(|byte| *byte == b'=').is_some() {}
+        let parsed = pem::parse(text).map_err(|_| PemError::Damaged(line))?;
         let block = Self {
-            label: String::from_utf8_lossy(label).into(),
+            label: parsed.tag().to_owned(),
             line,
-            der: Zeroizing::new(STANDARD_NO_PAD.decode(&*data).map_err(|_| damaged())?),
+            der: Zeroizing::new(parsed.into_contents()),
         };
+        let is_printable = block.label.len() <= LABEL_BYTES_MAX
+            && block
+                .label
+                .bytes()
+                .all(|byte| (b' '..=b'~').contains(&byte));
         // A block with a missing line is still valid base64, so check the length that the DER declares.
         let is_whole = matches!(block.kind(), Kind::Parameters | Kind::Other)
             || sequence_length(&block.der) == Some(block.der.len());
-        let length = text.len() - rest.len();
-        is_whole.then_some((block, length)).ok_or_else(damaged)
+        (is_printable && is_whole)
+            .then_some(block)
+            .ok_or(PemError::Damaged(line))
     }
 }
 
-/// Turns UTF-16 into ASCII by dropping zero bytes anywhere in the input, because Windows PowerShell
-/// appends UTF-16 even to a UTF-8 file. A zero that precedes another zero is kept, so that a run of
-/// zeros is reported as damage.
-fn narrow(input: &[u8]) -> Zeroizing<Vec<u8>> {
-    let is_kept = |at: &usize| input[*at] != 0 || input.get(at + 1) == Some(&0);
-    let mut text = Zeroizing::new(Vec::with_capacity(input.len()));
-    text.extend((0..input.len()).filter(is_kept).map(|at| input[at]));
-    text
-}
-
-/// The number of bytes before the next block or line, whichever comes first.
-fn skip_text(rest: &[u8], line: usize) -> Result<usize, PemError> {
-    let is_break = |byte: &u8| matches!(byte, b'\n' | b'\r');
-    let first = rest.iter().find(|it| it.is_ascii_graphic() || is_break(it));
-    let is_comment = first == Some(&b'#');
-    let is_end = |at: &usize| {
-        rest[..*at].last().is_some_and(is_break) || !is_comment && rest[*at..].starts_with(BEGIN)
-    };
-    let text = &rest[..(0..rest.len()).find(is_end).unwrap_or(rest.len())];
+/// The text with its comment lines emptied. Only ASCII matters, so UTF-16
+/// just loses its zero bytes. That also reads a file to which Windows PowerShell has appended.
+fn without_comments(input: &[u8]) -> Result<Zeroizing<String>, PemError> {
+    let decoded = Zeroizing::new(String::from_utf8_lossy(input).into_owned());
     // Ctrl-Z is allowed, because the `copy` command of Windows appends it when it concatenates files.
-    let is_binary = |it: &u8| it.is_ascii_control() && !it.is_ascii_whitespace() && *it != 0x1a;
-    if text.iter().any(is_binary) {
-        Err(PemError::Binary(line))
-    } else if !is_comment && (split(text, END).is_some() || is_data(text.trim_ascii())) {
-        Err(PemError::Unmarked(line))
-    } else {
-        Ok(text.len())
+    let is_binary =
+        |c: char| c.is_ascii_control() && !c.is_whitespace() && !matches!(c, '\0' | '\x1a');
+    if let Some(at) = decoded.find(is_binary).or_else(|| decoded.find("\0\0\0")) {
+        return Err(PemError::Binary(decoded[..at].matches('\n').count() + 1));
     }
-}
-
-/// Whether the line looks like base64 data. It must have both upper-case and lower-case letters, so
-/// that a hash or a row of `=` is not taken for base64.
-fn is_data(line: &[u8]) -> bool {
-    let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
-    let data = line.split(|byte| !is_base64(byte)).next().unwrap_or(line);
-    data.len() >= DATA_LINE_BYTES_MIN
-        && data.iter().any(u8::is_ascii_lowercase)
-        && data.iter().any(u8::is_ascii_uppercase)
-}
-
-/// The bytes before and after the first `marker`.
-fn split<'a>(text: &'a [u8], marker: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
-    let at = text.windows(marker.len()).position(|it| it == marker)?;
-    Some((&text[..at], &text[at + marker.len()..]))
+    let narrow = Zeroizing::new(decoded.replace('\0', ""));
+    let lines = narrow.split_inclusive(['\n', '\r']).map(|line| {
+        let is_comment = line.chars().find(char::is_ascii_graphic) == Some('#');
+        if is_comment {
+            &line[line.trim_end_matches('\n').len()..]
+        } else {
+            line
+        }
+    });
+    Ok(Zeroizing::new(lines.collect()))
 }
 
 /// The length that a DER sequence declares, with its header.
@@ -320,6 +288,9 @@ fn conversion(label: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use base64::Engine as _;
+    use base64::engine::general_purpose::STANDARD;
+
     use super::*;
 
     /// A block whose content is a sequence of 100 bytes of `fill`.
@@ -383,7 +354,7 @@ mod tests {
             |line| next.replacen(&format!("{}\n", next.lines().nth(line).unwrap()), "", 1);
         let header = "-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n";
         for (damage, cause) in [
-            (without(0), "line 6 belongs to no block"),
+            (without(0), "line 9 belongs to no block"),
             (without(2), "line 6 is damaged"),
             (without(4), "line 6 is damaged"),
             (without(4) + &valid, "line 6 is damaged"),
@@ -394,11 +365,11 @@ mod tests {
             (next.replace("CERTIFICATE", "\x1b[2J"), "line 6 is damaged"),
             (
                 next.replace("-----", "\u{2014}\u{2013}"),
-                "line 7 belongs to no block",
+                "line 6 belongs to no block",
             ),
             (
                 format!("# no final newline{next}"),
-                "line 7 belongs to no block",
+                "line 10 belongs to no block",
             ),
             (STANDARD.encode(&next), "line 6 belongs to no block"),
             (next.replace('\n', "\\n"), "line 6 has `\\n`"),

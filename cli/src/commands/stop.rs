@@ -1,10 +1,11 @@
 //! `convoke stop`: shuts a node down gracefully and waits until it has exited.
 
-use std::fs;
 use std::io::Write;
 use std::time::Duration;
 
 use anyhow::Context as _;
+use procfs_core::FromRead as _;
+use procfs_core::process::Stat;
 use tokio::time::{sleep, timeout};
 
 use super::Wanted;
@@ -51,8 +52,8 @@ pub(super) async fn run(
 /// `start` right after the stop finds all resources released. Otherwise the API listener decides,
 /// because the node closes it last.
 async fn is_running(channel: &Channel, process: Option<i32>) -> bool {
-    match process.and_then(|pid| fs::read_to_string(format!("/proc/{pid}/status")).ok()) {
-        Some(status) => !status.contains("\nState:\tZ"),
+    match process.and_then(|pid| Stat::from_file(format!("/proc/{pid}/stat")).ok()) {
+        Some(stat) => stat.state != 'Z',
         None => channel.is_listening().await,
     }
 }

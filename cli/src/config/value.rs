@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use convoke::excerpt;
 use convoke_core::NodeName;
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 
 use super::screen::{self, Content, HAS_LINE_END, LINE_ENDS};
 use super::syntax;
@@ -351,21 +351,9 @@ impl Parse for Duration {
 /// Parses "200ms", "5s", "1m 30s" or "1d 12h", where a day is 24 hours. Returns `None` if the text
 /// is malformed or negative.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    let days = text.trim().split_once('d').and_then(|(days, rest)| {
-        let days = Duration::from_secs(24 * 3600).checked_mul(days.trim().parse().ok()?)?;
-        match rest.trim() {
-            "" => Some(days),
-            rest => days.checked_add(parse_clock(rest)?),
-        }
-    });
-    days.or_else(|| parse_clock(text.trim()))
-}
-
-/// Parses a duration in hours and smaller units.
-fn parse_clock(text: &str) -> Option<Duration> {
-    text.parse::<SignedDuration>()
-        .ok()
-        .and_then(|duration| Duration::try_from(duration).ok())
+    let span: Span = text.trim().parse().ok()?;
+    let duration = span.to_duration(SpanRelativeTo::days_are_24_hours());
+    duration.ok()?.try_into().ok()
 }
 
 /// Formats a duration so that [`parse_duration`] can read it back.

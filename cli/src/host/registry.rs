@@ -8,10 +8,11 @@
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
 use std::net::SocketAddr;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use convoke::atomic_file;
 use convoke_core::NodeName;
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
@@ -88,22 +89,12 @@ impl Registry {
 
     fn write(&self, path: &Path, entry: &Entry) -> io::Result<File> {
         self.prepare()?;
-        let draft = path.with_extension(format!("{}.tmp", entry.pid));
-        let mut file = fs::OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&draft)?;
-        let text = serde_json::to_vec_pretty(entry).map_err(io::Error::other)?;
-        // Otherwise each start on a full disk would leave a draft.
-        file.write_all(&text)
-            .inspect_err(|_| drop(fs::remove_file(&draft)))?;
-        // An error is ignored: on a file system without locks, the socket alone shows that the node
-        // is running.
-        let _ = file.try_lock();
-        fs::rename(&draft, path)?;
-        Ok(file)
+        atomic_file::replace(path, |file| {
+            // An error is ignored: on a file system without locks, the socket alone shows that the node
+            // is running.
+            let _ = file.try_lock();
+            file.write_all(&serde_json::to_vec_pretty(entry)?)
+        })
     }
 
     /// The running nodes, sorted by name.

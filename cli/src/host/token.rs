@@ -116,8 +116,7 @@ impl TokenFile {
             warnings.push(Warning::DamagedFile { copy, message });
         }
         if !path.exists() {
-            generate(directory, &path)
-                .with_context(|| format!("cannot write {}", path.display()))?;
+            generate(&path).with_context(|| format!("cannot write {}", path.display()))?;
         }
         Self::open(path)
     }
@@ -199,12 +198,9 @@ fn set_aside(directory: &Path, name: &str) -> io::Result<String> {
     Ok(aside)
 }
 
-fn generate(directory: &Path, path: &Path) -> io::Result<()> {
-    let mut draft = tempfile::NamedTempFile::new_in(directory)?;
-    writeln!(draft, "{}", Secret::generate().to_text().trim())?;
-    draft.as_file().sync_all()?;
-    draft.persist(path)?;
-    Ok(())
+fn generate(path: &Path) -> io::Result<()> {
+    let line = Secret::generate().to_text() + "\n";
+    convoke::atomic_file::replace(path, |file| file.write_all(line.as_bytes())).map(drop)
 }
 
 #[cfg(test)]

@@ -5,13 +5,14 @@
 //! name. SRV records (RFC 2782) yield addresses with ports. Their priority and weight are ignored,
 //! because any member can serve as a seed.
 //!
-//! An answer is cached for its TTL, and its expiry triggers a pass. An answer with a short TTL is
+//! Without a configured server, each pass asks the system resolver for A and AAAA records. Any other
+//! answer is cached for its TTL, and its expiry triggers a pass. An answer with a short TTL is
 //! therefore refreshed before the next regular pass, and a long TTL saves queries. An empty answer is
 //! never cached, so a node that starts before its records exist finds them in its next pass.
 
+mod addresses;
 mod answer;
 mod error;
-mod hosts;
 mod options;
 mod question;
 mod resolver;
@@ -24,7 +25,8 @@ use tokio::time::Instant;
 
 use crate::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
-use answer::{Answer, Cache};
+use addresses::Addresses;
+use answer::Cache;
 pub use error::DnsError;
 pub use options::{DnsOptions, DnsOptionsError, DnsRecord};
 use question::Question;
@@ -34,13 +36,15 @@ use question::Question;
 /// An A or AAAA record yields the node name `app@address`, whose port follows from the name. An SRV
 /// record yields addresses with the record's port; priority and weight are ignored.
 ///
-/// A response is cached for its TTL, from 1 s to 5 minutes, and then queried again. An empty
+/// Without [`DnsOptions::server`], each pass asks the system resolver for A and AAAA records. Any other
+/// response is cached for its TTL, from 1 s to 5 minutes, and then queried again. An empty
 /// response is not cached. The strategy does not register the local node. Its errors are
 /// [`DnsError`]s.
 #[derive(Debug)]
 pub struct Dns {
     options: DnsOptions,
     cache: Cache,
+    system: Addresses,
     local: ArcSwapOption<IpAddr>,
     /// Why the last answer had no seeds.
     remark: ArcSwapOption<String>,
@@ -53,37 +57,53 @@ impl Dns {
         Self {
             options,
             cache: Cache::default(),
+            system: Addresses::default(),
             local: ArcSwapOption::empty(),
             remark: ArcSwapOption::empty(),
         }
     }
 
     async fn find(&self) -> Result<Vec<Seed>, DnsError> {
+        self.options.check()?;
         if let Some(seeds) = self.cache.fresh(Instant::now()) {
             return Ok(seeds);
         }
+        let outcome = self.ask().await;
+        let remark = outcome
+            .as_ref()
+            .ok()
+            .and_then(|it| self.explain_empty(it.as_deref()));
+        self.remark.store(remark.map(Into::into));
+        Ok(outcome?.unwrap_or_default())
+    }
+
+    /// `None` if there are no such records.
+    async fn ask(&self) -> Result<Option<Vec<Seed>>, DnsError> {
+        let DnsOptions {
+            name,
+            record,
+            server,
+            ..
+        } = &self.options;
+        if server.is_none() && *record != DnsRecord::Srv {
+            let ips = self.system.of(name, *record).await?;
+            return Ok(Some(self.options.seeds_at(ips)));
+        }
         self.cache.on_query();
         let local = self.local.load().as_deref().copied();
-        let question = Question::new(&self.options, local)?;
-        let outcome = question.ask().await;
-        let remark = match &outcome {
-            Ok(answer) => self.explain_empty(answer.as_ref()),
-            Err(_) => None,
-        };
-        self.remark.store(remark.map(Into::into));
-        let Some(answer) = outcome? else {
-            return Ok(Vec::new());
+        let Some(answer) = Question::new(&self.options, local)?.ask().await? else {
+            return Ok(None);
         };
         let seeds = answer.seeds.clone();
         self.cache.store(answer, Instant::now());
-        Ok(seeds)
+        Ok(Some(seeds))
     }
 
-    fn explain_empty(&self, answer: Option<&Answer>) -> Option<String> {
+    fn explain_empty(&self, seeds: Option<&[Seed]>) -> Option<String> {
         let DnsOptions { name, record, .. } = &self.options;
-        match answer {
-            Some(answer) if !answer.seeds.is_empty() => None,
-            Some(_) if *record == DnsRecord::Srv => Some(format!(
+        match seeds {
+            Some([_, ..]) => None,
+            Some([]) if *record == DnsRecord::Srv => Some(format!(
                 "no SRV record of {name} has a port and a target that resolves"
             )),
             _ => Some(format!(

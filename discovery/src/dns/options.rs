@@ -83,6 +83,15 @@ impl DnsOptions {
         // `from_ascii` accepts underscores, which occur in service names but not in host names.
         Name::from_ascii(&self.name).map_err(|cause| wrong(cause.to_string()))
     }
+
+    /// The seeds for the addresses in A or AAAA records.
+    pub(super) fn seeds_at(&self, ips: Vec<std::net::IpAddr>) -> Vec<crate::Seed> {
+        let node = |ip| format!("{}@{ip}", self.app).parse().ok();
+        ips.into_iter()
+            .filter_map(node)
+            .map(crate::Seed::Name)
+            .collect()
+    }
 }
 
 impl DnsRecord {

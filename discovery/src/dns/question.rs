@@ -11,7 +11,6 @@ use tracing::debug;
 
 use super::answer::Answer;
 use super::error::DnsError;
-use super::hosts::Hosts;
 use super::options::{DnsOptions, DnsRecord};
 use super::resolver::Resolver;
 use crate::Seed;
@@ -27,22 +26,15 @@ const HOSTS_AT_ONCE: usize = 16;
 /// change.
 pub(super) struct Question<'a> {
     options: &'a DnsOptions,
-    /// The hosts file works even if there is no usable name server.
-    resolver: Result<Resolver, DnsError>,
-    hosts: Hosts,
+    resolver: Resolver,
     local: Option<IpAddr>,
 }
 
 impl<'a> Question<'a> {
     pub(super) fn new(options: &'a DnsOptions, local: Option<IpAddr>) -> Result<Self, DnsError> {
-        options.check()?;
         Ok(Self {
             options,
-            resolver: Resolver::new(options.server),
-            hosts: match options.server {
-                Some(_) => Hosts::default(),
-                None => Hosts::of_system(),
-            },
+            resolver: Resolver::new(options.server)?,
             local,
         })
     }
@@ -54,47 +46,33 @@ impl<'a> Question<'a> {
             return self.services(&name).await;
         }
         let found = self.resolve(&name, self.options.record).await?;
-        let node = |ip| format!("{}@{ip}", self.options.app).parse().ok();
         Ok(found.map(|(ips, time_to_live)| Answer {
-            seeds: ips.into_iter().filter_map(node).map(Seed::Name).collect(),
+            seeds: self.options.seeds_at(ips),
             time_to_live,
             is_partial: false,
         }))
     }
 
-    fn resolver(&self) -> Result<&Resolver, DnsError> {
-        self.resolver.as_ref().map_err(DnsError::clone)
-    }
-
-    /// The addresses of one family, from the hosts file or DNS, and their time to live.
+    /// The addresses of one family, and their time to live.
     async fn resolve(
         &self,
         name: &Name,
         record: DnsRecord,
     ) -> Result<Option<(Vec<IpAddr>, Duration)>, DnsError> {
-        let mut listed = self.hosts.addresses(name);
-        listed.retain(|ip| ip.is_ipv4() == (record == DnsRecord::A));
-        if listed.is_empty() || self.hosts.is_fallback() {
-            match async { self.resolver()?.search(name, record).await }.await {
-                Ok(Some(found)) => {
-                    let ips = found.answers().iter().filter_map(|r| r.data.ip_addr());
-                    return Ok(Some((ips.collect(), time_to_live(found.answers()))));
-                }
-                nothing if listed.is_empty() => return nothing.map(|_| None),
-                _ => {}
-            }
-        }
-        Ok(Some((listed, Duration::ZERO)))
+        let found = self.resolver.search(name, record).await?;
+        Ok(found.map(|found| {
+            let ips = found.answers().iter().filter_map(|r| r.data.ip_addr());
+            (ips.collect(), time_to_live(found.answers()))
+        }))
     }
 
     /// The addresses and ports of the SRV records of a name.
     async fn services(&self, name: &Name) -> Result<Option<Answer>, DnsError> {
-        let Some(found) = self.resolver()?.search(name, DnsRecord::Srv).await? else {
+        let Some(found) = self.resolver.search(name, DnsRecord::Srv).await? else {
             return Ok(None);
         };
         let ports = ports(found.answers());
         let mut hosts = addresses(found.additionals(), ports.keys());
-        hosts.retain(|host, _| self.hosts.addresses(host).is_empty());
         let mut shortest = time_to_live(found.answers());
         if !hosts.is_empty() {
             shortest = shortest.min(time_to_live(found.additionals()));

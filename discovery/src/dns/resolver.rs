@@ -1,7 +1,8 @@
-//! Queries name servers and search domains in the order that the C library uses.
+//! Queries for SRV records, and to a configured server, which the system resolver cannot make.
 //!
-//! The first server that answers decides, even with NXDOMAIN. One that refuses, fails or is silent
-//! is skipped. Hickory's server pool stops at a refusal and shares one timeout among all servers, so
+//! Servers and search domains count in the C library's order. The first server that answers decides, even
+//! with NXDOMAIN. One that refuses, fails or is silent is skipped.
+//! Hickory's server pool stops at a refusal and shares one timeout among all servers, so
 //! each server has its own client here.
 //!
 //! Of the settings in `resolv.conf`, `nameserver`, `search`, `domain`, `ndots` and `timeout` apply, and
@@ -31,7 +32,7 @@ const SEARCH_MAX: usize = 8;
 /// Time after which the next search domain is queried while the previous query is still pending.
 const SEARCH_STAGGER: Duration = Duration::from_millis(500);
 /// Time for all queries of a pass, below the watch loop's default timeout.
-const PASS_TIMEOUT: Duration = Duration::from_secs(9);
+pub(super) const PASS_TIMEOUT: Duration = Duration::from_secs(9);
 const SERVER_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 /// The resolver for one pass.
@@ -63,7 +64,11 @@ impl Resolver {
         // Hickory retransmits over UDP within one attempt.
         options.attempts = 0;
         options.cache_size = 0;
-        options.use_hosts_file = ResolveHosts::Never;
+        options.use_hosts_file = if server.is_some() {
+            ResolveHosts::Never
+        } else {
+            ResolveHosts::Always
+        };
         let connect = |name_server: &NameServerConfig| {
             let config = ResolverConfig::from_parts(None, Vec::new(), vec![name_server.clone()]);
             let mut builder =

@@ -61,7 +61,7 @@ fn is_listed(server: &Uri, port: u16, no_proxy: &str) -> bool {
             .strip_suffix(&port)
             .unwrap_or(entry)
             .trim_matches(['*', '[', ']']);
-        let matcher = Matcher::builder().all("proxy").no(host).build();
+        let matcher = Matcher::builder().all("proxy").no(host).build_lossy();
         entry == "*" || matcher.intercept(server).is_none()
     })
 }

@@ -343,10 +343,7 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
 
 fn checksum(text: &str) -> String {
     let sum = digest::digest(&digest::SHA256, text.as_bytes());
-    sum.as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    data_encoding::HEXLOWER.encode(sum.as_ref())
 }
 
 /// Checks that any state that is read survives being written. The input is tried both as a whole

@@ -3,15 +3,15 @@
 //! The file's existence is the state, so damage to its content loses only the reason and the time.
 //! The functions block.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io::{self, Write as _};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown, lchown};
+use std::os::unix::fs::{MetadataExt as _, fchown, lchown};
 use std::path::Path;
 use std::time::SystemTime;
 
 use super::{data_dir, whole_file};
 use crate::error::{StoreError, failed};
-use crate::host::filesystem;
+use crate::host::{atomic_file, filesystem};
 
 pub(super) const FILE: &str = "maintenance.json";
 const FILE_BYTES_MAX: u64 = 4096;
@@ -46,9 +46,11 @@ pub(crate) fn read(dir: &Path) -> Result<Option<Maintenance>, StoreError> {
 /// The caller has locked the directory.
 pub(crate) fn write(dir: &Path, state: Option<&Maintenance>) -> Result<(), StoreError> {
     let path = dir.join(FILE);
-    let written = state.map_or_else(|| remove(&path), |state| replace(dir, state));
-    let synced = written.and_then(|()| filesystem::sync_directory(dir));
-    synced.map_err(failed("write", &path))
+    let written = match state {
+        Some(state) => replace(dir, state),
+        None => remove(&path).and_then(|()| filesystem::sync_directory(dir)),
+    };
+    written.map_err(failed("write", &path))
 }
 
 /// Writes the state of a node that is not running, and may never have run.
@@ -81,21 +83,19 @@ fn create_for_owner(dir: &Path) -> io::Result<()> {
 /// Unlike [`whole_file::replace`], this never opens an existing file. The directory may belong to
 /// another user, who could have put a link there.
 fn replace(dir: &Path, state: &Maintenance) -> io::Result<()> {
-    let (beside, owner) = (dir.join(format!("{FILE}.new")), fs::metadata(dir)?);
+    let owner = fs::metadata(dir)?;
     let bytes = serde_json::to_vec(&Stored {
         reason: state.reason.clone(),
         since: state.since,
     })?;
-    remove(&beside)?;
-    let mut options = OpenOptions::new();
-    let mut file = (options.write(true).create_new(true).mode(0o600)).open(&beside)?;
-    if rustix::process::geteuid().is_root() {
-        // This fails in a user namespace that does not map the owner.
-        let _ = fchown(&file, Some(owner.uid()), Some(owner.gid()));
-    }
-    file.write_all(&bytes)?;
-    file.sync_all()?;
-    fs::rename(&beside, dir.join(FILE))
+    let fill = |file: &mut fs::File| {
+        if rustix::process::geteuid().is_root() {
+            // This fails in a user namespace that does not map the owner.
+            let _ = fchown(&*file, Some(owner.uid()), Some(owner.gid()));
+        }
+        file.write_all(&bytes)
+    };
+    atomic_file::replace(&dir.join(FILE), fill).map(drop)
 }
 
 fn remove(path: &Path) -> io::Result<()> {

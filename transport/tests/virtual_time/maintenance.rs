@@ -114,7 +114,7 @@ async fn the_state_is_set_before_the_first_start_and_survives_a_crash_and_damage
     let node = crash(node).await;
     assert_eq!(node.maintenance(), None);
 
-    std::fs::create_dir(dir.join("maintenance.json.new")).unwrap();
+    std::fs::create_dir(dir.join("maintenance.json")).unwrap();
     let unstored = node.enable_maintenance("").await;
     assert!(matches!(unstored, Err(ServiceError::NotDurable(_))));
     assert!(node.maintenance().is_some());

@@ -132,7 +132,9 @@ fn describe_errors(operation: &mut Operation) {
     for (status, response) in responses {
         if let (RefOr::T(response), false) = (response, status.starts_with('2')) {
             let body = Content::new(Some(Ref::from_schema_name("Problem")));
-            response.content.insert(problem::CONTENT_TYPE.into(), body);
+            response
+                .content
+                .insert(problem::CONTENT_TYPE.into(), body.into());
         }
     }
 }

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{MatchedPath, Request};
 use axum::http::{HeaderName, Method, header};
+use utoipa::openapi::RefOr;
 use utoipa::openapi::path::{Operation, ParameterIn};
 
 use super::handlers::parameters::Parameters;
@@ -47,9 +48,12 @@ struct Inputs {
 impl Inputs {
     fn of(operation: &Operation) -> Self {
         let parameters = operation.parameters.iter().flatten();
-        let in_query = parameters.filter(|it| it.parameter_in == ParameterIn::Query);
+        let in_query = parameters.filter_map(|it| match it {
+            RefOr::T(it) if it.parameter_in == ParameterIn::Query => Some(it.name.clone()),
+            _ => None,
+        });
         Self {
-            parameters: in_query.map(|it| it.name.clone()).collect(),
+            parameters: in_query.collect(),
             has_body: operation.request_body.is_some(),
         }
     }

@@ -9,8 +9,7 @@ use rustls::crypto::verify_tls13_signature_with_raw_key;
 use rustls::pki_types::{SubjectPublicKeyInfoDer, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error};
 use webpki::RawPublicKeyEntity;
-use yasna::tags::TAG_UTCTIME;
-use yasna::{ASN1Result, BERReader, BERReaderSeq};
+use x509_parser::x509::X509Version;
 
 pub(super) struct Version1 {
     /// The first and the last valid second since 1970.
@@ -19,23 +18,14 @@ pub(super) struct Version1 {
 }
 
 impl Version1 {
-    /// `None` for a later version, which has further fields.
+    /// `None` for a later version.
     pub(super) fn parse(der: &[u8]) -> Option<Self> {
-        let signed_part = |fields: &mut BERReaderSeq<'_, '_>| {
-            skip(fields, 3)?;
-            let period =
-                (fields.next()).read_sequence(|it| Ok([time(it.next())?, time(it.next())?]))?;
-            skip(fields, 1)?;
-            let key = fields.next().read_der()?.into();
-            Ok(Self { period, key })
-        };
-        let parsed = yasna::parse_der(der, |certificate| {
-            certificate.read_sequence(|fields| {
-                let parsed = fields.next().read_sequence(signed_part)?;
-                skip(fields, 2).map(|()| parsed)
-            })
-        });
-        parsed.ok()
+        let (_, parsed) = x509_parser::parse_x509_certificate(der).ok()?;
+        let validity = parsed.validity();
+        (parsed.version() == X509Version::V1).then(|| Self {
+            period: [validity.not_before, validity.not_after].map(|it| it.timestamp()),
+            key: parsed.public_key().raw.to_vec().into(),
+        })
     }
 
     pub(super) fn verify_period(&self, now: UnixTime) -> Result<ServerCertVerified, Error> {
@@ -73,15 +63,4 @@ impl Version1 {
             false => Err(CertificateError::BadSignature.into()),
         }
     }
-}
-
-fn skip(fields: &mut BERReaderSeq<'_, '_>, count: usize) -> ASN1Result<()> {
-    (0..count).try_for_each(|_| fields.next().read_der().map(drop))
-}
-
-fn time(field: BERReader<'_, '_>) -> ASN1Result<i64> {
-    Ok(match field.lookahead_tag()? {
-        TAG_UTCTIME => field.read_utctime()?.datetime().unix_timestamp(),
-        _ => field.read_generalized_time()?.datetime().unix_timestamp(),
-    })
 }

@@ -21,7 +21,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
                 "host::text",
                 "host::warning",
             ],
-            &["host::file_watch", "host::runtime"],
+            &["host::atomic_file", "host::file_watch", "host::runtime"],
             &["host"],
             &["credentials::secret"],
             &["credentials::security"],

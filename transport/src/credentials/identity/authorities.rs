@@ -247,8 +247,5 @@ pub(super) fn at(seconds: u64) -> UnixTime {
 /// The first 8 bytes of what `openssl x509 -fingerprint -sha256` prints.
 pub(crate) fn fingerprint(der: &[u8]) -> String {
     let hash = digest(&SHA256, der);
-    hash.as_ref()[..8]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    data_encoding::HEXLOWER.encode(&hash.as_ref()[..8])
 }

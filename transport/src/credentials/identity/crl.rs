@@ -35,8 +35,7 @@ impl Crl {
         let invalid = |error| file.error(format!("the CRL at line {line} {}", unsupported(&error)));
         let malformed = || invalid(webpki::Error::BadDer);
         let list = BorrowedCertRevocationList::from_der(&block.der).map_err(invalid)?;
-        let signed = Signed::parse(&block.der).ok_or_else(malformed)?;
-        let (issuer, next_update) = signed.crl_header().ok_or_else(malformed)?;
+        let (signed, issuer, next_update) = Signed::of_crl(&block.der).ok_or_else(malformed)?;
         Ok(Self {
             list: list.to_owned().map_err(invalid)?.into(),
             signed,

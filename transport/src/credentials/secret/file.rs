@@ -1,12 +1,13 @@
 //! Reads and replaces files that hold secrets: their type, permissions and size.
 
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File, Permissions};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt, fchown};
 use std::path::Path;
 
-use ring::rand::{SystemRandom, generate};
 use rustix::fs::{Access, StatVfsMountFlags, access, fstatvfs, statvfs};
+
+use crate::host::atomic_file::{self, directory_of};
 use zeroize::Zeroizing;
 
 use super::SecretError;
@@ -102,38 +103,24 @@ pub(crate) fn is_replaceable(path: &Path) -> bool {
 pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
     let directory = directory_of(&path);
-    let suffix = generate(&SystemRandom::new()).map_err(|_| io::Error::other("no randomness"))?;
-    let temporary = directory.join(format!(
-        ".convoke-{:016x}",
-        u64::from_le_bytes(suffix.expose())
-    ));
-    let write = || {
-        let mut options = OpenOptions::new();
-        let mut file = options
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&temporary)?;
+    let fill = |file: &mut File| {
         let existing = path.metadata().ok();
         if existing.is_none() && rustix::process::geteuid().is_root() {
             let owner = directory.metadata()?;
             // This fails in a user namespace that does not map the owner.
-            let _ = fchown(&file, Some(owner.uid()), Some(owner.gid()));
+            let _ = fchown(&*file, Some(owner.uid()), Some(owner.gid()));
         }
         let mode = existing.map_or(mode, |existing| {
-            let has_same_group = fchown(&file, None, Some(existing.gid())).is_ok();
-            let _ = fchown(&file, Some(existing.uid()), None);
+            let has_same_group = fchown(&*file, None, Some(existing.gid())).is_ok();
+            let _ = fchown(&*file, Some(existing.uid()), None);
             // A private file never inherits access for all users. It keeps group access only if it
             // also keeps its group.
             existing.mode() & (mode | if has_same_group { 0o640 } else { 0o600 })
         });
         file.set_permissions(Permissions::from_mode(mode))?;
-        file.write_all(bytes)?;
-        file.sync_all()?;
-        fs::rename(&temporary, &path)
+        file.write_all(bytes)
     };
-    write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    crate::host::filesystem::sync_directory(directory)
+    atomic_file::replace(&path, fill).map(drop)
 }
 
 /// Excludes other processes that update files in the same directory, until the result is dropped.
@@ -141,10 +128,4 @@ pub(crate) fn lock_directory(file: &Path) -> io::Result<File> {
     let directory = File::open(directory_of(&file.canonicalize()?))?;
     directory.lock()?;
     Ok(directory)
-}
-
-fn directory_of(path: &Path) -> &Path {
-    let parent = path.parent();
-    let parent = parent.filter(|parent| !parent.as_os_str().is_empty());
-    parent.unwrap_or(Path::new("."))
 }

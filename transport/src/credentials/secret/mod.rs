@@ -10,18 +10,18 @@ mod keys;
 pub(crate) mod remedy;
 
 use std::fmt;
-use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use ring::rand::{SecureRandom, SystemRandom};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
+use crate::host::atomic_file;
 use crate::host::shortage::Shortage;
 use crate::setting_names::either;
 
@@ -163,12 +163,7 @@ impl Secret {
 
     /// Formats the secret as 64 hexadecimal digits. The string is not erased when dropped.
     pub fn to_text(&self) -> String {
-        use fmt::Write as _;
-        let mut text = String::with_capacity(2 * SECRET_BYTES);
-        for byte in self.0.iter() {
-            write!(text, "{byte:02x}").expect("a string takes everything");
-        }
-        text
+        HEXLOWER.encode(&*self.0)
     }
 
     /// Derives a 256-bit key for an application's own use, with HKDF-SHA256. Every holder of the
@@ -182,41 +177,14 @@ impl Secret {
         &self.0
     }
 
-    /// Creates the file atomically, and returns false if it already exists. A temporary file is
-    /// hard-linked into place, because a rename would replace an existing file.
+    /// Creates the file atomically, and returns false if it already exists.
     fn create(&self, path: &Path) -> io::Result<bool> {
-        let parent = path
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        let folder = parent.unwrap_or(Path::new("."));
-        crate::host::filesystem::create(folder, 0o700)?;
-        let mut suffix = [0; 8];
-        SystemRandom::new()
-            .fill(&mut suffix)
-            .expect("the system has random numbers");
-        let beside = folder.join(format!(".secret-{:016x}", u64::from_le_bytes(suffix)));
-        let linked = self
-            .write_new(&beside)
-            .and_then(|()| fs::hard_link(&beside, path));
-        let removed = fs::remove_file(&beside);
-        match linked {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-            Err(error) => Err(error),
-            Ok(()) => removed
-                .and_then(|()| crate::host::filesystem::sync_directory(folder))
-                .map(|()| true),
-        }
-    }
-
-    fn write_new(&self, path: &Path) -> io::Result<()> {
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)?;
+        crate::host::filesystem::create(atomic_file::directory_of(path), 0o700)?;
         let text = Zeroizing::new(self.to_text() + "\n");
-        file.write_all(text.as_bytes())?;
-        file.sync_all()
+        match atomic_file::create(path, |file| file.write_all(text.as_bytes())) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
+            created => created.map(|_| true),
+        }
     }
 
     fn is_weak(&self) -> bool {
@@ -246,14 +214,8 @@ impl FromStr for Secret {
 }
 
 fn from_hex(text: &str) -> Option<Zeroizing<[u8; SECRET_BYTES]>> {
-    if text.len() != 2 * SECRET_BYTES || !text.bytes().all(|c| c.is_ascii_hexdigit()) {
-        return None;
-    }
-    let mut bytes = Zeroizing::new([0; SECRET_BYTES]);
-    for (byte, at) in bytes.iter_mut().zip((0..text.len()).step_by(2)) {
-        *byte = u8::from_str_radix(&text[at..at + 2], 16).ok()?;
-    }
-    Some(bytes)
+    let decoded = Zeroizing::new(HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()?);
+    decoded.as_slice().try_into().ok().map(Zeroizing::new)
 }
 
 /// Accepts the standard and the URL-safe alphabet, with or without padding.
@@ -275,6 +237,7 @@ impl fmt::Debug for Secret {
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
+    use std::fs;
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
 
     use super::*;

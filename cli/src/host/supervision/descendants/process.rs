@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::fmt::Display;
 
+use procfs_core::FromRead as _;
+use procfs_core::process::Stat;
 use rustix::io::Result;
 use rustix::process::{self, Pid, Signal};
 
@@ -24,25 +26,16 @@ pub(super) struct Process {
 impl Process {
     /// `id` is a number or `self`.
     pub(super) fn read(id: impl Display) -> Option<Self> {
-        let stat = std::fs::read(format!("/proc/{id}/stat")).ok()?;
-        let stat = String::from_utf8_lossy(&stat);
-        let (id, after_name) = (stat.split_once(' ')?.0, stat.rsplit_once(')')?.1);
-        let fields = Vec::from_iter(after_name.split_whitespace());
-        let mask = |index: usize| {
-            fields
-                .get(index)
-                .and_then(|it| it.parse().ok())
-                .unwrap_or(0)
-        };
+        let stat = Stat::from_file(format!("/proc/{id}/stat")).ok()?;
         Some(Self {
-            id: Pid::from_raw(id.parse().ok()?)?,
-            is_zombie: *fields.first()? == "Z",
-            parent: fields.get(1)?.parse().ok()?,
-            group: fields.get(2)?.parse().ok()?,
-            session: fields.get(3)?.parse().ok()?,
-            ignored: mask(30),
-            caught: mask(31),
-            start_ticks: fields.get(19)?.parse().ok()?,
+            id: Pid::from_raw(stat.pid)?,
+            is_zombie: stat.state == 'Z',
+            parent: stat.ppid,
+            group: stat.pgrp,
+            session: stat.session,
+            ignored: stat.sigignore,
+            caught: stat.sigcatch,
+            start_ticks: stat.starttime,
         })
     }
 

@@ -69,11 +69,23 @@ fn expect_found(node: &Node, seeds: &str, case: &str) {
 }
 
 #[test]
-fn servers_count_in_their_order_and_bad_ones_are_skipped() {
+fn servers_count_in_their_order_and_bad_ones_are_skipped_for_addresses() {
+    // The system resolver waits 5 s for the silent server in each domain, which outlasts a pass.
+    check_order_of_servers("a", "a.fleet.test fleet.test");
+}
+
+#[test]
+fn servers_count_in_their_order_and_bad_ones_are_skipped_for_services() {
+    check_order_of_servers("srv", "a.fleet.test b.fleet.test c.fleet.test fleet.test");
+}
+
+fn check_order_of_servers(record: &str, search: &str) {
     let fleet = Fleet::new();
     let [knows, slow, denies, refuses, silent] = [240, 241, 242, 243, 244];
     let mut zone = addresses(&fleet, 1..=1);
     zone.push("local-ttl=300".into());
+    zone.push(format!("host-record=one.fleet.test,{}", fleet.address(1)));
+    zone.push(format!("srv-host={NAME},one.fleet.test,4370"));
     let upstream = server(&fleet, &zone);
     for (n, millis) in [(knows, 50), (slow, 2500)] {
         relay(
@@ -85,7 +97,12 @@ fn servers_count_in_their_order_and_bad_ones_are_skipped() {
     let _denies = Dnsmasq::start(fleet.address(denies), 53, &["local=/#/".into()]);
     let _refuses = Dnsmasq::start(fleet.address(refuses), 53, &[]);
     let _silent = UdpSocket::bind((fleet.address(silent), 53)).expect("the address is free");
-    let node = start(&fleet, "a");
+    let node = start(&fleet, record);
+    let seed = if record == "a" {
+        node.name.clone()
+    } else {
+        format!("{}:4370", fleet.address(1))
+    };
     for (servers, found) in [
         ([knows, denies], true),
         ([denies, knows], false),
@@ -94,14 +111,10 @@ fn servers_count_in_their_order_and_bad_ones_are_skipped() {
         ([silent, knows], true),
         ([slow, denies], true),
     ] {
-        use_servers(
-            &fleet,
-            &servers,
-            "a.fleet.test b.fleet.test c.fleet.test fleet.test",
-        );
+        use_servers(&fleet, &servers, search);
         expect_found(
             &node,
-            if found { &node.name } else { "" },
+            if found { &seed } else { "" },
             &format!("{servers:?}"),
         );
     }
@@ -149,8 +162,9 @@ fn srv_targets_that_fail_and_the_other_family_are_left_out() {
 fn an_unknown_option_is_logged_once_for_each_version_of_the_file() {
     let fleet = Fleet::new();
     let file = |option| format!("nameserver {}\noptions {option}\n", fleet.address(200));
+    let _dns = Dnsmasq::start(fleet.address(200), 53, &["local=/#/".into()]);
     let node = (fleet.launch(1).resolver(&file("novel")))
-        .hosts(&format!("{} {NAME}\n", fleet.address(1)))
+        .env("CONVOKE_CLUSTER_DNS_RECORD_TYPE", "srv")
         .env("CONVOKE_CLUSTER_DISCOVERY", "dns")
         .env("CONVOKE_CLUSTER_DNS_NAME", NAME)
         .start();
