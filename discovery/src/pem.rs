@@ -16,8 +16,8 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 const LABEL_BYTES_MAX: usize = 40;
 const BEGIN: &str = "-----BEGIN ";
 const END: &str = "-----END ";
-/// The beginning of a block after a word processor has changed its dashes, and in base64.
-const DISGUISES: [&str; 3] = ["\u{2013}BEGIN ", "\u{2014}BEGIN ", "LS0tLS1CRUdJT"];
+/// A line with this many base64 characters is data, not a remark. Tools wrap at 64 or 76.
+const DATA_LINE_BYTES_MIN: usize = 60;
 
 /// The blocks of a PEM file, in order.
 #[derive(Clone, PartialEq, Eq)]
@@ -64,7 +64,7 @@ pub enum PemError {
     )]
     Binary(usize),
     #[error(
-        "line {0} belongs to no block: restore the block's `-----BEGIN` line, or decode the file if it is in base64"
+        "line {0} belongs to no block: restore the `-----BEGIN` line before it, or decode the file if all of it is base64"
     )]
     Unmarked(usize),
     #[error("the block at line {0} is damaged or incomplete: copy the file again")]
@@ -104,7 +104,7 @@ impl Pem {
     /// Parses UTF-8 or UTF-16 text in linear time. A line that starts with `#` is a comment.
     ///
     /// # Errors
-    /// If any block is damaged, or has lost its first line.
+    /// If any block is damaged, or there is data outside the blocks.
     pub fn parse(input: &[u8]) -> Result<Self, PemError> {
         let text = without_comments(input)?;
         let starts = text.match_indices(BEGIN).map(|(at, _)| at);
@@ -113,14 +113,15 @@ impl Pem {
         let mut line = 1;
         for bound in bounds.windows(2) {
             let part = &text[bound[0]..bound[1]];
-            let is_block = part.starts_with(BEGIN);
-            if is_block {
+            let mut outside = 0;
+            if part.starts_with(BEGIN) {
                 blocks.push(Block::parse(part, line)?);
+                outside = part.find(END).map_or(0, |at| at + END.len());
             }
-            let ends = part.match_indices(END).skip(is_block.into());
-            let disguised = DISGUISES.iter().flat_map(|it| part.match_indices(it));
-            if let Some((at, _)) = ends.chain(disguised).min() {
-                return Err(PemError::Unmarked(line + part[..at].matches('\n').count()));
+            let is_remnant = |text: &str| text.contains(END) || text.split('\r').any(is_data);
+            if let Some(index) = part[outside..].lines().position(is_remnant) {
+                let first = line + part[..outside].matches('\n').count();
+                return Err(PemError::Unmarked(first + index));
             }
             line += part.matches('\n').count();
         }
@@ -213,7 +214,9 @@ impl Block {
         if body.contains("\\n") {
             return Err(PemError::Escaped(line));
         }
-        let parsed = pem::parse(text).map_err(|_| PemError::Damaged(line))?;
+        // The parser would take the lines before an empty one for headers.
+        let one_line = Zeroizing::new(text.replace(['\r', '\n'], " "));
+        let parsed = pem::parse(&*one_line).map_err(|_| PemError::Damaged(line))?;
         let block = Self {
             label: parsed.tag().to_owned(),
             line,
@@ -253,6 +256,18 @@ fn without_comments(input: &[u8]) -> Result<Zeroizing<String>, PemError> {
         }
     });
     Ok(Zeroizing::new(lines.collect()))
+}
+
+/// Whether the line looks like base64 data. It must have both upper-case and lower-case letters, so
+/// that a hash or a row of `=` is not taken for base64.
+fn is_data(line: &str) -> bool {
+    let is_base64 = |byte: &u8| byte.is_ascii_alphanumeric() || b"+/".contains(byte);
+    let mut runs = line.trim().as_bytes().split(|byte| !is_base64(byte));
+    runs.next().is_some_and(|data| {
+        data.len() >= DATA_LINE_BYTES_MIN
+            && data.iter().any(u8::is_ascii_lowercase)
+            && data.iter().any(u8::is_ascii_uppercase)
+    })
 }
 
 /// The length that a DER sequence declares, with its header.
@@ -307,13 +322,15 @@ mod tests {
 
     #[test]
     fn every_pair_of_forms_gives_both_blocks() {
-        let forms: [fn(String) -> Vec<u8>; 12] = [
+        let forms: [fn(String) -> Vec<u8>; 14] = [
             String::into_bytes,
             |it| it.trim_end().into(),
             |it| format!("\u{feff}{it}").into(),
             |it| format!("{it}\x1a").into(),
             |it| it.replace('\n', "\r\n").into(),
             |it| it.replace('\n', "\r").into(),
+            |it| it.replace('\n', "\n\n").into(),
+            |it| [b"subject=Z\xfcrich\n", it.as_bytes()].concat(),
             |it| it.replace('\n', " ").into(),
             |it| format!("  {}", it.replace('\n', " \n\t")).into(),
             |it| {
@@ -354,7 +371,7 @@ mod tests {
             |line| next.replacen(&format!("{}\n", next.lines().nth(line).unwrap()), "", 1);
         let header = "-----\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n";
         for (damage, cause) in [
-            (without(0), "line 9 belongs to no block"),
+            (without(0), "line 6 belongs to no block"),
             (without(2), "line 6 is damaged"),
             (without(4), "line 6 is damaged"),
             (without(4) + &valid, "line 6 is damaged"),
@@ -362,14 +379,20 @@ mod tests {
                 next.replace("END CERTIFICATE", "END X509 CRL"),
                 "line 6 is damaged",
             ),
-            (next.replace("CERTIFICATE", "\x1b[2J"), "line 6 is damaged"),
+            (
+                next.replace("CERTIFICATE", "\x1b[2J"),
+                "line 6 has binary data",
+            ),
+            (next.replace("CERTIFICATE", "\u{202e}"), "line 6 is damaged"),
+            (next.replace("-----", "----"), "line 7 belongs to no block"),
+            (STANDARD.encode([106; 100]), "line 6 belongs to no block"),
             (
                 next.replace("-----", "\u{2014}\u{2013}"),
-                "line 6 belongs to no block",
+                "line 7 belongs to no block",
             ),
             (
                 format!("# no final newline{next}"),
-                "line 10 belongs to no block",
+                "line 7 belongs to no block",
             ),
             (STANDARD.encode(&next), "line 6 belongs to no block"),
             (next.replace('\n', "\\n"), "line 6 has `\\n`"),

@@ -48,7 +48,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     let checks = args.checks.checks(&program.to_string_lossy())?;
     verify_ca_files(&checks)?;
     if let Some(warning) = args.checks.warning() {
-        report(&warning);
+        report_problem(&warning);
     }
     let mut hold = Hold::new(wanted, tags, args.ttl);
     match args.start_without_agent {
@@ -91,7 +91,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
         Outcome::Exited(code) | Outcome::Stopped(code) => code,
         Outcome::Killed => status_after(Signal::KILL),
         Outcome::NotRun { code, reason, .. } => {
-            report(&reason);
+            report_problem(&reason);
             code
         }
     };

@@ -351,8 +351,11 @@ impl Parse for Duration {
 /// Parses "200ms", "5s", "1m 30s" or "1d 12h", where a day is 24 hours. Returns `None` if the text
 /// is malformed or negative.
 pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    let span: Span = text.trim().parse().ok()?;
-    let duration = span.to_duration(SpanRelativeTo::days_are_24_hours());
+    // Only a span has days, but its range is narrower.
+    let duration = text.trim().parse::<SignedDuration>().or_else(|_| {
+        let span: Span = text.trim().parse()?;
+        span.to_duration(SpanRelativeTo::days_are_24_hours())
+    });
     duration.ok()?.try_into().ok()
 }
 

@@ -22,6 +22,12 @@ impl Addresses {
     /// Empty if the name has no such records. Cancel safe.
     pub(super) async fn of(&self, name: &str, record: DnsRecord) -> Result<Vec<IpAddr>, DnsError> {
         let mut pending = self.0.lock().await;
+        // A failure from before this pass says nothing about the present.
+        if let Some(earlier) = pending.take_if(|it| it.is_finished())
+            && let Ok(Ok(found)) = earlier.await
+        {
+            return Ok(found);
+        }
         let lookup = pending.get_or_insert_with(|| {
             let name = name.to_owned();
             tokio::spawn(async move { blocking::run(move || look_up(&name, record)).await? })

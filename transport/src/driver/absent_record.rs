@@ -14,7 +14,7 @@ pub(crate) struct AbsentRecord {
     /// `None` without a data directory.
     writer: Option<AbsentWriter>,
     /// [`AbsentList::overflow`], and the cluster that it is about.
-    overflow: Option<(ClusterId, String)>,
+    pub(super) overflow: Option<(ClusterId, String)>,
     /// The earliest time to write a change that a restarted node would learn again from other members.
     routine: Instant,
     /// The earliest time to write any other change.

@@ -45,6 +45,7 @@ impl Driver {
                 answer(reply, ());
             }
             Command::SetBootstrap(bootstrap, reply) => {
+                self.seeds.retain_identified(bootstrap.seeds());
                 self.bootstrap = bootstrap;
                 self.update_bootstrap(now);
                 self.drain();

@@ -173,6 +173,7 @@ impl Driver {
             Signal::Down(down) => self.caller.call(Call::Down(down)),
             Signal::Entered(keys) => {
                 self.publisher.on_entered(keys);
+                self.absent.overflow.take_if(|_| keys > Keys::Merged);
                 let holds_keys = self.local_state.keys.holds_keys;
                 self.checkpointer.on_entered(&self.engine, keys, holds_keys);
             }

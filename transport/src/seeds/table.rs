@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use convoke_core::{Host, Instant, NodeId, NodeName, Profile, Target as EngineTarget};
+use convoke_core::{Host, Instant, NodeId, NodeName, Profile, Seed, Target as EngineTarget};
 use tokio::sync::Notify;
 
 use super::Target;
@@ -41,7 +41,7 @@ struct Rows {
 }
 
 /// A seed as it is written.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, PartialEq)]
 struct Lookup {
     /// When and why its last lookup failed.
     failure: Option<(Instant, String)>,
@@ -84,7 +84,13 @@ impl SeedTable {
     pub(crate) fn resolved(&self, seed: &Target, failure: Option<&str>, now: Instant) {
         let mut rows = self.lock();
         let earlier = match failure {
-            None => rows.lookups.get_mut(seed).and_then(|it| it.failure.take()),
+            None => {
+                let earlier = rows.lookups.get_mut(seed).and_then(|it| it.failure.take());
+                if rows.lookups.get(seed) == Some(&Lookup::default()) {
+                    rows.lookups.remove(seed);
+                }
+                earlier
+            }
             Some(reason) => {
                 let lookup = row(&mut rows.lookups, seed.clone());
                 lookup.failure.replace((now, reason.to_owned()))
@@ -204,6 +210,15 @@ impl SeedTable {
         let mut rows = self.lock();
         let known = &mut row(&mut rows.places, address).identified;
         known.replace(name.clone()).as_ref() != Some(name)
+    }
+
+    /// Forgets who answered at the addresses that the bootstrap condition no longer lists.
+    pub(crate) fn retain_identified(&self, listed: &[Seed]) {
+        for (&address, place) in &mut self.lock().places {
+            place
+                .identified
+                .take_if(|_| !listed.contains(&address.into()));
+        }
     }
 
     pub(super) fn identified(&self, address: SocketAddr) -> Option<NodeName> {

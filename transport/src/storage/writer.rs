@@ -218,7 +218,11 @@ fn duplicate(error: &StoreError) -> StoreError {
     if let Some(fault) = WriteFault::of(cause) {
         return fault.at(path);
     }
-    failed(action, path)(io::Error::new(cause.kind(), cause.to_string()))
+    let copy = match cause.raw_os_error() {
+        Some(number) => io::Error::from_raw_os_error(number),
+        None => io::Error::new(cause.kind(), cause.to_string()),
+    };
+    failed(action, path)(copy)
 }
 
 #[cfg(test)]
@@ -226,6 +230,12 @@ mod tests {
     use convoke_core::{Admission, ClusterId, Incarnation, Membership};
 
     use super::*;
+
+    #[test]
+    fn a_copied_error_keeps_the_remedy_of_its_shortage() {
+        let error = failed("write", "state.json".as_ref())(rustix::io::Errno::IO.into());
+        assert_eq!(duplicate(&error).to_string(), error.to_string());
+    }
 
     fn remembered(incarnation: u64) -> StoredState {
         StoredState {

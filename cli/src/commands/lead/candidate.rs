@@ -16,7 +16,7 @@ use crate::client::Client;
 use crate::commands::hold::Hold;
 use crate::commands::job::Resignation;
 use crate::commands::stale_token::StaleToken;
-use crate::commands::{Wanted, is_refusal, report};
+use crate::commands::{Wanted, is_refusal, report, report_problem};
 use crate::exit::problem;
 
 /// Delay before campaigning again, after a failed campaign or after leading.
@@ -47,7 +47,7 @@ impl<'a> Candidate<'a> {
         let checks = args.checks.checks(args.name.as_str())?;
         verify_ca_files(&checks)?;
         if let Some(warning) = args.checks.warning() {
-            report(&warning);
+            report_problem(&warning);
         }
         let (has_checks, client) = (!checks.is_empty(), wanted.client().await?);
         let wanted = wanted.pinned_to(&client);

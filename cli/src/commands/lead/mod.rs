@@ -200,7 +200,7 @@ async fn lead(
             (code, reason)
         }
         Outcome::NotRun { code, reason, .. } => {
-            report(&reason);
+            report_problem(&reason);
             return Ok(AfterTerm::Exit(code));
         }
         Outcome::Stopped(code) => (code, reason.unwrap_or(NOT_RENEWED.into())),

@@ -12,7 +12,9 @@ use crate::host::logging::LogFormat;
 #[test]
 fn a_day_has_24_hours() {
     let hours = |text| parse_duration(text).map(|duration| duration.as_secs() / 3600);
-    let texts = ["1d", "1d 12h", "36h", " 2 d ", "1h 1d", "-1d", "d", "1day"];
+    let texts = [
+        "1d", "1d 12h", "36h", " 2 d ", "1h 1d", "-1d", "d", "1mo", "1w",
+    ];
     let expected = [
         Some(24),
         Some(36),
@@ -22,6 +24,7 @@ fn a_day_has_24_hours() {
         None,
         None,
         None,
+        Some(168),
     ];
     assert_eq!(texts.map(hours), expected);
 }

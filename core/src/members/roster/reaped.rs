@@ -10,7 +10,7 @@
 use std::time::Duration;
 
 use super::Roster;
-use crate::absentees::{Absentee, Absentees};
+use crate::absentees::{Absentee, Absentees, RECORDED_MAX};
 use crate::member::{Member, State};
 use crate::name::NodeId;
 use crate::time::Instant;
@@ -79,7 +79,7 @@ impl Roster {
             }
         }
         self.record = Record {
-            unreported: (members.count() > stored).then_some(false),
+            unreported: (members.count() > stored.min(RECORDED_MAX)).then_some(false),
             members,
             has_workers: voters.is_some(),
             voters: voters.unwrap_or_default(),

@@ -7,6 +7,20 @@
 //!
 //! The signs mislead on an ordinary host with two networks, whose name is on the management network or
 //! whose route to the peers begins in a tunnel. So they never lead to a link that has no other claim.
+//!
+//! An address that `node.name` states wins. Otherwise only these links are considered: that of the first
+//! address, that of the last run, and that with the default route or, if none has it, the first whose address
+//! has a subnet. Of their addresses, the one with the most of these signs wins, and an earlier sign decides a draw:
+//!
+//! 1. Its link leads to the members of the last run, or at a first start to the static seeds. The seeds do not
+//!    count with `cluster.expect`, or on a node that may not form a cluster. Seeds of one word count only if
+//!    there are no others.
+//! 2. The host in `node.name` resolves to it. The node waits up to 1 s for the lookups.
+//! 3. The last run had it. If the default route's source is an ordinary address, this sign is ignored for
+//!    addresses on `lo` and for added ones without a subnet.
+//! 4. Its link has the default route.
+//!
+//! If the signs do not decide, the default route's source wins, and added addresses come last.
 
 use std::net::IpAddr;
 use std::time::Duration;

@@ -7,6 +7,9 @@
 //! So while the buffer is half full, a silent host that has ignored two packets for 100 ms gets no more
 //! until 3 s after the first. QUIC treats a withheld packet as lost.
 //!
+//! A first burst can still fill the buffer, for 3 s at a time: a large query to dozens of dead hosts, or a long
+//! list of dead seeds. A library's own `Network`, even one that wraps `Udp`, counts no withheld sends.
+//!
 //! Invariants:
 //!
 //! 1. Nothing is withheld while the buffer is less than half full.

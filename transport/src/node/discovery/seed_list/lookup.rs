@@ -87,11 +87,11 @@ impl SeedList {
     /// Looks up the host of a target, and proposes its addresses.
     async fn look_up(&self, node: &Node, target: &Target) -> Result<Found, String> {
         let mut counts_as = None;
-        let peers = match (target, self.running_member(target)) {
-            (Target::NameAt(..), Some(member)) => vec![member.address.into()],
-            (Target::NameAt(..), None) => {
-                vec![node.locate(target).await.map_err(|it| it.to_string())?]
-            }
+        let peers = match target {
+            Target::NameAt(..) => match self.running_member(target) {
+                Some(member) => vec![member.address.into()],
+                None => vec![node.locate(target).await.map_err(|it| it.to_string())?],
+            },
             _ => {
                 let addresses = target.addresses().await?;
                 if let Some((seeds, has_member)) = count(node, target, &addresses) {
