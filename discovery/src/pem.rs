@@ -385,7 +385,10 @@ mod tests {
             ),
             (next.replace("CERTIFICATE", "\u{202e}"), "line 6 is damaged"),
             (next.replace("-----", "----"), "line 7 belongs to no block"),
-            (STANDARD.encode([106; 100]), "line 6 belongs to no block"),
+            (
+                STANDARD.encode(b"0d".repeat(50)),
+                "line 6 belongs to no block",
+            ),
             (
                 next.replace("-----", "\u{2014}\u{2013}"),
                 "line 7 belongs to no block",
