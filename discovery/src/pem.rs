@@ -125,6 +125,10 @@ impl Pem {
             }
             line += part.matches('\n').count();
         }
+        let last = text.rsplit(['\n', '\r']).next().unwrap_or_default();
+        if !last.is_empty() && BEGIN.starts_with(last) {
+            return Err(PemError::Damaged(line));
+        }
         Ok(Self(blocks))
     }
 
@@ -373,6 +377,7 @@ mod tests {
         for (damage, cause) in [
             (without(0), "line 6 belongs to no block"),
             (without(2), "line 6 is damaged"),
+            (next[..8].into(), "line 6 is damaged"),
             (without(4), "line 6 is damaged"),
             (without(4) + &valid, "line 6 is damaged"),
             (

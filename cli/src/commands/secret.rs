@@ -1,8 +1,7 @@
 //! `convoke secret`: generates, rotates and fingerprints the cluster secret.
 
-use std::fs::OpenOptions;
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt, fchown};
+use std::os::unix::fs::{MetadataExt as _, fchown};
 use std::path::Path;
 
 use anyhow::anyhow;
@@ -63,19 +62,15 @@ fn generate(file: Option<&Path>, is_token: bool, out: &mut dyn Write) -> anyhow:
 
 /// An existing file is never overwritten: it may be the only copy of a cluster's secret.
 fn write(file: &Path, text: &str) -> io::Result<()> {
-    let mut opened = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(file)?;
-    if geteuid().is_root() {
-        // A service's own directory has files for that service, which may not run as root.
-        let directory = std::path::absolute(file)?.with_file_name("").metadata()?;
-        // This fails in a user namespace that does not map the owner.
-        let _ = fchown(&opened, Some(directory.uid()), Some(directory.gid()));
-    }
-    opened.write_all(text.as_bytes())?;
-    opened.sync_all()
+    convoke::atomic_file::create(file, |draft| {
+        if geteuid().is_root() {
+            // A service's own directory has files for that service, which may not run as root.
+            let directory = std::path::absolute(file)?.with_file_name("").metadata()?;
+            // This fails in a user namespace that does not map the owner.
+            let _ = fchown(&*draft, Some(directory.uid()), Some(directory.gid()));
+        }
+        draft.write_all(text.as_bytes())
+    })
 }
 
 fn write_error(file: &Path, error: &io::Error) -> anyhow::Error {

@@ -89,12 +89,14 @@ impl Registry {
 
     fn write(&self, path: &Path, entry: &Entry) -> io::Result<File> {
         self.prepare()?;
+        let mut locked = None;
         atomic_file::replace(path, |file| {
             // An error is ignored: on a file system without locks, the socket alone shows that the node
             // is running.
-            let _ = file.try_lock();
+            let _ = locked.insert(file.try_clone()?).try_lock();
             file.write_all(&serde_json::to_vec_pretty(entry)?)
-        })
+        })?;
+        Ok(locked.expect("the file was filled"))
     }
 
     /// The running nodes, sorted by name.

@@ -200,7 +200,7 @@ fn set_aside(directory: &Path, name: &str) -> io::Result<String> {
 
 fn generate(path: &Path) -> io::Result<()> {
     let line = Secret::generate().to_text() + "\n";
-    convoke::atomic_file::replace(path, |file| file.write_all(line.as_bytes())).map(drop)
+    convoke::atomic_file::replace(path, |file| file.write_all(line.as_bytes()))
 }
 
 #[cfg(test)]

@@ -52,10 +52,8 @@ pub enum DnsError {
         /// The resolver's error.
         cause: String,
     },
-    /// The system resolver has failed, or its configuration cannot be read or lists no server.
-    #[error(
-        "cannot use the system resolver ({0}): check /etc/resolv.conf and its servers, or set {SERVER}"
-    )]
+    /// The system's resolver configuration cannot be read, or lists no server.
+    #[error("cannot use the system resolver ({0}): fix /etc/resolv.conf, or set {SERVER}")]
     System(String),
     /// The [`DnsOptions`](crate::DnsOptions) are invalid.
     #[error(transparent)]

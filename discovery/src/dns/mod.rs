@@ -5,12 +5,14 @@
 //! name. SRV records (RFC 2782) yield addresses with ports. Their priority and weight are ignored,
 //! because any member can serve as a seed.
 //!
-//! Without a configured server, each pass asks the system resolver for A and AAAA records. Any other
-//! answer is cached for its TTL, and its expiry triggers a pass. An answer with a short TTL is
+//! Without a configured server, each pass asks the system resolver for A and AAAA records. Only its
+//! addresses count, because it also calls a name unknown after a server has failed, and an empty answer
+//! lets a cluster form. If it has none, or is slow, the name servers are asked directly.
+//!
+//! Their answer is cached for its TTL, and its expiry triggers a pass. An answer with a short TTL is
 //! therefore refreshed before the next regular pass, and a long TTL saves queries. An empty answer is
 //! never cached, so a node that starts before its records exist finds them in its next pass.
 
-mod addresses;
 mod answer;
 mod error;
 mod options;
@@ -19,17 +21,22 @@ mod resolver;
 mod system;
 
 use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::Seed;
 use crate::strategy::{BoxFuture, DiscoverError, Strategy};
-use addresses::Addresses;
+use crate::{Seed, blocking};
 use answer::Cache;
 pub use error::DnsError;
 pub use options::{DnsOptions, DnsOptionsError, DnsRecord};
 use question::Question;
+use resolver::PASS_TIMEOUT;
+
+/// How long the system resolver is asked alone. It waits 5 s for a silent server, in each search domain.
+const HEAD_START: Duration = Duration::from_millis(500);
 
 /// A strategy that finds nodes in the A, AAAA or SRV records of a domain name.
 ///
@@ -44,7 +51,6 @@ use question::Question;
 pub struct Dns {
     options: DnsOptions,
     cache: Cache,
-    system: Addresses,
     local: ArcSwapOption<IpAddr>,
     /// Why the last answer had no seeds.
     remark: ArcSwapOption<String>,
@@ -57,7 +63,6 @@ impl Dns {
         Self {
             options,
             cache: Cache::default(),
-            system: Addresses::default(),
             local: ArcSwapOption::empty(),
             remark: ArcSwapOption::empty(),
         }
@@ -79,16 +84,38 @@ impl Dns {
 
     /// `None` if there are no such records.
     async fn ask(&self) -> Result<Option<Vec<Seed>>, DnsError> {
-        let DnsOptions {
-            name,
-            record,
-            server,
-            ..
-        } = &self.options;
-        if server.is_none() && *record != DnsRecord::Srv {
-            let ips = self.system.of(name, *record).await?;
-            return Ok(Some(self.options.seeds_at(ips)));
+        if self.options.server.is_some() || self.options.record == DnsRecord::Srv {
+            return self.ask_servers().await;
         }
+        let deadline = Instant::now() + PASS_TIMEOUT;
+        let mut system = pin!(self.ask_system());
+        match timeout(HEAD_START, &mut system).await {
+            Ok(Some(seeds)) => Ok(Some(seeds)),
+            Ok(None) => self.ask_servers().await,
+            Err(_) => {
+                let direct = self.ask_servers().await;
+                // Where DNS has no such name, a slower source such as mDNS may have it.
+                let limit = if matches!(direct, Ok(None)) {
+                    deadline
+                } else {
+                    Instant::now()
+                };
+                match timeout_at(limit, system).await {
+                    Ok(Some(seeds)) => Ok(Some(seeds)),
+                    _ => direct,
+                }
+            }
+        }
+    }
+
+    async fn ask_system(&self) -> Option<Vec<Seed>> {
+        let found = blocking::lookup(&self.options.name, 0).await.ok()?;
+        let mut ips: Vec<_> = found.iter().map(SocketAddr::ip).collect();
+        ips.retain(|ip| ip.is_ipv4() == (self.options.record == DnsRecord::A));
+        (!ips.is_empty()).then(|| self.options.seeds_at(ips))
+    }
+
+    async fn ask_servers(&self) -> Result<Option<Vec<Seed>>, DnsError> {
         self.cache.on_query();
         let local = self.local.load().as_deref().copied();
         let Some(answer) = Question::new(&self.options, local)?.ask().await? else {

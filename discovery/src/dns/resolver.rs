@@ -1,8 +1,8 @@
-//! Queries for SRV records, and to a configured server, which the system resolver cannot make.
+//! Queries name servers and search domains in the order that the C library uses, for what the system resolver
+//! cannot tell: SRV records, the answer of a configured server, and whether a name is really unknown.
 //!
-//! Servers and search domains count in the C library's order. The first server that answers decides, even
-//! with NXDOMAIN. One that refuses, fails or is silent is skipped.
-//! Hickory's server pool stops at a refusal and shares one timeout among all servers, so
+//! The first server that answers decides, even with NXDOMAIN. One that refuses, fails or is silent
+//! is skipped. Hickory's server pool stops at a refusal and shares one timeout among all servers, so
 //! each server has its own client here.
 //!
 //! Of the settings in `resolv.conf`, `nameserver`, `search`, `domain`, `ndots` and `timeout` apply, and

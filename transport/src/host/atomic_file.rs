@@ -11,20 +11,19 @@ use tempfile::NamedTempFile;
 
 use super::filesystem::sync_directory;
 
-/// Replaces the file at `path` by a new one with mode 0600, which `fill` writes. Returns the open file.
-/// Blocks.
+/// Replaces the file at `path` by a new one with mode 0600, which `fill` writes. Blocks.
 ///
 /// # Errors
 /// If a step fails. No draft remains.
-pub fn replace(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<File> {
+pub fn replace(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     write(path, fill, |draft| Ok(draft.persist(path)?))
 }
 
 /// Like [`replace`], but fails with [`io::ErrorKind::AlreadyExists`] if there is a file.
-pub(crate) fn create(
-    path: &Path,
-    fill: impl FnOnce(&mut File) -> io::Result<()>,
-) -> io::Result<File> {
+///
+/// # Errors
+/// Also if a step fails.
+pub fn create(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     write(path, fill, |draft| Ok(draft.persist_noclobber(path)?))
 }
 
@@ -32,7 +31,7 @@ fn write(
     path: &Path,
     fill: impl FnOnce(&mut File) -> io::Result<()>,
     persist: impl FnOnce(NamedTempFile) -> io::Result<File>,
-) -> io::Result<File> {
+) -> io::Result<()> {
     let directory = directory_of(path);
     // Unlike `tempfile_in`, this keeps the error's number, by which a shortage is recognized.
     let mut draft = tempfile::Builder::new()
@@ -43,8 +42,9 @@ fn write(
         })?;
     fill(draft.as_file_mut())?;
     draft.as_file().sync_all()?;
-    let file = persist(draft)?;
-    sync_directory(directory).map(|()| file)
+    // The file is closed first, so that one descriptor suffices.
+    drop(persist(draft)?);
+    sync_directory(directory)
 }
 
 pub(crate) fn directory_of(path: &Path) -> &Path {

@@ -95,7 +95,7 @@ fn replace(dir: &Path, state: &Maintenance) -> io::Result<()> {
         }
         file.write_all(&bytes)
     };
-    atomic_file::replace(&dir.join(FILE), fill).map(drop)
+    atomic_file::replace(&dir.join(FILE), fill)
 }
 
 fn remove(path: &Path) -> io::Result<()> {

@@ -120,7 +120,7 @@ pub(crate) fn replace(path: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
         file.set_permissions(Permissions::from_mode(mode))?;
         file.write_all(bytes)
     };
-    atomic_file::replace(&path, fill).map(drop)
+    atomic_file::replace(&path, fill)
 }
 
 /// Excludes other processes that update files in the same directory, until the result is dropped.

@@ -183,7 +183,7 @@ impl Secret {
         let text = Zeroizing::new(self.to_text() + "\n");
         match atomic_file::create(path, |file| file.write_all(text.as_bytes())) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-            created => created.map(|_| true),
+            created => created.map(|()| true),
         }
     }
 

@@ -70,16 +70,15 @@ fn expect_found(node: &Node, seeds: &str, case: &str) {
 
 #[test]
 fn servers_count_in_their_order_and_bad_ones_are_skipped_for_addresses() {
-    // The system resolver waits 5 s for the silent server in each domain, which outlasts a pass.
-    check_order_of_servers("a", "a.fleet.test fleet.test");
+    check_order_of_servers("a");
 }
 
 #[test]
 fn servers_count_in_their_order_and_bad_ones_are_skipped_for_services() {
-    check_order_of_servers("srv", "a.fleet.test b.fleet.test c.fleet.test fleet.test");
+    check_order_of_servers("srv");
 }
 
-fn check_order_of_servers(record: &str, search: &str) {
+fn check_order_of_servers(record: &str) {
     let fleet = Fleet::new();
     let [knows, slow, denies, refuses, silent] = [240, 241, 242, 243, 244];
     let mut zone = addresses(&fleet, 1..=1);
@@ -111,7 +110,11 @@ fn check_order_of_servers(record: &str, search: &str) {
         ([silent, knows], true),
         ([slow, denies], true),
     ] {
-        use_servers(&fleet, &servers, search);
+        use_servers(
+            &fleet,
+            &servers,
+            "a.fleet.test b.fleet.test c.fleet.test fleet.test",
+        );
         expect_found(
             &node,
             if found { &seed } else { "" },
@@ -141,6 +144,20 @@ fn the_hosts_file_precedes_search_domains_and_needs_no_server() {
     expect_found(&node, &node.name, "without a server");
     use_servers(&fleet, &[251], "fleet.test");
     expect_found(&node, &node.name, "with a record in the search domain");
+}
+
+#[test]
+fn a_failure_in_a_search_domain_is_no_empty_answer() {
+    let fleet = Fleet::new();
+    // It refuses the search domain and denies the plain name. The system resolver reports only the latter.
+    let _dns = Dnsmasq::start(fleet.address(251), 53, &["local=//".into()]);
+    let node = start(&fleet, "a");
+    use_servers(&fleet, &[251], "elsewhere.test");
+    eventually("the refusal is reported", || {
+        let run = node.convoke(&["cluster", "discovery", "run"]);
+        let is_reported = run.stderr.contains("REFUSED for nodes.elsewhere.test");
+        is_reported.then_some(()).ok_or(format!("{run:#?}"))
+    });
 }
 
 #[test]
