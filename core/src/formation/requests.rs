@@ -147,6 +147,11 @@ impl Formation {
         true
     }
 
+    /// The sponsor of a stranded node has no cluster to offer.
+    pub(crate) fn on_abandoned(&mut self) {
+        self.requests.is_abandoned = true;
+    }
+
     /// Whether a stranded node stays, although its sponsor admits it to a cluster of `size`. A sponsor that
     /// is alone has not moved, but lost its data. The members that were here first either have the voter
     /// set, or follow the sponsor first.

@@ -119,7 +119,8 @@ fn a_join_that_the_news_of_a_removal_interrupts_starts_again() {
 /// Each node joins the next, at nearly the same time.
 #[test]
 fn a_ring_of_joins_leaves_every_node_with_quorum() {
-    for seed in seeded::first(super::chaos::seeds() * 8) {
+    // With this seed, all three nodes move at once, and each is left alone in another's cluster.
+    for seed in seeded::first(super::chaos::seeds() * 8).chain([1107]) {
         let (mut world, mut rng) = seeded::replay(seed, Config::lan());
         let size = rng.usize(2..=5);
         let mut nodes: Vec<_> = (0..size).map(|_| world.add()).collect();
