@@ -50,11 +50,13 @@ impl Engine {
     /// Starts an engine that has also loaded the release's image, with the program under test.
     pub(super) fn with_image() -> Self {
         let engine = Self::start();
-        engine.expect(&format!(
-            "'{}' '{}' convoke.oci.tar; docker load -i convoke.oci.tar; rm convoke.oci.tar",
-            file("build-image").display(),
-            artifact("convoke").display()
-        ));
+        // This needs Cargo for the license notices, which the shell with its own home cannot run.
+        let mut build = Command::new(file("build-image"));
+        build
+            .arg(artifact("convoke"))
+            .arg(engine.folder().join("convoke.oci.tar"));
+        run_within(&mut build, TIMEOUT).expect_code(0);
+        engine.expect("docker load -i convoke.oci.tar; rm convoke.oci.tar");
         engine
     }
 
