@@ -9,7 +9,8 @@ use std::time::Duration;
 use convoke_core::message::Rumor;
 use convoke_core::voting::{Bootstrap, VoteRecord};
 use convoke_core::{
-    Class, Config, Contact, Departure, Engine, Instant, Output, Profile, Start, Target, codec,
+    Class, Config, Contact, Departure, Engine, Instant, Output, Profile, Start, Target, Transmit,
+    codec,
 };
 
 use super::history::History;
@@ -106,7 +107,7 @@ impl Cluster {
                     if let Target::Node(to) = &transmit.to
                         && let Some(to) = index_of(to)
                     {
-                        let (class, packet) = (transmit.class, transmit.packet);
+                        let Transmit { class, packet, .. } = transmit;
                         self.engines[to].handle_packet(self.now, &contact(from), class, packet);
                     }
                 }
