@@ -27,7 +27,7 @@ pub(super) fn measure<S: Subject>(
     }
     let runtime = builder.enable_all().build()?;
     let result = runtime.block_on(async {
-        let memory_before = subject.scope().memory("VmRSS")?;
+        let memory_before = resident(subject)?;
         let round = Round {
             cluster: Cluster::start(subject, task.nodes).await?,
             all: Vec::from_iter(0..task.nodes),
@@ -51,6 +51,12 @@ pub(super) fn measure<S: Subject>(
     result
 }
 
+/// The resident bytes that are private, and those of mapped files.
+fn resident(subject: &impl Subject) -> anyhow::Result<(f64, f64)> {
+    let scope = subject.scope();
+    Ok((scope.memory("RssAnon")?, scope.memory("RssFile")?))
+}
+
 struct Round<'a, S: Subject> {
     subject: &'a S,
     task: &'a Task,
@@ -58,7 +64,7 @@ struct Round<'a, S: Subject> {
     cluster: Cluster<S>,
     all: Vec<usize>,
     /// Resident bytes before the first node started.
-    memory_before: f64,
+    memory_before: (f64, f64),
 }
 
 impl<S: Subject> Round<'_, S> {
@@ -180,7 +186,10 @@ impl<S: Subject> Round<'_, S> {
     }
 
     fn report_memory(&self) -> anyhow::Result<()> {
-        let growth = self.subject.scope().memory("VmRSS")? - self.memory_before;
+        let (private, mapped) = resident(self.subject)?;
+        let (private_before, mapped_before) = self.memory_before;
+        // The kernel may evict pages of the executable, which says nothing about the nodes.
+        let growth = private - private_before + (mapped - mapped_before).max(0.0);
         report(figure::MEMORY, growth / 1e6 / self.task.nodes as f64);
         Ok(())
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use convoke::discovery::crypto::provider;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rcgen::{CertifiedKey, KeyPair, generate_simple_self_signed};
 use rustls::RootCertStore;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use rustls::version::TLS13;
 
@@ -29,7 +29,7 @@ impl Credentials {
     }
 
     pub(super) fn server(&self) -> anyhow::Result<quinn::ServerConfig> {
-        let tls = rustls::ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        let tls = rustls::ServerConfig::builder_with_provider(Arc::new(provider()))
             .with_protocol_versions(&[&TLS13])?
             .with_no_client_auth()
             .with_single_cert(vec![self.certificate.clone()], self.key.clone_key().into())?;
@@ -40,7 +40,7 @@ impl Credentials {
     pub(super) fn client(&self) -> anyhow::Result<quinn::ClientConfig> {
         let mut roots = RootCertStore::empty();
         roots.add(self.certificate.clone())?;
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(provider()))
             .with_protocol_versions(&[&TLS13])?
             .with_root_certificates(roots)
             .with_no_client_auth();
