@@ -155,5 +155,7 @@ fn to_seconds<S: Serializer>(at: &Instant, to: S) -> Result<S::Ok, S::Error> {
 }
 
 fn from_seconds<'de, D: Deserializer<'de>>(from: D) -> Result<Instant, D::Error> {
-    u64::deserialize(from).map(|seconds| Instant::from_unix(Duration::from_secs(seconds)))
+    // A later time would saturate within a second, and so change when it is encoded again.
+    let listed = u64::deserialize(from)?.min(seconds(Instant::NEVER));
+    Ok(Instant::from_unix(Duration::from_secs(listed)))
 }
