@@ -145,6 +145,14 @@ impl Requests {
         suspected.unwrap_or_default().min(self.unanswered_for(now))
     }
 
+    /// Records that the local node is heard. Returns for how long the streak has lasted, if the node was
+    /// suspected for `suspected_min` of that time. Any streak counts: a node with two peers sends few pings.
+    pub(crate) fn on_heard(&mut self, suspected_min: Duration, now: Instant) -> Option<Duration> {
+        let suspected = self.suspected.take()?;
+        let first = self.streak?.first;
+        (now.since(suspected.max(first)) >= suspected_min).then(|| now.since(first))
+    }
+
     /// Subtracts a local pause from the streak's duration.
     pub(crate) fn on_stall(&mut self, stall: Duration, now: Instant) {
         if let Some(streak) = &mut self.streak {

@@ -9,10 +9,10 @@
 //! later returns as a side of one. A node that may serve alone does not wait: nothing else would stop it
 //! from naming dead members as owners.
 //!
-//! Time in which the node could not hear a refutation must not count against a suspect. After a silence
-//! or a pause, the node therefore extends its suspicions by that time. It does not query its peers when
-//! it resumes, because any member that suspects it notifies it. Nodes that were paused together thus
-//! cause no burst.
+//! Time in which the node could not hear a refutation must not count against a suspect. After a silence,
+//! a pause or the loss of all that it sent, the node therefore extends its suspicions by that time. It does
+//! not query its peers when it resumes, because any member that suspects it notifies it. Nodes that were
+//! paused together thus cause no burst.
 //!
 //! Dead relays would worsen the score of a healthy node. With an indirect probe, the node therefore
 //! also pings another member, unless one has just replied. A reply preserves the score.

@@ -13,7 +13,8 @@
 //! 2. A suspicion is about one version of a live member, and ends when the member refutes it or is
 //!    no longer live.
 //! 3. The detector declares a failure only after a recent probe of its own went unanswered.
-//! 4. Time in which the local node was paused or received nothing does not count against others.
+//! 4. Time in which the local node was paused, received nothing or was not heard does not count
+//!    against others.
 //! 5. While the local node waits for the CPU, it gives more time to a suspect whose host still answers.
 //!
 //! | Origin | Files |
@@ -558,6 +559,7 @@ impl Detector {
                 self.seen
                     .history
                     .on_refuted(id, cx.config.cut_window, cx.now);
+                self.on_answered(cx);
                 if self.seen.is_unreliable(cx) {
                     self.prober.stop_scan();
                     cx.overload.on_suspicions_refuted(cx.config, cx.now);
@@ -626,6 +628,15 @@ impl Detector {
         }
     }
 
+    /// Handles a reply or a refutation, which shows that the node is heard. If others suspected it during a
+    /// streak of unanswered pings, its own packets were lost, and its suspects were never asked to refute.
+    pub(crate) fn on_answered(&mut self, cx: &mut Context<'_>) {
+        if let Some(unheard) = cx.requests.on_heard(cx.config.probe_timeout_max, cx.now) {
+            // Rule: lost-packets-extend-suspicions
+            self.extend_deadlines(cx, unheard);
+        }
+    }
+
     pub(crate) fn on_stall(&mut self, cx: &mut Context<'_>, stall: Duration) {
         // Timers that are always this late do not make the node's probes fail.
         if cx.overload.beyond_usual(stall) >= cx.config.stall_min {
@@ -636,7 +647,7 @@ impl Detector {
         self.extend_deadlines(cx, stall);
     }
 
-    /// Gives probes and suspects back the time in which the local node could not receive.
+    /// Gives probes and suspects back the time in which the local node could not exchange packets.
     fn extend_deadlines(&mut self, cx: &mut Context<'_>, lost: Duration) {
         let now = cx.now;
         cx.timers.extend_detection(|timer| {

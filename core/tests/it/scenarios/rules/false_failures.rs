@@ -48,6 +48,31 @@ fn a_node_that_reconnects_gives_its_suspect_time_to_refute() {
     }
 }
 
+/// The loss ends just before the node's first suspicions expire.
+#[test]
+fn a_node_that_was_briefly_unheard_gives_its_suspects_time_to_refute() {
+    let failed = |world: &World| failures(world, |_, about| about != 0);
+    let is_heard = |world: &World| {
+        let mut events = world.nodes[0].events.iter();
+        events.any(|(_, event)| matches!(event, Event::MemberRefuted(_)))
+    };
+    for seed in 0..100 {
+        for size in [3, 6] {
+            let mut world = cluster(seed, size);
+            world.network.cut_into_one_way(&[group(1, size), vec![0]]);
+            world.run_for(random_ms(seed, 3200..4000));
+            world.network.mend();
+            world.run_until(s(5), is_heard);
+            // One of three declares failures without any reply, because both others may be dead.
+            if size == 3 && failed(&world) > 0.0 {
+                continue;
+            }
+            world.run_for(s(10));
+            assert_eq!(failed(&world), 0.0, "seed {seed}, {size} nodes");
+        }
+    }
+}
+
 #[test]
 fn a_node_whose_packets_were_lost_fails_nobody_afterwards() {
     for seed in 0..120 {
