@@ -34,7 +34,7 @@ impl<'a> Question<'a> {
     pub(super) fn new(options: &'a DnsOptions, local: Option<IpAddr>) -> Result<Self, DnsError> {
         Ok(Self {
             options,
-            resolver: Resolver::new(options.server)?,
+            resolver: Resolver::new(options.server, options.record)?,
             local,
         })
     }

@@ -51,8 +51,8 @@ struct Server {
 }
 
 impl Resolver {
-    /// Uses `server`, or else those of `/etc/resolv.conf`.
-    pub(super) fn new(server: Option<SocketAddr>) -> Result<Self, DnsError> {
+    /// Uses `server`, or else those of `/etc/resolv.conf`, to find records of the type `record`.
+    pub(super) fn new(server: Option<SocketAddr>, record: DnsRecord) -> Result<Self, DnsError> {
         let (config, mut options) = match server {
             Some(server) => (own(server), ResolverOpts::default()),
             None => system::settings()?,
@@ -64,10 +64,11 @@ impl Resolver {
         // Hickory retransmits over UDP within one attempt.
         options.attempts = 0;
         options.cache_size = 0;
-        options.use_hosts_file = if server.is_some() {
-            ResolveHosts::Never
-        } else {
+        // Only SRV targets bypass the system resolver, which knows when the hosts file applies.
+        options.use_hosts_file = if server.is_none() && record == DnsRecord::Srv {
             ResolveHosts::Always
+        } else {
+            ResolveHosts::Never
         };
         let connect = |name_server: &NameServerConfig| {
             let config = ResolverConfig::from_parts(None, Vec::new(), vec![name_server.clone()]);

@@ -58,6 +58,23 @@ fn process_id(fleet: &Fleet) -> u64 {
     })
 }
 
+/// Gives the fleet's only node a hosts file with its own address under `host`.
+fn list_in_hosts_file(fleet: &Fleet, host: &str) {
+    let pid = process_id(fleet);
+    for (name, text) in [
+        ("hosts", format!("{} {host}\n", fleet.address(1))),
+        ("nsswitch.conf", "hosts: files dns\n".into()),
+    ] {
+        let file = fleet.folder().join(name);
+        std::fs::write(&file, text).expect("the folder is writable");
+        // The node has a mount namespace of its own.
+        convoke_tests::require("namespaces");
+        let mut mount = Command::new("nsenter");
+        mount.args(["--mount", "--target", &pid.to_string(), "mount", "--bind"]);
+        run(mount.arg(file).arg(format!("/etc/{name}"))).expect_code(0);
+    }
+}
+
 fn expect_found(node: &Node, seeds: &str, case: &str) {
     eventually(case, || {
         let run = node.convoke(&["cluster", "discovery", "run"]);
@@ -128,19 +145,7 @@ fn the_hosts_file_precedes_search_domains_and_needs_no_server() {
     let fleet = Fleet::new();
     let _dns = Dnsmasq::start(fleet.address(251), 53, &addresses(&fleet, 2..=2));
     let node = start(&fleet, "a");
-    let pid = process_id(&fleet);
-    for (name, text) in [
-        ("hosts", format!("{} nodes\n", fleet.address(1))),
-        ("nsswitch.conf", "hosts: files dns\n".into()),
-    ] {
-        let file = fleet.folder().join(name);
-        std::fs::write(&file, text).expect("the folder is writable");
-        // The node has a mount namespace of its own.
-        convoke_tests::require("namespaces");
-        let mut mount = Command::new("nsenter");
-        mount.args(["--mount", "--target", &pid.to_string(), "mount", "--bind"]);
-        run(mount.arg(file).arg(format!("/etc/{name}"))).expect_code(0);
-    }
+    list_in_hosts_file(&fleet, "nodes");
     expect_found(&node, &node.name, "without a server");
     use_servers(&fleet, &[251], "fleet.test");
     expect_found(&node, &node.name, "with a record in the search domain");
@@ -152,6 +157,8 @@ fn a_failure_in_a_search_domain_is_no_empty_answer() {
     // It refuses the search domain and denies the plain name. The system resolver reports only the latter.
     let _dns = Dnsmasq::start(fleet.address(251), 53, &["local=//".into()]);
     let node = start(&fleet, "a");
+    // The system resolver applies no search domain to the hosts file.
+    list_in_hosts_file(&fleet, "nodes.elsewhere.test");
     use_servers(&fleet, &[251], "elsewhere.test");
     eventually("the refusal is reported", || {
         let run = node.convoke(&["cluster", "discovery", "run"]);
