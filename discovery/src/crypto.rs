@@ -10,7 +10,7 @@ use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
 #[allow(deprecated, reason = "older releases of rustls have no such warning")]
 pub fn provider() -> CryptoProvider {
     CryptoProvider {
-        // rustls prefers P-384, with which a handshake takes four to eight times the instructions.
+        // A client begins with the first. rustls would put P-384 there, which is many times slower.
         kx_groups: vec![X25519, SECP256R1, SECP384R1],
         ..rustls::crypto::ring::default_provider()
     }

@@ -38,6 +38,12 @@ fn verify(certificate: &CertificateDer<'_>, authority: Arc<RootCertStore>, at: U
 }
 
 #[test]
+fn the_only_key_exchange_is_the_one_that_the_release_begins_with() {
+    let groups: Vec<_> = provider().kx_groups.iter().map(|it| it.name()).collect();
+    assert_eq!(groups, [rustls::NamedGroup::X25519]);
+}
+
+#[test]
 fn derived_keys_match_the_release() {
     let derived = DerivedKeys::from(&secret());
     assert_golden("key.fingerprint", fingerprint(&secret()).as_bytes());

@@ -36,6 +36,7 @@ use arc_swap::ArcSwap;
 use convoke_core::{NodeId, NodeName};
 use rustls::CipherSuite;
 use rustls::crypto::CryptoProvider;
+use rustls::crypto::ring::kx_group::X25519;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
 use thiserror::Error;
 
@@ -217,8 +218,12 @@ pub(crate) fn certified_name(certificate: &CertificateDer<'_>) -> Result<NodeNam
 
 /// Prefers AES-128-GCM with SHA-256, the cheapest suite: most processors have SHA-256 instructions,
 /// and the key exchange offers no more than 128 bits of security.
+///
+/// X25519 is the only group. A rustls server chooses P-384 wherever both sides have it, which takes another
+/// round trip and four to eight times the instructions.
 fn provider() -> CryptoProvider {
     let mut provider = convoke_discovery::crypto::provider();
+    provider.kx_groups = vec![X25519];
     provider
         .cipher_suites
         .sort_by_key(|suite| suite.suite() != CipherSuite::TLS13_AES_128_GCM_SHA256);
