@@ -21,7 +21,9 @@
 
 use std::sync::Arc;
 
-use postcard::ser_flavors::Flavor;
+use postcard::DecodeError::Pop;
+use postcard::DeserializerError::Decode;
+use postcard::UnexpectedEnd;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -314,7 +316,7 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
 fn put(kind: u8, body: &impl Serialize, out: &mut Vec<u8>) {
     out.extend_from_slice(&[kind, 0]);
     let start = out.len();
-    postcard::serialize_with_flavor(body, Tail(out)).expect("a Vec takes every byte");
+    postcard::to_extend(body, out).expect("a Vec takes every byte");
     let (length, digits) = varint(out.len() - start);
     out[start - 1] = length[0];
     if digits > 1 {
@@ -322,29 +324,8 @@ fn put(kind: u8, body: &impl Serialize, out: &mut Vec<u8>) {
     }
 }
 
-/// A postcard output that appends to a buffer.
-struct Tail<'a>(&'a mut Vec<u8>);
-
-impl Flavor for Tail<'_> {
-    type Output = ();
-
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
-}
-
 fn size(body: &impl Serialize) -> usize {
-    postcard::experimental::serialized_size(body).expect("counting bytes does not fail")
+    postcard::serialized_size(body).expect("counting bytes does not fail")
 }
 
 /// Encodes a length as a varint. Returns the bytes, and how many of them are used.
@@ -367,7 +348,7 @@ fn decode_messages(mut rest: &[u8], packet: &mut Packet) -> Result<(), DecodeErr
         let truncated = DecodeError::Truncated { kind };
         let (length, after) = match postcard::take_from_bytes::<u32>(after) {
             Ok((length, after)) => (length as usize, after),
-            Err(postcard::Error::DeserializeUnexpectedEnd) => return Err(truncated),
+            Err(Decode(Pop(UnexpectedEnd))) => return Err(truncated),
             Err(_) => return Err(DecodeError::Malformed { kind }),
         };
         let (body, after) = after.split_at_checked(length).ok_or(truncated)?;

@@ -14,12 +14,12 @@ usage() { sed -n '2,/^set/{/^#/s/^# \{0,1\}//p}' "$script"; }
 declare -A packages=(
     [cc]=build-essential [ip]=iproute2 [nft]=nftables [dnsmasq]=dnsmasq-base [epmd]=erlang-base
     [etcd]=etcd-server [etcdctl]=etcd-client [systemd-analyze]=systemd [libfaketime]=libfaketime
-    [chromium]=chromium-headless-shell [npm]=npm [prometheus]=prometheus [curl]=curl [tmux]=tmux
+    [chromium]=chromium-headless-shell [prometheus]=prometheus [curl]=curl [tmux]=tmux
     [dpkg-shlibdeps]=dpkg-dev [dig]=bind9-dnsutils [haproxy]=haproxy [python3]=python3 [unbound]=unbound [umoci]=umoci
     [openssl]=openssl [nginx]=nginx-light [valgrind]=valgrind [serf]=serf [go]=golang-go [jq]=jq
     [gunicorn]=gunicorn [kill]=procps [dbus]=dbus [memberlist]=golang-github-hashicorp-memberlist-dev
     [aarch64-linux-gnu-gcc]=gcc-aarch64-linux-gnu [arm64-libc]=libc6-dev-arm64-cross [qemu-aarch64]=qemu-user
-    [musl-gcc]=musl-tools [musl-unwinder]=libunwind-14-dev [iptables]=iptables [bindfs]=bindfs [rclone]='rclone fuse3'
+    [musl-gcc]=musl-tools [iptables]=iptables [bindfs]=bindfs [rclone]='rclone fuse3'
 )
 
 probe() {
@@ -37,9 +37,8 @@ probe() {
         bindfs) command -v bindfs && [ -w /dev/fuse ] ;;
         rclone) command -v rclone && command -v fusermount3 && [ -w /dev/fuse ] ;;
         arm64-libc) [ -e /usr/aarch64-linux-gnu/include/stdio.h ] ;;
-        target-*) [ -d "$(rustc --print target-libdir --target "${1#target-}")" ] ;;
-        std-*) probe "target-${1#std-}" || command -v micromamba ;;
-        musl-unwinder) probe target-x86_64-unknown-linux-musl || compgen -G '/usr/lib/llvm-*/lib/libunwind.a' ;;
+        std-*) [ -d "$(rustc --print target-libdir --target "${1#std-}")" ] || command -v rustup ;;
+        npm) command -v npm && node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)' ;;
         kill) [ -x /bin/kill ] ;;
         release) tests/released-binary --check ;;
         libfaketime) compgen -G '/usr/lib/*/faketime/libfaketime.so.1' ;;
@@ -72,6 +71,11 @@ install_missing() {
     have cargo || die "cargo is required: https://rustup.rs"
 }
 
+install_node() {
+    local directory
+    have npm || ! directory=$(tests/conda-tools node) || PATH=$directory:$PATH
+}
+
 install_javascript() {
     ! have npm-packages || return 0
     echo "Installing the npm packages of tests/browser/package-lock.json into tests/browser/node_modules."
@@ -92,7 +96,8 @@ can_run() {
             bindfs) needed="the package bindfs, and access to /dev/fuse" ;;
             rclone) needed="the packages rclone and fuse3, and access to /dev/fuse" ;;
             npm-packages) needed="'npm ci' to succeed in tests/browser" ;;
-            std-*) needed="micromamba, or rustup target add ${requirement#std-}" ;;
+            std-*) needed="rustup, or the Rust target ${requirement#std-}" ;;
+            npm) needed="micromamba, or Node.js 26 and npm on PATH" ;;
             git) needed="a Git clone" ;;
             release) needed="a Git clone with the commit of the previous release: git fetch --unshallow" ;;
             kube-apiserver) needed="micromamba, or kube-apiserver and kubectl on PATH" ;;

@@ -116,6 +116,6 @@ fn common_tables(left: &str, right: &str) -> usize {
         .take_while(|(left, right)| left == right);
     let separators = prefix
         .enumerate()
-        .filter(|(_, (byte, _))| [b'.', b'_'].contains(byte));
+        .filter(|(_, (byte, _))| b"._".contains(byte));
     separators.last().map_or(0, |(index, _)| index + 1)
 }

@@ -76,5 +76,5 @@ fn fingerprint_absent_digest_and_range_sums_match_the_release() {
     assert_golden("roster.absent", &roster.absent_digest().to_be_bytes());
     let ranges = reconcile::opening(&roster.compared(now));
     assert_eq!(ranges.iter().map(|range| range.count).sum::<u32>(), 5);
-    assert_golden("roster.ranges", &postcard::to_stdvec(&ranges).unwrap());
+    assert_golden("roster.ranges", &postcard::to_vec(&ranges).unwrap());
 }

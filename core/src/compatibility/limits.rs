@@ -75,7 +75,7 @@ fn a_packet_has_at_most_one_mebibyte() {
         let mut bytes = encode(&packet([]));
         // One message of an unknown kind, with a three-byte length, fills the packet.
         let body = vec![0_u8; size - bytes.len() - 4];
-        bytes.extend(postcard::to_stdvec(&(255_u8, body)).unwrap());
+        bytes.extend(postcard::to_vec(&(255_u8, body)).unwrap());
         decode(&bytes).err()
     };
     let bytes = (1 << 20) + 1;

@@ -64,7 +64,7 @@ impl Ceiling {
         };
         packet
             .messages
-            .retain(|message| screen(message, &mut admits));
+            .retain_mut(|message| screen(message, &mut admits));
         ignored
     }
 

@@ -160,7 +160,7 @@ impl PartialOrd for Version {
 impl VoterSet {
     pub(super) fn new(version: Version, keep_oldest: bool, mut voters: Vec<Voter>) -> Self {
         voters.sort_unstable_by_key(Voter::id);
-        let bytes = postcard::to_stdvec(&(keep_oldest, &voters)).expect("a Vec takes every byte");
+        let bytes = postcard::to_vec(&(keep_oldest, &voters)).expect("a Vec takes every byte");
         let version = Version {
             digest: xxh3_64(&bytes),
             ..version

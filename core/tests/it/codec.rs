@@ -27,7 +27,7 @@ fn packet(messages: Vec<Message>) -> Packet {
 fn raw(kind: u8, body: &[u8]) -> Vec<u8> {
     let mut bytes = encode(&packet(Vec::new()));
     bytes.push(kind);
-    bytes.extend(postcard::to_allocvec(&body.len()).expect("a length is always encoded"));
+    bytes.extend(postcard::to_vec(&body.len()).expect("a length is always encoded"));
     bytes.extend_from_slice(body);
     bytes
 }
@@ -241,7 +241,7 @@ fn a_claimed_length_without_content_is_refused() {
 #[test]
 fn invalid_ranges_are_refused() {
     let decoded = |bits: u8, fixed: u64| {
-        let bytes = postcard::to_allocvec(&(bits, fixed)).expect("two numbers");
+        let bytes = postcard::to_vec(&(bits, fixed)).expect("two numbers");
         postcard::from_bytes::<Range>(&bytes).ok()
     };
     let range = |prefix, bits| Some(Range { prefix, bits });

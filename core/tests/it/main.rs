@@ -1,5 +1,7 @@
 //! Integration tests of the engine: codec, precedence, reconciliation and simulated clusters.
 
+#![allow(clippy::needless_range_loop, reason = "an index is a node's number")]
+
 mod allocations;
 mod codec;
 mod large_join;

@@ -74,7 +74,7 @@ fn parse(text: &str) -> Option<Server> {
     };
     let port = match port.strip_prefix(':') {
         Some(port) => port.parse().ok().filter(|port| *port != 0)?,
-        None => Some(PORT).filter(|_| port.is_empty())?,
+        None => port.is_empty().then_some(PORT)?,
     };
     valid.then(|| Server {
         tls,

@@ -141,8 +141,8 @@ impl Sealer {
             address: beacon.address,
         };
         let head = [&MAGIC[..], &[VERSION]].concat();
-        let mut packet =
-            postcard::to_extend(&body, head).expect("numbers and a text can be written");
+        let mut packet = postcard::serialize_with_flavor(&body, head)
+            .expect("numbers and a text can be written");
         if let Some(key) = self.bound_keys().next() {
             packet.extend_from_slice(hmac::sign(&key, &packet).as_ref());
         }

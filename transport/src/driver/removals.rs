@@ -83,7 +83,7 @@ fn strip(packet: &mut Packet, local: NodeId) -> BTreeSet<NodeId> {
         names.extend(is_removal.then(|| rumor.id()));
         !is_removal
     };
-    packet.messages.retain(|message| match message {
+    packet.messages.retain_mut(|message| match message {
         Message::Rumor(rumor) => keep(rumor, &mut names),
         Message::Records(records) => {
             records.retain(|record| keep(record, &mut names));

@@ -17,7 +17,7 @@ use crate::storage::{file, kv_backup, kv_log, tags};
 pub fn rpc(input: &[u8]) {
     rpc::fuzz(input);
     if let Ok((hello, _)) = postcard::take_from_bytes::<Hello>(input) {
-        let encoded = postcard::to_stdvec(&hello).expect("a hello is plain data");
+        let encoded = postcard::to_vec(&hello).expect("a hello is plain data");
         assert_eq!(postcard::from_bytes(&encoded), Ok(hello));
     }
 }

@@ -62,7 +62,7 @@ pub(crate) fn tell(findings: &[Arc<Finding>], about: &NodeName, now: Instant) ->
                 incarnation: held.incarnation,
                 what: held.what.clone(),
             };
-            postcard::to_stdvec(&encoded).expect("a finding is plain data")
+            postcard::to_vec(&encoded).expect("a finding is plain data")
         })
         .take_while(|bytes| {
             let fits = bytes.len() <= room;
@@ -204,7 +204,7 @@ mod tests {
             incarnation: Incarnation(u64::MAX),
             what: What::Returned,
         };
-        encoded.push(postcard::to_stdvec(&ancient).unwrap());
+        encoded.push(postcard::to_vec(&ancient).unwrap());
         let understood = read(&encoded, SystemTime::now());
         let whats: Vec<_> = understood.iter().map(|t| t.what.clone()).collect();
         assert_eq!(whats, [What::Left, What::Returned]);

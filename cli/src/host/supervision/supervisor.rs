@@ -334,7 +334,7 @@ async fn discard(input: &mut (impl AsyncRead + Unpin)) {
 }
 
 pub(super) async fn send(socket: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
-    let bytes = postcard::to_stdvec(message).map_err(io::Error::other)?;
+    let bytes = postcard::to_vec(message).map_err(io::Error::other)?;
     // One write, so that the failure of a short message leaves no length without a body.
     let length = (bytes.len() as u64).to_be_bytes();
     socket.write_all(&[&length, &bytes[..]].concat()).await

@@ -18,7 +18,7 @@ fn batched_failures_match_the_release() {
             accusers: 19,
             ..failed
         };
-        assert_golden(name, &postcard::to_stdvec(&Short::of(&failed)).unwrap());
+        assert_golden(name, &postcard::to_vec(&Short::of(&failed)).unwrap());
         let released: Short = postcard::from_bytes(&golden(name)).unwrap();
         assert_eq!(released.about(ID, LIFE, OTHER_ID), failed);
     }
@@ -28,7 +28,7 @@ fn batched_failures_match_the_release() {
 fn batched_refutations_match_the_release() {
     let mut batch = Refutations::default();
     batch.push(&profile());
-    assert_golden("batch.refutation", &postcard::to_stdvec(&batch).unwrap());
+    assert_golden("batch.refutation", &postcard::to_vec(&batch).unwrap());
 
     let released: Refutations = postcard::from_bytes(&golden("batch.refutation")).unwrap();
     let mut earlier = profile();

@@ -91,7 +91,7 @@ impl Refutation {
 
 fn digest(profile: &Profile) -> u32 {
     let room = Vec::with_capacity(USUAL_PROFILE_BYTES);
-    let bytes = postcard::to_extend(profile, room).expect("a Vec takes every byte");
+    let bytes = postcard::serialize_with_flavor(profile, room).expect("a Vec takes every byte");
     xxh3_64(&bytes) as u32
 }
 

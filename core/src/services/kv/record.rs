@@ -3,6 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use postcard::DecodeError::Pop;
+use postcard::DeserializerError::Decode;
+use postcard::UnexpectedEnd;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +56,7 @@ impl Record {
 
     /// Encodes the record for storage.
     pub fn encode(&self) -> Vec<u8> {
-        postcard::to_stdvec(self).expect("a record is plain data")
+        postcard::to_vec(self).expect("a record is plain data")
     }
 
     /// The bytes of [`Record::encode`] in chunks, so that a large state is not held twice.
@@ -118,7 +121,7 @@ impl Record {
 }
 
 fn append(bytes: Vec<u8>, part: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(part, bytes).expect("a record is plain data")
+    postcard::serialize_with_flavor(part, bytes).expect("a record is plain data")
 }
 
 /// The part of an encoded record that is being decoded.
@@ -136,7 +139,7 @@ impl<I: Iterator<Item: AsRef<[u8]>>> Window<I> {
                     self.taken = self.bytes.len() - rest.len();
                     return Ok(part);
                 }
-                Err(postcard::Error::DeserializeUnexpectedEnd) => {}
+                Err(Decode(Pop(UnexpectedEnd))) => {}
                 Err(_) => return Err(Malformed),
             }
             self.widen()?;

@@ -381,9 +381,9 @@ fn a_ping_tells_a_suspect_so_that_it_can_refute() {
 /// Makes node 0 probe node 1, which is down. The other nodes are relays.
 fn probe_the_dead(config: &Config, dropped: Fault) -> Table {
     let mut table = Table::settled(config, 5);
-    for node in 2..5 {
+    for relay in &mut table.nodes[2..] {
         // The relays do not probe.
-        table.nodes[node].timers.clear();
+        relay.timers.clear();
     }
     table.down[1] = true;
     table.dropped = dropped;

@@ -106,8 +106,8 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) -> Vec<Vec<usize>> {
     stage.rng.shuffle(&mut nodes);
     if stage.params.cut == Some(Cut::Pairs) {
         let pairs = (nodes.len() / PAIRS_ONE_IN).max(1);
-        for pair in nodes.chunks_exact(2).take(pairs) {
-            stage.world.network.cut_pair(pair[0], pair[1]);
+        for &[one, other] in nodes.as_chunks().0.iter().take(pairs) {
+            stage.world.network.cut_pair(one, other);
         }
         stage.mark(format!("{pairs} links down"));
         return Vec::new();

@@ -259,7 +259,7 @@ fn body_of(packet: &[u8]) -> &[u8] {
 /// Decodes a correctly framed packet with this body.
 fn decode_body(body: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
     let mut bytes = fixture("fetch")[..=HEADER_BYTES].to_vec();
-    bytes.extend(postcard::to_stdvec(body).unwrap());
+    bytes.extend(postcard::to_vec(body).unwrap());
     decode_vote(&bytes)
 }
 
@@ -310,7 +310,7 @@ fn a_handover_follows_the_vote_and_the_disk_reports() {
     let accepted = fixture("accepted");
     let mut body = body_of(&accepted).to_vec();
     body.push(0);
-    body.extend(postcard::to_stdvec(&handover()).unwrap());
+    body.extend(postcard::to_vec(&handover()).unwrap());
     let packet = decode_body(&body).unwrap().unwrap();
     assert_eq!(packet.handover, Some(handover()));
     assert_eq!(body_of(&encode_vote(&packet)), body);

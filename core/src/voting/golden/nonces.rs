@@ -20,9 +20,9 @@ fn the_upper_half_of_a_nonce_announces_a_move() {
 #[test]
 fn every_kind_of_nonce_is_echoed_as_the_number_that_arrived() {
     for number in [0, 300, 0xffff_fffe_0000_0007, u64::MAX - 1, u64::MAX] {
-        let bytes = postcard::to_allocvec(&number).unwrap();
+        let bytes = postcard::to_vec(&number).unwrap();
         let nonce: Nonce = postcard::from_bytes(&bytes).unwrap();
         assert_eq!(nonce, number.into());
-        assert_eq!(postcard::to_allocvec(&nonce).unwrap(), bytes);
+        assert_eq!(postcard::to_vec(&nonce).unwrap(), bytes);
     }
 }

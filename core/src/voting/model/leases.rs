@@ -569,8 +569,8 @@ impl Search {
             let consent = Consent {
                 intact: !has_lost,
                 since: Some(voter(node, has_lost).life.incarnation),
-                successor: Some(self.sets[1].version)
-                    .filter(|_| is_pending && !self.has(Defect::ProvisionalCountsAlone)),
+                successor: (is_pending && !self.has(Defect::ProvisionalCountsAlone))
+                    .then_some(self.sets[1].version),
             };
             consents.insert(self.ids[node], consent);
         }

@@ -18,7 +18,7 @@ use crate::voting::voters::VoterSet;
 /// Bounds memory. A larger scope fails the test; a search is never cut short.
 const STATES_MAX: usize = 12_000_000;
 
-type Ids = SmallVec<[Id; 10]>;
+type Ids = SmallVec<Id, 10>;
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct State {
@@ -122,7 +122,7 @@ impl Search {
                 let mut after = State {
                     history: *history,
                     records: state.records,
-                    answers: Ids::from_slice(&state.answers),
+                    answers: Ids::from(&state.answers[..]),
                 };
                 after.records[node] = *record;
                 for answer in sent {

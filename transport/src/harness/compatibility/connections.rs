@@ -43,7 +43,7 @@ fn introductions_match_the_release() {
             seen_at: "192.0.2.1:4371".parse().unwrap(),
             reached_back: same_name_at.is_none(),
         };
-        assert_golden(name, &postcard::to_stdvec(&introduction).unwrap());
+        assert_golden(name, &postcard::to_vec(&introduction).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(introduction));
     }
 }
@@ -58,7 +58,7 @@ fn the_rpc_port_follows_the_introduction_since_0_1_3() {
     ] {
         let port = 5371;
         let message = (hello.clone(), Some(RpcHello { port, unreached }));
-        assert_golden(name, &postcard::to_stdvec(&message).unwrap());
+        assert_golden(name, &postcard::to_vec(&message).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(message));
     }
 }

@@ -98,7 +98,7 @@ pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &A
         seen_at,
         reached_back,
     };
-    let bytes = postcard::to_stdvec(&(hello, rpc)).expect("a hello is plain data");
+    let bytes = postcard::to_vec(&(hello, rpc)).expect("a hello is plain data");
     let sending = async {
         let mut stream = connection.open_uni().await.ok()?;
         stream.write_all(&bytes).await.ok()?;

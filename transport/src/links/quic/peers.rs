@@ -288,7 +288,7 @@ fn spend(whole_at: &AtomicU64, rate: u32, now: Instant) -> bool {
     let cost = NANOS_PER_SECOND / u64::from(rate.max(1));
     let spent =
         |at: u64| Some(at.max(now).saturating_add(cost)).filter(|at| at - now <= NANOS_PER_SECOND);
-    whole_at.fetch_update(Relaxed, Relaxed, spent).is_ok()
+    whole_at.try_update(Relaxed, Relaxed, spent).is_ok()
 }
 
 #[cfg(test)]

@@ -257,7 +257,7 @@ async fn exchange(
         .open_bi()
         .await
         .map_err(|error| unreachable(errors::describe(&error)))?;
-    let mut bytes = postcard::to_stdvec(request).expect("a request is plain data");
+    let mut bytes = postcard::to_vec(request).expect("a request is plain data");
     view.sign(&mut bytes);
     send.write_all(&bytes)
         .await

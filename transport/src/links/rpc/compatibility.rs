@@ -44,7 +44,7 @@ fn requests_match_the_release() {
         ("request.markers", Request::Markers { run: 70_001 }),
         ("request.knows", Request::Knows(life)),
     ] {
-        assert_golden(name, &postcard::to_stdvec(&request).unwrap());
+        assert_golden(name, &postcard::to_vec(&request).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(request));
     }
 }
@@ -92,7 +92,7 @@ fn responses_match_the_release() {
         ("response.knows", knows(true)),
         ("response.knows.not", knows(false)),
     ] {
-        assert_golden(name, &postcard::to_stdvec(&response).unwrap());
+        assert_golden(name, &postcard::to_vec(&response).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(response));
     }
 }

@@ -112,7 +112,7 @@ impl Response {
 pub(crate) fn fuzz(input: &[u8]) {
     fn round_trip<T: Serialize + DeserializeOwned + PartialEq>(input: &[u8]) -> Option<T> {
         let message: T = postcard::from_bytes(input).ok()?;
-        let encoded = postcard::to_stdvec(&message).expect("a message is plain data");
+        let encoded = postcard::to_vec(&message).expect("a message is plain data");
         assert!(postcard::from_bytes(&encoded).is_ok_and(|again: T| again == message));
         Some(message)
     }
@@ -133,7 +133,7 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
         Step::Switch(text()),
         Step::Retire(text()),
     ];
-    let requests = steps.map(|step| postcard::to_stdvec(&Request::Rotate { cluster, step }));
+    let requests = steps.map(|step| postcard::to_vec(&Request::Rotate { cluster, step }));
     let (running, status, result) = (1, Box::default(), Err(StepError::Failed(text())));
     let absentee = convoke_core::absentees::Absentee {
         name: "a@192.0.2.1".parse().expect("a valid name"),
@@ -165,6 +165,6 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
             ages: vec![(1, 2)],
         },
     ];
-    let responses = responses.iter().map(postcard::to_stdvec);
+    let responses = responses.iter().map(postcard::to_vec);
     requests.into_iter().chain(responses).flatten().collect()
 }

@@ -14,7 +14,7 @@ fn a_request_matches_the_release() {
     assert_eq!((request.cluster, &*request.handler), (cluster, "upper"));
     assert_eq!(request.timeout, Duration::new(5, 250));
     assert_eq!(request.payload.as_str(), Some("abc"));
-    assert_golden("call.request", &postcard::to_stdvec(&request).unwrap());
+    assert_golden("call.request", &postcard::to_vec(&request).unwrap());
 }
 
 #[test]
@@ -28,8 +28,8 @@ fn responses_match_the_release() {
         ("call.timeout", Response::Timeout),
         ("call.draining", Response::Draining),
     ] {
-        assert_golden(name, &postcard::to_stdvec(&response).unwrap());
+        assert_golden(name, &postcard::to_vec(&response).unwrap());
         let decoded: Response = postcard::from_bytes(&golden(name)).unwrap();
-        assert_golden(name, &postcard::to_stdvec(&decoded).unwrap());
+        assert_golden(name, &postcard::to_vec(&decoded).unwrap());
     }
 }

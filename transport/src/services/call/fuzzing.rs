@@ -16,7 +16,7 @@ pub(crate) fn fuzz(input: &[u8]) {
     let (handler, timeout) = (request.handler.clone(), request.timeout);
     let expected = request.payload.as_str().map(str::to_ascii_uppercase);
     let response = serve(request);
-    let encoded = postcard::to_stdvec(&response).expect("a response is plain data");
+    let encoded = postcard::to_vec(&response).expect("a response is plain data");
     assert!(encoded.len() <= ENCODED_BYTES_MAX);
     match (handler.as_str(), response) {
         ("upper", Response::Done(payload)) => assert_eq!(payload.as_str(), expected.as_deref()),
@@ -31,7 +31,7 @@ pub(crate) fn fuzz(input: &[u8]) {
 }
 
 fn round_trip<T: Serialize + DeserializeOwned>(input: &[u8]) -> Option<T> {
-    let encode = |message: &T| postcard::to_stdvec(message).expect("a message is plain data");
+    let encode = |message: &T| postcard::to_vec(message).expect("a message is plain data");
     let encoded = encode(&postcard::from_bytes(input).ok()?);
     let again = postcard::from_bytes(&encoded).expect("an encoded message decodes");
     assert_eq!(encode(&again), encoded);

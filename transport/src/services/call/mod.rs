@@ -139,7 +139,7 @@ mod tests {
             payload: "p".into(),
         };
         let expected = [&7_u128.to_le_bytes()[..], b"\x01h\x02\x03\x01p"].concat();
-        assert_eq!(postcard::to_stdvec(&request).unwrap(), expected);
+        assert_eq!(postcard::to_vec(&request).unwrap(), expected);
         let responses = [
             Response::Done("d".into()),
             Response::Failed("f".into()),
@@ -149,7 +149,7 @@ mod tests {
             Response::Timeout,
             Response::Draining,
         ];
-        let encoded = postcard::to_stdvec(&responses).unwrap();
+        let encoded = postcard::to_vec(&responses).unwrap();
         assert_eq!(encoded, b"\x00\x01d\x01\x01f\x02\x03\x04\x05\x06");
     }
 }
