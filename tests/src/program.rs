@@ -58,10 +58,10 @@ pub(crate) fn binary() -> &'static Path {
 /// If the build fails or the program is missing.
 pub fn artifact(path: &str) -> PathBuf {
     let test = std::env::current_exe().expect("a running test has a path");
-    // target/debug/deps/test-0123 or target/debug/soak → target/debug
+    // target/debug/build/PACKAGE/HASH/out/test or target/debug/soak → target/debug
     let folder = test.parent().expect("a program lies in a folder");
-    let profile = match folder.parent() {
-        Some(profile) if folder.ends_with("deps") => profile,
+    let profile = match folder.ancestors().nth(4) {
+        Some(profile) if folder.ends_with("out") => profile,
         _ => folder,
     };
     if std::env::var_os("TESTS_BINARY_BUILT").is_none() {

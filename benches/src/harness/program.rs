@@ -45,12 +45,14 @@ pub(crate) fn convoke(given: Option<&Path>, build: bool) -> anyhow::Result<PathB
         let status = status.context("cannot run cargo")?;
         ensure!(status.success(), "`cargo {arguments}` failed");
     }
-    let mut path = env::current_exe()?;
-    path.pop();
-    if path.ends_with("deps") {
-        path.pop();
-    }
-    path.push("convoke");
+    // A benchmark is target/PROFILE/build/PACKAGE/HASH/out/NAME, and a program target/PROFILE/NAME.
+    let this = env::current_exe()?;
+    let folder = this.parent().context("this program has no directory")?;
+    let profile = folder
+        .ancestors()
+        .nth(4)
+        .filter(|_| folder.ends_with("out"));
+    let path = profile.unwrap_or(folder).join("convoke");
     let name = path.display();
     ensure!(
         path.is_file(),
