@@ -155,6 +155,11 @@ fn a_merge_with_a_duplicate_name_leaves_the_younger_process_alone() {
     // younger of those processes is in the larger group.
     let one = [1, 3].map(|n| found(fleet.launch(n), &[&fleet.name(1)]).start());
     Node::wait_until_one(&[&one[0], &one[1]]);
+    // The group that votes first is the older cluster, and the other one moves.
+    eventually("the first group has an identity", || {
+        let cluster = one[0].status()?.cluster;
+        cluster.identity.ok_or("it has not voted".to_owned())
+    });
     let twin = moved(fleet.launch(3).at_home_with_secret("elsewhere"), &fleet, 30);
     let twin = found(twin, &[&fleet.name(4)]).start();
     let mut four = found(fleet.launch(4), &[&elsewhere(&fleet, 30)]).start();
