@@ -243,26 +243,27 @@ impl Etcd {
     /// Runs up to 128 operations in one transaction. Each is a line in the syntax of `etcdctl txn`.
     #[track_caller]
     pub fn transaction(&self, operations: &str) {
-        self.ctl_with_input(&["txn"], &format!("\n{operations}\n\n"));
+        self.ctl_with_input(&["txn"], &format!("\n{operations}\n\n"))
+            .expect_code(0);
     }
 
     /// Puts a value that is too long for a command line.
     #[track_caller]
     pub fn put_long(&self, key: &str, value: &str) {
-        self.ctl_with_input(&["put", key], value);
+        self.ctl_with_input(&["put", key], value).expect_code(0);
     }
 
-    /// Sets a user's password.
+    /// Sets a user's password. On a busy machine, hashing it can exceed etcd's own time limit.
     #[track_caller]
     pub fn set_password(&self, user: &str, password: &str) {
-        self.ctl_with_input(
-            &["user", "passwd", user, "--interactive=false"],
-            &format!("{password}\n"),
-        );
+        let args = ["user", "passwd", user, "--interactive=false"];
+        eventually("etcd sets the password", || {
+            let set = self.ctl_with_input(&args, &format!("{password}\n"));
+            (set.code == Some(0)).then_some(()).ok_or(set.stderr)
+        });
     }
 
-    #[track_caller]
-    fn ctl_with_input(&self, args: &[&str], input: &str) {
+    fn ctl_with_input(&self, args: &[&str], input: &str) -> Run {
         let file = self.folder.path().join("input");
         std::fs::write(&file, input).expect("a fresh folder is writable");
         let ctl = self.command(&self.urls(), args);
@@ -272,7 +273,7 @@ impl Etcd {
             .arg(ctl.get_program())
             .args(ctl.get_args());
         command.env("ETCDCTL_API", "3");
-        run(&mut command).expect_code(0);
+        run(&mut command)
     }
 
     /// Enables authentication, and creates a user who may read and write the keys under `prefix`.
