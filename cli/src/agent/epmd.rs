@@ -147,7 +147,7 @@ impl PortMap for Epmd {
                     Err(error) if is_retryable(&error) && left > LOOK_UP_PAUSE => {
                         sleep(LOOK_UP_PAUSE).await;
                     }
-                    Err(error) => return Err(PortError::Service(not_found(&error).await)),
+                    Err(error) => return Err(not_found(&error).await),
                 }
             }
         })
@@ -182,9 +182,9 @@ fn is_retryable(error: &EpmdError) -> bool {
     }
 }
 
-/// The message for a failed lookup on a peer's host.
-async fn not_found(error: &EpmdError) -> String {
-    match error {
+/// The error of a failed lookup on a peer's host.
+async fn not_found(error: &EpmdError) -> PortError {
+    let text = match error {
         EpmdError::Unknown { at, .. } => match names(*at, REQUEST_TIMEOUT_MIN).await {
             Ok(listed) => format!("{error}. Registered names: {}", known(&listed)),
             Err(_) => error.to_string(),
@@ -195,5 +195,11 @@ async fn not_found(error: &EpmdError) -> String {
             at.port()
         ),
         other => other.to_string(),
+    };
+    match error {
+        EpmdError::Unreachable { .. } | EpmdError::Timeout { .. } if !is_retryable(error) => {
+            PortError::Silent(text)
+        }
+        _ => PortError::Service(text),
     }
 }

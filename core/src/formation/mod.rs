@@ -14,7 +14,7 @@
 //! |---|---|---|---|
 //! | `Discovering` | A strategy to be attached | 5 s | `Seeds`, empty |
 //! | | Its first answer | 30 s | |
-//! | `Asking` | A silent seed, if the node may not run alone | While it is listed | `Seeds` |
+//! | `Asking` | A silent seed or lookup, if the node may not run alone | While it is listed | `Seeds` |
 //! | | Any other seed that is silent, closed or does not resolve | `suspicion_min`, 3 s | |
 //! | | Such seeds, if they are enough to be a cluster | `suspicion_max`, 12 s | |
 //! | | A seed that refuses the node, or enough that reject its credentials | 60 s after the last time | |
@@ -92,6 +92,8 @@ pub enum DiscoveryStep {
     Asking(Duration),
     /// The strategy's seeds have been proposed, except this many that do not resolve.
     Answered(usize),
+    /// The same, but a lookup got no response, so its seed may be running.
+    Incomplete(usize),
     /// The application has proposed a seed without a strategy, and may propose more.
     Proposed,
 }
@@ -203,8 +205,9 @@ impl Formation {
                 self.dial_due = now + interval.min(ANSWER_WAIT).mul_f64(1.25) + DIAL_TIME;
                 ANSWER_WAIT
             }
-            DiscoveryStep::Answered(unresolved) => {
-                self.requests.seeds.set_unresolved(now, unresolved);
+            DiscoveryStep::Answered(unresolved) | DiscoveryStep::Incomplete(unresolved) => {
+                let is_silent = matches!(step, DiscoveryStep::Incomplete(_));
+                (self.requests.seeds).set_unresolved(now, unresolved, is_silent);
                 Duration::ZERO
             }
             DiscoveryStep::Proposed => PROPOSAL_WAIT,
@@ -287,7 +290,7 @@ impl Formation {
             has_discovery: local.has_discovery(),
             awaits_discovery: cx.now < self.discovery_due,
             awaits_seeds: seeds.are_awaited(cx, bootstrap.rivals_min(met))
-                || (bootstrap.awaits_silent_seeds(cx.config) && seeds.unheard().next().is_some()),
+                || (bootstrap.awaits_silent_seeds(cx.config) && seeds.has_unheard()),
             awaits_probe: is_seed && cx.now < self.probe_due(cx),
             awaits_dial: suffices && bootstrap.listed() > 0 && cx.now < self.dial_due,
             has_peers: met > 1,

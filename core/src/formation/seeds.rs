@@ -5,7 +5,8 @@
 //! has had its time to answer. The founding vote then asks each member.
 //!
 //! A silent seed may be a running cluster behind a firewall. A node that may not run alone therefore
-//! waits for it for as long as discovery lists it, unless a port check finds its port closed.
+//! waits for it for as long as discovery lists it, unless a port check finds its port closed. The
+//! same holds for a seed whose lookup gets no response.
 //!
 //! Other seeds that cannot say whether they have a cluster are awaited for a time: those that are closed,
 //! do not resolve or have other credentials, and silent ones where the node may run alone. A few such
@@ -43,6 +44,8 @@ pub(super) struct Seeds {
     seeds: BTreeMap<SocketAddr, Seed>,
     /// How many more seeds do not resolve, and since when they count as silent.
     unresolved: Option<(usize, Instant)>,
+    /// The lookup of one of them got no response.
+    has_silent_lookup: bool,
 }
 
 #[derive(Debug)]
@@ -73,17 +76,21 @@ enum State {
 impl Seeds {
     /// The seeds that hold the node back the longest.
     pub(super) fn unmet(&self) -> Vec<SocketAddr> {
-        let unheard: Vec<_> = self.unheard().collect();
         let unmet = self.seeds.iter().filter(|(_, it)| it.state != State::Met);
-        if unheard.is_empty() {
-            unmet.map(|(&address, _)| address).collect()
+        if self.has_unheard() {
+            self.unheard().collect()
         } else {
-            unheard
+            unmet.map(|(&address, _)| address).collect()
         }
     }
 
+    /// Whether a listed seed may be running unheard, even one whose address is not known.
+    pub(super) fn has_unheard(&self) -> bool {
+        self.has_silent_lookup || self.unheard().next().is_some()
+    }
+
     /// The listed seeds that may be running, but have not answered.
-    pub(super) fn unheard(&self) -> impl Iterator<Item = SocketAddr> {
+    fn unheard(&self) -> impl Iterator<Item = SocketAddr> {
         let is_unheard =
             |it: &Seed| matches!(it.state, State::Silent(_)) && !it.is_closed && !it.is_caller;
         let unheard = self.seeds.iter().filter(move |(_, it)| is_unheard(it));
@@ -129,7 +136,8 @@ impl Seeds {
         self.seeds.values().map(|seed| seed.state).chain(unresolved)
     }
 
-    pub(super) fn set_unresolved(&mut self, now: Instant, count: usize) {
+    pub(super) fn set_unresolved(&mut self, now: Instant, count: usize, is_silent: bool) {
+        self.has_silent_lookup = is_silent;
         let since = self.unresolved.map_or(now, |(_, since)| since);
         self.unresolved = (count > 0).then_some((count, since));
     }

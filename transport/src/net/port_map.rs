@@ -25,6 +25,9 @@ pub enum PortError {
     /// The port mapping service failed or refused. The text gives the cause and the fix.
     #[error("{0}")]
     Service(String),
+    /// The service's host did not respond, so the node may be running. A new node waits for such a seed.
+    #[error("{0}")]
+    Silent(String),
 }
 
 /// Chooses the local node's ports and finds the gossip ports of peers. Set it in

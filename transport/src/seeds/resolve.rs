@@ -17,16 +17,19 @@ const ADDRESSES_MAX: usize = 32;
 
 impl Target {
     /// The addresses of [`Target::endpoint`], in the resolver's order.
-    pub(crate) async fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
+    pub(crate) async fn addresses(&self) -> Result<Vec<SocketAddr>, TargetError> {
         let Some((host, port)) = self.endpoint() else {
             return Ok(Vec::new());
         };
         match lookup_host(host.clone(), ADDRESSES_MAX).await {
             Ok(ips) => Ok(ips.into_iter().map(|ip| (ip, port).into()).collect()),
-            Err(cause) => Err(format!(
-                "cannot resolve {host} ({cause}): {}",
-                cause.remedy_or("check the name, or use an IP address")
-            )),
+            Err(cause) => Err(TargetError {
+                text: format!(
+                    "cannot resolve {host} ({cause}): {}",
+                    cause.remedy_or("check the name, or use an IP address")
+                ),
+                is_silent: cause.is_silent,
+            }),
         }
     }
 
@@ -45,7 +48,7 @@ impl Target {
         };
         let addresses = match self {
             Self::Peer(peer) => return Ok(peer.clone()),
-            Self::Domain(..) | Self::NameAt(..) => self.addresses().await.map_err(TargetError)?,
+            Self::Domain(..) | Self::NameAt(..) => self.addresses().await?,
             Self::Word(name) => {
                 let local = Peer::Name(name.clone());
                 let addresses = self.addresses().await.unwrap_or_default();
@@ -73,8 +76,10 @@ impl Target {
             async move { (address, found.await) }
         });
         let mut probes: FuturesUnordered<_> = probes.collect();
+        let mut is_silent = true;
         while let Some((address, found)) = probes.next().await {
             let Some(found) = found else { continue };
+            is_silent &= found.failed() == Some(Check::Udp);
             fallback = match (wanted, &found.answered, found.failure()) {
                 (Some(wanted), Some(name), _) if name == wanted => return Ok(address.into()),
                 (Some(wanted), Some(name), _) => {
@@ -92,6 +97,6 @@ impl Target {
                 (_, None, _) => fallback,
             };
         }
-        fallback.map_err(TargetError)
+        fallback.map_err(|text| TargetError { text, is_silent })
     }
 }

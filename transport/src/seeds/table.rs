@@ -13,7 +13,7 @@ use std::time::Duration;
 use convoke_core::{Host, Instant, NodeId, NodeName, Profile, Seed, Target as EngineTarget};
 use tokio::sync::Notify;
 
-use super::Target;
+use super::{Target, TargetError};
 use crate::net::failure::Failure;
 
 /// Room for the lookups or the addresses of two discovery passes. A full table is emptied. That makes
@@ -44,7 +44,7 @@ struct Rows {
 #[derive(Debug, Default, PartialEq)]
 struct Lookup {
     /// When and why its last lookup failed.
-    failure: Option<(Instant, String)>,
+    failure: Option<(Instant, TargetError)>,
     /// What a static seed stood for at its last successful lookup, or else as it is written.
     stands_for: Option<Vec<Target>>,
     meaning: Option<Meaning>,
@@ -81,7 +81,7 @@ struct Place {
 /// Lookups.
 impl SeedTable {
     /// Records the outcome of a lookup, and logs it if it has changed.
-    pub(crate) fn resolved(&self, seed: &Target, failure: Option<&str>, now: Instant) {
+    pub(crate) fn resolved(&self, seed: &Target, failure: Option<&TargetError>, now: Instant) {
         let mut rows = self.lock();
         let earlier = match failure {
             None => {
@@ -93,7 +93,7 @@ impl SeedTable {
             }
             Some(reason) => {
                 let lookup = row(&mut rows.lookups, seed.clone());
-                lookup.failure.replace((now, reason.to_owned()))
+                lookup.failure.replace((now, reason.clone()))
             }
         };
         drop(rows);
@@ -115,11 +115,18 @@ impl SeedTable {
         let rows = self.lock();
         let failure = |(seed, lookup): (_, &Lookup)| {
             let (at, reason) = lookup.failure.as_ref()?;
-            Some((select(seed, Some(*at) <= rows.expired)?, reason.clone()))
+            Some((select(seed, Some(*at) <= rows.expired)?, reason.to_string()))
         };
         let mut failures: Vec<_> = rows.lookups.iter().filter_map(failure).collect();
         failures.sort();
         failures
+    }
+
+    /// Whether the last lookup of a listed seed got no response.
+    pub(crate) fn has_silent_lookup(&self) -> bool {
+        let rows = self.lock();
+        let mut failures = rows.lookups.values().filter_map(|it| it.failure.as_ref());
+        failures.any(|(at, error)| error.is_silent && Some(*at) > rows.expired)
     }
 
     /// Records what a static seed stands for. After a failed lookup the previous result remains, so that a
@@ -351,15 +358,20 @@ mod tests {
             unresolved.len() + seeds.failures().len()
         };
         let (start, later) = (Instant::ORIGIN, Instant::ORIGIN + UNLISTED_AFTER);
-        seeds.resolved(&host, Some("unknown"), start);
+        let mut error = TargetError::new("unknown".into());
+        seeds.resolved(&host, Some(&error), start);
+        assert!(!seeds.has_silent_lookup());
         seeds.propose(&EngineTarget::Address(address(1)), start);
         let silent = Failure::new(address(1), Cause::Unreachable, "did not respond");
         seeds.failed(address(1), silent, |_| false);
         assert_eq!(count(), 2);
         seeds.resolved(&host, None, start);
         assert_eq!(count(), 1);
-        seeds.resolved(&host, Some("unknown"), start);
+        error.is_silent = true;
+        seeds.resolved(&host, Some(&error), start);
+        assert!(seeds.has_silent_lookup());
         seeds.expire(later);
+        assert!(!seeds.has_silent_lookup());
         assert_eq!(count(), 0);
         seeds.propose(&EngineTarget::Address(address(1)), later);
         assert_eq!(count(), 0, "an expired reason does not return");

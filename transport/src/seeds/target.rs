@@ -8,7 +8,8 @@ use convoke_core::name::GOSSIP_PORT_BASE;
 use convoke_core::{Host, NodeName};
 
 use crate::host::excerpt;
-use crate::net::peer::Peer;
+use crate::net::peer::{Peer, ResolveError};
+use crate::net::port_map::PortError;
 
 /// A seed or the target of a join. Parse it from a string.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,8 +28,30 @@ pub enum Target {
 
 /// Why a [`Target`] is invalid or cannot be found, as a message for an operator.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct TargetError(pub(super) String);
+#[error("{text}")]
+pub struct TargetError {
+    pub(super) text: String,
+    /// Nothing has said that the node is absent, so it may be running.
+    pub(crate) is_silent: bool,
+}
+
+impl TargetError {
+    pub(super) fn new(text: String) -> Self {
+        Self {
+            text,
+            is_silent: false,
+        }
+    }
+
+    pub(crate) fn of_peer(error: &ResolveError) -> Self {
+        let is_silent = match error {
+            ResolveError::Port(cause) => matches!(cause, PortError::Silent(_)),
+            ResolveError::Host { cause, .. } => cause.is_silent,
+        };
+        let text = error.to_string();
+        Self { text, is_silent }
+    }
+}
 
 impl Target {
     /// The accepted forms, worded to follow "expected" in an error message.
@@ -112,7 +135,7 @@ impl FromStr for Target {
     type Err = TargetError;
 
     fn from_str(text: &str) -> Result<Self, TargetError> {
-        Self::read(text.trim()).map_err(TargetError)
+        Self::read(text.trim()).map_err(TargetError::new)
     }
 }
 

@@ -75,7 +75,7 @@ impl Diagnoser<'_> {
                     PortError::Offset(_) => {
                         "use the node's address, with the port from its node.listen setting"
                     }
-                    PortError::Service(_) => {
+                    PortError::Service(_) | PortError::Silent(_) => {
                         "fix the port lookup, or use the node's address instead of its name (see `convoke cluster status` on its host)"
                     }
                 };

@@ -20,6 +20,8 @@ const ADDRESSES_MAX: usize = 16;
 pub struct LookupError {
     text: String,
     pub(crate) shortage: Option<Shortage>,
+    /// The lookup timed out or could not be made, so the name may well exist.
+    pub(crate) is_silent: bool,
 }
 
 impl LookupError {
@@ -31,9 +33,11 @@ impl LookupError {
 
 impl From<io::Error> for LookupError {
     fn from(error: io::Error) -> Self {
+        let shortage = Shortage::of(&error);
         Self {
             text: error.to_string(),
-            shortage: Shortage::of(&error),
+            shortage,
+            is_silent: shortage.is_some() || error.kind() == io::ErrorKind::TimedOut,
         }
     }
 }
@@ -52,7 +56,10 @@ pub(crate) async fn lookup_host(host: Host, limit: usize) -> Result<Vec<IpAddr>,
     };
     let found = timeout(LOOKUP_TIMEOUT, blocking::lookup(&domain, 0))
         .await
-        .map_err(|_| io::Error::other(format!("no response within {LOOKUP_TIMEOUT:?}")))??;
+        .map_err(|_| {
+            let text = format!("no response within {LOOKUP_TIMEOUT:?}");
+            io::Error::new(io::ErrorKind::TimedOut, text)
+        })??;
     let mut addresses: Vec<IpAddr> = Vec::new();
     for ip in found.iter().map(SocketAddr::ip) {
         let family = addresses

@@ -29,9 +29,9 @@ use crate::links::shared::command::Command;
 use crate::links::shared::input::Input;
 use crate::net::peer::{Peer, ResolveError};
 use crate::options::Options;
-use crate::seeds::Target;
 use crate::seeds::probes::can_probe;
 use crate::seeds::table::SeedTable;
+use crate::seeds::{Target, TargetError};
 use crate::services::lock;
 use crate::view::View;
 use crate::view::publish::Published;
@@ -143,7 +143,8 @@ impl Node {
                 if let Some(node) = node.upgrade() {
                     let outcome = node.propose_seed(&*strategy, &seed).await;
                     if let Seed::Name(name) = seed {
-                        node.record_lookup(&Target::Peer(name.into()), outcome.err());
+                        let failure = outcome.as_ref().err().map(TargetError::of_peer);
+                        node.record_lookup(&Target::Peer(name.into()), failure.as_ref());
                     }
                 }
             })
@@ -248,11 +249,9 @@ impl Node {
         }
     }
 
-    pub(super) fn record_lookup(&self, seed: &Target, failure: Option<impl ToString>) {
-        let (started, failure) = (&self.0.started, failure.map(|it| it.to_string()));
-        started
-            .seeds
-            .resolved(seed, failure.as_deref(), started.shared.now());
+    pub(super) fn record_lookup(&self, seed: &Target, failure: Option<&TargetError>) {
+        let started = &self.0.started;
+        started.seeds.resolved(seed, failure, started.shared.now());
     }
 
     async fn propose_seed(&self, strategy: &dyn Strategy, seed: &Seed) -> Result<(), ResolveError> {
@@ -329,22 +328,28 @@ impl Discovery {
     async fn report(self, shared: Arc<Shared>, published: Arc<Published>, interval: Duration) {
         let report = |step| shared.submit(Input::Command(Command::Discovery(step)));
         let is_listed = |_: &Target, is_unlisted: bool| (!is_unlisted).then_some(());
+        let has_reached = || published.view.load().uncertainty != Some(Uncertainty::NotReached);
         report(DiscoveryStep::Asking(interval)).await;
         self.watch.proposed(1).await;
         for lookups in 0.. {
             let unresolved = self.seeds.unresolved(is_listed).len();
-            report(DiscoveryStep::Answered(unresolved)).await;
+            let is_last = unresolved == 0 || has_reached();
+            // The last report holds for good, so it must not keep a later formation waiting.
+            let step = match self.seeds.has_silent_lookup() && !is_last {
+                true => DiscoveryStep::Incomplete(unresolved),
+                false => DiscoveryStep::Answered(unresolved),
+            };
+            report(step).await;
+            if is_last {
+                return;
+            }
             sleep(if lookups < LOOKUPS_MAX {
                 LOOKUP_INTERVAL
             } else {
                 interval
             })
             .await;
-            let has_reached = published.view.load().uncertainty != Some(Uncertainty::NotReached);
-            if unresolved == 0 || has_reached {
-                return;
-            }
-            if lookups < LOOKUPS_MAX {
+            if lookups < LOOKUPS_MAX && !has_reached() {
                 // The watch loop logs a failure.
                 let _ = self.watch.run_once().await;
             }

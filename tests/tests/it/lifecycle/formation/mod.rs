@@ -6,6 +6,7 @@ mod arrivals;
 mod founding;
 mod identity;
 mod seed_forms;
+mod silent_lookups;
 
 use std::time::Duration;
 

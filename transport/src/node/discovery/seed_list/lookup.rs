@@ -6,15 +6,17 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use convoke_core::{Host, NodeName};
+use convoke_core::{Host, NodeName, Uncertainty};
+use futures_util::future::join_all;
 
 use super::SeedList;
 use crate::links::diagnose::occupant::{Occupant, occupant};
 use crate::links::quic::address_of;
 use crate::net::peer::Peer;
+use crate::net::reachability::port_check::is_refused;
 use crate::node::Node;
-use crate::seeds::Target;
 use crate::seeds::table::Meaning;
+use crate::seeds::{Target, TargetError};
 
 impl SeedList {
     /// The peers that a target stands for at present, and how it counts towards the first quorum.
@@ -31,7 +33,7 @@ impl SeedList {
         };
         if self.running_member(target).is_some() {
             self.seeds.set_meaning(target, Meaning::Local);
-            node.record_lookup(target, None::<&str>);
+            node.record_lookup(target, None);
             let found = (vec![word.clone().into()], vec![target.as_written()]);
             propose(node, &found.0).await;
             self.seeds.set_stands_for(target, &found.1, true);
@@ -54,7 +56,7 @@ impl SeedList {
             propose(node, literal.as_slice()).await;
             let found = self.look_up(node, target).await;
             // The word need not be a host name.
-            node.record_lookup(target, None::<&str>);
+            node.record_lookup(target, None);
             return self.conclude(target, literal, found.ok(), target.as_written());
         }
         let ask_local = async {
@@ -85,12 +87,12 @@ impl SeedList {
     }
 
     /// Looks up the host of a target, and proposes its addresses.
-    async fn look_up(&self, node: &Node, target: &Target) -> Result<Found, String> {
+    async fn look_up(&self, node: &Node, target: &Target) -> Result<Found, TargetError> {
         let mut counts_as = None;
         let peers = match target {
             Target::NameAt(..) => match self.running_member(target) {
                 Some(member) => vec![member.address.into()],
-                None => vec![node.locate(target).await.map_err(|it| it.to_string())?],
+                None => vec![locate(node, target).await?],
             },
             _ => {
                 let addresses = target.addresses().await?;
@@ -138,6 +140,25 @@ struct Found {
     peers: Vec<Peer>,
     /// `None` if the target counts as it is written.
     counts_as: Option<Vec<Target>>,
+}
+
+/// Like [`Node::locate`]. A new node waits for a silent seed, so it checks whether the port is closed.
+async fn locate(node: &Node, target: &Target) -> Result<Peer, TargetError> {
+    let mut found = node.locate(target).await;
+    if let Err(error) = &mut found
+        && error.is_silent
+        && node.view().uncertainty() == Some(Uncertainty::NotReached)
+        && let Ok(addresses) = target.addresses().await
+    {
+        let shared = &node.0.started.shared;
+        let (local, network) = (shared.bound().gossip, &*shared.network);
+        let is_closed = |at| async move {
+            network.carries_knock(local, at) && is_refused(network, local.ip(), at).await
+        };
+        let closed = join_all(addresses.into_iter().map(is_closed)).await;
+        error.is_silent = closed.contains(&false);
+    }
+    found
 }
 
 /// Proposes peers before the pass ends, so that another seed's slow lookup does not delay them.

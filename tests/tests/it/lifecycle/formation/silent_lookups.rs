@@ -1,0 +1,75 @@
+//! New nodes wait for a seed whose lookup gets no response, as they do for a silent seed.
+
+use convoke_tests::{Cut, Launch, Network, Node};
+
+use super::{expect_unreached, form, wait_for_value};
+use crate::partitions::voting::support::{short_timers, wait_until_settled};
+
+fn name_with_port(n: u8) -> String {
+    format!("{}:437{n}", Network::name(n))
+}
+
+/// Starts nodes 4 and 5, partitioned from the other seeds, and checks that they form no cluster.
+fn start_cut_off(
+    network: &Network,
+    seed: fn(u8) -> String,
+    change: impl Fn(Launch) -> Launch,
+) -> Vec<Node> {
+    network.cut(&Cut::sides(&[1..=3, 4..=5]));
+    let seeds = [seed(1), Network::name(4), Network::name(5)].join(",");
+    let launch = |n| change(short_timers(network.launch(n)).args(&["--seed", &seeds]));
+    let new = Node::start_all((4..=5).map(launch));
+    Node::wait_until_one(&Vec::from_iter(&new));
+    for node in &new {
+        node.wait_for_log(&["skipping seed until it resolves"]);
+    }
+    // Longer than `suspicion_max`, the longest wait for seeds that are absent.
+    (0..3).for_each(|_| expect_unreached(&new));
+    new[0].wait_for_status_line(&["waiting for discovery"]);
+    new
+}
+
+fn expect_one_cluster_after_a_cut(seed: fn(u8) -> String, change: fn(Launch) -> Launch) {
+    let network = Network::new(5);
+    let mut nodes = form(&network, change);
+    nodes.extend(start_cut_off(&network, seed, change));
+    network.mend();
+    wait_until_settled(&nodes);
+    wait_for_value(&nodes, "v");
+}
+
+#[test]
+fn a_seed_with_a_name_and_a_port_is_awaited() {
+    expect_one_cluster_after_a_cut(name_with_port, |launch| launch);
+}
+
+#[test]
+fn a_seed_whose_epmd_is_silent_is_awaited() {
+    expect_one_cluster_after_a_cut(Network::name, |launch| {
+        let launch = launch.env("WITH_EPMD", "1");
+        launch.env("CONVOKE_NODE_EPMD_EMBEDDED", "true")
+    });
+}
+
+#[test]
+fn a_seed_whose_name_server_is_silent_is_awaited() {
+    let server = format!("nameserver {}", Network::address(1));
+    let seed = |n| format!("old{n}.test");
+    start_cut_off(&Network::new(5), seed, |launch| launch.resolver(&server));
+}
+
+#[test]
+fn a_seed_whose_host_refuses_the_lookup_is_absent() {
+    for (has_epmd, seeds) in [
+        ("0", [1, 2, 3].map(name_with_port)),
+        ("1", [1, 2, 3].map(Network::name)),
+    ] {
+        let network = Network::new(3);
+        let launch = |n| {
+            let launch = short_timers(network.launch(n)).env("WITH_EPMD", has_epmd);
+            let launch = launch.env("CONVOKE_NODE_EPMD_EMBEDDED", "true");
+            launch.args(&["--seed", &seeds.join(",")])
+        };
+        Node::wait_until_voters(&Node::start_all((1..=2).map(launch)));
+    }
+}
