@@ -122,11 +122,12 @@ impl SeedTable {
         failures
     }
 
-    /// Whether the last lookup of a listed seed got no response.
-    pub(crate) fn has_silent_lookup(&self) -> bool {
+    /// Whether a seed that discovery still lists got no response to its last lookup.
+    pub(crate) fn has_silent_lookup(&self, now: Instant) -> bool {
+        let listed_for = UNLISTED_AFTER.saturating_add(self.two_passes());
         let rows = self.lock();
         let mut failures = rows.lookups.values().filter_map(|it| it.failure.as_ref());
-        failures.any(|(at, error)| error.is_silent && Some(*at) > rows.expired)
+        failures.any(|(at, error)| error.is_silent && now.since(*at) < listed_for)
     }
 
     /// Records what a static seed stands for. After a failed lookup the previous result remains, so that a
@@ -299,7 +300,7 @@ impl SeedTable {
 
     /// Marks the seeds that discovery no longer lists.
     pub(crate) fn expire(&self, now: Instant) {
-        let passes = Duration::from_secs(self.interval_secs.load(Relaxed).saturating_mul(2));
+        let passes = self.two_passes();
         let mut rows = self.lock();
         rows.expired =
             (now - Instant::ORIGIN >= UNLISTED_AFTER).then(|| now.before(UNLISTED_AFTER));
@@ -308,6 +309,10 @@ impl SeedTable {
             place.is_unlisted = age >= UNLISTED_AFTER;
             place.target.take_if(|_| place.is_unlisted && age > passes);
         }
+    }
+
+    fn two_passes(&self) -> Duration {
+        Duration::from_secs(self.interval_secs.load(Relaxed).saturating_mul(2))
     }
 
     fn lock(&self) -> MutexGuard<'_, Rows> {
@@ -360,7 +365,7 @@ mod tests {
         let (start, later) = (Instant::ORIGIN, Instant::ORIGIN + UNLISTED_AFTER);
         let mut error = TargetError::new("unknown".into());
         seeds.resolved(&host, Some(&error), start);
-        assert!(!seeds.has_silent_lookup());
+        assert!(!seeds.has_silent_lookup(start));
         seeds.propose(&EngineTarget::Address(address(1)), start);
         let silent = Failure::new(address(1), Cause::Unreachable, "did not respond");
         seeds.failed(address(1), silent, |_| false);
@@ -369,9 +374,9 @@ mod tests {
         assert_eq!(count(), 1);
         error.is_silent = true;
         seeds.resolved(&host, Some(&error), start);
-        assert!(seeds.has_silent_lookup());
+        assert!(seeds.has_silent_lookup(start));
+        assert!(!seeds.has_silent_lookup(later), "it is no longer listed");
         seeds.expire(later);
-        assert!(!seeds.has_silent_lookup());
         assert_eq!(count(), 0);
         seeds.propose(&EngineTarget::Address(address(1)), later);
         assert_eq!(count(), 0, "an expired reason does not return");

@@ -335,7 +335,7 @@ impl Discovery {
             let unresolved = self.seeds.unresolved(is_listed).len();
             let is_last = unresolved == 0 || has_reached();
             // The last report holds for good, so it must not keep a later formation waiting.
-            let step = match self.seeds.has_silent_lookup() && !is_last {
+            let step = match self.seeds.has_silent_lookup(shared.now()) && !is_last {
                 true => DiscoveryStep::Incomplete(unresolved),
                 false => DiscoveryStep::Answered(unresolved),
             };
@@ -343,12 +343,7 @@ impl Discovery {
             if is_last {
                 return;
             }
-            sleep(if lookups < LOOKUPS_MAX {
-                LOOKUP_INTERVAL
-            } else {
-                interval
-            })
-            .await;
+            sleep(LOOKUP_INTERVAL).await;
             if lookups < LOOKUPS_MAX && !has_reached() {
                 // The watch loop logs a failure.
                 let _ = self.watch.run_once().await;

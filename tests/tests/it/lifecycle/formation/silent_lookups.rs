@@ -59,6 +59,29 @@ fn a_seed_whose_name_server_is_silent_is_awaited() {
 }
 
 #[test]
+fn the_wait_ends_when_a_reload_removes_the_seed() {
+    let network = Network::new(3);
+    network.cut(&Cut::sides(&[1..=2, 3..=3]));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("convoke.toml");
+    let list = |last| {
+        let seeds = Vec::from_iter((1..=last).map(name_with_port));
+        let text = format!("[cluster]\ndiscovery = \"static\"\nstatic.seeds = {seeds:?}\n");
+        std::fs::write(&file, text).unwrap();
+    };
+    list(3);
+    let launch = |n| short_timers(network.launch(n)).args(&["--config", file.to_str().unwrap()]);
+    let nodes = Node::start_all((1..=2).map(launch));
+    for node in &nodes {
+        node.wait_for_log(&["skipping seed until it resolves", &name_with_port(3)]);
+        node.wait_for_status_line(&["gets no response", "remove them from the seeds"]);
+    }
+    list(2);
+    nodes.iter().for_each(Node::reload);
+    Node::wait_until_voters(&nodes);
+}
+
+#[test]
 fn a_seed_whose_host_refuses_the_lookup_is_absent() {
     for (has_epmd, seeds) in [
         ("0", [1, 2, 3].map(name_with_port)),

@@ -36,6 +36,8 @@ pub struct SeedList {
 #[derive(Debug, Default)]
 struct State {
     targets: Vec<Target>,
+    /// The targets of the last pass.
+    looked_up: Vec<Target>,
     /// Whether the first quorum needs a majority of the targets.
     bootstraps: bool,
     /// Whether the targets have changed since the last pass.
@@ -69,8 +71,6 @@ impl SeedList {
     pub fn replace(&self, targets: Vec<Target>, bootstraps: bool) {
         let mut state = lock(&self.state);
         state.is_replaced |= state.targets != targets;
-        let unlisted = state.targets.iter().filter(|it| !targets.contains(it));
-        unlisted.for_each(|target| self.seeds.unlist(target));
         (state.targets, state.bootstraps) = (targets, bootstraps);
         self.reloaded.notify_one();
     }
@@ -157,6 +157,11 @@ impl SeedList {
             let mut state = lock(&self.state);
             let running = state.targets.iter().map(|it| self.running_member(it));
             state.running = running.collect();
+            // Not at the reload, when a lookup of the previous pass could still record a failure.
+            let targets = state.targets.clone();
+            let earlier = std::mem::replace(&mut state.looked_up, targets);
+            let unlisted = earlier.iter().filter(|it| !state.targets.contains(it));
+            unlisted.for_each(|target| self.seeds.unlist(target));
             (
                 state.targets.clone(),
                 std::mem::take(&mut state.is_replaced),
