@@ -434,8 +434,8 @@ fn a_few_nodes_with_periodic_inbound_loss_fail_nobody_when_it_ends() {
 
 #[test]
 fn a_node_on_a_lossy_link_declares_no_failure_that_nobody_confirms() {
-    // About one seed in ten needs the longer wait, as the last two do.
-    for seed in (0..8).chain([2_000_000, 5_000_000]) {
+    // About one seed in 25 needs the longer wait, as the last two do.
+    for seed in (0..8).chain([16_000_005, 56_000_002]) {
         let mut world = settled(seed, 48, Config::lan());
         let since = world.now;
         world.network.host_loss = (0..3).map(|host| (host, 0.8, 0.8)).collect();
