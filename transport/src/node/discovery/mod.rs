@@ -335,9 +335,10 @@ impl Discovery {
             let unresolved = self.seeds.unresolved(is_listed).len();
             let is_last = unresolved == 0 || has_reached();
             // The last report holds for good, so it must not keep a later formation waiting.
-            let step = match self.seeds.has_silent_lookup(shared.now()) && !is_last {
-                true => DiscoveryStep::Incomplete(unresolved),
-                false => DiscoveryStep::Answered(unresolved),
+            let step = if self.seeds.has_silent_lookup(shared.now()) && !is_last {
+                DiscoveryStep::Incomplete(unresolved)
+            } else {
+                DiscoveryStep::Answered(unresolved)
             };
             report(step).await;
             if is_last {

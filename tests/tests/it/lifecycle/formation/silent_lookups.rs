@@ -19,7 +19,7 @@ fn start_cut_off(
     let seeds = [seed(1), Network::name(4), Network::name(5)].join(",");
     let launch = |n| change(short_timers(network.launch(n)).args(&["--seed", &seeds]));
     let new = Node::start_all((4..=5).map(launch));
-    Node::wait_until_one(&Vec::from_iter(&new));
+    Node::wait_until_one(&new.iter().collect::<Vec<_>>());
     for node in &new {
         node.wait_for_log(&["skipping seed until it resolves"]);
     }
@@ -65,7 +65,7 @@ fn the_wait_ends_when_a_reload_removes_the_seed() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("convoke.toml");
     let list = |last| {
-        let seeds = Vec::from_iter((1..=last).map(name_with_port));
+        let seeds: Vec<_> = (1..=last).map(name_with_port).collect();
         let text = format!("[cluster]\ndiscovery = \"static\"\nstatic.seeds = {seeds:?}\n");
         std::fs::write(&file, text).unwrap();
     };

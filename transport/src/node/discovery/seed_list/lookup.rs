@@ -151,7 +151,8 @@ async fn locate(node: &Node, target: &Target) -> Result<Peer, TargetError> {
         && let Ok(addresses) = target.addresses().await
     {
         let shared = &node.0.started.shared;
-        let (local, network) = (shared.bound().gossip, &*shared.network);
+        let local = shared.bound().gossip;
+        let network = &*shared.network;
         let is_closed = |at| async move {
             network.carries_knock(local, at) && is_refused(network, local.ip(), at).await
         };
