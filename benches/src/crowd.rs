@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::codec::encode_into;
-use convoke_core::identity::{IdentityTag, Stated};
+use convoke_core::identity::IdentityTag;
 use convoke_core::message::{ClusterId, Contact, Failed, Message, Packet, Ping, Rumor, SeqNo};
 use convoke_core::{
     Class, Config, Engine, Fingerprint, Incarnation, Instant, Membership, Output, Profile, Start,
@@ -16,7 +16,7 @@ use crate::{life, profile};
 /// The cluster id of all fixtures.
 pub const CLUSTER: ClusterId = ClusterId(7);
 /// The identity in the packets that are only encoded and decoded.
-pub const IDENTITY: Stated = Stated::Identity(Some(IdentityTag(0x51c3_9e07)));
+pub const IDENTITY: Option<IdentityTag> = Some(IdentityTag(0x51c3_9e07));
 /// The number of pending updates in the engine that [`informed`] returns.
 pub const NEWS: u32 = 10;
 /// The engine sends its pending updates within this time.

@@ -8,16 +8,14 @@
 //!   message  kind u8 │ length varint u32 │ body
 //! ```
 //!
-//! - The identity has the form of a message. Its body is the sender's identity tag, or empty. Votes state
-//!   the identity themselves, and 0.1.11 sends none.
+//! - The identity has the form of a message. Its body is the sender's identity tag, or empty. Votes and
+//!   markers have none.
 //! - A body is the [postcard](https://postcard.jamesmunns.com/wire-format) encoding of the
 //!   message's payload.
 //! - Bytes after the last known field of a body are ignored, so later releases can append fields.
 //! - The decoder enforces every limit in this module, and rejects the whole packet if one is
 //!   exceeded. The encoder does not check them.
 //! - A length field never causes an allocation. Lists grow as their elements are decoded.
-//! - The header has no message count, so input that ends between two messages decodes as a shorter
-//!   packet. The transport must deliver whole packets.
 
 use std::sync::Arc;
 
@@ -27,7 +25,7 @@ use postcard::UnexpectedEnd;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::identity::{IdentityTag, Stated};
+use crate::identity::{IdentityTag, Side};
 use crate::marker::MarkerPacket;
 use crate::member::{Fingerprint, Profile, Standing, State};
 #[doc(hidden)]
@@ -44,11 +42,11 @@ pub const WIRE_VERSION: u8 = 1;
 /// Size of the packet header, in bytes.
 pub const HEADER_BYTES: usize = 1 + 4 + 8;
 /// Maximum size of the identity at the end of a packet, in bytes.
-pub(crate) const IDENTITY_BYTES_MAX: usize = 2 + 4;
+pub(crate) const IDENTITY_BYTES_MAX: usize = identity_bytes(Some(IdentityTag(0)));
 /// Maximum size of a packet, in bytes. Datagrams have the lower limit
 /// [`Config::datagram_bytes_max`](crate::Config::datagram_bytes_max).
 pub const PACKET_BYTES_MAX: usize = 1 << 20;
-/// Maximum number of messages in a packet, including those of unknown kinds.
+/// Maximum number of messages in a packet, including its identity and those of unknown kinds.
 #[doc(hidden)]
 pub const MESSAGES_MAX: usize = 1024;
 /// Maximum number of failure declarations in a [`Message::Verdicts`].
@@ -82,6 +80,9 @@ pub enum DecodeError {
         /// The version in the packet.
         theirs: u8,
     },
+    /// The packet states no identity, as those of releases before 0.2.0 do not.
+    #[error("the sender runs 0.1.11 or earlier: upgrade it to 0.2.0 first")]
+    OldRelease,
     /// There are more than [`MESSAGES_MAX`] messages.
     #[error("the packet has more than {MESSAGES_MAX} messages")]
     TooManyMessages,
@@ -121,38 +122,52 @@ pub fn encode_into(packet: &Packet, out: &mut Vec<u8>) {
         encode_message(message, out);
     }
     match packet.identity {
-        Stated::Nothing => {}
-        Stated::Identity(None) => out.extend_from_slice(&[kind::IDENTITY, 0]),
-        Stated::Identity(Some(tag)) => {
+        None => out.extend_from_slice(&[kind::IDENTITY, 0]),
+        Some(tag) => {
             let [a, b, c, d] = tag.0.to_le_bytes();
             out.extend_from_slice(&[kind::IDENTITY, 4, a, b, c, d]);
         }
     }
 }
 
-/// Decodes a packet, skipping messages of unknown kinds. Votes and markers are skipped too, so try
-/// [`decode_vote`] and [`decode_marker`] first.
+/// Decodes a gossip packet, skipping messages of unknown kinds. Try [`decode_vote`] and
+/// [`decode_marker`] first.
 ///
 /// # Errors
 /// If the bytes are malformed or exceed a limit: see [`DecodeError`].
 pub fn decode(bytes: &[u8]) -> Result<Packet, DecodeError> {
-    if bytes.len() > PACKET_BYTES_MAX {
-        return Err(DecodeError::TooLarge { bytes: bytes.len() });
+    let (cluster, fingerprint, mut rest) = take_header(bytes)?;
+    let mut messages = Messages::new();
+    let mut identity = None;
+    let mut invalid = None;
+    for _ in 0..MESSAGES_MAX {
+        let Some((kind, body)) = take_message(&mut rest)? else {
+            break;
+        };
+        if kind == kind::IDENTITY {
+            let tag = body.first_chunk().copied().map(u32::from_le_bytes);
+            identity = Some(tag.map(IdentityTag));
+        } else if invalid.is_none() {
+            match decode_body(kind, &mut Reader { rest: body }) {
+                Ok(message) => messages.extend(message),
+                // An old release is the better explanation, and shows only at the end.
+                Err(fault) => invalid = Some(fault.of(kind)),
+            }
+        }
     }
-    let (&version, rest) = bytes.split_first().ok_or(DecodeError::Header)?;
-    if version != WIRE_VERSION {
-        return Err(DecodeError::Version { theirs: version });
+    if !rest.is_empty() {
+        return Err(DecodeError::TooManyMessages);
     }
-    let (&tag, rest) = rest.split_first_chunk().ok_or(DecodeError::Header)?;
-    let (&fingerprint, rest) = rest.split_first_chunk().ok_or(DecodeError::Header)?;
-    let mut packet = Packet {
-        cluster: ClusterTag(u32::from_le_bytes(tag)),
-        identity: Stated::Nothing,
-        fingerprint: Fingerprint(u64::from_le_bytes(fingerprint)),
-        messages: Messages::new(),
-    };
-    decode_messages(rest, &mut packet)?;
-    Ok(packet)
+    let identity = identity.ok_or(DecodeError::OldRelease)?;
+    match invalid {
+        Some(error) => Err(error),
+        None => Ok(Packet {
+            cluster,
+            identity,
+            fingerprint,
+            messages,
+        }),
+    }
 }
 
 /// Encodes a voting packet. Its header carries no fingerprint.
@@ -181,14 +196,10 @@ pub fn encode_vote(packet: &VotePacket) -> Vec<u8> {
 /// # Errors
 /// If a voting packet is malformed or exceeds a limit.
 pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
-    let Some([kind::VOTE, rest @ ..]) = bytes.get(HEADER_BYTES..) else {
+    let Some((cluster, mut reader)) = take_sole_message(bytes, kind::VOTE)? else {
         return Ok(None);
     };
-    let cluster = decode(bytes)?.cluster;
-    let body = Reader { rest }.take::<&[u8]>();
-    let packet = body.and_then(|rest| {
-        let mut reader = Reader { rest };
-        let vote: Vote = reader.take()?;
+    let packet = reader.take().map(|vote: Vote| {
         // The fields after the vote are optional. The vote is accepted even if they are malformed.
         let disks = reader.take().ok();
         let (mut handover, rules, known): (Option<Handover>, Option<_>, _) = match disks {
@@ -201,7 +212,7 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
             handover.earlier = reader.take().ok();
         }
         let clock = rules.and_then(|_| reader.take().ok());
-        Ok(VotePacket {
+        VotePacket {
             cluster,
             vote,
             disks: disks.unwrap_or_default(),
@@ -209,7 +220,7 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Option<VotePacket>, DecodeError> {
             rules,
             clock,
             known,
-        })
+        }
     });
     packet.map(Some).map_err(|fault| fault.of(kind::VOTE))
 }
@@ -227,13 +238,10 @@ pub fn encode_marker(packet: &MarkerPacket) -> Vec<u8> {
 /// # Errors
 /// If a marker packet is malformed.
 pub fn decode_marker(bytes: &[u8]) -> Result<Option<MarkerPacket>, DecodeError> {
-    let Some([kind::MARKER, rest @ ..]) = bytes.get(HEADER_BYTES..) else {
+    let Some((cluster, mut reader)) = take_sole_message(bytes, kind::MARKER)? else {
         return Ok(None);
     };
-    let cluster = decode(bytes)?.cluster;
-    let body = Reader { rest }.take::<&[u8]>();
-    let marker = body.and_then(|rest| Reader { rest }.take());
-    let marker = marker.map_err(|fault| fault.of(kind::MARKER))?;
+    let marker = reader.take().map_err(|fault| fault.of(kind::MARKER))?;
     Ok(Some(MarkerPacket { cluster, marker }))
 }
 
@@ -241,6 +249,11 @@ fn put_header(cluster: ClusterTag, fingerprint: Fingerprint, out: &mut Vec<u8>) 
     out.push(WIRE_VERSION);
     out.extend_from_slice(&cluster.0.to_le_bytes());
     out.extend_from_slice(&fingerprint.0.to_le_bytes());
+}
+
+/// Encoded size of a packet's identity, in bytes.
+pub(crate) const fn identity_bytes(identity: Option<IdentityTag>) -> usize {
+    if identity.is_some() { 2 + 4 } else { 2 }
 }
 
 /// Encoded size of a message in bytes, including its kind and length.
@@ -259,7 +272,7 @@ pub fn message_bytes(message: &Message) -> usize {
         Message::Summaries(summaries) => size(summaries),
         Message::Records(rumors) => size(rumors),
         Message::Want(ids) => size(ids),
-        Message::WrongCluster(process) => process.as_ref().map_or(0, size),
+        Message::WrongCluster(process) => size(process),
         Message::Verdicts(verdicts) => size(verdicts),
         Message::Refutations(refutations) => size(refutations),
     };
@@ -306,8 +319,7 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
         Message::Want(ids) => put(kind::WANT, ids, out),
         Message::Verdicts(verdicts) => put(kind::VERDICTS, verdicts, out),
         Message::Refutations(refutations) => put(kind::REFUTATIONS, refutations, out),
-        Message::WrongCluster(Some(process)) => put(kind::WRONG_CLUSTER, process, out),
-        Message::WrongCluster(None) => out.extend_from_slice(&[kind::WRONG_CLUSTER, 0]),
+        Message::WrongCluster(process) => put(kind::WRONG_CLUSTER, process, out),
     }
 }
 
@@ -338,32 +350,48 @@ fn varint(length: usize) -> ([u8; 5], usize) {
     (digits, used)
 }
 
-fn decode_messages(mut rest: &[u8], packet: &mut Packet) -> Result<(), DecodeError> {
-    let mut count = 0;
-    while let Some((&kind, after)) = rest.split_first() {
-        count += 1;
-        if count > MESSAGES_MAX {
-            return Err(DecodeError::TooManyMessages);
-        }
-        let truncated = DecodeError::Truncated { kind };
-        let (length, after) = match postcard::take_from_bytes::<u32>(after) {
-            Ok((length, after)) => (length as usize, after),
-            Err(Decode(Pop(UnexpectedEnd))) => return Err(truncated),
-            Err(_) => return Err(DecodeError::Malformed { kind }),
-        };
-        let (body, after) = after.split_at_checked(length).ok_or(truncated)?;
-        rest = after;
-        if kind == kind::IDENTITY {
-            let tag = body
-                .first_chunk()
-                .map(|&it| IdentityTag(u32::from_le_bytes(it)));
-            packet.identity = Stated::Identity(tag);
-        } else {
-            let message = decode_body(kind, &mut Reader { rest: body });
-            packet.messages.extend(message.map_err(|f| f.of(kind))?);
-        }
+/// Returns the header's fields, and the bytes after it.
+fn take_header(bytes: &[u8]) -> Result<(ClusterTag, Fingerprint, &[u8]), DecodeError> {
+    if bytes.len() > PACKET_BYTES_MAX {
+        return Err(DecodeError::TooLarge { bytes: bytes.len() });
     }
-    Ok(())
+    let (&version, rest) = bytes.split_first().ok_or(DecodeError::Header)?;
+    if version != WIRE_VERSION {
+        return Err(DecodeError::Version { theirs: version });
+    }
+    let (&tag, rest) = rest.split_first_chunk().ok_or(DecodeError::Header)?;
+    let (&fingerprint, rest) = rest.split_first_chunk().ok_or(DecodeError::Header)?;
+    let cluster = ClusterTag(u32::from_le_bytes(tag));
+    Ok((cluster, Fingerprint(u64::from_le_bytes(fingerprint)), rest))
+}
+
+/// Takes the kind and the body of the next message, if there is one.
+#[inline]
+fn take_message<'a>(rest: &mut &'a [u8]) -> Result<Option<(u8, &'a [u8])>, DecodeError> {
+    let Some((&kind, after)) = rest.split_first() else {
+        return Ok(None);
+    };
+    let truncated = DecodeError::Truncated { kind };
+    let (length, after) = match postcard::take_from_bytes::<u32>(after) {
+        Ok((length, after)) => (length as usize, after),
+        Err(Decode(Pop(UnexpectedEnd))) => return Err(truncated),
+        Err(_) => return Err(DecodeError::Malformed { kind }),
+    };
+    let (body, after) = after.split_at_checked(length).ok_or(truncated)?;
+    *rest = after;
+    Ok(Some((kind, body)))
+}
+
+/// The cluster of a packet that begins with a message of this kind, and that message's body.
+fn take_sole_message(
+    bytes: &[u8],
+    kind: u8,
+) -> Result<Option<(ClusterTag, Reader<'_>)>, DecodeError> {
+    if bytes.get(HEADER_BYTES) != Some(&kind) {
+        return Ok(None);
+    }
+    let (cluster, _, mut rest) = take_header(bytes)?;
+    Ok(take_message(&mut rest)?.map(|(_, rest)| (cluster, Reader { rest })))
 }
 
 /// Decodes a message body. Returns `None` for a kind that this version does not know.
@@ -386,7 +414,7 @@ fn decode_body(kind: u8, body: &mut Reader<'_>) -> Result<Option<Message>, Fault
         kind::SUMMARIES => Message::Summaries(body.summaries()?),
         kind::RECORDS => Message::Records(body.list(RECORDS_MAX, Reader::rumor)?),
         kind::WANT => Message::Want(body.list(WANT_MAX, Reader::take)?),
-        kind::WRONG_CLUSTER => Message::WrongCluster(body.take().ok()),
+        kind::WRONG_CLUSTER => Message::WrongCluster(body.take()?),
         kind::VERDICTS => Message::Verdicts(body.list(VERDICTS_MAX, Reader::take)?),
         kind::REFUTATIONS => Message::Refutations(body.refutations()?),
         _ => return Ok(None),
@@ -469,8 +497,7 @@ impl<'a> Reader<'a> {
     }
 
     fn join_request(&mut self) -> Result<JoinRequest, Fault> {
-        let mut request: JoinRequest = self.take()?;
-        request.side = self.take().unwrap_or(None);
+        let request: JoinRequest = self.take()?;
         rule(
             request.profile.is_within_bounds(),
             "a profile's tags or version are too long",
@@ -488,7 +515,7 @@ impl<'a> Reader<'a> {
             size: self.take()?,
             quorum: self.take()?,
             members: self.list(GRANTED_MEMBERS_MAX, Self::profile)?,
-            side: self.take().unwrap_or(None),
+            side: self.take::<Option<Side>>()?.ok_or(Fault::Malformed)?,
         })
     }
 

@@ -5,7 +5,8 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::member::Instance;
 
@@ -17,17 +18,6 @@ pub struct Identity(pub(crate) Instance);
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdentityTag(#[serde(with = "postcard::fixint::le")] pub u32);
-
-/// What a packet states about the identity of its sender.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Stated {
-    /// The sender runs 0.1.11.
-    #[default]
-    Nothing,
-    /// Its identity, if it has one.
-    Identity(Option<IdentityTag>),
-}
 
 /// What a join request or a grant says about the side of its sender.
 #[doc(hidden)]
@@ -75,5 +65,14 @@ impl Side {
     /// Whether it is an unbound cluster of one that votes.
     pub(crate) fn is_singleton(self) -> bool {
         matches!(self.rank, Rank::Singleton | Rank::Standalone) && self.founded.is_some()
+    }
+
+    /// On the wire, a side has the form of an `Option` that is never `None`.
+    pub(crate) fn serialize_as_some<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.serialize_some(self)
+    }
+
+    pub(crate) fn deserialize_some<'de, D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        Option::deserialize(input)?.ok_or_else(|| D::Error::missing_field("side"))
     }
 }

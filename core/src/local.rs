@@ -5,21 +5,15 @@
 //! 1. Its incarnation only grows, and nothing but the local node raises it.
 //! 2. A leaving node stays leaving until it stops or withdraws to a cluster of its own.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
-use crate::identity::{Identity, IdentityTag, Side, Stated};
+use crate::identity::{Identity, IdentityTag, Side};
 use crate::member::{Admission, Fingerprint, Incarnation, Instance, Life, Profile};
 use crate::membership::Membership;
 use crate::message::Target;
 use crate::message::{ClusterId, Messages, Packet, Rumor};
 use crate::name::NodeId;
 use crate::time::Instant;
-
-/// How long the identity that a node of 0.1.11 has shown is believed, and of how many such nodes.
-const SHOWN_FOR: Duration = Duration::from_secs(60);
-const SHOWN_MAX: usize = 64;
 
 /// What the local node counts quorum against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,8 +48,6 @@ pub(crate) struct LocalNode {
     carried_until: Instant,
     /// The side that the node has entered, while its voter set is on its way, and until when at most.
     borrowed: Option<(Side, Instant)>,
-    /// The nodes of 0.1.11 that have shown the local identity, and when.
-    shown: BTreeMap<NodeId, Instant>,
     /// Whether an earlier process got its admission.
     has_stored_admission: bool,
     /// Whether the cluster ID is the one that new nodes derive from the cluster name.
@@ -80,7 +72,6 @@ impl LocalNode {
             new_until: Instant::ORIGIN,
             carried_until: Instant::ORIGIN,
             borrowed: None,
-            shown: BTreeMap::new(),
         }
     }
 
@@ -163,7 +154,7 @@ impl LocalNode {
     pub(crate) fn packet(&self, fingerprint: Fingerprint, messages: Messages) -> Packet {
         Packet {
             cluster: self.cluster.tag(),
-            identity: Stated::Identity(self.identity_tag()),
+            identity: self.identity_tag(),
             fingerprint,
             messages,
         }
@@ -218,23 +209,7 @@ impl LocalNode {
         }
     }
 
-    pub(crate) fn on_identity_answer(
-        &mut self,
-        now: Instant,
-        from: NodeId,
-        theirs: Option<Identity>,
-    ) {
-        if theirs.is_some() && theirs == self.identity() && self.shown.len() < SHOWN_MAX {
-            self.shown.insert(from, now);
-        }
-    }
-
-    pub(crate) fn has_shown_identity(&self, id: NodeId) -> bool {
-        self.shown.contains_key(&id)
-    }
-
     pub(crate) fn sweep(&mut self, now: Instant) {
-        self.shown.retain(|_, at| now.since(*at) < SHOWN_FOR);
         self.borrowed.take_if(|(_, until)| *until <= now);
     }
 
@@ -327,7 +302,6 @@ impl LocalNode {
     fn move_to(&mut self, cluster: ClusterId, admission: Admission, floor: Incarnation) {
         self.cluster = cluster;
         self.has_stored_admission = false;
-        self.shown.clear();
         self.has_derived_id = cluster == ClusterId::from_name(&self.cluster_name);
         (self.borrowed, self.carried_until) = (None, Instant::ORIGIN);
         // Voting sets it again at once, but the packets that it sends meanwhile must not state the old one.

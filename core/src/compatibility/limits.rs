@@ -63,10 +63,10 @@ fn a_name_has_at_most_64_bytes_before_a_host_of_253() {
 }
 
 #[test]
-fn a_packet_has_at_most_1024_messages() {
-    let error = |n| decode(&encode(&packet(vec![Message::WrongCluster(None); n]))).err();
-    assert_eq!(error(1024), None);
-    assert_eq!(error(1025), Some(DecodeError::TooManyMessages));
+fn a_packet_has_at_most_1024_messages_with_its_identity() {
+    let error = |n| decode(&encode(&packet(vec![Message::WrongCluster(PROCESS); n]))).err();
+    assert_eq!(error(1023), None);
+    assert_eq!(error(1024), Some(DecodeError::TooManyMessages));
 }
 
 #[test]

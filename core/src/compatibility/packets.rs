@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use super::golden::{assert_golden, golden};
 use super::samples::{messages, packet};
-use crate::codec::{HEADER_BYTES, decode, decode_marker, encode, encode_marker};
+use crate::codec::{
+    DecodeError, HEADER_BYTES, IDENTITY_BYTES_MAX, decode, decode_marker, encode, encode_marker,
+};
 use crate::marker::{Marker, MarkerPacket};
-use crate::message::ClusterTag;
+use crate::message::{ClusterTag, Packet};
 
 #[test]
 fn messages_encode_to_the_released_bytes() {
@@ -28,13 +30,38 @@ fn released_bytes_of_all_16_kinds_decode() {
 
 #[test]
 fn messages_are_concatenated_after_one_header() {
-    let mut bytes = golden("ping")[..HEADER_BYTES].to_vec();
+    let mut bytes = encode(&packet([]));
     for (name, _) in messages() {
+        bytes.truncate(bytes.len() - IDENTITY_BYTES_MAX);
         bytes.extend(&golden(name)[HEADER_BYTES..]);
     }
     let all = packet(messages().into_iter().map(|(_, message)| message));
     assert_eq!(encode(&all), bytes);
     assert_eq!(decode(&bytes), Ok(all));
+}
+
+#[test]
+fn a_cluster_that_has_not_voted_states_an_empty_identity() {
+    let packet = Packet {
+        identity: None,
+        ..packet([])
+    };
+    assert_golden("identity.empty", &encode(&packet));
+    assert_eq!(decode(&golden("identity.empty")), Ok(packet));
+}
+
+/// The join messages of such a release also lack the side, which must not hide the cause.
+#[test]
+fn a_packet_without_an_identity_is_refused_with_the_upgrade_step() {
+    for name in ["old.ping", "old.join", "old.wrong_cluster"] {
+        assert_eq!(
+            decode(&golden(name)),
+            Err(DecodeError::OldRelease),
+            "{name}"
+        );
+    }
+    let message = DecodeError::OldRelease.to_string();
+    assert!(message.ends_with("upgrade it to 0.2.0 first"), "{message}");
 }
 
 #[test]
@@ -46,7 +73,7 @@ fn an_unknown_kind_is_skipped() {
 }
 
 #[test]
-fn a_marker_matches_release_0_1_3() {
+fn a_marker_has_the_released_bytes() {
     let packet = MarkerPacket {
         cluster: ClusterTag(0xc1c2_c3c4),
         marker: Marker {

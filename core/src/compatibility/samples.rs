@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use crate::identity::{IdentityTag, Rank, Side};
 use crate::member::Standing;
 use crate::message::*;
 use crate::{Admission, Fingerprint, Incarnation, Instance, Life, NodeId, Profile};
@@ -43,6 +44,15 @@ pub(super) const REFUTATION: Refutation = Refutation {
     digest: 0x7677_7879,
 };
 
+const IDENTITY: IdentityTag = IdentityTag(0xd1d2_d3d4);
+pub(super) const PROCESS: Instance = Instance(0xe1e2_e3e4_e5e6_e7e8);
+const SIDE: Side = Side {
+    rank: Rank::Bound,
+    identity: Some(IDENTITY),
+    founded: Some(Instance(0xa1a2_a3a4_a5a6_a7a8)),
+    weight: 70_009,
+};
+
 type Samples<T> = Vec<(&'static str, T)>;
 
 pub(super) fn messages() -> Samples<Message> {
@@ -59,7 +69,7 @@ pub(super) fn messages() -> Samples<Message> {
 pub(super) fn packet(messages: impl IntoIterator<Item = Message>) -> Packet {
     Packet {
         cluster: ClusterTag(0xc1c2_c3c4),
-        identity: Default::default(),
+        identity: Some(IDENTITY),
         fingerprint: Fingerprint(0xf1f2_f3f4_f5f6_f7f8),
         messages: messages.into_iter().collect(),
     }
@@ -102,8 +112,12 @@ pub(crate) fn failed(doubtful: bool, refused: bool, heard: bool) -> Failed {
 }
 
 pub(super) fn join_request(intent: Intent, cluster_name: &str) -> Message {
+    join_request_from(SIDE, intent, cluster_name)
+}
+
+fn join_request_from(side: Side, intent: Intent, cluster_name: &str) -> Message {
     Message::JoinRequest(Box::new(JoinRequest {
-        side: None,
+        side,
         seq: SEQ,
         intent,
         cluster_name: cluster_name.into(),
@@ -116,7 +130,7 @@ pub(super) fn join_request(intent: Intent, cluster_name: &str) -> Message {
 
 pub(super) fn granted(members: Vec<Arc<Profile>>) -> Message {
     Message::JoinGranted(Box::new(JoinGranted {
-        side: None,
+        side: SIDE,
         seq: SEQ,
         cluster: CLUSTER,
         admission: LATER_LIFE.admission,
@@ -199,12 +213,23 @@ fn probes() -> Samples<Message> {
 
 fn joins() -> Samples<Message> {
     let members = vec![profile().into(), ipv6_profile().into()];
+    let ranked = |rank| {
+        let side = Side {
+            rank,
+            ..Side::default()
+        };
+        join_request_from(side, Intent::Discovered, "prod")
+    };
     vec![
+        ("join.new", ranked(Rank::New)),
+        ("join.singleton", ranked(Rank::Singleton)),
+        ("join.standalone", ranked(Rank::Standalone)),
+        ("join.young", ranked(Rank::Young)),
         ("join.explicit", join_request(Intent::Explicit, "prod")),
         ("join.discovered", join_request(Intent::Discovered, "prod")),
         ("join.return", join_request(Intent::Return, "prod")),
         ("join_granted", granted(members)),
-        ("wrong_cluster", Message::WrongCluster(None)),
+        ("wrong_cluster", Message::WrongCluster(PROCESS)),
     ]
 }
 
@@ -266,5 +291,6 @@ fn refusals() -> Samples<Refusal> {
         ("refused.full", Refusal::Full { members_max }),
         ("refused.withdrawn", Refusal::Withdrawn),
         ("refused.down", Refusal::Down),
+        ("refused.old_release", Refusal::OldRelease),
     ]
 }

@@ -214,7 +214,7 @@ impl Context<'_> {
             size: claim.weight(),
             admitted: self.local.was_member(self.now),
             profile: self.local.profile().clone(),
-            side: Some(side::own(self)),
+            side: side::own(self),
         }));
         self.transmit(target, Class::Reliable, [request]);
         seq

@@ -82,8 +82,7 @@ pub(crate) fn is_known(cx: &Context<'_>, id: NodeId) -> bool {
     id != cx.me
         && (roster.member(id).is_some()
             || roster.acquaintance(id).is_some()
-            || roster.tombstone(id).is_some()
-            || cx.local.has_shown_identity(id))
+            || roster.tombstone(id).is_some())
 }
 
 /// Whether a side is the local cluster. `None` if one of the two has no identity that would settle it.

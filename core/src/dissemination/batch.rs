@@ -88,7 +88,7 @@ mod tests {
 
     use super::*;
     use crate::codec::{decode, encode};
-    use crate::identity::{IdentityTag, Stated};
+    use crate::identity::IdentityTag;
     use crate::member::{Admission, Fingerprint, Incarnation, Life, Profile};
     use crate::members::fixtures::profile;
     use crate::message::compact::version_tag;
@@ -178,7 +178,7 @@ mod tests {
             assert_eq!(count.count(), RUMORS_MAX);
             let packet = Packet {
                 cluster: ClusterTag(1),
-                identity: Stated::Identity(Some(IdentityTag(3))),
+                identity: Some(IdentityTag(3)),
                 fingerprint: Fingerprint(2),
                 messages: batch.into_messages().into(),
             };

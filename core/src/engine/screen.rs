@@ -22,7 +22,7 @@
 //! [`Engine::handle_vote`] screens the packets of voting.
 
 use super::Engine;
-use crate::identity::Stated;
+use crate::identity::IdentityTag;
 use crate::member::{Admission, Life, Standing, State};
 use crate::message::{ClusterTag, Contact, Failed, Message, Packet, Rumor};
 use crate::output::Class;
@@ -186,19 +186,19 @@ impl Engine {
         now: Instant,
         from: &Contact,
         cluster: ClusterTag,
-        identity: Stated,
+        identity: Option<IdentityTag>,
     ) {
         self.shared.stats.foreign_packets += 1;
         let local = &self.shared.local;
         let has_same_id = cluster == local.cluster().tag();
         // A node without an identity may be about to get that of the other.
-        let is_from_cluster = matches!(identity, Stated::Identity(Some(_)));
+        let is_from_cluster = identity.is_some();
         let have_identities = local.identity_tag().is_some() && is_from_cluster;
         // Members that still list the host's previous process do not dial a new node as their seed.
         let may_be_drawn = (has_same_id && (have_identities || local.identity_tag().is_none()))
             || (is_from_cluster && local.is_forming());
         if !has_same_id || have_identities {
-            let answer = Message::WrongCluster(Some(local.profile().instance));
+            let answer = Message::WrongCluster(local.profile().instance);
             self.notify(now, from, Class::Datagram, answer);
         }
         if may_be_drawn {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::Applicant;
 use crate::context::{Context, Timer};
 use crate::member::Incarnation;
-use crate::message::{Claim, Contact, Intent, JoinGranted, Refusal, SeqNo};
+use crate::message::{Contact, Intent, JoinGranted, Refusal, SeqNo};
 use crate::name::{NodeId, NodeName};
 use crate::output::{JoinError, Target};
 use crate::time::Instant;
@@ -231,8 +231,7 @@ impl Joining {
 
     /// Makes the target ask this node for admission.
     pub(super) fn invite(&mut self, cx: &mut Context<'_>, target: NodeId) {
-        let claim = Claim::Invitation(cx.size_on_wire());
-        self.seq = cx.request_join_as(self.target.clone(), Intent::Discovered, claim);
+        self.seq = cx.request_join(self.target.clone(), Intent::Discovered);
         self.awaited = Some(target);
         self.reversal = Reversal::Invited;
     }

@@ -32,7 +32,7 @@ fn joining() -> (Fixture, Lifecycle, SeqNo) {
 
 fn request(n: u8) -> JoinRequest {
     JoinRequest {
-        side: None,
+        side: Default::default(),
         seq: SeqNo(1),
         intent: Intent::Explicit,
         cluster_name: "test".into(),
@@ -45,7 +45,7 @@ fn request(n: u8) -> JoinRequest {
 
 fn granted(seq: SeqNo) -> JoinGranted {
     JoinGranted {
-        side: None,
+        side: Default::default(),
         seq,
         cluster: ClusterId(9),
         admission: Admission(1),
@@ -106,10 +106,9 @@ fn a_join_blocks_other_commands_until_it_times_out() {
 fn only_an_accepted_command_ends_an_automatic_catch_up() {
     let (mut node, mut lifecycle) = (Fixture::new(2), idle());
     let grant = Grant {
-        side: Default::default(),
         keys: Keys::Kept,
         message: JoinGranted {
-            side: None,
+            side: Default::default(),
             seq: SeqNo(1),
             cluster: CLUSTER,
             admission: Admission(1),

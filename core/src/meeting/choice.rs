@@ -25,7 +25,7 @@ pub(super) struct Choice {
 
 impl Choice {
     pub(super) fn offer(&mut self, now: Instant, grant: &Grant) {
-        let offered = grant.side.precedence(grant.message.cluster);
+        let offered = grant.message.side.precedence(grant.message.cluster);
         let (_, best, seed) = (self.best).get_or_insert_with(|| (now, offered, grant.seed.clone()));
         if offered > *best {
             (*best, *seed) = (offered, grant.seed.clone());

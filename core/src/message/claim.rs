@@ -11,8 +11,6 @@ pub(crate) enum Claim {
     Entered,
     /// It has this many live members.
     Members(u32),
-    /// It stays, and makes a side of up to this many members ask for admission instead.
-    Invitation(u32),
 }
 
 impl Claim {
@@ -21,7 +19,6 @@ impl Claim {
             Self::New => 0,
             Self::Entered => 1,
             Self::Members(members) => members,
-            Self::Invitation(members) => members.max(Self::Entered.weight()).saturating_add(1),
         }
     }
 }
@@ -33,6 +30,5 @@ mod tests {
     #[test]
     fn claims_have_the_released_weights() {
         assert_eq!([New, Entered, Members(9)].map(Claim::weight), [0, 1, 9]);
-        assert_eq!([0, 1, 9].map(Invitation).map(Claim::weight), [2, 2, 10]);
     }
 }

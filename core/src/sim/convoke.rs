@@ -12,7 +12,6 @@ use super::world::World;
 use crate::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
 use crate::config::Config;
 use crate::engine::{Acquaintance, Departure, Engine, Start};
-use crate::identity::Stated;
 use crate::member::{Admission, Incarnation, Life, Profile, Standing, State};
 use crate::members::Roster;
 use crate::message::{ClusterId, Contact, Message, Packet, Rumor};
@@ -232,11 +231,7 @@ impl Protocol for Engine {
     }
 
     fn packet_bytes(packet: &Packet) -> usize {
-        let identity = match packet.identity {
-            Stated::Nothing => 0,
-            Stated::Identity(None) => message_bytes(&Message::WrongCluster(None)),
-            Stated::Identity(Some(_)) => codec::IDENTITY_BYTES_MAX,
-        };
+        let identity = codec::identity_bytes(packet.identity);
         HEADER_BYTES + packet.messages.iter().map(message_bytes).sum::<usize>() + identity
     }
 

@@ -31,7 +31,7 @@ pub(super) struct Voter {
 /// Identifies a voter set. Nodes adopt the greatest version they hear of.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct Version {
-    /// Raised when voting is suspended for data without a voter set. 0.1.11 also raises it in a vote.
+    /// Raised when voting is suspended for data without a voter set. A stored proposal may also raise it.
     pub(super) generation: u32,
     /// When the first set of this history was formed. `None`: the node has no set.
     pub(super) founded: Option<Instance>,

@@ -4,20 +4,23 @@ use convoke_core::codec::{
     DecodeError, HEADER_BYTES, MESSAGES_MAX, PACKET_BYTES_MAX, decode, encode, encode_into,
     message_bytes,
 };
-use convoke_core::identity::{IdentityTag, Stated};
+use convoke_core::identity::IdentityTag;
 use convoke_core::member::Standing;
 use convoke_core::message::{
-    Ack, ClusterTag, Intent, JoinRequest, Message, Packet, Ping, Range, Rumor, SeqNo, Summaries,
+    Ack, ClusterTag, Intent, JoinRequest, Message, Nack, Packet, Ping, Range, Rumor, SeqNo,
+    Summaries,
 };
-use convoke_core::{Admission, ClusterId, Fingerprint, Incarnation, Life, NodeId};
+use convoke_core::{Admission, ClusterId, Fingerprint, Incarnation, Instance, Life, NodeId};
 use proptest::prelude::*;
 
 use crate::messages::{any_message, profile};
 
+const EMPTY_IDENTITY: [u8; 2] = [19, 0];
+
 fn packet(messages: Vec<Message>) -> Packet {
     Packet {
         cluster: ClusterTag(7),
-        identity: Stated::Nothing,
+        identity: None,
         fingerprint: Fingerprint(9),
         messages: messages.into(),
     }
@@ -25,22 +28,14 @@ fn packet(messages: Vec<Message>) -> Packet {
 
 /// The bytes of a packet with one message of this kind and body.
 fn raw(kind: u8, body: &[u8]) -> Vec<u8> {
-    let mut bytes = encode(&packet(Vec::new()));
+    let mut bytes = encode(&packet(Vec::new()))[..HEADER_BYTES].to_vec();
     bytes.push(kind);
     bytes.extend(postcard::to_vec(&body.len()).expect("a length is always encoded"));
     bytes.extend_from_slice(body);
-    bytes
-}
-
-/// The offset of each message in a packet, and the offset of the packet's end.
-fn boundaries(packet: &Packet) -> Vec<usize> {
-    let mut at = HEADER_BYTES;
-    let mut all = vec![at];
-    for message in &packet.messages {
-        at += message_bytes(message);
-        all.push(at);
+    if kind != EMPTY_IDENTITY[0] {
+        bytes.extend(EMPTY_IDENTITY);
     }
-    all
+    bytes
 }
 
 /// Packets of up to six messages.
@@ -48,7 +43,7 @@ fn any_packet() -> impl Strategy<Value = Packet> {
     let messages = prop::collection::vec(any_message(), 0..6);
     (any::<u32>(), any::<u64>(), messages).prop_map(|(tag, fingerprint, messages)| Packet {
         cluster: ClusterTag(tag),
-        identity: Stated::Nothing,
+        identity: None,
         fingerprint: Fingerprint(fingerprint),
         messages: messages.into(),
     })
@@ -58,7 +53,7 @@ fn any_packet() -> impl Strategy<Value = Packet> {
 fn the_identity_ends_a_packet_in_the_form_of_a_message() {
     for (tag, body) in [(None, &[][..]), (Some(0x0403_0201), &[1, 2, 3, 4])] {
         let stated = Packet {
-            identity: Stated::Identity(tag.map(IdentityTag)),
+            identity: tag.map(IdentityTag),
             ..packet(Vec::new())
         };
         assert_eq!(encode(&stated), raw(19, body));
@@ -68,8 +63,8 @@ fn the_identity_ends_a_packet_in_the_form_of_a_message() {
 
 proptest! {
     #[test]
-    fn what_is_encoded_decodes_to_the_same(mut packet in any_packet(), tag: Option<Option<u32>>) {
-        packet.identity = tag.map_or(Stated::Nothing, |tag| Stated::Identity(tag.map(IdentityTag)));
+    fn what_is_encoded_decodes_to_the_same(mut packet in any_packet(), tag: Option<u32>) {
+        packet.identity = tag.map(IdentityTag);
         let bytes = encode(&packet);
         prop_assert_eq!(decode(&bytes), Ok(packet));
     }
@@ -77,7 +72,7 @@ proptest! {
     #[test]
     fn message_bytes_equals_the_encoded_length(message in any_message()) {
         let bytes = encode(&packet(vec![message.clone()]));
-        prop_assert_eq!(bytes.len(), HEADER_BYTES + message_bytes(&message));
+        prop_assert_eq!(bytes.len(), HEADER_BYTES + message_bytes(&message) + EMPTY_IDENTITY.len());
     }
 
     #[test]
@@ -89,17 +84,10 @@ proptest! {
     }
 
     #[test]
-    fn a_packet_cut_short_is_refused_unless_cut_between_messages(packet in any_packet()) {
+    fn a_packet_cut_short_is_refused(packet in any_packet()) {
         let bytes = encode(&packet);
-        let boundaries = boundaries(&packet);
         for end in 0..bytes.len() {
-            let decoded = decode(&bytes[..end]);
-            match boundaries.iter().position(|&at| at == end) {
-                Some(messages) => {
-                    prop_assert_eq!(&decoded.unwrap().messages[..], &packet.messages[..messages]);
-                }
-                None => prop_assert!(decoded.is_err(), "cut at {}", end),
-            }
+            prop_assert!(decode(&bytes[..end]).is_err(), "cut at {}", end);
         }
     }
 
@@ -132,15 +120,16 @@ proptest! {
     fn unknown_kinds_are_skipped(packet in any_packet(), body in prop::collection::vec(any::<u8>(), 0..300)) {
         let mut bytes = encode(&packet);
         bytes.extend_from_slice(&raw(99, &body)[HEADER_BYTES..]);
-        bytes.extend_from_slice(&raw(14, &[])[HEADER_BYTES..]);
+        bytes.extend_from_slice(&raw(4, &[7])[HEADER_BYTES..]);
         let mut expected = packet;
-        expected.messages.push(Message::WrongCluster(None));
+        expected.messages.push(Message::Nack(Nack { seq: SeqNo(7) }));
         prop_assert_eq!(decode(&bytes), Ok(expected));
     }
 
     #[test]
     fn fields_that_a_later_version_appends_are_ignored(message in any_message(), more in any::<[u8; 5]>()) {
         let known = encode(&packet(vec![message.clone()]));
+        let known = known.strip_suffix(&EMPTY_IDENTITY).unwrap();
         let kind = known[HEADER_BYTES];
         let body_bytes = postcard::take_from_bytes::<usize>(&known[HEADER_BYTES + 1..]).unwrap().0;
         let mut body = known[known.len() - body_bytes..].to_vec();
@@ -165,8 +154,8 @@ fn a_ping_and_an_ack_have_these_sizes() {
         turn: 1000,
     });
     assert_eq!(HEADER_BYTES, 13);
-    assert_eq!(encode(&packet(vec![ping])).len(), 25);
-    assert_eq!(encode(&packet(vec![ack])).len(), 25);
+    assert_eq!(encode(&packet(vec![ping])).len(), 25 + EMPTY_IDENTITY.len());
+    assert_eq!(encode(&packet(vec![ack])).len(), 25 + EMPTY_IDENTITY.len());
 }
 
 #[test]
@@ -198,7 +187,10 @@ fn no_bytes_and_half_a_header_are_refused() {
 
 #[test]
 fn a_packet_over_the_limit_is_refused_unread() {
-    let mut bytes = raw(99, &vec![0; PACKET_BYTES_MAX - HEADER_BYTES - 4]);
+    let mut bytes = raw(
+        99,
+        &vec![0; PACKET_BYTES_MAX - HEADER_BYTES - 4 - EMPTY_IDENTITY.len()],
+    );
     assert_eq!(bytes.len(), PACKET_BYTES_MAX);
     assert_eq!(decode(&bytes), Ok(packet(Vec::new())));
     bytes.push(0);
@@ -212,8 +204,10 @@ fn a_packet_over_the_limit_is_refused_unread() {
 
 #[test]
 fn unknown_messages_count_towards_the_limit() {
-    let mut bytes = encode(&packet(vec![Message::WrongCluster(None); MESSAGES_MAX]));
-    assert_eq!(decode(&bytes).unwrap().messages.len(), MESSAGES_MAX);
+    // The identity counts too.
+    let messages = vec![Message::WrongCluster(Instance::new(1, 1)); MESSAGES_MAX - 1];
+    let mut bytes = encode(&packet(messages));
+    assert_eq!(decode(&bytes).unwrap().messages.len(), MESSAGES_MAX - 1);
     bytes.extend_from_slice(&[99, 0]);
     assert_eq!(decode(&bytes), Err(DecodeError::TooManyMessages));
 }
@@ -260,7 +254,7 @@ fn profiles_over_their_bounds_are_refused_wherever_they_are() {
     let large = std::sync::Arc::new(large);
     let failed = Standing::failed(large.life);
     let joining = JoinRequest {
-        side: None,
+        side: Default::default(),
         seq: SeqNo(1),
         intent: Intent::Explicit,
         cluster_name: "convoke".into(),

@@ -71,7 +71,7 @@ fn the_formats_are_pinned() {
     assert_eq!(
         found,
         (9, 15_436_676_590_461_514_289, 7_131_152_284_013_030_262),
-        "release 0.1.11 writes these bytes"
+        "the previous release writes these bytes"
     );
 }
 

@@ -46,9 +46,8 @@ fn the_summary_names_who_is_missing_slow_or_no_member() {
     let strangers = ["stranger@10.0.0.9".parse().unwrap()];
     let summary = query(&mut cluster, "work", &strangers);
     let name = |node: usize| cluster.nodes[node].name.clone();
-    assert_eq!(summary.missing, [name(3), name(7)]);
+    assert_eq!(summary.missing, [name(3), name(7), strangers[0].clone()]);
     assert_eq!(summary.unfinished, [name(4)]);
-    assert_eq!(summary.unsupported, strangers);
     assert_eq!((summary.answered, summary.failed), (0, 2));
 }
 

@@ -4,7 +4,7 @@ use crate::context::Context;
 use crate::formation::Formation;
 use crate::lifecycle::admit::{Applicant, Conditions};
 use crate::lifecycle::{Lifecycle, Phase};
-use crate::meeting::{self, released};
+use crate::meeting;
 use crate::message::{Contact, Intent, JoinRequest, Refusal};
 use crate::name::NodeId;
 
@@ -22,7 +22,10 @@ impl Lifecycle {
             cx.stats.unbelieved += 1;
             return None;
         }
-        let applicant = Applicant::new(cx, from.clone(), request);
+        let applicant = Applicant {
+            contact: from.clone(),
+            request,
+        };
         let applicant = self.screen(cx, formation, applicant, closed)?;
         if applicant.has_lost_its_way(cx) {
             return Some(applicant);
@@ -82,13 +85,10 @@ impl Lifecycle {
             }
             Phase::PreparingJoin(_) | Phase::PreparingLeave | Phase::Leaving(_) => (true, false),
         };
-        let joins_instead = request.intent == Intent::Discovered
-            && meeting::yields_to(cx, contact, request, applicant.side);
+        let joins_instead =
+            request.intent == Intent::Discovered && meeting::yields_to(cx, contact, request);
         let yields = match request.intent {
-            Intent::Discovered => {
-                joins_instead
-                    || released::would_merge(request, applicant.side, applicant.is_foreign(cx))
-            }
+            Intent::Discovered => joins_instead,
             Intent::Explicit => yields,
             Intent::Return => false,
         };

@@ -4,7 +4,7 @@ use crate::context::{Context, Timer};
 use crate::formation::is_member;
 use crate::lifecycle::join::Joining;
 use crate::lifecycle::{Lifecycle, Phase, stays_apart};
-use crate::meeting::{Grant, released};
+use crate::meeting::Grant;
 use crate::member::Fingerprint;
 use crate::message::{Contact, JoinGranted, JoinRefused, Refusal, SeqNo};
 use crate::name::NodeId;
@@ -92,13 +92,11 @@ impl Lifecycle {
             joining.on_declined(cx);
             return None;
         }
-        let side =
-            (message.side).unwrap_or_else(|| released::side_of_grant(cx, from.id(), &message));
         if let Phase::Joining(joining) = &self.phase
             && joining.seq() == message.seq
             && joining.has_moved()
             && message.cluster == cx.local.cluster()
-            && (side.identity == cx.local.identity_tag() || joining.is_listed_in(&message))
+            && (message.side.identity == cx.local.identity_tag() || joining.is_listed_in(&message))
         {
             if joining.on_confirmation(cx, &message) {
                 self.end_join(cx, Ok(()));
@@ -110,7 +108,6 @@ impl Lifecycle {
             message,
             seed: from.clone(),
             latency: cx.now.since(request.sent),
-            side,
             keys: Keys::Kept,
             fingerprint,
         })

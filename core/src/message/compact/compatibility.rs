@@ -1,4 +1,4 @@
-//! Pins the id prefixes, digests and flag bits of batched rumors to release 0.1.0.
+//! Pins the id prefixes, digests and flag bits of batched rumors to the previous release.
 
 use std::sync::Arc;
 

@@ -15,7 +15,7 @@ use super::paxos::record::{Ballot, Proposal};
 use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
 use crate::codec::{DecodeError, HEADER_BYTES, decode, decode_vote, encode_vote};
 use crate::member::{Admission, Incarnation, Instance, Life};
-use crate::message::{ClusterTag, Message};
+use crate::message::ClusterTag;
 use crate::time::Instant;
 
 const MESSAGES: &str = include_str!("messages.txt");
@@ -275,15 +275,10 @@ fn every_message_matches_its_golden_bytes() {
 
 #[test]
 fn the_gossip_decoder_skips_voting_messages() {
-    const WRONG_CLUSTER: [u8; 2] = [14, 0];
+    const EMPTY_IDENTITY: [u8; 2] = [19, 0];
     for (name, mut bytes) in fixtures() {
+        bytes.extend(EMPTY_IDENTITY);
         assert!(decode(&bytes).unwrap().messages.is_empty(), "{name}");
-        bytes.extend(WRONG_CLUSTER);
-        let messages = decode(&bytes).unwrap().messages;
-        assert!(
-            matches!(messages[..], [Message::WrongCluster(None)]),
-            "{name}"
-        );
     }
 }
 

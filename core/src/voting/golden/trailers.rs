@@ -66,7 +66,7 @@ fn the_clock_follows_the_rules() {
     assert_trailer(status, &[0, 0, 0xac, 0x02]);
 }
 
-/// 0.1.11 appends two bytes for a node that has asked about its side.
+/// A later release may append further fields.
 #[test]
 fn what_follows_the_clock_is_ignored() {
     let status = VotePacket {

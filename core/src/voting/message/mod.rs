@@ -135,6 +135,7 @@ impl Vote {
 
 impl VotePacket {
     /// A packet without trailing fields.
+    #[cfg(test)]
     pub(super) fn bare(cluster: ClusterTag, vote: Vote) -> Self {
         Self {
             cluster,
@@ -145,23 +146,6 @@ impl VotePacket {
             clock: None,
             known: None,
         }
-    }
-
-    /// Asks a node of 0.1.11 for its identity. The query states no version, so it affects no other cluster.
-    pub(in crate::voting) fn identity_query(cluster: ClusterTag) -> Self {
-        let sender = Sender {
-            version: Version::default(),
-            confirmed: false,
-            intact: true,
-            pending: false,
-            overdue: false,
-        };
-        let body = Body::Query(Nonce::IDENTITY);
-        Self::bare(cluster, Vote { sender, body })
-    }
-
-    pub(crate) fn answers_identity_query(&self) -> bool {
-        matches!(self.vote.body, Body::Status(Some(Nonce::IDENTITY)))
     }
 
     /// The identity of the sender's cluster, if it has one.

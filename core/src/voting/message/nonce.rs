@@ -19,8 +19,6 @@ pub(in crate::voting) enum Nonce {
 impl Nonce {
     /// For a query whose answer nobody waits for.
     pub(in crate::voting) const UNUSED: Self = Self::Plain(0);
-    /// 0.1.11 answers a query with this nonce from any node.
-    pub(in crate::voting) const IDENTITY: Self = Self::Plain(u64::MAX);
 
     pub(in crate::voting) fn next(self) -> Self {
         u64::from(self).wrapping_add(1).into()

@@ -19,7 +19,7 @@
 //! ballot. One node may lose its record at any time, unless it has been a quorum by itself.
 //!
 //! A successor may drop or keep any voter. This covers leavers that keep their seats, and
-//! `force-leave` by vote. It may also raise the generation, as 0.1.11 can.
+//! `force-leave` by vote. It may also raise the generation, as a proposal that an earlier release stored can.
 //!
 //! # Bounds
 //!

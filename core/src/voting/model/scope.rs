@@ -20,7 +20,7 @@ pub(super) struct Scope {
     pub(super) successors: Option<&'static [Nodes]>,
     /// The nodes that may lose their record. At most one of them does.
     pub(super) may_lose: Nodes,
-    /// Whether a successor may also have a higher generation, as 0.1.11 can propose.
+    /// Whether a successor may also have a higher generation, as a stored proposal can.
     pub(super) outranks: bool,
     pub(super) defect: Option<Defect>,
 }

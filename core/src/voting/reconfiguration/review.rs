@@ -9,8 +9,6 @@ use crate::sizes::FOUNDERS_AT_ONCE_MAX;
 /// What a node knows when it compares its voter set with the member list.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::voting) struct Facts {
-    /// A member cannot vote.
-    pub(in crate::voting) is_suspended: bool,
     /// The node would propose another set.
     pub(in crate::voting) wants_change: bool,
     /// It has accepted a proposal that it has not seen chosen.
@@ -45,7 +43,6 @@ pub(in crate::voting) enum Review {
 /// Why a node starts no vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::voting) enum Reason {
-    Suspended,
     Unchanged,
     /// The members that a lone voter meets may belong to a cluster whose set is on its way.
     LoneVoter,
@@ -85,9 +82,7 @@ pub(in crate::voting) fn restraint(facts: &Facts) -> Option<Reason> {
 
 fn obstacle(facts: &Facts) -> Option<Reason> {
     let needless = restraint(facts).or((!facts.wants_change).then_some(Reason::Unchanged));
-    if facts.is_suspended {
-        Some(Reason::Suspended)
-    } else if needless.is_some() && !facts.is_vote_unfinished {
+    if needless.is_some() && !facts.is_vote_unfinished {
         needless
     } else {
         (!facts.can_decide).then_some(Reason::TooFewVoters)
@@ -130,9 +125,8 @@ mod tests {
     fn each_situation_has_its_outcome() {
         type Row = (&'static str, fn(&mut Facts), Review);
         #[rustfmt::skip]
-        let table: [Row; 13] = [
+        let table: [Row; 12] = [
             ("a member has joined", |_| (), Propose(ByRank)),
-            ("a member cannot vote", |it| it.is_suspended = true, Rest(Suspended)),
             ("nothing has changed", |it| it.wants_change = false, Rest(Unchanged)),
             ("the proposer has died", |it| (it.wants_change, it.is_vote_unfinished) = (false, true), Propose(Early)),
             ("a lone voter meets members", |it| it.is_unshared_lone_voter = true, Rest(LoneVoter)),

@@ -36,8 +36,7 @@ pub(crate) fn any_message() -> impl Strategy<Value = Message> {
         rumor().prop_map(Message::Rumor),
         joining(),
         reconciling(),
-        prop::option::of(any::<u64>())
-            .prop_map(|it| Message::WrongCluster(it.map(|it| convoke_core::Instance::new(it, it)))),
+        any::<u64>().prop_map(|it| Message::WrongCluster(Instance::new(it, it))),
     ]
 }
 
@@ -97,7 +96,7 @@ fn joining() -> impl Strategy<Value = Message> {
                     size,
                     admitted,
                     profile,
-                    side: admitted.then(Default::default),
+                    side: Default::default(),
                 }
             },
         );
@@ -120,7 +119,7 @@ fn joining() -> impl Strategy<Value = Message> {
                 size,
                 quorum,
                 members,
-                side: quorum.then(Default::default),
+                side: Default::default(),
             },
         );
     let refused = (seq(), refusal()).prop_map(|(seq, refusal)| JoinRefused { seq, refusal });

@@ -1,4 +1,4 @@
-//! Tokens under wrong clocks, a raised floor, and voters of 0.1.2.
+//! Tokens under wrong clocks, a raised floor, and stored records of 0.1.2.
 
 use std::time::Duration;
 
