@@ -86,7 +86,7 @@ async fn step_down(
         let url = Url::new("/v1/elections-watch", &[]);
         let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
         loop {
-            let now: Leaders = serde_json::from_str(&events.expect_next(client).await?)?;
+            let (now, _) = events.expect_next::<Leaders>(client).await?;
             let leader = now.leaders.iter().find(|leader| leader.name == *name);
             if leader.map_or(now.complete, |leader| leader.token != token) {
                 return anyhow::Ok(());
@@ -133,8 +133,8 @@ async fn watch(args: &LeaderArgs, client: &Client, out: &mut dyn Write) -> anyho
     let url = read_url(args, "/v1/elections-watch", &[]);
     let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
     let (mut last, mut was_complete) = (Vec::new(), true);
-    while let Some(json) = interrupt.or(events.expect_next(client)).await.transpose()? {
-        let mut now: Leaders = serde_json::from_str(&json)?;
+    while let Some(next) = interrupt.or(events.expect_next::<Leaders>(client)).await {
+        let (mut now, _) = next?;
         now.leaders
             .retain(|leader| args.name.as_ref().is_none_or(|name| leader.name == *name));
         if std::mem::replace(&mut was_complete, now.complete) && !now.complete {

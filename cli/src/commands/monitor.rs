@@ -9,7 +9,6 @@ use futures_util::future::OptionFuture;
 use http_body_util::BodyExt;
 use hyper::Method;
 use hyper::body::Incoming;
-use serde::de::DeserializeOwned;
 use tokio::io::Interest;
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -21,6 +20,7 @@ use crate::args::MonitorArgs;
 use crate::client::{Client, Url};
 use crate::host::orphans;
 use crate::model::services::USER_EVENTS_MISSED;
+use crate::model::stream::StreamEvent;
 use crate::model::{Detail, EventObject};
 use crate::text::escape;
 
@@ -51,12 +51,11 @@ pub(super) async fn run(
         (exec.is_some() && args.filter.has_queries()).then_some(true),
     );
     let mut events = Events::new(client.stream(Method::GET, &url, Vec::new()).await?);
-    while let Some(json) = interrupt
+    while let Some((event, json)) = interrupt
         .or(events.expect_next(&client))
         .await
         .transpose()?
     {
-        let event = serde_json::from_str(&json)?;
         match &exec {
             Some(exec) => exec.handle(event),
             None if args.json => writeln!(out, "{}", escape::json(&json))?,
@@ -109,7 +108,8 @@ impl Interrupt {
     }
 }
 
-/// A stream of server-sent events, each with one line of JSON as its data.
+/// A stream of server-sent events, each with one line of JSON as its data. It skips the events of
+/// later releases.
 pub(super) struct Events {
     body: Incoming,
     lines: Lines,
@@ -135,7 +135,10 @@ impl Events {
     }
 
     /// The next event of a stream that ends only when the node stops.
-    pub(super) async fn expect_next(&mut self, client: &Client) -> anyhow::Result<String> {
+    pub(super) async fn expect_next<T: StreamEvent>(
+        &mut self,
+        client: &Client,
+    ) -> anyhow::Result<(T, String)> {
         if let Some(event) = self.next().await? {
             return Ok(event);
         }
@@ -149,19 +152,28 @@ impl Events {
     }
 
     /// The next event of a stream that announces its own end.
-    pub(super) async fn next_parsed<T: DeserializeOwned>(
+    pub(super) async fn next_parsed<T: StreamEvent>(
         &mut self,
         client: &Client,
     ) -> anyhow::Result<T> {
-        let json = self.next().await?;
-        let json =
-            json.with_context(|| format!("the connection to {} was closed", client.name()))?;
-        serde_json::from_str(&json)
-            .context("cannot parse an event: use the same convoke version as the node")
+        let closed = || format!("the connection to {} was closed", client.name());
+        let (event, _) = self.next().await?.with_context(closed)?;
+        Ok(event)
     }
 
-    /// The next event, or `None` once the stream has ended.
-    pub(super) async fn next(&mut self) -> anyhow::Result<Option<String>> {
+    /// The next event and its JSON, or `None` once the stream has ended.
+    pub(super) async fn next<T: StreamEvent>(&mut self) -> anyhow::Result<Option<(T, String)>> {
+        while let Some(json) = self.next_data().await? {
+            let event = T::parse(&json)
+                .context("cannot parse an event: use the same convoke version as the node")?;
+            if let Some(event) = event {
+                return Ok(Some((event, json)));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn next_data(&mut self) -> anyhow::Result<Option<String>> {
         loop {
             if let Some(line) = self.lines.next() {
                 match line.strip_prefix("data:") {

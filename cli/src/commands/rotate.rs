@@ -35,7 +35,9 @@ pub(super) async fn run(
             }
             printed += usize::from(has_ended);
         }
-        if rotation.state != RotationState::Running {
+        // A state of a later release reads as `Running`, even if it is final.
+        let has_result = rotation.fingerprint.is_some() || rotation.error.is_some();
+        if rotation.state != RotationState::Running || has_result {
             return conclude(&rotation, args.json, out);
         }
         tokio::time::sleep(POLL_INTERVAL).await;

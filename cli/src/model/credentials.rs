@@ -74,9 +74,11 @@ pub(crate) struct Rotation {
 pub(crate) enum RotationState {
     #[default]
     None,
-    Running,
     Done,
     Failed,
+    // A command also reads a state of a later release as this one.
+    #[serde(other)]
+    Running,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]

@@ -21,6 +21,7 @@ pub(crate) mod role;
 pub(crate) mod serf_events;
 pub(crate) mod services;
 mod status;
+pub(crate) mod stream;
 pub(crate) mod voting;
 pub(crate) mod why;
 

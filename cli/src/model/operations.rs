@@ -85,6 +85,8 @@ pub(crate) enum SeedStanding {
     /// Its host or port cannot be resolved.
     Unresolvable,
     /// It may still become a member, or there were too many seeds to diagnose this one.
+    // A command also reads a state of a later release as this one, and prints its reason.
+    #[serde(other)]
     NotAMember,
 }
 

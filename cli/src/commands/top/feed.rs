@@ -51,9 +51,8 @@ pub(super) async fn follow_events(client: Client, updates: Sender<Update>) {
 async fn stream_events(client: &Client, updates: &Sender<Update>) -> anyhow::Result<()> {
     let mut events = Events::new(client.events_after(Some(0)).await?);
     updates.send(Update::Replay).await?;
-    while let Some(json) = events.next().await? {
-        let event = serde_json::from_str(&json)?;
-        updates.send(Update::Event(event)).await?;
+    while let Some((event, _)) = events.next().await? {
+        updates.send(Update::Event(Box::new(event))).await?;
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ use crate::commands::monitor::Events;
 use crate::commands::stale_token::StaleToken;
 use crate::commands::{Wanted, kv, print_json, report_problem};
 use crate::exit::{self, Code, Exit, problem};
+use crate::model::EventObject;
 use crate::model::instances::Instance;
 use crate::model::services::KvEvent;
 
@@ -101,10 +102,16 @@ impl Follower<'_> {
         let changed = Notify::new();
         let listen = async {
             loop {
-                let event = events.expect_next(&client).await?;
-                let has_ended =
-                    has_keys && matches!(serde_json::from_str(&event), Ok(KvEvent::Missed));
-                anyhow::ensure!(!has_ended, "{} has ended the stream", client.name());
+                if has_keys {
+                    let (event, _) = events.expect_next::<KvEvent>(&client).await?;
+                    anyhow::ensure!(
+                        event != KvEvent::Missed,
+                        "{} has ended the stream",
+                        client.name()
+                    );
+                } else {
+                    events.expect_next::<EventObject>(&client).await?;
+                }
                 changed.notify_one();
             }
         };

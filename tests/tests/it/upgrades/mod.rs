@@ -3,6 +3,7 @@
 pub(crate) mod compatibility;
 mod generated;
 mod joins;
+mod later_agent;
 mod old_cluster;
 pub(crate) mod rolling;
 mod serving;
