@@ -61,7 +61,7 @@ groups:
             See the status of {{ .Labels.instance }}.{{ end }}
           runbook: cli/docs/runbook.md#convokedowned
 
-      # Separate clusters can share an ID. A node has no identity before its first vote, or if it runs 0.1.11.
+      # Separate clusters can share an ID. A node has no identity before its first vote.
       - alert: ConvokeSeparateClusters
         expr: |
           count by (job) (group by (job, cluster_id) (convoke_node_info)) > 1
@@ -79,7 +79,7 @@ groups:
         expr: |
           count by (job, kind) (
             label_replace(
-              convoke_condition{id=~"foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"} == 1,
+              convoke_condition{id=~"foreign_seed|name_in_use|rules_differ|static_quorum|withdrawn"} == 1,
               "kind", "$1", "id", "(.+)"
             )
             or on (job, instance, kind) convoke_hazard == 1
@@ -450,7 +450,7 @@ groups:
             unless convoke_condition{id=~"no_quorum|partition|downed|discovery_failing|engine_stalled|timers_late"}
             unless convoke_condition{id=~"storage_failing|keys_out_of_sync|certificate_expiring|certificate_invalid|crl_ineffective|crl_outdated"}
             unless convoke_condition{id=~"credentials_not_reloading|members_failed|members_unready|check_failing|no_margin|members_missing"}
-            unless convoke_condition{id=~"links_blocked|foreign_seed|name_in_use|rules_differ|static_quorum|voting_suspended|withdrawn"}
+            unless convoke_condition{id=~"links_blocked|foreign_seed|name_in_use|rules_differ|static_quorum|withdrawn"}
           )
         for: 15m
         annotations:

@@ -53,7 +53,7 @@ pub(crate) enum CaCommand {
 
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RotateArgs {
-    /// Continue without members that are down, unreachable, too old or read-only, which locks them out
+    /// Continue without members that are down, unreachable or read-only, which locks them out
     #[arg(long)]
     pub(crate) force: bool,
     /// Print only the result, as JSON

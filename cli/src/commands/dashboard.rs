@@ -23,7 +23,7 @@ pub(super) async fn run(wanted: &Wanted, out: &mut dyn Write) -> anyhow::Result<
             if details.https && address.ip().is_unspecified() {
                 address.set_ip(details.gossip.ip());
             }
-            let unnamed = || format!("{node} does not name its token file: upgrade it");
+            let unnamed = || format!("{node} does not name its token file");
             let token = Token::read(&details.http_token_file.with_context(unnamed)?)?;
             link(&local_url(address, details.https), Some(token.as_str()))
         }

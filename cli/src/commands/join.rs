@@ -133,10 +133,8 @@ async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
 /// Whether to try the next target. A target that has admitted this node, is already in its cluster or has
 /// to join it ends the search, because a later target could be in another cluster.
 fn is_failed_attempt(error: &anyhow::Error) -> bool {
-    // A refusal without a cause may be the one that protects the keys.
     let protects_keys = |exit: &Exit| {
-        problem(error) == Some("refused")
-            && matches!(exit.cause.as_deref(), None | Some("keys_at_risk"))
+        problem(error) == Some("refused") && exit.cause.as_deref() == Some("keys_at_risk")
     };
     refusal(error).is_some_and(|exit| !protects_keys(exit))
         && !has_taken_effect(error)

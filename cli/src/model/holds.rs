@@ -53,9 +53,6 @@ pub(crate) enum HoldEvent {
     Opened {
         /// Known only to this client, which passes it with updates.
         id: String,
-        /// Always true. The `convoke run` of 0.1.11 sends `probe_failed` in a check only if it is.
-        #[serde(default)]
-        accepts_probe_failed: bool,
     },
     /// The last event: the node has withdrawn the tags.
     Ended { reason: String },

@@ -205,7 +205,8 @@ pub(crate) struct Accepted {
     /// For a deletion: whether the key had a value on this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) existed: Option<bool>,
-    /// Running members that will not receive it, because their release is too old.
+    /// Always empty. The command of 0.2.0 requires it.
+    #[serde(default)]
     #[schema(value_type = Vec<String>)]
     pub(crate) unsupported: Vec<NodeName>,
 }
@@ -243,7 +244,8 @@ pub(crate) enum QueryEvent {
         missing: Vec<String>,
         /// Members that acknowledged it, but had not replied by the timeout.
         unfinished: Vec<String>,
-        /// Members that were not asked, because their release is too old.
+        /// Always empty. The command of 0.2.0 requires it.
+        #[serde(default)]
         unsupported: Vec<String>,
         /// How many of `missing` the node never dialed, for lack of time or connections. Omitted if none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -272,7 +274,7 @@ impl QueryEvent {
                 failed: summary.failed,
                 missing: names(&summary.missing),
                 unfinished: names(&summary.unfinished),
-                unsupported: names(&summary.unsupported),
+                unsupported: Vec::new(),
                 unasked: Some(summary.unasked).filter(|&count| count > 0),
             },
             _ => return None,

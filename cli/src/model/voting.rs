@@ -39,7 +39,6 @@ pub(crate) struct SeedFailure {
     pub(crate) reason: String,
     /// `unresolved`, `unreachable`, `busy`, `other_secret`, `credentials`, `other_node`, `other_cluster_name`,
     /// `refused`, `same_name` or `myself`. Later releases may add others.
-    #[serde(default)]
     pub(crate) cause: String,
 }
 

@@ -113,7 +113,6 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         Kind::RulesDiffer => hazard(Hazard::RulesDiffer(peer)),
         // Only the engine can construct this hazard.
         Kind::StaticQuorum => hazard(Hazard::StaticQuorum { least: 2 }),
-        Kind::VotingSuspended => hazard(Hazard::VotingSuspended(peer)),
         Kind::KeysOutOfSync => {
             let fault = facts
                 .keys

@@ -37,7 +37,6 @@ pub(crate) enum Kind {
     NameInUse,
     RulesDiffer,
     StaticQuorum,
-    VotingSuspended,
     StillVoting,
     KeysOutOfSync,
     Overloaded,
@@ -89,7 +88,6 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::NameInUse, "name_in_use", Severity::Warning, "This node's name is in use"),
     (Kind::RulesDiffer, "rules_differ", Severity::Warning, "Quorum rules differ"),
     (Kind::StaticQuorum, "static_quorum", Severity::Warning, "The static quorum is too small"),
-    (Kind::VotingSuspended, "voting_suspended", Severity::Warning, "Voting is suspended"),
     (Kind::StillVoting, "still_voting", Severity::Warning, "Members that should not vote are voters"),
     (Kind::KeysOutOfSync, "keys_out_of_sync", Severity::Warning, "This node's keys are out of sync"),
     (Kind::Overloaded, "overloaded", Severity::Warning, "This node is overloaded"),
@@ -286,8 +284,7 @@ impl Kind {
             | Self::ForeignSeed
             | Self::NameInUse
             | Self::RulesDiffer
-            | Self::StaticQuorum
-            | Self::VotingSuspended => "Follow the advice in the message",
+            | Self::StaticQuorum => "Follow the advice in the message",
         }
     }
 }

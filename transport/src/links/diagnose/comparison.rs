@@ -91,7 +91,7 @@ fn compare_versions(version: &str, protocol: &str, findings: &mut Findings) {
         findings.bad(
             Check::Version,
             format!("the peer runs {theirs}, which cannot share a cluster with {ours}"),
-            "upgrade all members of its cluster to 0.1.11 first",
+            "upgrade all members of its cluster to 0.2.0 first",
         );
     } else {
         let found = format!("peer {theirs}, local {ours}, same protocol ({protocol})");
@@ -107,4 +107,19 @@ pub(super) fn other_version(theirs: &str, findings: &mut Findings) {
         format!("protocol version mismatch: the peer uses {theirs}, this node uses {ours}"),
         "run the same version of convoke on both hosts (`convoke --version`)",
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_release_before_0_2_0_gets_the_upgrade_step() {
+        for (version, is_too_old) in [("0.1.0", true), ("0.1.11+keys", true), ("0.2.0", false)] {
+            let mut findings = Findings::default();
+            compare_versions(version, str::from_utf8(GOSSIP_ALPN).unwrap(), &mut findings);
+            let steps = format!("{:?}", findings.steps);
+            assert_eq!(steps.contains("to 0.2.0 first"), is_too_old, "{steps}");
+        }
+    }
 }

@@ -202,8 +202,8 @@ impl Shared {
     /// Logs a warning about a peer, rate-limited per address.
     pub(crate) fn log_limited(&self, address: SocketAddr, words: impl FnOnce() -> String) {
         if self.log_limit.allows(self.now(), address) {
-            // Log filters know these warnings by this path.
-            tracing::warn!(target: "convoke::quic::node_state", node = %self.name(), "{address} {}", words());
+            // These warnings are about connections, so the filter for those must match them.
+            tracing::warn!(target: "convoke::links::quic", node = %self.name(), "{address} {}", words());
         }
     }
 

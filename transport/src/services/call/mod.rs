@@ -51,9 +51,6 @@ pub enum CallError {
     /// No running member has this name.
     #[error("{0} is not a running member of this cluster")]
     NotRunning(NodeName),
-    /// The member does not support calls. No release that can be a member causes this.
-    #[error("{0} does not support calls")]
-    Unsupported(NodeName),
     /// No connection could be made to the member's RPC port.
     #[error("{0}: check that the member's RPC port is reachable over UDP")]
     Unreachable(String),
@@ -95,7 +92,6 @@ impl CallError {
             Self::Failed(_) | Self::Timeout(_) | Self::Disconnected(_) | Self::Stopped => true,
             Self::Rejected(_)
             | Self::NotRunning(_)
-            | Self::Unsupported(_)
             | Self::Unreachable(_)
             | Self::Refused
             | Self::NoHandler(_)

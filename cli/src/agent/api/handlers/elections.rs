@@ -264,7 +264,7 @@ async fn pass_on(node: &Node, grant @ (name, token): &GrantId) -> Result<StatusC
         Ok(false) => Err(not_leader(format!(
             "no client of {holder} leads {name} with token {token} any more: the lease ends by itself"
         ))),
-        Err(CallError::NoHandler(_) | CallError::Unsupported(_)) => Err(not_leader(format!(
+        Err(CallError::NoHandler(_)) => Err(not_leader(format!(
             "{holder} leads {name}, and takes this request from no other member: {directly}, \
              unless it is embedded in another program"
         ))),

@@ -49,10 +49,7 @@ pub(in crate::agent::api) async fn open_hold(
     };
     apply(&service, &id, update).await?;
     let ended = holder.ended(ttl);
-    let opened = HoldEvent::Opened {
-        id,
-        accepts_probe_failed: true,
-    };
+    let opened = HoldEvent::Opened { id };
     let events =
         stream::iter([opened]).chain(stream::once(ended).map(|reason| HoldEvent::Ended { reason }));
     let frames = events.map(|event| (Event::default(), event));
