@@ -16,7 +16,7 @@ const START_FLAGS: &str = "--node-name a@192.0.2.1 --discovery static --seed b@1
 const CHECK_FLAGS: &str = "--check-http https://192.0.2.1/health --check-tcp 192.0.2.1:80 \
     --check-command true --check-interval 50ms --check-timeout 1h --check-passes 1 \
     --check-failures 100 --check-name web --check-ca-file ca.pem";
-/// Those that they share since 0.1.4.
+/// Those that shape the request of an HTTP check.
 const REQUEST_FLAGS: &str = "--check-http https://192.0.2.1/health \
     --check-server-name shop.example.org --check-header Accept:text/plain --check-header X-Key:1";
 const STOP_SIGNALS: &str = "TERM QUIT INT HUP USR1 USR2 WINCH KILL SIGQUIT quit 3";
@@ -50,7 +50,6 @@ const COMMANDS: &[&str] = &[
     "completions bash|elvish|fish|powershell|zsh",
     "man cluster join",
     "man --out-dir pages",
-    // Since 0.1.1.
     "stop|health|top|credentials",
     "stop --timeout 5s",
     "health --wait 5s --ready|--live",
@@ -88,7 +87,6 @@ const COMMANDS: &[&str] = &[
     "config import emqx.conf",
     "demo --serve --http-listen 127.0.0.1:18083",
     "simulate --nodes 8 cpu-starvation|bandwidth-starvation",
-    // Since 0.1.2.
     "health --wait 5s --safe-to-stop",
     "kv get key --stale",
     "kv list --stale",
@@ -97,7 +95,6 @@ const COMMANDS: &[&str] = &[
     "leader job --json --watch",
     "monitor --filter leader_elected,leader_ended",
     "config import serf.json",
-    // Since 0.1.3.
     "measure",
     "measure --json --plot a.svg --timeout 5s --sample 2048 --markers 1|100",
     "leader --stale --json --watch",
@@ -105,21 +102,22 @@ const COMMANDS: &[&str] = &[
     "leader --json --raise-floor 0|8000000000000000",
     "owner key --prefer-local-zone --stale",
     "secret generate --token --out read.token",
-    // Since 0.1.4.
     "maintenance enable|disable",
     "maintenance enable --reason disk --config a.toml --data-dir data",
     "maintenance disable --config a.toml --data-dir data",
-    // Since 0.1.5.
     "health --serving",
     "health --serving --wait 5s --tag a=1 --tag b=2",
-    // Since 0.1.6.
     "cluster force-leave b@192.0.2.2 c@192.0.2.3 d",
     "simulate --nodes 8 rolling-restart|scale-in",
     "simulate crash --nodes 8,16 --protocol convoke,lifeguard --json --plot growth.svg",
-    // Since 0.1.7.
     "members --voters --json",
     "simulate pause-tolerance --nodes 8 --set tolerate_pause=2s,5s --set model.suspicion_mult=2,4",
     "simulate crash --nodes 8 --loss 0%,5% --set model.probe_interval=400ms",
+    "dashboard|services",
+    "services http --tag a=1 --tag b=2 --stale --json",
+    "members --stale --state alive,suspect",
+    "cluster leave --force",
+    "cluster force-leave b@192.0.2.2 --without-quorum",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {
@@ -146,12 +144,15 @@ fn released_command_lines_parse() {
 }
 
 #[test]
-fn the_released_forms_of_lead_and_run_parse() {
+fn the_released_forms_of_lead_run_and_watch_parse() {
     for line in [
         "lead job -- true",
         "lead job --lease 5s -- sleep --help",
         "lead job --wait 0 --wait-exit-code 0 -- true",
         &format!("lead job --wait 5s {CHECK_FLAGS} -- true"),
+        "lead job --wait 5s --min-term 1m -- true",
+        "watch service http --tag a=1 -- true",
+        "watch kv prefix -- true",
         "run --tag a=1 -- sleep --help",
         "run --tag a=1 --tag b=2 --stop-delay 0s --ttl 1s -- true",
         &format!("run --tag a=1 --ttl 1h {CHECK_FLAGS} -- true"),

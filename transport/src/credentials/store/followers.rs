@@ -66,3 +66,23 @@ fn list_path(secret_file: &Path) -> PathBuf {
     name.push(".nodes");
     secret_file.with_file_name(name)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nodes of different releases may share a secret file.
+    #[test]
+    fn the_list_keeps_the_name_and_the_format_of_0_2_0() {
+        let folder = tempfile::tempdir().unwrap();
+        let data_dir = folder.path().canonicalize().unwrap();
+        let secret = data_dir.join("secret");
+        let list = data_dir.join(".secret.nodes");
+        std::fs::write(&secret, "").unwrap();
+        std::fs::write(&list, "/\n").unwrap();
+        assert_eq!(followers(&secret), [Path::new("/")]);
+        enroll(&secret, &data_dir);
+        let expected = format!("/\n{}\n", data_dir.display());
+        assert_eq!(std::fs::read_to_string(list).unwrap(), expected);
+    }
+}

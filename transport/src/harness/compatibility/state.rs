@@ -90,15 +90,24 @@ fn the_released_mark_of_former_keys_is_read() {
     assert_eq!(open(MEMBER, 11).2.pending_keys, Keys::Kept);
 }
 
-/// 0.1.11 ignores unknown fields. It must not take keys that are only to lose conflicts for former ones.
+/// Release 0.2.0 stores this mark between a node's entry into its first cluster and the next write of its keys.
 #[test]
-fn only_keys_that_are_to_be_replaced_get_the_released_mark() {
+fn the_released_mark_of_lone_keys_is_read() {
+    let mut state = MEMBER.parse::<Value>().unwrap()["state"].take();
+    state["has_lone_keys"] = true.into();
+    assert_eq!(open(&frame(&state), 11).2.pending_keys, Keys::Demoted);
+}
+
+/// After a rollback, 0.2.0 must not take keys that are only to lose conflicts for former ones.
+#[test]
+fn each_kind_of_pending_keys_gets_its_released_mark() {
     for keys in [Keys::Kept, Keys::Demoted, Keys::Replaced] {
         let (folder, store, mut state) = open(MEMBER, 11);
         state.pending_keys = keys;
         store.write(&state).unwrap();
         let text = fs::read_to_string(folder.path().join("state.json")).unwrap();
         assert_eq!(text.contains("has_former_keys"), keys == Keys::Replaced);
+        assert_eq!(text.contains("has_lone_keys"), keys == Keys::Demoted);
         assert_eq!(open(&text, 11).2, state);
     }
 }

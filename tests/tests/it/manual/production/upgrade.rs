@@ -1,4 +1,5 @@
-//! Upgrades a running node from release 0.1.11, whose unit has a dynamic user, and rolls it back.
+//! Upgrades a running node from the previous release, and rolls it back. Also moves the state that
+//! a unit with a dynamic user has left in `/var/lib/private`.
 //!
 //! `dpkg` needs more of a system than these machines have, so the tests replace the files and run the
 //! package's script.
@@ -20,17 +21,24 @@ const FORGET_RELEASE: &str = "mkdir new
 cp -a /usr/local/bin/convoke /usr/local/lib/systemd/system/convoke.service new/
 mv /usr/local/lib/sysusers.d/convoke.conf new/
 sed -i /^convoke:/d /etc/{passwd,group,shadow,gshadow}";
-const UNPACK_OLD: &str = "rm -f /usr/local/lib/sysusers.d/convoke.conf
+const UNPACK_OLD: &str = "install -m 644 old/sysusers.conf /usr/local/lib/sysusers.d/convoke.conf
 ln -sf /var/lib/shared/released /usr/local/bin/convoke
 install -m 644 old/convoke.service /usr/local/lib/systemd/system/";
 const UNPACK_NEW: &str = "cp -a --remove-destination new/convoke /usr/local/bin/
 cp -a new/convoke.service /usr/local/lib/systemd/system/
 cp -a new/convoke.conf /usr/local/lib/sysusers.d/";
-const UPGRADE: &str = "sh new/postinst configure 0.1.11";
+const UPGRADE: &str = "sh new/postinst configure 0.2.0";
+/// Stores the state as systemd 257 does for a dynamic user, on a host without the static one.
+const MAKE_STATE_PRIVATE: &str = "systemctl stop convoke
+mkdir -p -m 700 /var/lib/private
+mv -T /var/lib/convoke /var/lib/private/convoke
+chown -R 65534:65534 /var/lib/private/convoke
+ln -s private/convoke /var/lib/convoke
+sed -i /^convoke:/d /etc/{passwd,group,shadow,gshadow}";
 const ADD_ERROR: &str = "echo 'bogus = 1' >>/etc/convoke/convoke.toml";
 const REMOVE_ERROR: &str = "sed -i /bogus/d /etc/convoke/convoke.toml";
 
-/// A host that runs 0.1.11, and has a key.
+/// A host that runs the previous release, and has a key.
 fn released_site() -> Site {
     let site = site();
     let (host, binary) = (site.host(1), released_binary());
@@ -38,7 +46,11 @@ fn released_site() -> Site {
     host.expect(FORGET_RELEASE);
     host.write("root/new/postinst", POSTINST);
     let commit = run(Command::new(repository().join("tests/released-binary")).arg("--commit"));
-    for (file, folder) in [("convoke.service", ""), ("postinst", "debian/")] {
+    for (file, folder) in [
+        ("convoke.service", ""),
+        ("sysusers.conf", ""),
+        ("postinst", "debian/"),
+    ] {
         let object = format!("{}:cli/deploy/{folder}{file}", commit.stdout.trim());
         let mut show = Command::new("git");
         let shown = run(show.args(["show", &object]).current_dir(repository()));
@@ -46,7 +58,7 @@ fn released_site() -> Site {
     }
     host.expect(&format!(
         "{ALLOW_RESTARTS}\n{UNPACK_OLD}\nsh old/postinst configure\n{COPY}\n{START}
-         convoke kv put first 1; test -L /var/lib/convoke"
+         convoke kv put first 1"
     ));
     site
 }
@@ -82,10 +94,6 @@ fn invocation(host: &Machine) -> String {
 fn a_package_upgrade_and_its_rollback_keep_the_secret_and_the_keys() {
     let site = released_site();
     let host = site.host(1);
-    // This is the remedy that `config check` of 0.1.11 prints for a file of root.
-    host.expect(
-        "chmod 600 /etc/convoke/*.toml; chown $(stat -Lc %u /var/lib/convoke) /etc/convoke/*.toml",
-    );
     let first = invocation(host);
 
     // Another package may have made systemd load the new unit.
@@ -94,15 +102,14 @@ fn a_package_upgrade_and_its_rollback_keep_the_secret_and_the_keys() {
         let script = format!("{before}; {UPGRADE}");
         expect_complaint(host, &script, 0, &["bogus", "previous version"]);
         assert_eq!(invocation(host), first);
-        host.expect("test -L /var/lib/convoke");
         expect_intact(host, "released");
     }
     host.expect(&format!("{REMOVE_ERROR}\n{UPGRADE}"));
     expect_upgraded(host);
 
-    host.expect(&format!("{UNPACK_OLD}\nsh old/postinst configure 0.2.0"));
+    host.expect(&format!("{UNPACK_OLD}\nsh old/postinst configure 0.3.0"));
     expect_intact(host, "released");
-    host.expect("convoke kv get by/convoke; test -L /var/lib/convoke");
+    host.expect("convoke kv get by/convoke");
 
     let upgrade = host.shell(&format!("{UNPACK_NEW}\n{UPGRADE}"));
     assert!(
@@ -113,12 +120,12 @@ fn a_package_upgrade_and_its_rollback_keep_the_secret_and_the_keys() {
 }
 
 #[test]
-#[ignore = "long: the upgrade of a running agent takes the same steps"]
+#[ignore = "long: only a host that skips a release has such state"]
 fn a_package_upgrade_moves_the_state_of_a_stopped_agent() {
     let site = released_site();
     let host = site.host(1);
     let private = "/var/lib/private/convoke";
-    host.expect(&format!("systemctl stop convoke\n{UNPACK_NEW}"));
+    host.expect(&format!("{MAKE_STATE_PRIVATE}\n{UNPACK_NEW}"));
     let on_volume = format!("mount --bind {private} {private}; {UPGRADE}; umount {private}");
     expect_complaint(host, &on_volume, 0, &["mount the volume"]);
     host.expect(&format!("{UPGRADE}; test ! -e {private}"));
@@ -153,7 +160,8 @@ fn the_service_does_not_start_without_state_that_systemd_cannot_move() {
     let site = released_site();
     let host = site.host(1);
     host.expect(&format!(
-        "systemctl stop convoke; mv /var/lib/private/convoke /var/lib/moved
+        "{MAKE_STATE_PRIVATE}
+         mv /var/lib/private/convoke /var/lib/moved
          mount -t tmpfs -o mode=700 none /var/lib/private; mv /var/lib/moved /var/lib/private/convoke
          {UNPACK_NEW}\nsystemd-sysusers convoke.conf; systemctl daemon-reload"
     ));

@@ -35,6 +35,7 @@ fn released_metrics_keep_their_names_types_and_labels() {
         include_str!("0.1.5/metrics.txt"),
         include_str!("0.1.7/metrics.txt"),
         include_str!("0.1.9/metrics.txt"),
+        include_str!("0.2.0/metrics.txt"),
     ];
     for line in released.into_iter().flat_map(str::lines) {
         let words: Vec<_> = line.split(' ').collect();

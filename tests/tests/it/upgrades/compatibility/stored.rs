@@ -13,7 +13,7 @@
 //! `0.1.6/stored` has that of a sole voter that had led an election, and had reaped a killed worker.
 //! `0.1.7/stored` has that of a node that had moved alone to a cluster with a worker, and was its last voter.
 //! From `0.1.8/stored` on, each has that of a sole voter with a tag and keys of every kind, which had led an
-//! election, had reaped a killed worker, and was stopped in maintenance.
+//! election, had reaped a killed worker, and was stopped in maintenance. `0.2.0/stored` adds a `kv.log.notes`.
 
 use std::fs;
 use std::process::Command;
@@ -302,7 +302,7 @@ fn the_released_secret_fingerprints_and_voters_are_kept_and_tokens_rise() {
 
 #[test]
 fn the_data_of_the_releases_since_0_1_8_opens_whole() {
-    for release in ["0.1.8", "0.1.9", "0.1.10", "0.1.11"] {
+    for release in ["0.1.8", "0.1.9", "0.1.10", "0.1.11", "0.2.0"] {
         let fleet = Fleet::new();
         let launch = launch(&fleet, release).env("CONVOKE_CLUSTER_EXPECT", "1");
         let node = launch.args(&["--secret-file", "secret"]).start();

@@ -84,8 +84,7 @@ fn with_the_release() -> Comparison {
     let (fleet, released) = (Fleet::new(), released_binary());
     Comparison {
         released: fleet.launch(1).binary(Some(&released)),
-        // This is the upgrade step for that key, whose default differs.
-        current: fleet.launch(1).env("CONVOKE_HTTP_TRUST_LOOPBACK", "true"),
+        current: fleet.launch(1),
         exceptions: EXCEPTIONS.to_vec(),
         path: fleet.folder().join("drawn.toml"),
     }

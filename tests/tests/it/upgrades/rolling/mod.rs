@@ -124,9 +124,14 @@ fn each_command_line_operates_a_node_of_the_other_version() {
     let released = released_binary();
     for [client, server] in [[Some(&*released), None], [None, Some(&*released)]] {
         let fleet = Fleet::new();
-        let nodes = start_cluster(&fleet, &[server, client, client]);
+        let nodes =
+            start_joined((1..).zip([server, client, client]).map(|(n, binary)| {
+                launch(&fleet, n, binary).args(&["--handler", "query:echo=cat"])
+            }));
         let peer = nodes[1].name.as_str();
         let command = |binary| launch(&fleet, 1, binary).command(&["--node", &nodes[0].name]);
+        let watch = Process::start(command(client).args(["kv", "watch"]));
+        watch.wait_for("caught up");
         assert_held_tag_spreads(command(client), &nodes);
         let diagnosis = json(&run(command(client).args(["diagnose", peer, "--json"])));
         let steps = diagnosis["steps"].as_array().unwrap();
@@ -139,6 +144,18 @@ fn each_command_line_operates_a_node_of_the_other_version() {
         for args in [
             &["cluster", "status", "--wait-converged"][..],
             &["members"],
+            &["services"],
+            &["kv", "put", "mode", "on"],
+            &["kv", "get", "mode"],
+            &["kv", "list"],
+            &["kv", "delete", "mode"],
+            &["event", "deploy"],
+            &["query", "echo", "hello", "--timeout", "40s"],
+            &["measure", "--markers", "1"],
+            &["owner", "key"],
+            &["lead", "job", "--", "true"],
+            &["leader"],
+            &["credentials"],
             &["why", peer],
             &["diagnose", peer],
             &["cluster", "force-leave", &nodes[2].name],
@@ -147,6 +164,7 @@ fn each_command_line_operates_a_node_of_the_other_version() {
         ] {
             run(command(client).args(args)).expect_code(0);
         }
+        watch.wait_for("put mode = on");
         wait_until_healthy(&nodes[..2]);
     }
 }

@@ -119,7 +119,7 @@ fn either_version_recovers_quorum_for_both() {
     }
 }
 
-/// Neither of the two has heard of the other, and one does not state its identity.
+/// Neither of the two has heard of the other.
 #[test]
 fn a_stopped_member_reunites_with_a_later_member_of_the_other_release() {
     let released = released_binary();
