@@ -1,6 +1,8 @@
-//! Times a node's fetch of the cluster's keys, so that it can announce one that does not end.
+//! Decides when the lack of the cluster's keys takes a node out of service.
 //!
-//! A wait for quorum does not count, or every partition and every restart would be gossiped.
+//! A node that serves without the keys may use outdated settings, so it holds no tags until it has them, and
+//! announces a fetch that does not end. But without quorum, no member of its side may be able to tell which
+//! keys exist, and all of them would be out of service. So both rules are waived for a member without quorum.
 
 use std::time::Duration;
 
@@ -9,9 +11,21 @@ use convoke_core::services::Phase;
 
 /// A node that has fetched for this long is [`NotServing::Unready`](crate::NotServing::Unready).
 const UNREADY_AFTER: Duration = Duration::from_secs(30);
+/// How long a member lacks quorum before the rules are waived. Every restart begins without quorum, for a
+/// few round trips. This is shorter than the default `suspicion_min`, after which a restarted node answers
+/// lookups without quorum, so that its first answer has the tags of those that restarted with it.
+const WAIVED_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Fetch {
+pub(super) struct Fetch {
+    /// Runs while the node synchronizes.
+    keys: Wait,
+    /// Runs while the node is a member without quorum.
+    quorum: Wait,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Wait {
     #[default]
     Idle,
     Running {
@@ -21,20 +35,61 @@ pub(super) enum Fetch {
 }
 
 impl Fetch {
-    pub(super) fn follow(&mut self, now: Instant, phase: Phase) {
-        *self = match (phase, *self) {
-            (Phase::Synchronizing, Self::Idle) => Self::Running {
-                due: now + UNREADY_AFTER,
-            },
-            (Phase::Synchronizing, Self::Running { due }) if now < due => *self,
-            (Phase::Synchronizing, _) => Self::Overdue,
-            // Only the keys end it. A stopping node announces no change.
-            (Phase::Starting | Phase::Draining, Self::Overdue) => Self::Overdue,
-            _ => Self::Idle,
+    /// `lacks_quorum` is false for a node that has yet to enter its first cluster.
+    pub(super) fn follow(&mut self, now: Instant, phase: Phase, lacks_quorum: bool) {
+        // A stopping node announces no change.
+        if phase == Phase::Draining {
+            *self = Self {
+                keys: self.keys.stopped(),
+                quorum: self.quorum.stopped(),
+            };
+            return;
+        }
+        self.quorum = if lacks_quorum {
+            self.quorum.advanced(now, WAIVED_AFTER)
+        } else {
+            Wait::Idle
+        };
+        self.keys = match phase {
+            Phase::Synchronizing if !self.is_waived() => self.keys.advanced(now, UNREADY_AFTER),
+            // Only the keys end an overdue fetch, so it counts again as soon as quorum is back.
+            Phase::Synchronizing | Phase::Starting => self.keys.stopped(),
+            _ => Wait::Idle,
         };
     }
 
+    /// Whether the node serves even if it lacks the keys.
+    pub(super) fn is_waived(self) -> bool {
+        self.quorum == Wait::Overdue
+    }
+
+    pub(super) fn is_unready(self) -> bool {
+        self.keys == Wait::Overdue && !self.is_waived()
+    }
+
     pub(super) fn due(self) -> Option<Instant> {
+        self.keys.due().into_iter().chain(self.quorum.due()).min()
+    }
+}
+
+impl Wait {
+    fn advanced(self, now: Instant, limit: Duration) -> Self {
+        match self {
+            Self::Idle => Self::Running { due: now + limit },
+            Self::Running { due } if now < due => self,
+            Self::Running { .. } | Self::Overdue => Self::Overdue,
+        }
+    }
+
+    /// Ends a wait that is not overdue yet.
+    fn stopped(self) -> Self {
+        match self {
+            Self::Idle | Self::Running { .. } => Self::Idle,
+            Self::Overdue => Self::Overdue,
+        }
+    }
+
+    fn due(self) -> Option<Instant> {
         match self {
             Self::Running { due } => Some(due),
             Self::Idle | Self::Overdue => None,

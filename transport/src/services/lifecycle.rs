@@ -41,6 +41,8 @@ pub(super) struct Status {
     pub(super) lifecycle: Lifecycle,
     /// Whether the node has reached its cluster, and so knows which owners of keys are running.
     pub(super) has_reached: bool,
+    /// Whether the node serves even without the keys, because it is a member without quorum.
+    pub(super) are_keys_waived: bool,
     pub(super) missing: MissingKeys,
     /// The outstanding work. It is filled in only during a drain or a handoff.
     pub(super) work: Outstanding,
@@ -104,6 +106,18 @@ impl Handle {
         let _ = self.run(Task::publish).await;
         let status = self.wait_for(|it| it.lifecycle.is_synchronized || it.is_draining());
         status.await.lifecycle.phase == Phase::Ready
+    }
+
+    /// Waits until the node is ready, or [serves without the keys](super::fetch). Returns `false` if it
+    /// begins to stop instead.
+    pub(crate) async fn may_serve(&self) -> bool {
+        let _ = self.run(Task::publish).await;
+        let status = self
+            .wait_for(|it| it.lifecycle.is_synchronized || it.are_keys_waived || it.is_draining());
+        !matches!(
+            status.await.lifecycle.phase,
+            Phase::Draining | Phase::Stopped
+        )
     }
 
     /// Repeats a request until it has a result. Its second argument is [`Status::knows_keys`].

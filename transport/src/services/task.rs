@@ -92,6 +92,9 @@ pub(super) struct Task {
     outline: (bool, bool),
     /// Whether the node had reached its cluster in that view, so that the list has every running owner.
     has_reached: bool,
+    /// Whether the node was in a cluster when it started.
+    was_member: bool,
+    fetch: Fetch,
     /// See [`MissingKeys::witness`].
     pub(super) witness: Option<NodeName>,
     /// Held by the callers that wait for a handoff.
@@ -120,6 +123,8 @@ impl Task {
             members_due: Instant::ORIGIN,
             outline: (false, false),
             has_reached: false,
+            was_member: !is_new(&view),
+            fetch: Fetch::default(),
             witness: None,
             handoff: Weak::new(),
             overflow_log_due: Instant::ORIGIN,
@@ -135,7 +140,7 @@ impl Task {
     /// Runs until the node ends. `self` is boxed, so that the future does not reserve space for it twice.
     pub(super) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
         let (shared, published) = (self.links.shared.clone(), self.links.published.clone());
-        let (mut batch, mut announced, mut fetch) = (Vec::new(), None, Fetch::default());
+        let (mut batch, mut announced) = (Vec::new(), None);
         let mut wake = None;
         loop {
             let changed = published.changed.notified();
@@ -162,11 +167,11 @@ impl Task {
                     tokio::task::yield_now().await;
                 }
             }
-            fetch.follow(shared.now(), self.machine.lifecycle().phase);
+            self.follow_fetch(shared.now());
             let keys = KeyState {
                 holds_keys: self.machine.holds_keys(),
                 lacks_keys: self.lacks_keys(announced.is_some_and(|it: KeyState| it.lacks_keys)),
-                is_unready: fetch == Fetch::Overdue,
+                is_unready: self.fetch.is_unready(),
             };
             if announced.replace(keys) != Some(keys) {
                 let announce = Command::AnnounceKeys(keys);
@@ -176,8 +181,9 @@ impl Task {
                 let stored = Command::KeysStored(self.entries);
                 shared.submit(DriverInput::Command(stored)).await;
             }
+            let due = wake.into_iter().chain(self.fetch.due()).min();
             let timer = async {
-                match wake.into_iter().chain(fetch.due()).min() {
+                match due {
                     Some(at) => tokio::time::sleep_until(shared.clock.timer(at)).await,
                     None => pending().await,
                 }
@@ -200,6 +206,17 @@ impl Task {
         }
     }
 
+    fn follow_fetch(&mut self, now: Instant) {
+        // A new node lacks quorum for as long as its join takes, which says nothing about its side.
+        let is_member = self.was_member || self.has_reached;
+        let lacks_quorum = is_member && !self.links.view().quorum();
+        (self.fetch).follow(now, self.machine.lifecycle().phase, lacks_quorum);
+        let is_waived = self.fetch.is_waived();
+        self.links.status.send_if_modified(|status| {
+            std::mem::replace(&mut status.are_keys_waived, is_waived) != is_waived
+        });
+    }
+
     /// Brings the published status up to date. Returns [`Status::knows_keys`].
     pub(super) fn publish(&mut self) -> bool {
         self.execute_outputs();
@@ -219,6 +236,7 @@ impl Task {
             is_left_alone: view.size() <= 1
                 && (was_left_alone || view.count(MemberState::Left) > 0),
             has_reached: self.has_reached,
+            are_keys_waived: self.fetch.is_waived(),
             missing: MissingKeys {
                 witness: self.witness.clone(),
                 ..self.disk.notes.missing.clone()

@@ -14,7 +14,8 @@ use convoke_core::release::{Announcement, Pause, Status, Words};
 pub enum NotServing {
     /// It is in [maintenance](crate::Node::enable_maintenance).
     Maintenance,
-    /// It has lacked the cluster's keys for 30 s, for example because its RPC port is blocked.
+    /// It has lacked the cluster's keys for 30 s, for example because its RPC port is blocked. A member
+    /// without quorum does not announce this.
     Unready,
     /// It has withdrawn tags because their [check fails](crate::HeldTags::set_failing).
     CheckFailing,

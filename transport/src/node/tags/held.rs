@@ -16,8 +16,9 @@ const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// Several guards may hold the same tag, which then lasts while any of them is active. They may also
 /// hold different [ports](crate::ports) under one key `NAME_port`: the oldest active guard has that
-/// key, and the others get keys of their own. Before it is first [ready](Node::ready), and
-/// during [maintenance](Node::enable_maintenance), the node has no held tags.
+/// key, and the others get keys of their own. During [maintenance](Node::enable_maintenance), the
+/// node has no held tags. After a start, they appear when it is [ready](Node::ready), or has been a
+/// member without quorum for 2 s.
 ///
 /// ```no_run
 /// # async fn example(node: &convoke::Node) -> Result<(), convoke::ServiceError> {
@@ -77,7 +78,8 @@ impl Node {
         self.tag_table().held()
     }
 
-    /// Keeps held tags back until the node is first ready.
+    /// Keeps held tags back until the node is first ready, or cannot become so for lack of quorum. They
+    /// stay when quorum returns, or all members that then fetch the keys would drop out of lookups at once.
     pub(in crate::node) fn withhold_tags_until_ready(&self) {
         let services = self.0.started.services.clone();
         if services.lifecycle().is_synchronized {
@@ -86,7 +88,7 @@ impl Node {
         self.tag_table().set_early(true);
         let node = self.downgrade();
         self.0.started.shared.tasks.spawn(async move {
-            if services.ready().await
+            if services.may_serve().await
                 && let Some(node) = node.upgrade()
             {
                 node.release_held_tags().await;

@@ -19,3 +19,4 @@ mod sharded_cache;
 mod sharding;
 mod takeover;
 mod whole_keys;
+mod without_quorum;
