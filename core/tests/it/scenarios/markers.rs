@@ -129,7 +129,8 @@ fn a_marker_of_another_cluster_is_ignored_and_other_decoders_skip_it() {
         bytes[codec::HEADER_BYTES..],
         [18, 9, 2, 0, 0, 0, 0, 0, 0, 0, 3]
     );
-    assert!(codec::decode(&bytes).unwrap().messages.is_empty());
+    let with_identity = [&bytes[..], &[19, 0]].concat();
+    assert!(codec::decode(&with_identity).unwrap().messages.is_empty());
     assert!(codec::decode_marker(&bytes[..bytes.len() - 1]).is_err());
     let from = world.nodes[1].contact();
     world.tell(0, |engine, now| engine.handle_marker(now, &from, packet));
