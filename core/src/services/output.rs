@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+use super::confirmation::WriteId;
 use super::kv::{KvChange, Record};
 use super::query::{Query, QueryId, QueryUpdate};
 use super::user_event::{Gap, UserEvent};
@@ -34,6 +35,12 @@ pub enum Output {
     Progress(QueryId, QueryUpdate),
     /// A peer is waiting for this node to store its key-value state.
     Store,
+    /// A peer has stored this write, or the node has quorum and no running peer.
+    #[doc(hidden)]
+    Confirmed(WriteId),
+    /// None of these peers has confirmed this write in time. It may still spread.
+    #[doc(hidden)]
+    Unconfirmed(WriteId, Vec<NodeId>),
     /// These values were dropped, because this node was away for so long that the cluster cannot tell
     /// whether it has deleted them. Keep a backup before you store the next record.
     SetAside(Record),

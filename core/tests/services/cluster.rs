@@ -10,9 +10,9 @@ use std::time::Duration;
 use convoke_core::release::Words;
 use convoke_core::services::{
     Conflict, Gap, Key, KvChange, Message, Now, Output, Payload, Peer, Phase, Query, QueryReply,
-    QueryUpdate, Record, Services, ServicesConfig, UserEvent,
+    QueryUpdate, Record, Services, ServicesConfig, UserEvent, WriteId,
 };
-use convoke_core::{Instance, Instant, NodeName};
+use convoke_core::{Instance, Instant, NodeId, NodeName};
 
 const START: Instant = Instant::from_micros(1_800_000_000_000_000);
 const DETECTION_MS_MAX: u64 = 3000;
@@ -48,6 +48,9 @@ pub(crate) struct Node {
     pub(crate) gaps: Vec<Gap>,
     pub(crate) asked: Vec<Query>,
     pub(crate) updates: Vec<QueryUpdate>,
+    /// How each write that waited for a peer has ended. A failure has the peers that were asked.
+    pub(crate) copies: BTreeMap<WriteId, Result<(), Vec<NodeId>>>,
+    pub(crate) release: &'static str,
     /// What the node replies to a query. `None` never replies.
     pub(crate) reply: Option<QueryReply>,
 }
@@ -100,6 +103,8 @@ impl Cluster {
             gaps: Vec::new(),
             asked: Vec::new(),
             updates: Vec::new(),
+            copies: BTreeMap::new(),
+            release: env!("CARGO_PKG_VERSION"),
             reply: Some(QueryReply::None),
         };
         let mut cluster = Self {
@@ -342,6 +347,10 @@ impl Cluster {
                 (node.set_aside).extend(record.values().map(|it| it.value().to_vec()));
             }
             Output::Event(event) => node.events.push(event),
+            Output::Confirmed(write) => assert_eq!(node.copies.insert(write, Ok(())), None),
+            Output::Unconfirmed(write, asked) => {
+                assert_eq!(node.copies.insert(write, Err(asked)), None);
+            }
             Output::Gap(gap) => node.gaps.push(gap),
             Output::Query(query) => node.asked.push(query),
             Output::Progress(_, update) => node.updates.push(update),
@@ -349,7 +358,7 @@ impl Cluster {
         }
     }
 
-    fn detect(&mut self) {
+    pub(crate) fn detect(&mut self) {
         for node in 0..self.nodes.len() {
             self.schedule(DETECTION_MS_MAX, node, Due::Detection);
         }
@@ -383,7 +392,8 @@ impl Node {
             is_new: self.is_new,
             ..Words::default()
         };
-        Peer::new(self.name.id(), self.instance, &words.version(), false).unwrap()
+        let version = format!("{}{words}", self.release);
+        Peer::new(self.name.id(), self.instance, &version, false).unwrap()
     }
 }
 

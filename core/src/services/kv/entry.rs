@@ -74,9 +74,9 @@ impl fmt::Display for Key {
 
 /// Identifies a write: a run, and a position in it counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Dot {
-    pub(super) run: RunId,
-    pub(super) sequence: u64,
+pub(crate) struct Dot {
+    pub(crate) run: RunId,
+    pub(crate) sequence: u64,
 }
 
 /// A write to a key.

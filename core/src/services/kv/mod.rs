@@ -28,6 +28,7 @@ mod writer;
 use std::sync::Arc;
 
 pub use clock::Stamp;
+pub(super) use entry::Dot;
 pub use entry::{Entry, Key};
 pub use record::Record;
 pub(super) use replica::Replica;

@@ -36,6 +36,13 @@ impl Writer {
         Dot { run, sequence }
     }
 
+    /// The latest write of this process.
+    pub(super) fn last(&self) -> Option<Dot> {
+        let run = self.current?;
+        let sequence = self.runs.get(&run)?.written;
+        Some(Dot { run, sequence })
+    }
+
     pub(super) fn has_written(&self, dot: Dot) -> bool {
         self.runs.contains_key(&dot.run)
     }

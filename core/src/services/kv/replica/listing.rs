@@ -26,6 +26,12 @@ impl Replica {
         values.filter(|entry| is_visible(cx, entry))
     }
 
+    /// Whether a selected value is hidden, because its owner is not running.
+    pub(crate) fn hides_any(&self, cx: &Context, selection: &Selection) -> bool {
+        let mut values = self.store.selected(selection, None);
+        values.any(|entry| !is_visible(cx, entry))
+    }
+
     pub(crate) fn count(&mut self, cx: &Context, selection: &Selection) -> usize {
         let shape = self.store.shape;
         let is_current = |it: &&Count| it.shape == shape && it.selection == *selection;

@@ -1,0 +1,274 @@
+//! Makes sure that a second member has stored a write, so that it survives the loss of one host.
+//!
+//! ```text
+//! StoreRequest(last write) ──▶      before the broadcast, so that the peer can report its progress
+//! Broadcast(writes) ──▶
+//!            ◀── Stored(last write on the disk)
+//! ```
+//!
+//! The writer asks one neighbour, and all of them if that takes long. The one that answers is asked first
+//! next time, so across regions a near one is found. Concurrent writes share a request.
+//!
+//! A write fails after [`CONFIRMATION_TIMEOUT`] in which no peer has stored or fetched anything. A large
+//! batch on a narrow link can therefore take longer.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::context::{Context, Seen, covers};
+use super::kv::{Dot, Replica};
+use super::output::Output;
+use super::peers::Peer;
+use super::wire::Body;
+use crate::name::NodeId;
+use crate::time::Instant;
+
+/// How long a write waits for a peer that makes no progress.
+pub const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time until a request is repeated doubles between these bounds.
+const RETRY_MIN: Duration = Duration::from_millis(25);
+const RETRY_MAX: Duration = Duration::from_millis(800);
+
+/// Names a write that waits for a peer: see [`Services::await_copy`](super::Services::await_copy).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct WriteId(Dot);
+
+/// The writes of this node that wait for a peer.
+#[derive(Debug, Default)]
+pub(super) struct Confirmations {
+    wait: Option<Wait>,
+    /// The peer that has made the latest progress.
+    preferred: Option<NodeId>,
+    /// Whether the node has quorum and no running peer, so that its own disk is all that there is.
+    is_alone: bool,
+}
+
+#[derive(Debug)]
+struct Wait {
+    /// Each write, and when it began.
+    writes: BTreeMap<Dot, Instant>,
+    /// Whether a write has been added since the last request.
+    is_unasked: bool,
+    asked: BTreeSet<NodeId>,
+    /// The most that any peer has reported.
+    stored: Seen,
+    progress_at: Instant,
+    retry: Duration,
+    retry_at: Instant,
+}
+
+/// The peers that wait for this node's disk.
+#[derive(Debug, Default)]
+pub(super) struct StoreRequests(BTreeMap<NodeId, Request>);
+
+#[derive(Debug)]
+struct Request {
+    wanted: Seen,
+    /// The part of it that was stored when the request came, or at the last report.
+    reported: Seen,
+    /// The part of it for which the driver has been told to store the state.
+    flushed: Seen,
+}
+
+impl Confirmations {
+    pub(super) fn add(&mut self, now: Instant, write: Dot) -> WriteId {
+        let wait = self.wait.get_or_insert_with(|| Wait {
+            writes: BTreeMap::new(),
+            is_unasked: true,
+            asked: BTreeSet::new(),
+            stored: Seen::new(),
+            progress_at: now,
+            retry: RETRY_MIN,
+            retry_at: now + RETRY_MIN,
+        });
+        wait.writes.insert(write, now);
+        wait.is_unasked = true;
+        WriteId(write)
+    }
+
+    pub(super) fn on_members(&mut self, cx: &Context, has_quorum: bool) {
+        self.is_alone = has_quorum && cx.peers.is_empty();
+    }
+
+    /// Sends the request for new writes. Call it before they are broadcast.
+    pub(super) fn ask(&mut self, cx: &mut Context) {
+        let Some(wait) = &mut self.wait else {
+            return;
+        };
+        if self.is_alone {
+            let writes = std::mem::take(&mut wait.writes);
+            self.wait = None;
+            for write in writes.into_keys() {
+                cx.emit(Output::Confirmed(WriteId(write)));
+            }
+        } else if std::mem::take(&mut wait.is_unasked) {
+            let neighbours = cx.peers.neighbours().iter().copied();
+            let first = neighbours
+                .filter(|peer| takes_requests(cx, *peer))
+                .min_by_key(|peer| Some(*peer) != self.preferred);
+            match first {
+                Some(peer) => wait.ask(cx, peer, false),
+                None => wait.retry_at = cx.now.instant,
+            }
+        }
+    }
+
+    /// A peer has these writes on its disk.
+    pub(super) fn on_stored(&mut self, cx: &mut Context, from: NodeId, stored: &Seen) {
+        let Some(wait) = &mut self.wait else {
+            return;
+        };
+        let mut has_progressed = false;
+        for run in wait.wanted().into_keys() {
+            let known = wait.stored.entry(run).or_default();
+            let reported = stored.get(&run).copied().unwrap_or(0);
+            has_progressed |= reported > *known;
+            *known = reported.max(*known);
+        }
+        if !has_progressed {
+            return;
+        }
+        self.preferred = Some(from);
+        wait.on_progress(cx.now.instant);
+        let is_stored = |write: &Dot, _: &mut Instant| covers(stored, write.run, write.sequence);
+        for (write, _) in wait.writes.extract_if(.., is_stored) {
+            cx.emit(Output::Confirmed(WriteId(write)));
+        }
+        self.wait.take_if(|wait| wait.writes.is_empty());
+    }
+
+    /// A peer has asked for a further page of this node's keys. It can store nothing before the last.
+    pub(super) fn on_fetching(&mut self, now: Instant) {
+        if let Some(wait) = &mut self.wait {
+            wait.progress_at = now;
+        }
+    }
+
+    /// Fails every write, because the node is no longer in the cluster that it was for.
+    pub(super) fn abandon(&mut self, cx: &mut Context) {
+        if let Some(mut wait) = self.wait.take() {
+            wait.fail(cx, |_| true);
+        }
+    }
+
+    /// Fails the late writes, and repeats the request if that is due. Call it after the broadcast. Returns
+    /// the peers of 0.2.0, which are to be asked for their inventory instead.
+    pub(super) fn poll(&mut self, cx: &mut Context) -> Vec<NodeId> {
+        let Some(wait) = &mut self.wait else {
+            return Vec::new();
+        };
+        let now = cx.now.instant;
+        if wait.progress_at + CONFIRMATION_TIMEOUT <= now {
+            wait.fail(cx, |began| began + CONFIRMATION_TIMEOUT <= now);
+        }
+        let mut previous = Vec::new();
+        if wait.writes.is_empty() {
+            self.wait = None;
+        } else if wait.retry_at <= now {
+            wait.retry_at = now + wait.retry;
+            wait.retry = (wait.retry * 2).min(RETRY_MAX);
+            for peer in cx.peers.neighbours().to_owned() {
+                if takes_requests(cx, peer) {
+                    wait.ask(cx, peer, true);
+                } else {
+                    wait.asked.insert(peer);
+                    previous.push(peer);
+                }
+            }
+        }
+        previous
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        let wait = self.wait.as_ref()?;
+        let (_, began) = wait.writes.first_key_value()?;
+        let expiry = wait.progress_at.max(*began) + CONFIRMATION_TIMEOUT;
+        Some(expiry.min(wait.retry_at))
+    }
+}
+
+impl Wait {
+    /// The last waiting write of each run.
+    fn wanted(&self) -> Seen {
+        let writes = self.writes.keys();
+        writes.map(|write| (write.run, write.sequence)).collect()
+    }
+
+    fn ask(&mut self, cx: &mut Context, peer: NodeId, is_repeated: bool) {
+        self.asked.insert(peer);
+        let wanted = self.wanted();
+        cx.send(
+            peer,
+            Body::StoreRequest {
+                wanted,
+                is_repeated,
+            },
+        );
+    }
+
+    /// Gives up the writes that began at these times.
+    fn fail(&mut self, cx: &mut Context, is_late: impl Fn(Instant) -> bool) {
+        for (write, _) in self.writes.extract_if(.., |_, began| is_late(*began)) {
+            let asked = self.asked.iter().copied().collect();
+            cx.emit(Output::Unconfirmed(WriteId(write), asked));
+        }
+    }
+
+    fn on_progress(&mut self, now: Instant) {
+        self.progress_at = now;
+        self.retry = RETRY_MIN;
+        self.retry_at = now + RETRY_MIN;
+    }
+}
+
+impl StoreRequests {
+    pub(super) fn on_request(
+        &mut self,
+        cx: &mut Context,
+        kv: &mut Replica,
+        from: NodeId,
+        wanted: Seen,
+        is_repeated: bool,
+    ) {
+        // A repeated request follows the broadcast, so that was lost, or needs earlier writes.
+        if is_repeated && kv.applied_of(&wanted) != wanted {
+            kv.pull(cx, from, false);
+        }
+        let stored = kv.stored_of(&wanted);
+        let request = Request {
+            wanted,
+            flushed: stored.clone(),
+            reported: stored,
+        };
+        self.0.insert(from, request);
+    }
+
+    pub(super) fn on_members(&mut self, cx: &Context) {
+        self.0.retain(|peer, _| cx.peers.contains(*peer));
+    }
+
+    /// Has the wanted writes stored as they arrive, and reports those that are on the disk.
+    pub(super) fn poll(&mut self, cx: &mut Context, kv: &Replica) {
+        if kv.is_merging() {
+            return;
+        }
+        self.0.retain(|&peer, request| {
+            let applied = kv.applied_of(&request.wanted);
+            let stored = kv.stored_of(&request.wanted);
+            if applied != stored && applied != request.flushed {
+                request.flushed = applied;
+                cx.emit(Output::Store);
+            }
+            let is_complete = stored == request.wanted;
+            if is_complete || stored != request.reported {
+                cx.send(peer, Body::Stored(stored.clone()));
+            }
+            request.reported = stored;
+            !is_complete
+        });
+    }
+}
+
+fn takes_requests(cx: &Context, peer: NodeId) -> bool {
+    cx.peers.get(peer).is_some_and(Peer::takes_store_requests)
+}

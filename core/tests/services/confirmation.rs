@@ -1,0 +1,148 @@
+//! A write is confirmed only once a second member has it on its disk.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use convoke_core::NodeId;
+use convoke_core::services::{Key, Payload, Record, WriteId};
+
+use crate::cluster::{Cluster, secs};
+
+const fn ms(millis: u64) -> Duration {
+    Duration::from_millis(millis)
+}
+
+/// Writes these keys on the first node.
+fn write(cluster: &mut Cluster, keys: impl Iterator<Item = String>, bytes: usize) -> WriteId {
+    let entry = |key: String| (Key::from(key), Payload::from(vec![0; bytes]));
+    let writes: BTreeMap<_, _> = keys.map(entry).collect();
+    cluster.act(0, |services, now| {
+        services.write_all(now, writes).unwrap();
+        services.await_copy().unwrap()
+    })
+}
+
+fn put(cluster: &mut Cluster, key: &str) -> WriteId {
+    write(cluster, [key.to_owned()].into_iter(), 1)
+}
+
+#[track_caller]
+fn outcome(cluster: &mut Cluster, write: WriteId, limit: Duration) -> Result<(), Vec<NodeId>> {
+    let has_ended = |cluster: &Cluster| cluster.nodes[0].copies.contains_key(&write);
+    assert!(cluster.run_until(limit, has_ended), "no outcome");
+    cluster.nodes[0].copies[&write].clone()
+}
+
+fn is_on_a_second_disk(cluster: &Cluster, key: &str) -> bool {
+    cluster.nodes[1..].iter().any(|node| {
+        let state = Record::compact(node.disk.iter().map(|bytes| Record::decode(bytes).unwrap()));
+        state.values().any(|entry| &*entry.key().name == key)
+    })
+}
+
+#[test]
+fn a_confirmed_write_is_on_a_second_disk_despite_lost_messages() {
+    for (size, seed) in [2, 3, 13, 40]
+        .into_iter()
+        .flat_map(|size| (0..5).map(move |seed| (size, seed)))
+    {
+        let mut cluster = Cluster::new(size, seed, |_| ());
+        cluster.loss = 0.05;
+        for number in 0..20 {
+            let key = format!("key{number}");
+            let write = put(&mut cluster, &key);
+            assert_eq!(
+                outcome(&mut cluster, write, secs(5)),
+                Ok(()),
+                "{size}, seed {seed}"
+            );
+            assert!(is_on_a_second_disk(&cluster, &key), "{size}, seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn one_working_peer_is_enough() {
+    for working in 1..5 {
+        let mut cluster = Cluster::new(5, 1, |_| ());
+        cluster
+            .paused
+            .extend((1..5).filter(|node| *node != working));
+        let write = put(&mut cluster, "key");
+        assert_eq!(outcome(&mut cluster, write, ms(150)), Ok(()));
+    }
+}
+
+#[test]
+fn a_write_that_no_peer_stores_fails_after_five_seconds_and_names_them() {
+    for release in ["0.2.0", env!("CARGO_PKG_VERSION")] {
+        let mut cluster = Cluster::new(3, 1, |_| ());
+        cluster.nodes[1].release = release;
+        cluster.detect();
+        cluster.run(secs(4));
+        cluster.nodes[1].is_disk_hung = true;
+        cluster.paused.insert(2);
+        let write = put(&mut cluster, "key");
+        cluster.run(ms(4990));
+        assert!(cluster.nodes[0].copies.is_empty());
+        let mut peers = [1, 2].map(|node| cluster.nodes[node].name.id());
+        peers.sort_unstable();
+        assert_eq!(outcome(&mut cluster, write, ms(20)), Err(peers.into()));
+
+        cluster.nodes[1].is_disk_hung = false;
+        cluster.paused.clear();
+        cluster.run(secs(10));
+        assert!(is_on_a_second_disk(&cluster, "key"));
+        cluster.assert_idle();
+    }
+}
+
+#[test]
+fn a_member_of_the_previous_release_confirms_with_its_inventory() {
+    let mut cluster = Cluster::new(2, 1, |_| ());
+    cluster.nodes[1].release = "0.2.0";
+    cluster.detect();
+    cluster.run(secs(4));
+    let write = put(&mut cluster, "key");
+    assert_eq!(outcome(&mut cluster, write, ms(150)), Ok(()));
+    assert!(is_on_a_second_disk(&cluster, "key"));
+}
+
+#[test]
+fn a_node_confirms_alone_only_with_quorum() {
+    let mut single = Cluster::new(1, 1, |_| ());
+    let write = put(&mut single, "key");
+    assert_eq!(outcome(&mut single, write, Duration::ZERO), Ok(()));
+
+    let mut cluster = Cluster::new(3, 1, |_| ());
+    cluster.cut(&[0]);
+    let write = put(&mut cluster, "key");
+    assert!(outcome(&mut cluster, write, secs(6)).is_err());
+}
+
+#[test]
+fn a_batch_on_a_narrow_link_may_take_longer_than_the_timeout() {
+    let mut cluster = Cluster::new(3, 1, |_| ());
+    for peer in &mut cluster.nodes[1..] {
+        peer.rate = Some(32_000);
+    }
+    let write = write(&mut cluster, (0..500).map(|n| format!("key{n:03}")), 1000);
+    cluster.run(secs(10));
+    assert!(cluster.nodes[0].copies.is_empty());
+    assert_eq!(outcome(&mut cluster, write, secs(30)), Ok(()));
+    assert!(is_on_a_second_disk(&cluster, "key499"));
+}
+
+#[test]
+fn a_write_waits_for_a_sole_peer_that_is_fetching_the_keys() {
+    let mut cluster = Cluster::new(2, 1, |_| ());
+    write(&mut cluster, (0..500).map(|n| format!("key{n:03}")), 1000);
+    cluster.run(secs(1));
+    cluster.kill(1);
+    cluster.nodes[1].rate = Some(32_000);
+    cluster.replace(1);
+    cluster.run(secs(4));
+    let write = put(&mut cluster, "late");
+    assert_eq!(outcome(&mut cluster, write, secs(40)), Ok(()));
+    assert!(is_on_a_second_disk(&cluster, "late"));
+}
