@@ -28,9 +28,9 @@ pub enum Uncertainty {
         "this node is cut off from most of its cluster, and is finding out which members it still reaches"
     )]
     CutOff,
-    /// The node [is outvoted](crate::Engine::is_outvoted). Only a request for the owners of a key fails
+    /// The node has no quorum. Only a request for the owners of a key fails
     /// with this, because the list of the members that the node reaches is still right.
-    #[error("this node has no quorum, and the voters that it does not reach could have one")]
+    #[error("this node has no quorum")]
     Outvoted,
 }
 

@@ -229,8 +229,7 @@ pub(crate) enum ClusterCommand {
     ///
     /// Several nodes are removed together. The command fails if any of them could not be removed.
     ///
-    /// A node with quorum asks the voters first. One without quorum refuses if the voters that it does
-    /// not reach could have one.
+    /// A node with quorum asks the voters first. One without quorum refuses, except in a cluster of two.
     ForceLeave {
         /// Node name, such as convoke2@10.0.0.7
         #[arg(value_name = "NODE", required = true)]

@@ -66,7 +66,11 @@ pub(crate) enum TagsCommand {
 
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum KvCommand {
-    /// Set a key; returns when the write is on the node's disk
+    /// Set a key
+    ///
+    /// A cluster-wide key needs quorum. The command returns when the write is on the disks of the node and of
+    /// a second member, if one is running. It exits with 75 if nothing has changed for lack of quorum, and
+    /// with 4 if no member has confirmed the write, which may still spread.
     Put {
         /// The key
         #[arg(value_parser = key)]
@@ -77,6 +81,9 @@ pub(crate) enum KvCommand {
         /// Write a key that belongs to this node and is visible only while the node runs
         #[arg(long)]
         owned: bool,
+        /// Write even without quorum, and wait for no other member
+        #[arg(long)]
+        without_quorum: bool,
     },
     /// Print the value of a key; exits 1 if it has none, and 75 if the node cannot tell
     ///
@@ -88,7 +95,7 @@ pub(crate) enum KvCommand {
         /// Read the key that NODE owns
         #[arg(long, value_name = "NODE")]
         owner: Option<MemberArg>,
-        /// Use the keys that the node has, even if it is not ready
+        /// Use the keys that the node has, even if it is not ready or is out of contact
         #[arg(long)]
         stale: bool,
         /// Print the entry as JSON
@@ -103,7 +110,7 @@ pub(crate) enum KvCommand {
         /// List only the keys that NODE owns
         #[arg(long, value_name = "NODE")]
         owner: Option<MemberArg>,
-        /// Use the keys that the node has, even if it is not ready
+        /// Use the keys that the node has, even if it is not ready or is out of contact
         #[arg(long)]
         stale: bool,
         /// Print JSON
@@ -118,13 +125,16 @@ pub(crate) enum KvCommand {
         /// Delete the key that belongs to this node
         #[arg(long)]
         owned: bool,
+        /// Write even without quorum, and wait for no other member
+        #[arg(long)]
+        without_quorum: bool,
     },
     /// Print the present keys, then `caught up`, then every change, one per line
     Watch {
         /// Watch only keys that start with this
         #[arg(default_value = "", hide_default_value = true)]
         prefix: String,
-        /// Use the keys that the node has, even if it is not ready
+        /// Use the keys that the node has, even if it is not ready or is out of contact
         #[arg(long)]
         stale: bool,
         /// Print one JSON object per line
@@ -147,6 +157,9 @@ pub(crate) enum KvCommand {
         /// Import only this Consul namespace, as NAME or PARTITION/NAME
         #[arg(long, value_name = "NAME")]
         namespace: Option<String>,
+        /// Write even without quorum, and wait for no other member
+        #[arg(long)]
+        without_quorum: bool,
     },
 }
 
@@ -167,6 +180,9 @@ pub(crate) struct EventArgs {
     /// Up to 64 KiB, or - to read it from standard input
     #[arg(allow_negative_numbers = true)]
     pub(crate) payload: Option<OsString>,
+    /// Send the event even without quorum
+    #[arg(long)]
+    pub(crate) without_quorum: bool,
 }
 
 #[derive(Clone, Debug, Args)]
@@ -218,7 +234,7 @@ pub(crate) struct OwnerArgs {
     /// Choose members with the node's own tag `zone` first, and others only if those are too few
     #[arg(long)]
     pub(crate) prefer_local_zone: bool,
-    /// Choose among the members that the node lists, even if it is out of contact or outvoted
+    /// Choose among the members that the node lists, even if it is out of contact or has no quorum
     #[arg(long)]
     pub(crate) stale: bool,
     /// Print JSON

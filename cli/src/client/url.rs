@@ -38,6 +38,12 @@ impl Url {
         )
     }
 
+    /// Adds the parameter only if it is set, because an agent of 0.2.0 refuses it on most routes.
+    #[must_use]
+    pub(crate) fn without_quorum(self, is_set: bool) -> Self {
+        self.with("without_quorum", is_set.then_some(true))
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         &self.0
     }

@@ -197,7 +197,7 @@ fn cluster() -> Vec<Key> {
         key(
             "cluster.quorum",
             |s| &mut s.engine.quorum,
-            "When the node reports quorum: majority (more than half of the voters are reachable; the voter set follows the member list, but changes only with the consent of a quorum), static:<n> (at least n members are reachable) or none (always).",
+            "When the node has quorum, which it needs to write keys, send events, name owners and remove members: majority (more than half of the voters are reachable; the voter set follows the member list, but changes only with the consent of a quorum), static:<n> (at least n members are reachable) or none (always).",
         ),
         key(
             "cluster.quorum_tie",

@@ -46,7 +46,7 @@ pub(crate) struct RemovalOutcome {
 
 /// The problem type of a removal that the voters have not confirmed.
 pub(crate) const UNCONFIRMED: &str = "unconfirmed";
-/// The problem type of a removal on an outvoted node.
+/// The problem type of a removal on a node without quorum.
 pub(crate) const OUTVOTED: &str = "outvoted";
 /// Separates the error for an unknown member from the names that it suggests.
 pub(crate) const DID_YOU_MEAN: &str = "; did you mean ";

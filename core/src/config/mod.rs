@@ -95,6 +95,14 @@ pub enum QuorumRule {
     None,
 }
 
+impl QuorumRule {
+    /// Whether a node has quorum by itself, so that every side of a partition has it.
+    #[doc(hidden)]
+    pub fn is_met_alone(self) -> bool {
+        matches!(self, Self::None | Self::Static(..=1))
+    }
+}
+
 /// Which side of an even split has majority quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuorumTie {

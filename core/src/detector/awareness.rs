@@ -19,7 +19,7 @@
 
 use std::time::Duration;
 
-use crate::config::{Config, QuorumRule, SplitBrain};
+use crate::config::{Config, SplitBrain};
 use crate::sizes::GATE_PRESENT_MIN;
 use crate::time::Instant;
 
@@ -138,9 +138,8 @@ impl Awareness {
 
 /// The silence after which the gate opens.
 pub(super) fn gate_timeout(config: &Config) -> Duration {
-    let is_quorum_alone = matches!(config.quorum, QuorumRule::None | QuorumRule::Static(..=1));
     // A split-brain policy takes an isolated node down, whatever its member list says.
-    if is_quorum_alone && config.split_brain == SplitBrain::Off {
+    if config.quorum.is_met_alone() && config.split_brain == SplitBrain::Off {
         Duration::ZERO
     } else {
         config.silence_max

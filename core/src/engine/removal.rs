@@ -22,7 +22,7 @@ impl Engine {
     /// [`Engine::removal`] gives the final one within [`crate::Config::suspicion_max`], or 20 s if that is less.
     ///
     /// # Errors
-    /// If `name` is this node or is unknown, or this node [is outvoted](Engine::is_outvoted).
+    /// If `name` is this node or is unknown, or this node [has no quorum](Engine::is_outvoted).
     pub fn remove(&mut self, now: Instant, name: &NodeName) -> Result<Removal, ForceLeaveError> {
         self.remove_known(now, name, None)
     }
@@ -45,7 +45,7 @@ impl Engine {
         self.remove_without_quorum(now, name, reaped)
     }
 
-    /// Like [`Engine::remove_known`], but also on a node that [is outvoted](Engine::is_outvoted). The
+    /// Like [`Engine::remove_known`], but also on a node without quorum. The
     /// caller asserts that no other side has quorum. If one has, both sides can serve, and the removed
     /// members leave when the network returns. A node with quorum still asks the voters.
     ///

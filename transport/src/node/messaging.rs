@@ -23,18 +23,29 @@ impl Node {
     /// limit of 1 MB/s. Dropping the future may or may not send the event.
     ///
     /// # Errors
-    /// If the name or the payload is invalid, the node is draining or has stopped, or it was removed
-    /// and waits to be joined again.
+    /// If the name or the payload is invalid, the node has [no quorum](ServiceError::NoQuorum) for 15 s, is
+    /// draining or has stopped, or it was removed and waits to be joined again.
     pub async fn send_event(
         &self,
         name: &str,
         payload: impl Into<Payload>,
     ) -> Result<u64, ServiceError> {
-        self.0
-            .started
-            .services
-            .send_event(name, payload.into())
-            .await
+        let services = &self.0.started.services;
+        services.send_event(name, payload.into(), true).await
+    }
+
+    /// Like [`Node::send_event`], but also without quorum. The event then reaches only this node's side of a
+    /// partition, unless that heals within the repair window.
+    ///
+    /// # Errors
+    /// As for [`Node::send_event`], except for [`ServiceError::NoQuorum`].
+    pub async fn send_event_without_quorum(
+        &self,
+        name: &str,
+        payload: impl Into<Payload>,
+    ) -> Result<u64, ServiceError> {
+        let services = &self.0.started.services;
+        services.send_event(name, payload.into(), false).await
     }
 
     /// Subscribes to the user events that arrive after this call. Each is delivered once, in its

@@ -191,6 +191,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         &shared,
         &published,
         options.services.clone(),
+        engine.config().quorum,
         kv,
         checkpointer.writer(),
         pending_keys,

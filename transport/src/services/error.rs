@@ -1,6 +1,7 @@
 //! Why a request to the services failed.
 
-use convoke_core::services::Rejected;
+use convoke_core::services::{CONFIRMATION_TIMEOUT, Rejected};
+use convoke_core::{NodeName, Uncertainty};
 use thiserror::Error;
 
 /// Why a read, a write, an event, a query or a change of tags failed.
@@ -14,6 +15,25 @@ pub enum ServiceError {
     /// trying to store a key. Repeat a change of [maintenance](crate::Node::enable_maintenance) yourself.
     #[error("the write took effect, but may not survive a restart: {0}")]
     NotDurable(String),
+    /// The write took effect on this node and may still spread, but no other member has confirmed it. These
+    /// members were asked. Repeat the write, or it may be lost with this node.
+    #[error(
+        "no other member confirmed the write within {CONFIRMATION_TIMEOUT:?} (asked: [{}]). It is on this node and may still spread: \
+         repeat it, and if this lasts, check the members' RPC ports and disks",
+        .0.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ")
+    )]
+    NotReplicated(Vec<NodeName>),
+    /// For 15 s, the node had no quorum or was [down](crate::View::down). Nothing has changed. To act anyway,
+    /// use [`Kv::without_quorum`](super::Kv::without_quorum) or
+    /// [`Node::send_event_without_quorum`](crate::Node::send_event_without_quorum).
+    #[error(
+        "nothing has changed, because this node has no quorum or is down: use a member that has quorum"
+    )]
+    NoQuorum,
+    /// The node is out of contact, so it cannot tell whether the owner of a node-owned key is running.
+    /// [`Kv::stale`](super::Kv::stale) reads the keys of the owners that it lists.
+    #[error("cannot tell which node-owned keys exist, because {0}")]
+    Uncertain(Uncertainty),
     /// A tag's key is empty or contains `=`. Nothing has changed.
     #[error("invalid tag: the key must not be empty or contain '='")]
     InvalidTag,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::NodeName;
+use convoke_core::config::QuorumRule;
 use convoke_core::output::Keys;
 use convoke_core::services::{Payload, Rejected, Services, ServicesConfig, UserEvent};
 use tokio::sync::{OnceCell, mpsc, oneshot};
@@ -17,6 +18,7 @@ use super::lifecycle::Abandoned;
 use super::links::Links;
 use super::listener::{Feed, Listener};
 use super::lock;
+use super::need::Need;
 use super::query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
 use super::task::{self, Feeds, Input, Task, Weight};
 use crate::host::runtime::random;
@@ -36,6 +38,7 @@ const SENDING_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Handle {
     pub(super) links: Arc<Links>,
     feeds: Arc<Feeds>,
+    pub(super) quorum_rule: QuorumRule,
     pub(super) drain_timeout: Duration,
     pub(super) drained: Arc<OnceCell<Abandoned>>,
 }
@@ -46,6 +49,7 @@ impl Handle {
         shared: &Arc<Shared>,
         published: &Arc<Published>,
         config: ServicesConfig,
+        quorum_rule: QuorumRule,
         stored: Option<Opened>,
         state_file: StateWriter,
         pending_keys: Keys,
@@ -96,6 +100,7 @@ impl Handle {
         let handle = Self {
             links,
             feeds,
+            quorum_rule,
             drain_timeout,
             drained: Arc::default(),
         };
@@ -135,14 +140,23 @@ impl Handle {
         &self,
         name: &str,
         payload: Payload,
+        needs_quorum: bool,
     ) -> Result<u64, ServiceError> {
+        Services::check_event(name, &payload)?;
+        let need = if needs_quorum {
+            Need::Quorum
+        } else {
+            Need::Nothing
+        };
         loop {
             let (name, payload) = (name.to_owned(), payload.clone());
-            let sent = self.run(move |task| {
-                let is_member = !task.links.view().is_removed();
-                is_member.then(|| task.machine.send_event(task.now(), &name, payload))
+            let sent = self.run_when(need, Weight::Any, move |task, is_met| {
+                if task.links.view().is_removed() {
+                    return Err(ServiceError::Removed);
+                }
+                Ok(is_met.then(|| task.machine.send_event(task.now(), &name, payload)))
             });
-            match sent.await?.ok_or(ServiceError::Removed)? {
+            match sent.await? {
                 Err(Rejected::Busy { retry_after }) => sleep(retry_after).await,
                 sent => return Ok(sent?),
             }

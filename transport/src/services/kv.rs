@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use convoke_core::services::{Conflict, Entry, Key, KvChange, Payload};
+use convoke_core::services::{Conflict, Entry, Key, KvChange, Payload, Rejected, Selection};
 
 use super::error::ServiceError;
 use super::handle::Handle;
 use super::listener::Listener;
+use super::need::Need;
 use super::task::{Task, Weight};
 
 /// The key-value state, as returned by [`Node::kv`](crate::Node::kv).
 ///
-/// Every node holds every key, and reads are local. This is not consensus: a read may be stale, both
-/// sides of a partition accept writes, and of two concurrent writes the later timestamp wins.
+/// Every node holds every key, and reads are local. This is not consensus: a read may be stale, and of
+/// two concurrent writes the later timestamp wins.
 ///
 /// A `&str` is a cluster-wide key. [`Key::owned`] makes a key that belongs to one node. Every method
 /// fails with [`ServiceError::Stopped`] after the node has stopped, and writes are
@@ -23,40 +24,57 @@ use super::task::{Task, Weight};
 /// Until the node is [ready](crate::Node::ready), it cannot know that a key does not exist. Until
 /// then, `list`, `watch`, a `get` of a missing key and a write of a cluster-wide key wait for readiness.
 /// After 15 s they fail with [`ServiceError::Synchronizing`], and have no effect.
+///
+/// A write of a cluster-wide key also needs quorum. It waits for that in the same way, and then fails with
+/// [`ServiceError::NoQuorum`]. While the node is out of contact, a read that would leave out a key of another
+/// node fails with [`ServiceError::Uncertain`].
 #[derive(Clone, Copy, Debug)]
 pub struct Kv<'a> {
     services: &'a Handle,
     allows_stale: bool,
+    needs_quorum: bool,
 }
 
 impl<'a> Kv<'a> {
     pub(crate) fn new(services: &'a Handle) -> Self {
-        let allows_stale = false;
         Self {
             services,
-            allows_stale,
+            allows_stale: false,
+            needs_quorum: true,
         }
     }
 
-    /// A handle whose reads use the keys that this node has, even if it is not ready.
+    /// A handle whose reads use the keys that this node has, even if it is not ready or is out of contact.
     #[must_use]
     pub fn stale(mut self) -> Self {
         self.allows_stale = true;
         self
     }
 
-    /// Sets a key. Returns when the write is on this node's disk, if the node has a data directory.
-    /// It does not wait for other nodes. Dropping the future does not undo the write.
+    /// A handle whose writes need no quorum, and wait for no other member. Such a write can be lost with this
+    /// node, and can replace a value that the rest of the cluster has written meanwhile.
+    #[must_use]
+    pub fn without_quorum(mut self) -> Self {
+        self.needs_quorum = false;
+        self
+    }
+
+    /// Sets a key. Returns when the write is on this node's disk and, for a cluster-wide key, on that of a
+    /// second member, if one is running. A node without a data directory has only its memory. Dropping the
+    /// future does not undo the write.
     ///
     /// # Errors
-    /// If the key is invalid or another node's, a size limit would be exceeded, the disk fails, or the node
-    /// lacks the cluster's keys, or was removed and waits to be joined again.
+    /// If the key is invalid or another node's, a size limit would be exceeded, the disk fails, or no member
+    /// [confirms](ServiceError::NotReplicated) the write. Also if the node lacks quorum or the cluster's
+    /// keys, or was removed and waits to be joined again.
     pub async fn put(
         self,
         key: impl Into<Key>,
         value: impl Into<Payload>,
     ) -> Result<(), ServiceError> {
-        self.write(key.into(), Some(value.into())).await.map(drop)
+        self.write_one(key.into(), Some(value.into()))
+            .await
+            .map(drop)
     }
 
     /// Sets several keys with one write to the disk, which is much faster than a [`Kv::put`] for each. Of
@@ -73,53 +91,55 @@ impl<'a> Kv<'a> {
         let writes: BTreeMap<Key, Payload> = entries
             .map(|(key, value)| (key.into(), value.into()))
             .collect();
-        let write = move |task: &mut Task, knows_keys: bool| {
-            if task.links.view().is_removed() {
-                return Err(ServiceError::Removed);
+        let is_cluster_wide = writes.keys().any(|key| key.owner.is_none());
+        let write = self.write(is_cluster_wide, move |task, is_met| {
+            if !is_met {
+                return task.machine.check_batch(&writes).map(|()| None);
             }
-            if !knows_keys && writes.keys().any(|key| key.owner.is_none()) {
-                task.machine.check_batch(&writes)?;
-                return Ok(None);
-            }
-            task.machine.write_all(task.now(), writes)?;
-            Ok(Some(task.disk.flush()))
-        };
-        let write = (self.services).with_keys(Weight::Any, |task, knows_keys| {
-            write(task, knows_keys).transpose()
+            task.machine.write_all(task.now(), writes).map(Some)
         });
-        write.await??.done().await
+        write.await
     }
 
     /// Deletes a key, as durably as [`Kv::put`] sets one. Returns whether it had a value on this node.
     ///
     /// # Errors
-    /// If the key is invalid or another node's, the disk fails, or the node lacks the cluster's keys or was
-    /// removed.
+    /// As for [`Kv::put`].
     pub async fn delete(self, key: impl Into<Key>) -> Result<bool, ServiceError> {
-        self.write(key.into(), None).await
+        self.write_one(key.into(), None).await
     }
 
     /// The entry of a key, if it has a value. Cancel safe.
     pub async fn get(self, key: impl Into<Key>) -> Result<Option<Arc<Entry>>, ServiceError> {
         let key = key.into();
         let allows_stale = self.allows_stale;
-        let get = self
-            .services
-            .with_keys(Weight::Light, move |task, knows_keys| {
-                let entry = task.machine.get(&key).cloned();
-                // A damaged log can hold a value that this node has deleted itself.
-                let is_trusted = key.owner.is_some() || task.disk.notes.missing.files.is_empty();
-                ((entry.is_some() && is_trusted) || knows_keys || allows_stale).then_some(entry)
-            });
-        get.await
+        let get = move |task: &mut Task, is_met: bool| {
+            let entry = task.machine.get(&key).cloned();
+            // A damaged log can hold a value that this node has deleted itself.
+            let is_trusted = key.owner.is_some() || task.disk.notes.missing.files.is_empty();
+            if !is_met {
+                return Ok((entry.is_some() && is_trusted).then_some(entry));
+            }
+            match task.uncertainty {
+                Some(cause) if entry.is_none() && task.is_in_doubt(&key) && !allows_stale => {
+                    Err(ServiceError::Uncertain(cause))
+                }
+                _ => Ok(Some(entry)),
+            }
+        };
+        (self.services)
+            .run_when(self.need_to_read(), Weight::Light, get)
+            .await
     }
 
     /// The cluster-wide and node-owned entries whose key starts with `prefix`, sorted by key and then
     /// by owner. Cancel safe.
     pub async fn list(self, prefix: &str) -> Result<Vec<Arc<Entry>>, ServiceError> {
-        let prefix = prefix.to_owned();
+        let selection = with_prefix(prefix);
+        let check_owners = self.owner_check();
         let list = self.read_all(Weight::Any, move |task| {
-            task.machine.list(&prefix).cloned().collect()
+            check_owners(task, &selection)?;
+            Ok(task.machine.list(&selection.prefix).cloned().collect())
         });
         list.await
     }
@@ -128,10 +148,18 @@ impl<'a> Kv<'a> {
     /// to such keys. [`Listener::is_caught_up`] tells where the present keys end. After [`Missed`](super::Missed),
     /// start a new watch. Cancel safe.
     pub async fn watch(self, prefix: &str) -> Result<Listener<KvChange>, ServiceError> {
-        let prefix = prefix.to_owned();
+        let selection = with_prefix(prefix);
+        let check_owners = self.owner_check();
+        let allows_stale = self.allows_stale;
         let watch = self.read_all(Weight::Any, move |task| {
-            let present: Vec<_> = task.machine.list(&prefix).cloned().collect();
-            (task.feeds.kv).subscribe(&prefix, present.into_iter().map(KvChange::Put))
+            check_owners(task, &selection)?;
+            let prefix = &selection.prefix;
+            let present: Vec<_> = task.machine.list(prefix).cloned().collect();
+            let watch = (task.feeds.kv).subscribe(prefix, present.into_iter().map(KvChange::Put));
+            if allows_stale {
+                watch.allow_stale();
+            }
+            Ok(watch)
         });
         watch.await
     }
@@ -146,31 +174,83 @@ impl<'a> Kv<'a> {
     pub(super) async fn read_all<T: Send + 'static>(
         self,
         weight: Weight,
-        read: impl FnOnce(&mut Task) -> T + Clone + Send + 'static,
+        read: impl FnOnce(&mut Task) -> Result<T, ServiceError> + Clone + Send + 'static,
     ) -> Result<T, ServiceError> {
-        let allows_stale = self.allows_stale;
-        let read =
-            move |task: &mut Task, knows_keys| (knows_keys || allows_stale).then(|| read(task));
-        self.services.with_keys(weight, read).await
+        let read = move |task: &mut Task, is_met: bool| is_met.then(|| read(task)).transpose();
+        (self.services)
+            .run_when(self.need_to_read(), weight, read)
+            .await
     }
 
-    async fn write(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
-        let write = move |task: &mut Task, knows_keys: bool| {
+    /// A check that a listing leaves out no key whose owner may be running.
+    pub(super) fn owner_check(
+        self,
+    ) -> impl Fn(&Task, &Selection) -> Result<(), ServiceError> + Copy + Send + use<> {
+        let allows_stale = self.allows_stale;
+        move |task, selection| match task.uncertainty {
+            Some(cause) if !allows_stale && task.machine.hides_any(selection) => {
+                Err(ServiceError::Uncertain(cause))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn need_to_read(self) -> Need {
+        if self.allows_stale {
+            Need::Nothing
+        } else {
+            Need::Keys
+        }
+    }
+
+    async fn write_one(self, key: Key, value: Option<Payload>) -> Result<bool, ServiceError> {
+        let write = self.write(key.owner.is_none(), move |task, is_met| {
+            task.machine.check_write(&key, value.as_ref())?;
+            (is_met.then(|| task.machine.write(task.now(), key, value))).transpose()
+        });
+        write.await
+    }
+
+    /// `write` only checks its input while its second argument is false.
+    async fn write<T: Send + 'static>(
+        self,
+        is_cluster_wide: bool,
+        write: impl FnOnce(&mut Task, bool) -> Result<Option<T>, Rejected> + Clone + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        let need = match (is_cluster_wide, self.needs_quorum) {
+            (true, true) => Need::KeysAndQuorum,
+            (true, false) => Need::LastKnownKeys,
+            (false, _) => Need::Nothing,
+        };
+        let written = (self.services).run_when(need, Weight::Any, move |task, is_met| {
             if task.links.view().is_removed() {
                 return Err(ServiceError::Removed);
             }
-            task.machine.check_write(&key, value.as_ref())?;
-            if !knows_keys && key.owner.is_none() {
+            let Some(result) = write(task, is_met)? else {
                 return Ok(None);
-            }
-            let existed = task.machine.write(task.now(), key, value)?;
-            Ok(Some((existed, task.disk.flush())))
-        };
-        let write = (self.services).with_keys(Weight::Any, |task, knows_keys| {
-            write(task, knows_keys).transpose()
+            };
+            let awaited = (need == Need::KeysAndQuorum).then(|| task.machine.await_copy());
+            let copy = awaited.flatten().map(|write| task.copies.expect(write));
+            Ok(Some((result, task.disk.flush(), copy)))
         });
-        let (existed, flush) = write.await??;
+        let (result, flush, copy) = written.await?;
         flush.done().await?;
-        Ok(existed)
+        let Some(copy) = copy else {
+            return Ok(result);
+        };
+        match copy.done().await {
+            // Under such a rule every side writes, also one that has yet to notice that it is alone.
+            Err(ServiceError::NotReplicated(_)) if self.services.quorum_rule.is_met_alone() => {
+                Ok(result)
+            }
+            copied => copied.map(|()| result),
+        }
+    }
+}
+
+fn with_prefix(prefix: &str) -> Selection {
+    Selection {
+        prefix: prefix.to_owned(),
+        ..Selection::default()
     }
 }

@@ -14,7 +14,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use convoke_core::services::{Lifecycle, Outstanding, Phase, Rejected};
+use convoke_core::services::{Lifecycle, Outstanding, Phase};
 use futures_util::FutureExt as _;
 use thiserror::Error;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -22,12 +22,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::error::ServiceError;
 use super::handle::Handle;
 use super::lock;
-use super::task::{Task, Weight};
+use super::task::Task;
 use crate::links::shared::command::Command;
 use crate::storage::missing_keys::MissingKeys;
 
-/// How long a read or a write waits for the cluster's keys.
-const READ_WAIT: Duration = Duration::from_secs(15);
 /// Time limit of each of the two waits in a change of cluster: for the handoff of the old cluster's
 /// data, and for the new cluster's keys.
 const CHANGE_WAIT: Duration = Duration::from_secs(3);
@@ -43,6 +41,8 @@ pub(super) struct Status {
     pub(super) has_reached: bool,
     /// Whether the node serves even without the keys, because it is a member without quorum.
     pub(super) are_keys_waived: bool,
+    /// Whether the node may act for the cluster: it has quorum, and is not down.
+    pub(super) may_act: bool,
     pub(super) missing: MissingKeys,
     /// The outstanding work. It is filled in only during a drain or a handoff.
     pub(super) work: Outstanding,
@@ -118,35 +118,6 @@ impl Handle {
             status.await.lifecycle.phase,
             Phase::Draining | Phase::Stopped
         )
-    }
-
-    /// Repeats a request until it has a result. Its second argument is [`Status::knows_keys`].
-    pub(super) async fn with_keys<T: Send + 'static>(
-        &self,
-        weight: Weight,
-        request: impl FnOnce(&mut Task, bool) -> Option<T> + Clone + Send + 'static,
-    ) -> Result<T, ServiceError> {
-        let deadline = Instant::now() + READ_WAIT;
-        loop {
-            let request = request.clone();
-            let attempt = self.run_as(weight, |task| {
-                let knows_keys = task.publish();
-                request(task, knows_keys)
-            });
-            if let Some(found) = attempt.await? {
-                return Ok(found);
-            }
-            let known = self.wait_for(|status| status.knows_keys() || status.is_draining());
-            match timeout_at(deadline, known)
-                .await
-                .map(|it| it.lifecycle.phase)
-            {
-                Ok(Phase::Stopped) => return Err(ServiceError::Stopped),
-                Ok(Phase::Draining) => return Err(Rejected::Draining.into()),
-                Ok(_) => {}
-                Err(_) => return Err(ServiceError::Synchronizing),
-            }
-        }
     }
 
     /// After a join, waits briefly for the new cluster's keys to arrive.
@@ -285,7 +256,7 @@ impl Handle {
     }
 
     /// Also returns when the node has stopped.
-    pub(super) async fn wait_for(&self, condition: impl Fn(&Status) -> bool) -> Status {
+    pub(super) async fn wait_for(&self, mut condition: impl FnMut(&Status) -> bool) -> Status {
         let mut status = self.links.status.subscribe();
         let is_met =
             |status: &Status| condition(status) || status.lifecycle.phase == Phase::Stopped;
@@ -300,7 +271,7 @@ impl Status {
         self.lifecycle.is_synchronized && self.has_reached
     }
 
-    fn is_draining(&self) -> bool {
+    pub(super) fn is_draining(&self) -> bool {
         self.lifecycle.phase == Phase::Draining
     }
 

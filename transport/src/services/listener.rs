@@ -36,6 +36,10 @@ pub enum Missed {
     /// This node missed user events, and their repair window has passed.
     #[error("missed events {} to {} of {}: no reachable member still has them", .0.first, .0.last, .0.sender)]
     Gap(Gap),
+    /// This node has lost contact with the owners of watched keys, and cannot tell whether they are running.
+    /// The deletions that follow may be wrong.
+    #[error("this node has lost contact with the owners of watched keys")]
+    OutOfContact,
 }
 
 /// A subscription to user events, queries or key-value changes. It ends when the node stops.
@@ -53,6 +57,11 @@ impl Listener<KvChange> {
     /// too far behind before that.
     pub fn is_caught_up(&self) -> bool {
         lock(&self.0).is_caught_up
+    }
+
+    /// Spares the watch the items of [`Feed::warn`].
+    pub(super) fn allow_stale(&self) {
+        lock(&self.0).allows_stale = true;
     }
 }
 
@@ -82,6 +91,7 @@ impl<T> fmt::Debug for Listener<T> {
 /// One subscriber's unread items.
 struct Queue<T> {
     prefix: Box<str>,
+    allows_stale: bool,
     initial: Option<Initial<T>>,
     /// Whether all initial items have been read.
     is_caught_up: bool,
@@ -216,6 +226,7 @@ impl<T: Clone> Feed<T> {
         });
         let queue = Arc::new(Mutex::new(Queue {
             prefix: prefix.into(),
+            allows_stale: false,
             is_caught_up: initial.is_none(),
             initial,
             slots: VecDeque::new(),
@@ -233,11 +244,26 @@ impl<T: Clone> Feed<T> {
     }
 
     pub(super) fn publish(&self, topic: &str, bytes: usize, item: Result<&T, &Missed>) {
+        self.publish_to(|queue| topic.starts_with(&*queue.prefix), bytes, item);
+    }
+
+    /// Tells the subscribers of a topic that the next item is doubtful, unless they allow stale ones.
+    pub(super) fn warn(&self, topic: &str, bytes: usize, missed: &Missed) {
+        let is_strict = |queue: &Queue<T>| topic.starts_with(&*queue.prefix) && !queue.allows_stale;
+        self.publish_to(is_strict, bytes, Err(missed));
+    }
+
+    fn publish_to(
+        &self,
+        is_for: impl Fn(&Queue<T>) -> bool,
+        bytes: usize,
+        item: Result<&T, &Missed>,
+    ) {
         let Some(subscribers) = &mut *lock(&self.subscribers) else {
             return;
         };
         let queues = subscribers.queues.iter().filter_map(Weak::upgrade);
-        let matching = queues.filter(|queue| topic.starts_with(&*lock(queue).prefix));
+        let matching = queues.filter(|queue| is_for(&lock(queue)));
         let matching: Vec<_> = matching.collect();
         if matching.is_empty() {
             return;

@@ -14,6 +14,7 @@
 
 mod call;
 mod conflicts;
+mod copies;
 mod disk;
 mod error;
 mod fetch;
@@ -24,6 +25,7 @@ mod link;
 mod links;
 mod listener;
 mod missing;
+mod need;
 mod page;
 mod query;
 mod replaced;

@@ -51,7 +51,9 @@ impl Kv<'_> {
         limit: Option<NonZeroUsize>,
     ) -> Result<Page, ServiceError> {
         let selection = Arc::new(selection);
+        let check_owners = self.owner_check();
         let page = self.read_all(Weight::Any, move |task| {
+            check_owners(task, &selection)?;
             let total = task.machine.count(&selection);
             let last = limit.and_then(|limit| {
                 let mut rest = after
@@ -60,12 +62,12 @@ impl Kv<'_> {
                 let last = rest.next()?;
                 rest.next().map(|_| last.key().clone())
             });
-            Page {
+            Ok(Page {
                 total,
                 chunk: Chunk::read(&task.machine, &selection, &after, last.as_ref()),
                 last,
                 selection,
-            }
+            })
         });
         page.await
     }
@@ -83,7 +85,12 @@ impl Page {
             let selection = self.selection.clone();
             let last = self.last.clone();
             let chunk = kv.read_all(Weight::Light, move |task| {
-                Chunk::read(&task.machine, &selection, &after, last.as_ref())
+                Ok(Chunk::read(
+                    &task.machine,
+                    &selection,
+                    &after,
+                    last.as_ref(),
+                ))
             });
             self.chunk = chunk.await?;
         }

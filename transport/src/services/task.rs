@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use convoke_core::services::{
-    KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
+    Key, KvChange, Lifecycle, Message, Now, Output, Payload, Phase, Query, QueryId, QueryReply,
     QueryUpdate, Rejected, Services, UserEvent,
 };
 use convoke_core::{ClusterId, Instant, NodeName, Uncertainty};
@@ -19,6 +19,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::mpsc;
 
 use super::conflicts::{self, Conflicts};
+use super::copies::Copies;
 use super::disk::{Disk, Flush};
 use super::fetch::Fetch;
 use super::lifecycle::Status;
@@ -76,6 +77,7 @@ pub(super) struct Task {
     pub(super) disk: Disk,
     pub(super) feeds: Arc<Feeds>,
     pub(super) conflicts: Conflicts,
+    pub(super) copies: Copies,
     pub(super) replacements: Replacements,
     pub(super) links: Arc<Links>,
     cluster: ClusterId,
@@ -92,6 +94,8 @@ pub(super) struct Task {
     outline: (bool, bool),
     /// Whether the node had reached its cluster in that view, so that the list has every running owner.
     has_reached: bool,
+    /// Why the peer list may lack running owners of keys, as of that view.
+    pub(super) uncertainty: Option<Uncertainty>,
     /// Whether the node was in a cluster when it started.
     was_member: bool,
     fetch: Fetch,
@@ -113,6 +117,7 @@ impl Task {
             disk,
             feeds,
             conflicts: Conflicts::default(),
+            copies: Copies::default(),
             replacements: Replacements::default(),
             links,
             cluster: view.cluster_id(),
@@ -123,6 +128,7 @@ impl Task {
             members_due: Instant::ORIGIN,
             outline: (false, false),
             has_reached: false,
+            uncertainty: None,
             was_member: !is_new(&view),
             fetch: Fetch::default(),
             witness: None,
@@ -217,8 +223,8 @@ impl Task {
         });
     }
 
-    /// Brings the published status up to date. Returns [`Status::knows_keys`].
-    pub(super) fn publish(&mut self) -> bool {
+    /// Brings the published status up to date.
+    pub(super) fn publish(&mut self) {
         self.execute_outputs();
         if self.machine.has_copy() {
             self.disk.notes.missing = MissingKeys::default();
@@ -236,6 +242,7 @@ impl Task {
             is_left_alone: view.size() <= 1
                 && (was_left_alone || view.count(MemberState::Left) > 0),
             has_reached: self.has_reached,
+            may_act: view.quorum() && view.down().is_none(),
             are_keys_waived: self.fetch.is_waived(),
             missing: MissingKeys {
                 witness: self.witness.clone(),
@@ -254,7 +261,6 @@ impl Task {
         } else {
             self.machine.cancel_handoff();
         }
-        let knows_keys = status.knows_keys();
         self.links.status.send_if_modified(|published| {
             log_change(
                 self.links.shared.name(),
@@ -263,7 +269,6 @@ impl Task {
             );
             std::mem::replace(published, status) != *published
         });
-        knows_keys
     }
 
     /// Starts a handoff, which goes on until the returned ticket is dropped.
@@ -390,6 +395,7 @@ impl Task {
         if !is_due && !has_moved && (outline, has_reached) == (self.outline, self.has_reached) {
             return false;
         }
+        self.uncertainty = view.lookup_uncertainty();
         (self.machine).set_peers(self.now(), view.peers(), outline.0);
         self.has_reached = has_reached;
         self.note_holders(&view);
@@ -436,6 +442,10 @@ impl Task {
                 }
                 Output::Kv(change) => self.on_change(&change),
                 Output::Store => drop(self.disk.flush()),
+                Output::Confirmed(write) => self.copies.on_confirmed(write),
+                Output::Unconfirmed(write, asked) => {
+                    (self.copies).on_unconfirmed(write, &asked, &self.links.view());
+                }
                 Output::SetAside(values) => {
                     let cause = "this node was away for so long that the cluster may have deleted some of its keys, so they were set aside";
                     self.disk.back_up(Backup::new(values, cause));
@@ -479,9 +489,19 @@ impl Task {
                     .push(shared.name(), now, wall, conflict.clone());
                 conflicts::bytes(conflict)
             }
+            KvChange::Deleted(key) if self.is_in_doubt(key) => {
+                (self.feeds.kv).warn(&key.name, ITEM_BYTES, &Missed::OutOfContact);
+                ITEM_BYTES
+            }
             _ => ITEM_BYTES,
         };
         self.feeds.kv.publish(&change.key().name, bytes, Ok(change));
+    }
+
+    /// Whether the key's owner may be running, although this node does not show the key.
+    pub(super) fn is_in_doubt(&self, key: &Key) -> bool {
+        let is_other = |owner: &NodeName| owner != self.links.shared.name();
+        self.uncertainty.is_some() && key.owner.as_ref().is_some_and(is_other)
     }
 
     fn on_overflow(&mut self) {

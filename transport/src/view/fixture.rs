@@ -28,7 +28,6 @@ impl History {
             quorum: true,
             quorum_status: Default::default(),
             uncertainty: None,
-            is_outvoted: false,
             is_in_doubt: false,
             hazards: Vec::new(),
             blocked_peers: Default::default(),

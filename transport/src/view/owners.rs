@@ -14,7 +14,7 @@ impl View {
     /// it gains or loses move. Owners are spread over the values of the tag `zone`. Finding one
     /// owner takes time linear in the number of members. Finding more sorts the members.
     ///
-    /// This is the node's own answer, even if it has not found the other members or is in a minority. To
+    /// This is the node's own answer, even if it has not found the other members or has no quorum. To
     /// divide work, use [`View::try_owners`].
     pub fn owners(&self, key: impl AsRef<[u8]>, count: usize) -> Vec<&MemberView> {
         self.owners_tagged(key, count, &BTreeMap::new())
@@ -33,7 +33,7 @@ impl View {
     /// Like [`View::owners_tagged`], but fails if this view might not reflect the whole cluster.
     ///
     /// # Errors
-    /// The view's [uncertainty](View::uncertainty), or [`Uncertainty::Outvoted`] on a minority.
+    /// The view's [uncertainty](View::uncertainty), or [`Uncertainty::Outvoted`] without quorum.
     pub fn try_owners(
         &self,
         key: impl AsRef<[u8]>,
@@ -70,7 +70,7 @@ impl View {
     /// cluster.
     ///
     /// # Errors
-    /// The view's [uncertainty](View::uncertainty), or [`Uncertainty::Outvoted`] on a minority.
+    /// The view's [uncertainty](View::uncertainty), or [`Uncertainty::Outvoted`] without quorum.
     pub fn try_owners_preferring_local_zone(
         &self,
         key: impl AsRef<[u8]>,
@@ -88,8 +88,8 @@ impl View {
 
     /// Checks that this node may name the owners of keys.
     pub(crate) fn certain(&self) -> Result<(), Uncertainty> {
-        let outvoted = self.is_outvoted.then_some(Uncertainty::Outvoted);
-        self.uncertainty.or(outvoted).map_or(Ok(()), Err)
+        let without_quorum = (!self.quorum).then_some(Uncertainty::Outvoted);
+        self.uncertainty.or(without_quorum).map_or(Ok(()), Err)
     }
 
     /// The serving members that have all of these tags, in no particular order.

@@ -114,7 +114,6 @@ impl Publisher {
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
-            is_outvoted: engine.is_outvoted(),
             is_in_doubt: false,
             hazards: engine.hazards().to_vec(),
             partition: None,
@@ -151,7 +150,7 @@ impl Publisher {
             partition: None,
             blocked_peers: Arc::default(),
             changed: true,
-            is_certain: engine.uncertainty().is_none() && !engine.is_outvoted(),
+            is_certain: engine.uncertainty().is_none() && engine.has_quorum(),
             doubt: Doubt::None,
             entries: Entries::default(),
             events: Vec::new(),
@@ -298,7 +297,7 @@ impl Publisher {
         }
         let mut has_left_members = false;
         if std::mem::take(&mut self.changed) {
-            let is_certain = engine.uncertainty().is_none() && !engine.is_outvoted();
+            let is_certain = engine.uncertainty().is_none() && engine.has_quorum();
             let was_certain = std::mem::replace(&mut self.is_certain, is_certain);
             self.changes.upsets += u64::from(was_certain != is_certain);
             let before = self.published.view.swap(Arc::new(self.view(engine)));
@@ -397,7 +396,6 @@ impl Publisher {
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
-            is_outvoted: engine.is_outvoted(),
             is_in_doubt: self.doubt != Doubt::None,
             hazards: engine.hazards().to_vec(),
             partition: self.partition.clone(),

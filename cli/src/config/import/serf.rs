@@ -336,6 +336,8 @@ impl Serf {
             );
             self.conversion.note(origin, &name, note);
         }
+        let note = "unlike in Serf, sending an event needs quorum, and so does force-leave: set it to \"none\" to act on every side of a partition";
+        (self.conversion).note(Origin::Default, "cluster.quorum", note.into());
         self.conversion.finish("Serf")
     }
 

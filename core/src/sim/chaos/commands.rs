@@ -95,7 +95,7 @@ impl Runner {
 
     pub(super) fn force_leave(&mut self, node: usize, by: usize) {
         let (name, stay) = (self.world.nodes[node].name.clone(), self.admission_of(node));
-        // The operator insists if the node is outvoted.
+        // The operator insists if the node has no quorum.
         let done = self.world.tell(by, |engine, now| {
             engine.remove_without_quorum(now, &name, None)
         });

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::VotingState;
-use crate::config::{Config, QuorumRule};
+use crate::config::Config;
 use crate::members::Roster;
 use crate::name::NodeId;
 use crate::voting::counting::confirm::Inquiry;
@@ -65,24 +65,15 @@ impl VotingState {
         self.is_bootstrapping() && self.record.origin() != Origin::Joined
     }
 
-    /// Whether the voters that this node does not reach could have a quorum. `is_unanswered`: too few of
-    /// those that it lists have answered the quorum check.
-    pub(crate) fn is_outvoted(&self, config: &Config, me: NodeId, is_unanswered: bool) -> bool {
+    /// Whether the other voters could have a quorum without this node.
+    pub(crate) fn could_others_have_quorum(&self, config: &Config, me: NodeId) -> bool {
         let Some(set) = self.record.set() else {
             // Any members may be the voters.
             return !self.is_forming();
         };
         let base = self.tally.base();
-        // The list may lag behind a partition. After an operator's removal, the doubt means only that
-        // the remaining voters have yet to answer.
-        let unreached = if (self.outcome.doubtful || is_unanswered) && !self.tally.is_overridden() {
-            base.without(set.seats(|voter| voter.id() == me))
-        } else {
-            self.outcome.missing
-        };
-        let meets_count =
-            matches!(config.quorum, QuorumRule::Static(least) if unreached.len() >= least as usize);
-        meets_count || (unreached.len() > 0 && set.is_quorum(unreached, base, config.quorum_tie))
+        let others = base.without(set.seats(|voter| voter.id() == me));
+        others.len() > 0 && set.is_quorum(others, base, config.quorum_tie)
     }
 
     /// Whether so many voters are healthy that quorum depends on no few of them.

@@ -1,4 +1,4 @@
-//! A node whose missing voters could have a quorum removes nobody, unless the operator insists.
+//! A node without quorum removes nobody, except in a cluster of two or if the operator insists.
 
 use convoke_core::Config;
 use convoke_core::config::{QuorumRule, QuorumTie};
@@ -28,18 +28,18 @@ fn split(size: usize, near: usize, config: Config) -> World {
 }
 
 #[test]
-fn a_side_is_outvoted_if_the_others_could_have_a_quorum() {
+fn only_a_side_with_quorum_or_half_of_a_pair_removes_members() {
     use QuorumRule::{Majority, Static};
     for (size, near, quorum, expected) in [
         (2, 1, Majority, 0..0),
         (3, 1, Majority, 0..1),
-        (4, 2, Majority, 0..0),
+        (4, 2, Majority, 0..4),
         (5, 2, Majority, 0..2),
         (13, 1, Majority, 0..1),
         (13, 6, Majority, 0..6),
         (2, 1, Static(2), 0..0),
         (3, 1, Static(2), 0..1),
-        (3, 1, Static(3), 0..1),
+        (3, 1, Static(3), 0..3),
         (3, 1, Static(1), 0..0),
         (3, 1, QuorumRule::None, 0..0),
     ] {
@@ -71,17 +71,31 @@ fn a_side_is_outvoted_if_the_others_could_have_a_quorum() {
 }
 
 #[test]
-fn half_of_the_voters_are_not_outvoted_after_a_power_cut() {
+fn half_of_the_voters_need_the_override_after_a_power_cut() {
     let mut world = settled(4, 6, Config::lan());
     (0..6).for_each(|node| world.crash(node));
     world.start(0);
     world.run_for(s(8));
     assert_eq!(outvoted(&world), [0]);
     (1..3).for_each(|node| world.start(node));
-    // The first stays isolated until it has looked for a majority for twice `suspicion_max`.
     world.run_for(s(30));
-    assert_eq!(outvoted(&world), [0; 0]);
-    assert_eq!(remove(&mut world, 0, 5), Ok(Removal::Asserted));
+    assert_eq!(remove(&mut world, 0, 5), Err(ForceLeaveError::Outvoted));
+    let name = world.nodes[5].name.clone();
+    let insisted = world.tell(0, |engine, now| {
+        engine.remove_without_quorum(now, &name, None)
+    });
+    assert_eq!(insisted, Ok(Removal::Asserted));
+    world.run_for(s(10));
+    assert_eq!(with_quorum(&world), group(0, 3));
+}
+
+#[test]
+fn the_survivor_of_a_pair_needs_no_override_after_its_restart() {
+    let mut world = settled(4, 2, Config::lan());
+    (0..2).for_each(|node| world.crash(node));
+    world.start(0);
+    world.run_for(s(8));
+    assert_eq!(remove(&mut world, 0, 1), Ok(Removal::Asserted));
 }
 
 #[test]

@@ -104,7 +104,11 @@ fn seeds_without_a_port_take_that_of_bind_and_a_kept_port_is_noted() {
     assert_eq!(converted(&imported)["cluster"]["static"], expected.into());
     imported.expect_complaint(&["bind: port 5000", "running Serf"]);
     let default = import(r#"{"node_name": "a", "bind": "192.0.2.1:7946"}"#);
-    assert_eq!(default.expect_code(0).stderr, "");
+    // Every import names the one difference that no key of Serf's shows.
+    default
+        .expect_code(0)
+        .expect_complaint(&["cluster.quorum", "event needs quorum", "\"none\""]);
+    assert_eq!(default.stderr.lines().count(), 2, "{}", default.stderr);
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! The services of the library.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+mod acting;
 mod batches;
 mod calls;
+mod durability;
 mod embedding;
 #[cfg(feature = "tower")]
 mod endpoints;

@@ -176,5 +176,6 @@ async fn missing_keys_take_a_member_out_of_service_only_while_its_side_has_quoru
         assert_eq!(word(), None);
         assert_eq!(lookup(&balancer.view()), Some(1));
         cluster.heal();
+        cluster.faults().silence(web.rpc_address());
     }
 }

@@ -14,6 +14,11 @@ const PARAMETERS_MAX: usize = 32;
 pub(in crate::agent::api) struct Parameters(pub(in crate::agent::api) Vec<(String, String)>);
 
 impl Parameters {
+    /// Whether the request asks the node to act even without quorum.
+    pub(super) fn is_without_quorum(&self) -> Result<bool, Problem> {
+        Ok(self.one("without_quorum", str::parse)? == Some(true))
+    }
+
     pub(in crate::agent::api) fn parse(uri: &Uri) -> Result<Self, Problem> {
         let Query(pairs) = Query::<Vec<_>>::try_from_uri(uri).map_err(Problem::malformed)?;
         if pairs.len() > PARAMETERS_MAX {

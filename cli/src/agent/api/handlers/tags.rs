@@ -49,11 +49,11 @@ pub(in crate::agent::api) async fn update_tags(
         ("count" = Option<usize>, Query, minimum = 1, description = "Number of owners; default 1"),
         ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only members with all of them are eligible"),
         ("prefer_local_zone" = Option<bool>, Query, description = "Put the members with this node's tag `zone` first; others follow if those are too few"),
-        ("stale" = Option<bool>, Query, description = "Choose among the members that the node lists, even if it is out of contact or outvoted"),
+        ("stale" = Option<bool>, Query, description = "Choose among the members that the node lists, even if it is out of contact or has no quorum"),
     ),
     responses(
         (status = 200, description = "Fewer than `count` if too few members are eligible", body = Vec<Owner>),
-        (status = 503, description = "The node cannot tell who the members are, or is outvoted"),
+        (status = 503, description = "The node cannot tell who the members are, or has no quorum"),
     ),
 )]
 pub(in crate::agent::api) async fn owners(
