@@ -38,6 +38,9 @@ struct Arguments {
     /// Measure the CPU time of each feature instead, beside Serf, etcd and dnsmasq
     #[arg(long, conflicts_with = "baseline")]
     costs: bool,
+    /// With --costs, measure only keys and elections
+    #[arg(long, requires = "costs")]
+    only_keys: bool,
     /// Use few nodes and short phases, as a smoke test
     #[arg(long)]
     quick: bool,
@@ -80,7 +83,7 @@ const QUICK: Scale = Scale {
 pub fn main() -> ExitCode {
     let args = Arguments::parse();
     if args.costs {
-        return costs::main(&args.program, args.quick);
+        return costs::main(&args.program, args.quick, args.only_keys);
     }
     namespace::serve(|(), namespace| {
         tokio::runtime::Runtime::new()?.block_on(run(&args, namespace.folder()))

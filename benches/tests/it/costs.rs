@@ -16,6 +16,7 @@ fn every_interface_and_peer_is_measured() {
     let table = String::from_utf8(output.stdout).expect("UTF-8");
     for (row, unit, figures) in [
         ("Put, 100 bytes", " µs", 5),
+        ("Put, 100 bytes: elapsed", " µs", 5),
         ("Query, 3 members", " µs", 5),
         ("DNS SRV, 3 records", " µs", 2),
         ("Delay of `watch service`, 3 members", " ms;", 1),

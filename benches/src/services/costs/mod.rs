@@ -206,10 +206,15 @@ impl Bench<'_> {
                 break;
             }
         }
+        let wait = began.elapsed().div_f64(count as f64);
         row.writes().inspect(|_| self.settle());
         let cost = meter.read()?;
         let seconds = (cost.cpu - self.idle * cost.seconds).max(0.0) / count as f64;
-        report(name, "µs", seconds * 1e6);
+        report(name.clone(), "µs", seconds * 1e6);
+        // These wait for disks and for another member, which costs no CPU time.
+        if matches!(row, Row::Put | Row::Import) {
+            report(format!("{name}: elapsed"), "µs", wait.as_secs_f64() * 1e6);
+        }
         Ok(())
     }
 }
@@ -233,7 +238,7 @@ fn run(command: &mut Command) -> anyhow::Result<Vec<u8>> {
 }
 
 /// Prints the table. Returns exit code 1 for a missed target, and 2 for a failure.
-pub(super) fn main(program: &Path, is_quick: bool) -> ExitCode {
+pub(super) fn main(program: &Path, is_quick: bool, only_keys: bool) -> ExitCode {
     namespace::serve(|(system, part, input): (System, Part, usize), namespace| {
         let is_own = matches!(system, System::Library);
         let bench = &mut Bench {
@@ -253,7 +258,7 @@ pub(super) fn main(program: &Path, is_quick: bool) -> ExitCode {
         }
     });
     let mut all = Run::new("Costs");
-    if let Err(error) = measure(&mut all, is_quick) {
+    if let Err(error) = measure(&mut all, is_quick, only_keys) {
         progress(format!("{error:#}"));
         return ExitCode::from(2);
     }
@@ -265,10 +270,15 @@ pub(super) fn main(program: &Path, is_quick: bool) -> ExitCode {
     u8::from(!is_quick && columns.iter().any(|it| it.missed() > 0)).into()
 }
 
-fn measure(all: &mut Run, is_quick: bool) -> anyhow::Result<()> {
+fn measure(all: &mut Run, is_quick: bool, only_keys: bool) -> anyhow::Result<()> {
     let rounds = if is_quick { 1 } else { ROUNDS };
     let inputs = if is_quick { 1 } else { INPUTS.len() };
-    for part in [Part::Members, Part::Keys].repeat(rounds) {
+    let parts: &[Part] = if only_keys {
+        &[Part::Keys]
+    } else {
+        &[Part::Members, Part::Keys]
+    };
+    for part in parts.repeat(rounds) {
         for input in 0..inputs {
             for system in [System::Agents, System::Peers, System::Library] {
                 namespace::supervise(all, (system, part, input), DEADLINE)?;
