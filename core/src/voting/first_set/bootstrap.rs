@@ -80,14 +80,6 @@ impl Bootstrap {
         self.seeds().len() + self.hosts().len()
     }
 
-    /// How many members the configuration provides for, or 0 if it does not say.
-    pub(in crate::voting) fn planned(&self) -> usize {
-        match self {
-            Self::Expect(nodes) => *nodes as usize,
-            _ => self.listed(),
-        }
-    }
-
     /// How many seeds or nodes must meet.
     pub(crate) fn needed(&self) -> usize {
         match self {

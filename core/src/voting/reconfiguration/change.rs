@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::growth::Growth;
 use super::removals::Removals;
 use super::selection;
 use super::yielding;
@@ -27,7 +26,6 @@ pub(in crate::voting) struct Change<'a> {
     pub(in crate::voting) fleet: Fleet<'a>,
     pub(in crate::voting) record: &'a VoteRecord,
     pub(in crate::voting) tally: &'a Tally,
-    pub(in crate::voting) growth: &'a Growth,
     pub(in crate::voting) bootstrap: &'a Bootstrap,
     pub(in crate::voting) disks: &'a Disks,
     pub(in crate::voting) removals: &'a Removals,

@@ -2,7 +2,6 @@
 
 pub(super) mod change;
 mod choices;
-pub(super) mod growth;
 pub(super) mod hand_over;
 pub(super) mod leaving;
 pub(super) mod removals;

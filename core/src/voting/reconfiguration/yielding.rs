@@ -1,24 +1,19 @@
-//! Failed voters yield their seats to running members.
+//! Failed voters yield their seats, so that hosts can vanish one by one.
 //!
-//! Without this, each crash would count against quorum until autoclean, although its host has long been
-//! replaced. Failed voters lose their seats, the longest failed first:
+//! Without this, each crash would count against quorum until autoclean. A voter that has been failed for
+//! `suspicion_min` loses its seat, the longest failed first, down to three seats. The wait spares a quick
+//! restart the vote, and lets failures with a common cause share one.
 //!
-//! 1. One for each running member that gains a seat, beyond the third seat. A new host that was seated
-//!    shortly before the failure was declared counts too, so a prompt successor is as good as a late one.
-//! 2. One more if the set is even. Each majority of 2k voters contains a majority of any 2k − 1 of them, so
-//!    that costs no majority. A static quorum counts members and gains nothing from a smaller set, so there
-//!    this waits until a member has arrived.
-//! 3. In a sample of [`VOTERS_MAX`], only after as many members have arrived. A sample always has members
-//!    without a seat, and if they took seats during a partition, the voters would gather on one side.
+//! - The set stays odd if a failed voter can make it so. A majority of 2k + 1 voters is no larger than one
+//!   of 2k, so that seat costs nothing, and its voter can help if it returns.
+//! - There is no wait if the next set tolerates as many failures: when a running member takes the seat, or
+//!   when an even set gives up one.
+//! - A static quorum of n members keeps 2n − 1 seats, of which n are a majority. It gains nothing from fewer.
+//! - In a sample of [`VOTERS_MAX`], failed voters yield only after as many members have arrived. A sample
+//!   always has members without a seat, and if they took seats during a partition, the voters would gather
+//!   on one side.
 //!
-//! The price is that an unseated voter that returns cannot restore a lost quorum. No node can tell a
-//! successor from a host that is added just before a failure, so that price applies to both.
-//!
-//! "Shortly before" means up to `suspicion_max`. In a sample, new members count from that long before
-//! the first failure. Not every arrival is a successor, though. A member that has restarted, or returns
-//! after it was reaped, is no new host. Nor is one that only brings the set up to `cluster.expect`, or
-//! else to the number of static seeds. Only a minority can be replaced at once, so a set that has just
-//! grown by half or more is taken to be scaling out.
+//! The price is that an unseated voter that returns cannot restore a lost quorum.
 //!
 //! With 12 or more voters, the vote waits for further joins, as long as that costs at most a quarter of
 //! the margin. It starts at once after a wave of failures, as when 30 of 100 members fail and 20 are
@@ -28,7 +23,6 @@
 //! nobody. Yielding is also off with `autoclean = "never"`, and under `keep-oldest` and `down-all`,
 //! which count missing voters.
 
-use super::change::Change;
 use crate::config::{QuorumRule, SplitBrain};
 use crate::member::Member;
 use crate::name::NodeId;
@@ -49,12 +43,11 @@ pub(in crate::voting) fn applies(fleet: Fleet<'_>, set: &VoterSet) -> bool {
 /// Those of the `staying` voters of `set` that lose their seats. `working` has the running members that
 /// may be in the next set.
 pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
-    change: &Change<'_>,
+    fleet: Fleet<'_>,
     set: &VoterSet,
     staying: &[Voter],
     working: impl Fn() -> Members,
 ) -> Vec<NodeId> {
-    let fleet = change.fleet;
     let failure = |voter: &Voter| {
         let member = fleet.roster.member(voter.id())?;
         (member.is_failed() && !fleet.lags_behind(voter)).then_some((member.since, voter.id()))
@@ -64,13 +57,13 @@ pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
     let Some(&(first_failure, _)) = failed.first().filter(|_| applies(fleet, set)) else {
         return Vec::new();
     };
-    let since = successors_since(fleet, first_failure);
-    let arrivals = || {
+    if set.voters.len() == VOTERS_MAX {
+        let since = successors_since(fleet, first_failure);
         let arrived = fleet.roster.arrivals().after(since);
-        working().filter(move |member| arrived.contains(&member.profile.id()))
-    };
-    if set.voters.len() == VOTERS_MAX && arrivals().count() < failed.len() {
-        return Vec::new();
+        let successors = working().filter(|member| arrived.contains(&member.profile.id()));
+        if successors.count() < failed.len() {
+            return Vec::new();
+        }
     }
     let is_new = |member: &&Member| {
         staying
@@ -78,36 +71,11 @@ pub(in crate::voting) fn unseated<'a, Members: Iterator<Item = &'a Member>>(
             .is_err()
     };
     let new = working().take(VOTERS_MAX).filter(is_new).count();
-    let failed = failed.into_iter().map(|(_, id)| id);
-    let early = early_successors(change, staying, since);
-    let mut count = surplus(staying.len() - early, new + early);
-    let is_static = matches!(fleet.config.quorum, QuorumRule::Static(_));
-    if is_static && arrivals().count() == 0 {
-        count = count.min(new);
-    }
-    failed.take(count).collect()
-}
-
-/// How many of the `staying` voters have arrived `since` that time, and have yet to displace a failed one.
-fn early_successors(change: &Change<'_>, staying: &[Voter], since: Instant) -> usize {
-    let fleet = change.fleet;
-    // A fixed host that returns succeeds nobody.
-    let strangers = fleet.roster.arrivals().strangers_after(since);
-    // Rule: early-successors-count
-    let is_successor =
-        |voter: &&Voter| strangers.contains(&voter.id()) && fleet.is_healthy(voter.id());
-    let seated = staying.iter().filter(is_successor).count();
-    // Nor does one that is late at the first start, and only completes the bootstrap condition.
-    let unplanned = staying.len().saturating_sub(change.bootstrap.planned());
-    // The set has not grown by those to which a voter has already yielded.
-    let grown = change.growth.since(since, staying.len());
-    // Only a minority can be replaced at once. Faster growth is a first start or a scale-out.
-    let is_replacement = grown * 2 < staying.len() - grown;
-    if is_replacement {
-        seated.min(unplanned).min(grown)
-    } else {
-        0
-    }
+    // Rule: failed-voters-yield-without-successors
+    let wait = fleet.config.suspicion_min;
+    let overdue = failed.partition_point(|&(since, _)| fleet.now.since(since) >= wait);
+    let count = surplus(staying.len(), new, overdue, seats_min(fleet.config.quorum));
+    failed.into_iter().take(count).map(|(_, id)| id).collect()
 }
 
 /// Whether a fifth of the members have failed, and `wanted` gives over an eighth of its seats to new voters.
@@ -124,10 +92,25 @@ pub(in crate::voting) fn are_successors_due(
         && new().len() * 8 > wanted.voters.len()
 }
 
-/// How many seats a set can give up when `new` voters join the `staying` ones.
-fn surplus(staying: usize, new: usize) -> usize {
-    let odd_seats = (staying.max(SEATS_MIN) - 1) | 1;
-    (staying + new).saturating_sub(odd_seats)
+/// How many seats a set can give up when `new` voters join the `staying` ones, of which `overdue` have been
+/// failed for the whole wait. `seats_min` is odd.
+fn surplus(staying: usize, new: usize, overdue: usize, seats_min: usize) -> usize {
+    // Both sizes are odd: the first is rounded down, and the second up.
+    let equally_tolerant = staying.saturating_sub(1) | 1;
+    let without_overdue = (staying + new - overdue) | 1;
+    let seats = equally_tolerant.min(without_overdue).max(seats_min);
+    (staying + new).saturating_sub(seats)
+}
+
+/// The number of seats down to which failed voters yield.
+fn seats_min(rule: QuorumRule) -> usize {
+    match rule {
+        QuorumRule::Static(members) => {
+            let seats = (members as usize).saturating_mul(2).saturating_sub(1);
+            seats.clamp(SEATS_MIN, VOTERS_MAX)
+        }
+        QuorumRule::Majority | QuorumRule::None => SEATS_MIN,
+    }
 }
 
 /// The time after which a member that arrives may be a successor: shortly before a `failure` was declared.
@@ -143,11 +126,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_tolerates_as_many_failures_after_it_has_given_up_seats() {
+    fn without_overdue_voters_a_set_tolerates_as_many_failures_as_before() {
         let tolerated = |seats: usize| (seats - 1) / 2;
         for staying in 1..=VOTERS_MAX {
             for new in 0..=VOTERS_MAX {
-                let seats = staying + new - surplus(staying, new);
+                let seats = staying + new - surplus(staying, new, 0, SEATS_MIN);
                 assert!(tolerated(seats) >= tolerated(staying), "{staying} + {new}");
                 assert!(seats >= SEATS_MIN.min(staying + new), "{staying} + {new}");
             }
@@ -155,10 +138,36 @@ mod tests {
     }
 
     #[test]
-    fn without_new_voters_only_an_even_set_gives_up_a_seat() {
+    fn without_new_or_overdue_voters_only_an_even_set_gives_up_a_seat() {
         assert_eq!(
-            [1, 2, 3, 4, 5, 6].map(|staying| surplus(staying, 0)),
+            [1, 2, 3, 4, 5, 6].map(|staying| surplus(staying, 0, 0, SEATS_MIN)),
             [0, 0, 0, 1, 0, 1]
+        );
+    }
+
+    #[test]
+    fn overdue_voters_keep_only_seats_that_cost_no_margin() {
+        let majority = |seats: usize| seats / 2 + 1;
+        for staying in SEATS_MIN..=VOTERS_MAX {
+            for overdue in 0..staying {
+                for new in 0..=VOTERS_MAX - staying {
+                    let case = (staying, overdue, new);
+                    let running = staying + new - overdue;
+                    let unseated = surplus(staying, new, overdue, SEATS_MIN).min(overdue);
+                    let seats = staying + new - unseated;
+                    let needed = majority(running.max(SEATS_MIN));
+                    assert_eq!(majority(seats), needed, "{case:?}");
+                    assert!(seats >= SEATS_MIN, "{case:?}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn a_static_quorum_keeps_the_largest_set_of_which_it_is_a_majority() {
+        assert_eq!(
+            [1, 2, 3, 4, 1000].map(|members| seats_min(QuorumRule::Static(members))),
+            [3, 3, 5, 7, VOTERS_MAX]
         );
     }
 }

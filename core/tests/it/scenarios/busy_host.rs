@@ -209,13 +209,15 @@ fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
         if rng.bool() {
             config.quorum = QuorumRule::Static(majority as u32);
         }
-        let mut world = busy_fleet(seed, size, config, others);
-        world.network.cuts_pass_tcp = true;
         // In every other history, the side first keeps its majority and then loses a few more nodes.
         let mut kept = vec![size - majority];
         if seed % 2 == 0 {
             kept.insert(0, majority + rng.usize(0..2));
+            // The voters behind the first cut must keep their seats for that majority to be narrow.
+            config.autoclean = None;
         }
+        let mut world = busy_fleet(seed, size, config, others);
+        world.network.cuts_pass_tcp = true;
         for &kept in &kept {
             let sides = [(0..kept).collect(), (kept..size).collect()];
             world.network.mend();
@@ -235,7 +237,12 @@ fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
 #[test]
 fn a_frozen_voter_that_decides_quorum_gets_no_patience() {
     for seed in 0..3 {
-        let mut world = busy_fleet(seed, 33, Config::lan(), 60);
+        // Without autoclean, the crashed voters keep their seats.
+        let config = Config {
+            autoclean: None,
+            ..Config::lan()
+        };
+        let mut world = busy_fleet(seed, 33, config, 60);
         (17..33).for_each(|node| world.crash(node));
         world.run_for(s(60));
         assert!(have_quorum(&world, 0..17), "seed {seed}");

@@ -351,7 +351,12 @@ fn an_isolated_node_does_not_come_up_on_hearing_one_peer() {
 
 #[test]
 fn a_brief_failure_downs_nobody_however_long_a_partition_lasts() {
-    let mut world = settled(22, 5, config(SplitBrain::KeepMajority));
+    // Without autoclean, the voters behind the cut keep their seats.
+    let config = Config {
+        autoclean: None,
+        ..config(SplitBrain::KeepMajority)
+    };
+    let mut world = settled(22, 5, config);
     world.network.cut_into(&[group(0, 2), group(2, 5)]);
     world.run_for(s(60));
     world.kill(2);

@@ -1,16 +1,16 @@
-//! Failed voters yield their seats, so a cluster keeps quorum while all of its hosts are replaced.
+//! Failed voters yield their seats, so a cluster keeps quorum while its hosts vanish or are replaced.
 
 use std::time::Duration;
 
 use convoke_core::config::{QuorumRule, QuorumTie, SplitBrain};
-use convoke_core::sim::Disk;
 use convoke_core::sim::report::Net;
+use convoke_core::sim::{Disk, Health};
 use convoke_core::voting::{Bootstrap, LEASE_DEFAULT, NoQuorum};
 use convoke_core::{Config, Event};
 
 use super::large_fleets::fleet;
 use super::nonvoters::voters;
-use super::voting::{discover, start_discovering, with_quorum};
+use super::voting::{ever_lost_quorum, with_quorum};
 use super::{World, group, ms, s, seeded, settled};
 
 /// When the successors start, relative to the crashes.
@@ -83,6 +83,37 @@ fn assert_survives(seeds: u64, count: usize, period: Duration, build: impl Fn(u6
 }
 
 #[test]
+fn ten_voters_keep_quorum_when_a_host_vanishes_every_fifteen_seconds() {
+    for seed in 0..4 {
+        let mut world = cluster(seed, 10);
+        let mut hosts = group(0, 10);
+        seeded::rng(seed).shuffle(&mut hosts);
+        for &host in &hosts[2..] {
+            world.crash(host);
+            world.run_for(s(15));
+            let running = world.running();
+            assert_eq!(with_quorum(&world), running, "seed {seed}");
+            assert_eq!(voters(&world).len(), running.len() | 1, "seed {seed}");
+        }
+        let has_lapsed = |&host: &usize| ever_lost_quorum(&world, host);
+        assert!(!hosts[..2].iter().any(has_lapsed), "seed {seed}");
+    }
+}
+
+#[test]
+fn voters_that_restart_at_once_take_no_vote() {
+    let mut world = cluster(1, 5);
+    let before = epoch(&world, 4);
+    (0..2).for_each(|node| world.kill(node));
+    let is_known = |world: &World| (0..2).all(|node| world.all_hold(node, Health::Failed));
+    assert!(world.run_until(s(10), is_known).is_some());
+    world.run_for(s(1));
+    (0..2).for_each(|node| world.start(node));
+    world.run_for(s(30));
+    assert_eq!(epoch(&world, 4), before);
+}
+
+#[test]
 fn quorum_survives_a_replaced_crash_every_ten_seconds() {
     for size in [3, 4, 5, 13] {
         assert_survives(4, 1, s(10), |seed| cluster(seed, size));
@@ -97,8 +128,8 @@ fn quorum_survives_when_the_largest_minority_is_replaced_every_twenty_seconds() 
 }
 
 #[test]
-fn prompt_successors_leave_as_many_seats_as_late_ones() {
-    let seats = |size: usize, dead: usize, count: usize, delay: Duration| {
+fn prompt_successors_leave_the_same_margin_as_late_ones() {
+    let margin = |size: usize, dead: usize, count: usize, delay: Duration| {
         let mut world = cluster(1, size);
         (0..dead).for_each(|node| world.crash(node));
         world.run_for(s(30));
@@ -106,53 +137,16 @@ fn prompt_successors_leave_as_many_seats_as_late_ones() {
         world.run_for(delay);
         (0..count).for_each(|_| _ = add(&mut world, size - 1));
         world.run_for(s(30));
-        voters(&world).len()
+        let seats = voters(&world).len();
+        world.running().len() - (seats / 2 + 1)
     };
     for size in 3..=9_usize {
         for lost in 1..size.div_ceil(2) {
             for dead in 0..lost {
-                let [prompt, late] = [s(0), s(15)].map(|it| seats(size, dead, lost - dead, it));
+                let [prompt, late] = [s(0), s(15)].map(|it| margin(size, dead, lost - dead, it));
                 assert_eq!(prompt, late, "{lost} of {size} lost, {dead} not replaced");
             }
         }
-    }
-}
-
-#[test]
-fn hosts_that_complete_or_scale_out_a_cluster_are_no_successors() {
-    for (first, expected, unseated) in [(5, 7, 0), (3, 3, 0), (5, 5, 2)] {
-        let mut world = seeded::empty(1, Config::lan());
-        for (count, time) in [(first, s(20)), (2, s(2))] {
-            for _ in 0..count {
-                let node = world.add_down();
-                start_discovering(&mut world, node, Bootstrap::Expect(expected));
-                discover(&mut world, node, 0);
-            }
-            world.run_for(time);
-        }
-        assert_eq!(voters(&world), group(0, first + 2));
-        (0..2).for_each(|node| world.crash(node));
-        world.run_for(s(30));
-        assert_eq!(
-            voters(&world),
-            group(unseated, first + 2),
-            "{expected} are expected"
-        );
-    }
-}
-
-#[test]
-fn hosts_that_return_are_no_successors() {
-    // After the longer absence, they have been reaped.
-    for absence in [s(20), s(400)] {
-        let mut world = cluster(1, 7);
-        (5..7).for_each(|node| world.shut_down(node));
-        world.run_for(absence);
-        (5..7).for_each(|node| world.start(node));
-        world.run_for(s(3));
-        (3..5).for_each(|node| world.crash(node));
-        world.run_for(s(30));
-        assert_eq!(voters(&world), group(0, 7), "after {absence:?}");
     }
 }
 
@@ -194,9 +188,9 @@ fn a_crash_among_three_or_five_voters_takes_no_vote() {
 }
 
 #[test]
-fn fixed_hosts_that_crash_and_return_have_quorum_whenever_most_of_them_run() {
+fn three_or_four_hosts_that_crash_and_return_have_quorum_whenever_most_of_them_run() {
     for seed in 0..40 {
-        let (size, mut rng) = (3 + seed as usize % 4, seeded::rng(seed));
+        let (size, mut rng) = (3 + seed as usize % 2, seeded::rng(seed));
         let mut world = cluster(seed, size);
         for step in 0..10 {
             let node = rng.usize(..size);
@@ -219,26 +213,24 @@ fn fixed_hosts_that_crash_and_return_have_quorum_whenever_most_of_them_run() {
 
 #[test]
 fn an_unseated_voter_cannot_restore_quorum_and_the_status_names_those_that_can() {
-    let mut world = cluster(1, 3);
-    world.crash(0);
-    world.run_for(s(10));
-    let new = [add(&mut world, 1), add(&mut world, 1)];
-    world.run_for(s(10));
-    new.iter().for_each(|&node| world.crash(node));
-    world.run_for(s(30));
-    world.start(0);
+    let mut world = cluster(1, 5);
+    for node in 0..4 {
+        world.crash(node);
+        world.run_for(s(20));
+    }
+    (0..2).for_each(|node| world.start(node));
     world.run_for(s(30));
     let awaited =
-        NoQuorum::VotersUnreachable(new.map(|node| world.nodes[node].name.clone()).into());
-    for node in 0..3 {
+        NoQuorum::VotersUnreachable([2, 3].map(|node| world.nodes[node].name.clone()).into());
+    for node in world.running() {
         assert_eq!(
             world.nodes[node].engine().quorum_status().reason(),
             Some(&awaited)
         );
     }
-    world.start(new[0]);
+    world.start(2);
     world.run_for(s(20));
-    assert_eq!(with_quorum(&world), group(0, 4));
+    assert_eq!(with_quorum(&world), [0, 1, 2, 4]);
 }
 
 #[test]
@@ -318,6 +310,21 @@ fn unseated_hosts_behind_a_cut_gain_neither_quorum_nor_a_lease() {
             .terms
             .is_sorted_by(|a, b| a.ended <= b.began && a.token < b.token)
     );
+}
+
+/// The four that were cut off first still hold the set of nine, and their new side has a majority of it.
+#[test]
+fn after_a_set_has_shrunk_only_a_majority_of_the_new_set_has_quorum() {
+    for seed in 0..8 {
+        let mut world = cluster(seed, 9);
+        world.network.cut_into(&[group(0, 5), group(5, 9)]);
+        world.run_for(s(30));
+        world.network.mend();
+        world.network.cut_into(&[group(0, 3), group(3, 9)]);
+        world.run_for(world.config.quorum_overlap_max());
+        let wrong = world.run_until(s(30), |world| with_quorum(world) != group(0, 3));
+        assert_eq!(wrong, None, "seed {seed}");
+    }
 }
 
 #[test]

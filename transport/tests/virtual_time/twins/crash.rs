@@ -29,8 +29,8 @@ async fn four_killed_at_once_are_a_crash_and_no_partition() {
             && (0..HOSTS).filter(has_seated_all).count() >= HOSTS / 2
     };
     testbed.wait(secs(2), 0..HOSTS, has_recovered).await;
-    // One of the four has yielded its seat. If a restarted node proposes the next set, it tells only the
-    // voters that it has met. The others learn the set from their neighbors, which takes up to 1 s per hop.
+    // Three of the four have yielded their seats. If a restarted node proposes the next set, it tells only
+    // the voters that it has met. The others learn the set from their neighbors, which takes up to 1 s per hop.
     testbed.wait_until_whole(secs(3), 0..HOSTS).await;
 
     let events = testbed.take_events();

@@ -159,7 +159,8 @@ fn partition_and_heal(page: &mut Browser, network: &Network) {
         let side = if n <= 3 { "This side" } else { "Unreachable" };
         page.sees(&format!("[aria-label='{side}']"), &Network::name(n));
     }
-    page.sees("#quorum", "Yes 3 of 5");
+    // The two unreachable voters yield their seats.
+    page.sees("#quorum", "Yes 3 of 3");
     network.mend();
     page.sees("#timeline", "Partition healed");
     page.sees("#counts", "alive 5");
