@@ -113,7 +113,8 @@ fn either_version_recovers_quorum_for_both() {
         wait_until_settled(&nodes);
         Node::kill_together(&mut nodes.split_off(2));
         wait("half is no quorum", &nodes, lacks_quorum);
-        let run = nodes[0].convoke(&["cluster", "force-leave", &fleet.name(3)]);
+        let lost = fleet.name(3);
+        let run = nodes[0].convoke(&["cluster", "force-leave", "--without-quorum", &lost]);
         run.expect_code(0);
         wait("both serve again", &nodes, serves);
     }
