@@ -105,9 +105,11 @@ impl Node {
             }
         }
         for bytes in &sent {
-            codec::decode(bytes).expect("the engine sends only valid packets");
-            codec::decode_vote(bytes).expect("the engine sends only valid votes");
-            codec::decode_marker(bytes).expect("the engine sends only valid markers");
+            let vote = codec::decode_vote(bytes).expect("the engine sends only valid votes");
+            let marker = codec::decode_marker(bytes).expect("the engine sends only valid markers");
+            if vote.is_none() && marker.is_none() {
+                codec::decode(bytes).expect("the engine sends only valid packets");
+            }
         }
         sent
     }

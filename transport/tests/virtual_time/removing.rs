@@ -67,20 +67,31 @@ async fn a_minority_names_no_owners_and_removes_nobody_until_the_caller_insists(
 
     let removal = node.remove_member_without_quorum(name).await;
     assert_eq!(removal, Ok(Removal::Asserted));
+    // Half of the voters are still too few.
+    sleep(secs(1)).await;
+    assert_eq!(
+        node.view().try_owners("k", 5, &tags),
+        Err(Uncertainty::Outvoted)
+    );
+    node.remove_member_without_quorum(nodes[3].name())
+        .await
+        .unwrap();
     // The running members are the same, so only the count of the voters wakes the watcher.
     let view = within(secs(1), changes.next()).await.unwrap();
     assert_eq!(view.try_owners("k", 5, &tags).unwrap().len(), 2);
 }
 
-/// After the first removal, the node is one of three.
 #[tokio::test(start_paused = true)]
-async fn a_command_with_several_names_is_judged_before_its_first_removal() {
+async fn half_of_the_voters_remove_several_members_only_if_the_caller_insists() {
     let (cluster, nodes) = stored_fleet(4).await;
     sleep(secs(5)).await;
     cluster.cut_off([0, 1]);
     sleep(secs(30)).await;
     let names: Vec<_> = nodes[1..].iter().map(|it| it.name().clone()).collect();
     let results = nodes[0].remove_members(&names, false).await.unwrap();
+    let is_refused = |result| matches!(result, &Err(RemoveError::Outvoted(_)));
+    assert!(results.iter().all(is_refused), "{results:?}");
+    let results = nodes[0].remove_members(&names, true).await.unwrap();
     assert!(results.iter().all(Result::is_ok), "{results:?}");
 }
 

@@ -12,7 +12,7 @@ fn force_leave(world: &mut World, by: usize, subject: usize) -> Result<(), Force
     world.tell(by, |engine, now| engine.remove(now, &name).map(drop))
 }
 
-/// Removes a member even if the node is outvoted.
+/// Removes a member even without quorum.
 fn insist(world: &mut World, by: usize, subject: usize) -> Result<(), ForceLeaveError> {
     let name = world.nodes[subject].name.clone();
     world.tell(by, |engine, now| {
@@ -216,8 +216,8 @@ fn removals_on_both_sides_of_a_cut_hold_after_it() {
     let (one, two): (Vec<usize>, Vec<usize>) = ((0..8).collect(), (8..16).collect());
     world.network.cut_into(&[one, two]);
     world.run_for(s(25));
-    force_leave(&mut world, 0, 12).expect("it is removed by the other side");
-    force_leave(&mut world, 8, 3).expect("it is removed by the other side");
+    insist(&mut world, 0, 12).expect("it is removed by the other side");
+    insist(&mut world, 8, 3).expect("it is removed by the other side");
     world.run_for(s(5));
     world.network.mend();
     let stay: Vec<usize> = (0..16).filter(|n| ![3, 12].contains(n)).collect();

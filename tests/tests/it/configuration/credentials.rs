@@ -141,7 +141,8 @@ fn no_key_shows_a_credential_that_it_accepts() {
         let fleet = Fleet::new();
         let settings = [ACCEPTED, &[("cluster.discovery", strategy)]].concat();
         for node in Node::start_all(launches(&fleet, &settings).into_iter()) {
-            node.convoke(&["event", "deploy"]).expect_code(0);
+            node.convoke(&["event", "deploy", "--without-quorum"])
+                .expect_code(0);
             node.wait_for_log(&["handler failed", "program=ls", "--token=(hidden)"]);
             node.wait_for_log(&["handler failed", "program=false"]);
             node.wait_for_log(&["discovery failed"]);

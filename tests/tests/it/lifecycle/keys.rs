@@ -16,7 +16,7 @@ fn a_write_from_the_future_does_not_decide_later_conflicts() {
         _ => launch,
     });
     let put = |node: &Node, value: &str| {
-        send(&node.api(), "PUT /v1/kv/key", value);
+        send(&node.api(), "PUT /v1/kv/key?without_quorum=true", value);
         Keys::from([("key".into(), value.into())])
     };
     wait_for_keys(&nodes, &put(&nodes[2], "future"));

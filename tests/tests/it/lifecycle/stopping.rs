@@ -48,7 +48,7 @@ fn a_draining_node_refuses_new_work_until_a_member_has_its_writes_and_events() {
     let feed = nodes[0].api().follow("/v1/events?filter=user");
     let api = nodes[1].api();
     block_rpc(&network, 1);
-    send(&api, "PUT /v1/kv/early", "1");
+    send(&api, "PUT /v1/kv/early?without_quorum=true", "1");
     send(&api, "POST /v1/user-events/early", "1");
     nodes[1].signal(Signal::TERM);
     eventually("the node drains", || {
@@ -86,7 +86,7 @@ fn a_stop_that_cannot_hand_over_ends_at_its_limit_and_logs_what_it_abandoned() {
         launch.env("CONVOKE_NODE_DRAIN_TIMEOUT", "1s")
     });
     block_rpc(&network, 1);
-    send(&nodes[1].api(), "PUT /v1/kv/key", "1");
+    send(&nodes[1].api(), "PUT /v1/kv/key?without_quorum=true", "1");
     Stop::Sigterm.apply(&mut nodes[1]);
     nodes[1].wait_for_log(&["WARN", "abandoned"]);
 
@@ -103,7 +103,8 @@ fn a_stop_and_a_leave_fail_with_the_only_copy_of_a_write() {
         launch.env("CONVOKE_NODE_DRAIN_TIMEOUT", "1s")
     });
     block_rpc(&network, 1);
-    send(&nodes[1].api(), "PUT /v1/kv/key", "1");
+    let unconfirmed = nodes[1].convoke(&["kv", "put", "key", "1"]);
+    (unconfirmed.expect_code(4)).expect_complaint(&[&nodes[0].name, "may still spread"]);
     let refused = nodes[1].convoke(&["cluster", "leave"]);
     (refused.expect_code(1)).expect_complaint(&["only copy", "--force"]);
     Node::check_one(&[&nodes[0], &nodes[1]]).unwrap();
@@ -119,7 +120,7 @@ fn a_stop_and_a_leave_fail_with_the_only_copy_of_a_write() {
     wait_until_settled(&nodes);
 
     block_rpc(&network, 1);
-    send(&nodes[1].api(), "PUT /v1/kv/lost", "1");
+    send(&nodes[1].api(), "PUT /v1/kv/lost?without_quorum=true", "1");
     (nodes[1].convoke(&["cluster", "leave", "--force"])).expect_code(0);
     wait_for_keys(&nodes[..1], &keys);
     for node in &nodes {

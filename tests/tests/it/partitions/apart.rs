@@ -84,8 +84,11 @@ fn without_autoheal_a_single_node_waits_as_well() {
     };
     eventually("each side declares the other failed", apart);
     throughout("they stay apart during the cut", UNDER_WAY, apart);
-    output(&nodes[4], &["kv", "put", "db", "first"]);
-    output(&nodes[0], &["kv", "put", "db", "second"]);
+    output(&nodes[4], &["kv", "put", "db", "first", "--without-quorum"]);
+    output(
+        &nodes[0],
+        &["kv", "put", "db", "second", "--without-quorum"],
+    );
     network.mend();
     throughout("they stay apart", HEALS, apart);
     let said = nodes[4].join(&nodes[0].name).stdout;

@@ -9,6 +9,7 @@ mod http_api;
 mod kv;
 mod memory;
 mod messaging;
+mod quorum;
 mod serf;
 mod shortages;
 mod storage;

@@ -65,7 +65,7 @@ async fn a_removed_node_refuses_writes_and_stops_at_once() {
     let cluster = Setup::Seeds.running(3).await;
     cluster.cut_off([2]);
     let node = cluster[2].node();
-    node.kv().put("before", "v").await.unwrap();
+    node.kv().without_quorum().put("before", "v").await.unwrap();
     sleep(secs(10)).await;
     cluster[0].node().remove_member(node.name()).await.unwrap();
     cluster.heal();
@@ -133,7 +133,11 @@ async fn sides_that_removed_each_other_stay_clusters() {
     cluster.wait_for(PATIENCE, has_lost).await.unwrap();
     for (by, removed) in [(0, 2), (0, 3), (2, 0), (2, 1)] {
         let removed = cluster[removed].name();
-        cluster[by].node().remove_member(&removed).await.unwrap();
+        cluster[by]
+            .node()
+            .remove_member_without_quorum(&removed)
+            .await
+            .unwrap();
     }
     sleep(secs(3)).await;
     cluster.heal();

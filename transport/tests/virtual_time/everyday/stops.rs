@@ -39,7 +39,7 @@ async fn a_rolling_restart() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_start_restart_or_single_failure_leaves_a_node_outvoted() {
+async fn no_start_restart_or_single_failure_costs_a_node_its_owners() {
     let is_outvoted =
         |view: &View| view.try_owners("k", 1, &BTreeMap::new()) == Err(Uncertainty::Outvoted);
     for case @ (size, setup) in cases(&[1, 2, 3, 13]) {
@@ -59,7 +59,8 @@ async fn no_start_restart_or_single_failure_leaves_a_node_outvoted() {
             cluster.converged(PATIENCE).await.unwrap();
         }
         settle(&cluster).await;
-        for is_silent in [false, true] {
+        // The survivor of a pair has no quorum.
+        for is_silent in [false, true].into_iter().filter(|_| size != 2) {
             if is_silent {
                 cluster[0].power_off().await;
             } else {

@@ -4,7 +4,7 @@
 //!
 //! 1. A listing that succeeds has every key of the earlier rounds, and none that they have deleted.
 //! 2. A refused write has no effect.
-//! 3. An acknowledged write lasts if its disk does, or if its node has stopped without the only copy.
+//! 3. A write that took effect lasts if its disk does, or if its node has stopped without the only copy.
 //! 4. After the repair, all nodes become ready unaided, and agree.
 
 #![expect(clippy::print_stdout, reason = "a failed history shows its steps")]
@@ -32,7 +32,7 @@ struct Machine {
     has_stopped_gracefully: bool,
 }
 
-/// An acknowledged write or deletion of the current round.
+/// A write or deletion of the current round that took effect.
 struct Write {
     key: String,
     is_deletion: bool,
@@ -133,19 +133,25 @@ impl History {
         let key = old.cloned().unwrap_or(format!("k{}", self.next_key));
         let is_deletion = old.is_some();
         self.next_key += 1;
-        let result = if is_deletion {
-            node.kv().delete(key.as_str()).await.map(drop)
+        let kv = if self.rng.bool() {
+            node.kv().without_quorum()
         } else {
-            node.kv().put(key.as_str(), "value").await
+            node.kv()
+        };
+        let result = if is_deletion {
+            kv.delete(key.as_str()).await.map(drop)
+        } else {
+            kv.put(key.as_str(), "value").await
         };
         println!("{n} writes {key}, as a deletion: {is_deletion}: {result:?}");
         match result {
-            Ok(()) => self.writes.push(Write {
+            Ok(()) | Err(ServiceError::NotReplicated(_)) => self.writes.push(Write {
                 key,
                 is_deletion,
                 is_safe: self.victim != Some(n),
             }),
-            Err(error) => assert_eq!(error, ServiceError::Synchronizing),
+            Err(ServiceError::Synchronizing | ServiceError::NoQuorum) => {}
+            Err(error) => panic!("{error}"),
         }
     }
 

@@ -102,7 +102,7 @@ async fn a_drain_logs_and_counts_what_it_abandons() {
     })
     .await;
     let node = &nodes[0];
-    node.kv().put("key", "").await.unwrap();
+    node.kv().without_quorum().put("key", "").await.unwrap();
     node.send_event("event", "").await.unwrap();
     let _updates = node
         .query("ping", "", QueryOptions::default().with_timeout(secs(20)))
@@ -143,7 +143,12 @@ async fn a_stop_after_a_leave_reports_an_only_copy_only_if_the_former_cluster_ma
             }
         })
         .await;
-        nodes[1].kv().put("before", "").await.unwrap();
+        nodes[1]
+            .kv()
+            .without_quorum()
+            .put("before", "")
+            .await
+            .unwrap();
         nodes[1].leave_without_handoff().await.unwrap();
         if writes_later {
             nodes[1].kv().put("after", "").await.unwrap();

@@ -30,7 +30,7 @@ async fn without_the_only_holder(is_graceful: bool) -> Cluster {
     join_to_first(&nodes).await;
     voted(ms(100), &nodes).await;
     cluster.faults().silence(nodes[0].rpc_address());
-    nodes[0].kv().put("key", "").await.unwrap();
+    nodes[0].kv().without_quorum().put("key", "").await.unwrap();
     sleep(secs(1)).await;
     if is_graceful {
         cluster[0].stop().await;
@@ -95,7 +95,7 @@ async fn a_cluster_without_keys_needs_no_rpc_port() {
 async fn a_node_that_cannot_fetch_announced_keys_waits_at_once_and_becomes_unready_later() {
     let (cluster, nodes) = stored_fleet(2).await;
     cluster.faults().silence(nodes[1].rpc_address());
-    nodes[0].kv().put("key", "").await.unwrap();
+    nodes[0].kv().without_quorum().put("key", "").await.unwrap();
     sleep(secs(1)).await;
     let stays_ready = async {
         sleep(secs(8)).await;

@@ -58,7 +58,12 @@ async fn a_failed_member_matters_only_if_no_other_has_the_write() {
         let (cluster, nodes) = with_key(size).await;
         cluster[1].power_off().await;
         sleep(secs(detection)).await;
-        nodes[0].kv().put("last", "").await.unwrap();
+        nodes[0]
+            .kv()
+            .without_quorum()
+            .put("last", "")
+            .await
+            .unwrap();
         assert_eq!(stop(&cluster[0]).await, size == 2, "{size}, {detection} s");
     }
 }
@@ -70,7 +75,12 @@ async fn a_node_that_is_cut_off_has_the_only_copy_of_what_it_has_written_since()
         cluster.cut_off([0]);
         sleep(secs(detection)).await;
         if writes {
-            nodes[0].kv().put("last", "").await.unwrap();
+            nodes[0]
+                .kv()
+                .without_quorum()
+                .put("last", "")
+                .await
+                .unwrap();
         }
         for run in 0..2 {
             let case = format!("run {run}, {writes}, {detection} s");
@@ -93,7 +103,7 @@ async fn a_receipt_does_not_cover_a_write_before_a_crash() {
     let node = cluster[0].start().await.unwrap();
     cluster.converged(secs(2)).await.unwrap();
     cluster.cut_off([0]);
-    node.kv().put("last", "").await.unwrap();
+    node.kv().without_quorum().put("last", "").await.unwrap();
     restart(&cluster[0]).await;
     assert!(stop(&cluster[0]).await);
 }
@@ -114,11 +124,11 @@ async fn a_leave_with_the_only_copy_changes_nothing_and_succeeds_once_a_member_h
         let node = &nodes[0];
         cluster.cut_off([0]);
         sleep(secs(detection)).await;
-        node.kv().put("last", "").await.unwrap();
+        node.kv().without_quorum().put("last", "").await.unwrap();
         let refused = within(secs(4), node.leave()).await;
         assert!(matches!(refused, Err(LeaveError::OnlyCopy)), "{refused:?}");
         assert_eq!(node.view().cluster_id(), nodes[1].view().cluster_id());
-        node.kv().put("later", "").await.unwrap();
+        node.kv().without_quorum().put("later", "").await.unwrap();
         cluster.heal();
         cluster.converged(secs(20)).await.unwrap();
         node.leave().await.unwrap();
@@ -132,7 +142,12 @@ async fn the_last_member_of_a_minority_cannot_leave_with_a_write_of_that_side() 
         let (cluster, nodes) = with_key(5).await;
         cluster.cut_off([0, 1]);
         sleep(secs(30)).await;
-        nodes[1].kv().put("last", "").await.unwrap();
+        nodes[1]
+            .kv()
+            .without_quorum()
+            .put("last", "")
+            .await
+            .unwrap();
         nodes[0].leave().await.unwrap();
         sleep(secs(pause)).await;
         let refused = nodes[1].leave().await;
@@ -147,7 +162,12 @@ async fn a_removed_node_has_the_only_copy_of_what_it_wrote_while_it_was_cut_off(
         cluster.cut_off([0]);
         sleep(secs(30)).await;
         if writes {
-            nodes[0].kv().put("last", "").await.unwrap();
+            nodes[0]
+                .kv()
+                .without_quorum()
+                .put("last", "")
+                .await
+                .unwrap();
         }
         nodes[1].remove_member(nodes[0].name()).await.unwrap();
         cluster.heal();
@@ -171,7 +191,7 @@ async fn a_refused_leave_costs_a_leader_nothing_and_a_forced_one_takes_the_write
     let job = "job".parse().unwrap();
     let leadership = node.campaign(&job, LEASE_DEFAULT).await.unwrap();
     cluster.faults().silence(node.rpc_address());
-    node.kv().put("last", "").await.unwrap();
+    node.kv().without_quorum().put("last", "").await.unwrap();
     let refused = node.leave().await;
     assert!(matches!(refused, Err(LeaveError::OnlyCopy)), "{refused:?}");
     let lost = tokio::time::timeout(2 * LEASE_DEFAULT, leadership.lost()).await;

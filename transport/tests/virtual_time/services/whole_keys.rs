@@ -45,16 +45,18 @@ async fn an_early_write_waits_for_the_keys_and_then_takes_effect() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_writes_in_a_partition_only_if_it_has_synchronized_since_its_start() {
+async fn a_node_writes_in_a_partition_only_with_the_override() {
     let cluster = seeded().await;
     cluster.cut_off([2]);
     sleep(secs(30)).await;
     let node = cluster[2].node();
     assert!(!node.view().quorum());
-    within(ms(100), node.kv().put("apart", "")).await.unwrap();
+    within(ms(100), node.kv().without_quorum().put("apart", ""))
+        .await
+        .unwrap();
     let node = restart(&cluster[2]).await;
     let refused = node.kv().put("refused", "").await;
-    assert_eq!(refused, Err(ServiceError::Synchronizing));
+    assert_eq!(refused, Err(ServiceError::NoQuorum));
     cluster.heal();
     all_list(secs(15), &cluster, &["apart", "key"]).await;
 }

@@ -35,7 +35,8 @@ async fn each_policy_downs_the_side_that_it_says() {
         SplitBrain::Off,
     ];
     let policy = |n: usize| POLICIES[n % POLICIES.len()];
-    let testbed = Testbed::new(9, |_| ());
+    // Nodes with another policy would otherwise unseat the failed voters, which `keep-oldest` counts.
+    let testbed = Testbed::new(9, |options| options.engine.autoclean = None);
     for n in 0..9 {
         testbed[n].configure(|options| {
             options.engine.split_brain = policy(n);

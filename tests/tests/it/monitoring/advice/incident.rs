@@ -77,10 +77,10 @@ impl Incident {
         }
     }
 
-    /// Changes one key and deletes the other.
+    /// Changes one key and deletes the other, also on a side without quorum.
     pub(super) fn write_new_keys(&self, n: u8) {
-        output(&self[n], &["kv", "delete", "retired"]);
-        output(&self[n], &["kv", "put", "db", "new"]);
+        output(&self[n], &["kv", "delete", "retired", "--without-quorum"]);
+        output(&self[n], &["kv", "put", "db", "new", "--without-quorum"]);
     }
 
     /// Does nothing under a rule that has no elections.

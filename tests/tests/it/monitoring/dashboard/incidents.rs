@@ -154,7 +154,8 @@ fn keep_the_instructions(page: &mut Browser, former: &Node) {
 
 fn leave_with_the_only_copy(page: &mut Browser, network: &Network, node: &Node) {
     block_rpc(network, 1);
-    node.convoke(&["kv", "put", "c", "3"]).expect_code(0);
+    node.convoke(&["kv", "put", "c", "3", "--without-quorum"])
+        .expect_code(0);
     page.click_button("Leave…");
     page.lacks("#dialog-assertion");
     page.click_button("Leave");

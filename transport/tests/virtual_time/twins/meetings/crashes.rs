@@ -161,7 +161,13 @@ async fn values_from_before_the_first_cluster_lose_conflicts_if_only_one_file_wa
 
             // What it writes as a member counts in full, also after a restart.
             testbed.cut_off([HOST]);
-            testbed.node(HOST).kv().put("db", "member").await.unwrap();
+            testbed
+                .node(HOST)
+                .kv()
+                .without_quorum()
+                .put("db", "member")
+                .await
+                .unwrap();
             testbed[HOST].power_off().await;
             testbed.heal();
             start_seeded(&testbed, &[HOST], &[0]).await;

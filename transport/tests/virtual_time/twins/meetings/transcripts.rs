@@ -57,7 +57,12 @@ impl Player {
             ["wait", _, "s"] => sleep(secs(numbers[0] as u64)).await,
             [_, "puts", ..] => {
                 for (key, value) in words.iter().filter_map(|word| word.split_once('=')) {
-                    node().kv().put(key, value.to_owned()).await.unwrap();
+                    node()
+                        .kv()
+                        .without_quorum()
+                        .put(key, value.to_owned())
+                        .await
+                        .unwrap();
                 }
                 sleep(secs(1)).await;
             }
