@@ -95,9 +95,14 @@ pub(crate) fn reserve_refusal(absence: &str, error: anyhow::Error) -> anyhow::Er
     if code(&error) != Code::Refused || problem(&error) == Some(absence) || is_closed_pipe(&error) {
         return error;
     }
+    temporary(&error)
+}
+
+/// The same failure with [`Code::Temporary`].
+pub(crate) fn temporary(error: &anyhow::Error) -> anyhow::Error {
     let exit = Exit {
-        problem: problem(&error).map(Into::into),
-        ..Exit::new(Code::Temporary, message(&error))
+        problem: problem(error).map(Into::into),
+        ..Exit::new(Code::Temporary, message(error))
     };
     exit.into()
 }

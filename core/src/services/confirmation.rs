@@ -1,7 +1,7 @@
 //! Makes sure that a second member has stored a write, so that it survives the loss of one host.
 //!
 //! ```text
-//! StoreRequest(last write) ──▶      before the broadcast, so that the peer can report its progress
+//! StoreRequest(last write) ──▶      before the broadcast, so that the peer stores it on arrival
 //! Broadcast(writes) ──▶
 //!            ◀── Stored(last write on the disk)
 //! ```
@@ -9,8 +9,8 @@
 //! The writer asks one neighbour, and all of them if that takes long. The one that answers is asked first
 //! next time, so across regions a near one is found. Concurrent writes share a request.
 //!
-//! A write fails after [`CONFIRMATION_TIMEOUT`] in which no peer has stored or fetched anything. A large
-//! batch on a narrow link can therefore take longer.
+//! A write fails after [`TIMEOUT`] in which no peer has stored anything. On a narrow link, it can take longer
+//! than that to reach a peer, so the time begins again while the driver reports that data is flowing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,8 +23,9 @@ use super::wire::Body;
 use crate::name::NodeId;
 use crate::time::Instant;
 
-/// How long a write waits for a peer that makes no progress.
-pub const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a write waits without any progress, and how long at most.
+const TIMEOUT: Duration = Duration::from_secs(5);
+const WAIT_MAX: Duration = Duration::from_secs(20);
 /// The time until a request is repeated doubles between these bounds.
 const RETRY_MIN: Duration = Duration::from_millis(25);
 const RETRY_MAX: Duration = Duration::from_millis(800);
@@ -137,8 +138,8 @@ impl Confirmations {
         self.wait.take_if(|wait| wait.writes.is_empty());
     }
 
-    /// A peer has asked for a further page of this node's keys. It can store nothing before the last.
-    pub(super) fn on_fetching(&mut self, now: Instant) {
+    /// Peers are receiving data, behind which the writes may be queued.
+    pub(super) fn on_transfer(&mut self, now: Instant) {
         if let Some(wait) = &mut self.wait {
             wait.progress_at = now;
         }
@@ -158,8 +159,10 @@ impl Confirmations {
             return Vec::new();
         };
         let now = cx.now.instant;
-        if wait.progress_at + CONFIRMATION_TIMEOUT <= now {
-            wait.fail(cx, |began| began + CONFIRMATION_TIMEOUT <= now);
+        let progress_at = wait.progress_at;
+        // The writes began in their order, so none is late unless the first is.
+        if wait.expiry().is_some_and(|at| at <= now) {
+            wait.fail(cx, |began| expiry(began, progress_at) <= now);
         }
         let mut previous = Vec::new();
         if wait.writes.is_empty() {
@@ -181,13 +184,16 @@ impl Confirmations {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         let wait = self.wait.as_ref()?;
-        let (_, began) = wait.writes.first_key_value()?;
-        let expiry = wait.progress_at.max(*began) + CONFIRMATION_TIMEOUT;
-        Some(expiry.min(wait.retry_at))
+        Some(wait.expiry()?.min(wait.retry_at))
     }
 }
 
 impl Wait {
+    fn expiry(&self) -> Option<Instant> {
+        let (_, &began) = self.writes.first_key_value()?;
+        Some(expiry(began, self.progress_at))
+    }
+
     /// The last waiting write of each run.
     fn wanted(&self) -> Seen {
         let writes = self.writes.keys();
@@ -267,6 +273,10 @@ impl StoreRequests {
             !is_complete
         });
     }
+}
+
+fn expiry(began: Instant, progress_at: Instant) -> Instant {
+    (began.max(progress_at) + TIMEOUT).min(began + WAIT_MAX)
 }
 
 fn takes_requests(cx: &Context, peer: NodeId) -> bool {

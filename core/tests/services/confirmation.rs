@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use convoke_core::NodeId;
-use convoke_core::services::{Key, Payload, Record, WriteId};
+use convoke_core::services::{Key, Payload, Record, Services, WriteId};
 
 use crate::cluster::{Cluster, secs};
 
@@ -121,28 +121,23 @@ fn a_node_confirms_alone_only_with_quorum() {
 }
 
 #[test]
-fn a_batch_on_a_narrow_link_may_take_longer_than_the_timeout() {
-    let mut cluster = Cluster::new(3, 1, |_| ());
-    for peer in &mut cluster.nodes[1..] {
-        peer.rate = Some(32_000);
+fn a_write_waits_while_data_flows_but_at_most_twenty_seconds() {
+    for (rate, is_confirmed) in [(32_000, true), (8_000, false)] {
+        let mut cluster = Cluster::new(3, 1, |_| ());
+        for peer in &mut cluster.nodes[1..] {
+            peer.rate = Some(rate);
+        }
+        let write = write(&mut cluster, (0..8).map(|n| format!("key{n}")), 60_000);
+        for _ in 0..10 {
+            cluster.run(secs(1));
+            cluster.act(0, Services::note_transfer);
+        }
+        assert!(cluster.nodes[0].copies.is_empty());
+        for _ in 0..10 {
+            cluster.run(secs(1));
+            cluster.act(0, Services::note_transfer);
+        }
+        assert_eq!(outcome(&mut cluster, write, ms(10)).is_ok(), is_confirmed);
+        assert_eq!(is_on_a_second_disk(&cluster, "key7"), is_confirmed);
     }
-    let write = write(&mut cluster, (0..500).map(|n| format!("key{n:03}")), 1000);
-    cluster.run(secs(10));
-    assert!(cluster.nodes[0].copies.is_empty());
-    assert_eq!(outcome(&mut cluster, write, secs(30)), Ok(()));
-    assert!(is_on_a_second_disk(&cluster, "key499"));
-}
-
-#[test]
-fn a_write_waits_for_a_sole_peer_that_is_fetching_the_keys() {
-    let mut cluster = Cluster::new(2, 1, |_| ());
-    write(&mut cluster, (0..500).map(|n| format!("key{n:03}")), 1000);
-    cluster.run(secs(1));
-    cluster.kill(1);
-    cluster.nodes[1].rate = Some(32_000);
-    cluster.replace(1);
-    cluster.run(secs(4));
-    let write = put(&mut cluster, "late");
-    assert_eq!(outcome(&mut cluster, write, secs(40)), Ok(()));
-    assert!(is_on_a_second_disk(&cluster, "late"));
 }

@@ -1,6 +1,6 @@
 //! Why a request to the services failed.
 
-use convoke_core::services::{CONFIRMATION_TIMEOUT, Rejected};
+use convoke_core::services::Rejected;
 use convoke_core::{NodeName, Uncertainty};
 use thiserror::Error;
 
@@ -18,8 +18,8 @@ pub enum ServiceError {
     /// The write took effect on this node and may still spread, but no other member has confirmed it. These
     /// members were asked. Repeat the write, or it may be lost with this node.
     #[error(
-        "no other member confirmed the write within {CONFIRMATION_TIMEOUT:?} (asked: [{}]). It is on this node and may still spread: \
-         repeat it, and if this lasts, check the members' RPC ports and disks",
+        "no other member confirmed the write in time (asked: [{}]). It has taken effect on this node, and may still \
+         spread: repeat it, and if this lasts, check the members' RPC ports, disks and bandwidth",
         .0.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ")
     )]
     NotReplicated(Vec<NodeName>),

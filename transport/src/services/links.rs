@@ -60,6 +60,13 @@ struct Link {
     used: Instant,
 }
 
+/// The sums over the open connections.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Traffic {
+    pub(super) bytes_sent: u64,
+    pub(super) datagrams_received: u64,
+}
+
 pub(super) struct Links {
     pub(super) shared: Arc<Shared>,
     pub(super) published: Arc<Published>,
@@ -118,6 +125,18 @@ impl Links {
 
     pub(super) fn open(&self) -> usize {
         CONNECTIONS_MAX - self.connections.available_permits()
+    }
+
+    pub(super) fn traffic(&self) -> Traffic {
+        let mut traffic = Traffic::default();
+        for link in lock(&self.table).values() {
+            if let Some(Ok(connection)) = &*link.connected.borrow() {
+                let stats = connection.stats();
+                traffic.bytes_sent += stats.udp_tx.bytes;
+                traffic.datagrams_received += stats.udp_rx.datagrams;
+            }
+        }
+        traffic
     }
 
     /// Counts a call as in progress, or returns `None` if the node is draining.

@@ -339,6 +339,9 @@ impl Task {
         let is_used = self.machine.deadline().is_some() || self.links.view().has_holder();
         let is_current =
             self.follow_view(is_used && self.members_due <= self.now().instant) || !is_used;
+        if self.copies.sample_transfer(self.now().instant, &self.links) {
+            self.machine.note_transfer(self.now());
+        }
         self.machine.handle_timeout(self.now());
         self.publish();
         self.disk

@@ -11,6 +11,7 @@ mod dead_hosts;
 mod forging;
 mod links;
 mod loss;
+mod narrow;
 mod one_way;
 mod quorum;
 mod split_brain;

@@ -112,6 +112,8 @@ fn each_policy_downs_the_side_that_it_says() {
         };
         let launch = launch.env("CONVOKE_CLUSTER_QUORUM", quorum);
         let launch = launch.env("CONVOKE_CLUSTER_SPLIT_BRAIN", policy(n));
+        // Nodes with another policy would otherwise unseat the failed voters, which `keep-oldest` counts.
+        let launch = launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "never");
         launch.env("CONVOKE_CLUSTER_STABLE_AFTER", "12s")
     });
     // The oldest member is on the smaller side.

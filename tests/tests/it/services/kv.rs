@@ -195,12 +195,12 @@ fn writes_on_both_sides_of_a_cut_merge_and_the_overwritten_value_is_reported() {
     everywhere(&nodes, "doomed = 1\n");
 
     network.cut(&Cut::sides(&[1..=2, 3..=4]));
-    output(left, &["kv", "put", "both", "earlier"]);
-    output(left, &["kv", "put", "left", "1"]);
+    output(left, &["kv", "put", "both", "earlier", "--without-quorum"]);
+    output(left, &["kv", "put", "left", "1", "--without-quorum"]);
     everywhere(&nodes[..2], "both = earlier\ndoomed = 1\nleft = 1\n");
     right.wait_for_state(&left.name, "failed");
-    output(right, &["kv", "put", "both", "later"]);
-    output(right, &["kv", "delete", "doomed"]);
+    output(right, &["kv", "put", "both", "later", "--without-quorum"]);
+    output(right, &["kv", "delete", "doomed", "--without-quorum"]);
     network.mend();
 
     everywhere(&nodes, "both = later\nleft = 1\n");

@@ -130,7 +130,11 @@ async fn a_returning_rack_is_reported_to_the_owners_and_its_data_merges() {
         }
         let ends = [&nodes[0], &nodes[20]];
         for (side, node) in ends.iter().enumerate() {
-            node.kv().put(format!("{cut}/{side}"), "").await.unwrap();
+            node.kv()
+                .without_quorum()
+                .put(format!("{cut}/{side}"), "")
+                .await
+                .unwrap();
         }
         let mut events = nodes[1].user_events();
         nodes[20].send_event("cut", cut).await.unwrap();

@@ -169,7 +169,12 @@ impl Scene {
     /// Gives the agent work without a request to it: a key, events, a certificate and a secret.
     fn change(&self, round: &'static str) -> Changes {
         let logged = self.agent.log().len();
-        output(&self.peer, &["kv", "put", "theirs", &round.repeat(1000)]);
+        // An agent with a full disk confirms no write.
+        let value = round.repeat(1000);
+        output(
+            &self.peer,
+            &["kv", "put", "theirs", &value, "--without-quorum"],
+        );
         for n in 1..=2 {
             output(&self.peer, &["event", "deploy", &format!("{round}{n} ")]);
         }
