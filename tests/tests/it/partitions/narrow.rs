@@ -15,7 +15,9 @@ fn a_batch_is_confirmed_although_it_outlasts_the_timeout_of_a_write() {
     network.narrow(1, Some(128));
     let value = "v".repeat(60_000);
     let batch = json!([{"key": "a", "value": value}, {"key": "b", "value": value}]);
-    let reply = nodes[0].api().send("POST /v1/kv", &batch.to_string());
-    assert_eq!(reply.map(|reply| reply.status), Ok(200));
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, batch.to_string()).unwrap();
+    let path = file.path().to_str().unwrap();
+    output(&nodes[0], &["kv", "import", "--format", "convoke", path]);
     assert_eq!(output(&nodes[1], &["kv", "get", "b"]), value);
 }
