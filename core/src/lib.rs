@@ -31,7 +31,7 @@
 //!     address: "127.0.0.1:4371".parse()?,
 //!     rpc_port: 5371,
 //!     instance: Instance::new(unix_ms, random),
-//!     version: "0.2.0".into(), // The release of this crate, not of the application
+//!     version: "0.3.0".into(), // The release of this crate, not of the application
 //!     tags: Default::default(),
 //!     cluster_name: "convoke".into(),
 //!     membership: Membership::founding(ClusterId(7), Incarnation(unix_ms), false),
@@ -67,8 +67,8 @@
 //! ```
 //!
 //! Pass received bytes to [`codec::decode_vote`] and the result to [`Engine::handle_vote`]. If they
-//! are not a voting packet, use [`codec::decode`] and [`Engine::handle_packet`]. The driver must
-//! authenticate the sender.
+//! are not a voting packet, try [`codec::decode_marker`] and [`Engine::handle_marker`], and otherwise use
+//! [`codec::decode`] and [`Engine::handle_packet`]. The driver must authenticate the sender.
 //!
 //! For crash hints, read [`Engine::watched`] after an [`Output::Changed`], hold a TCP connection to each
 //! of those members, and call [`Engine::handle_crash_hint`].
