@@ -146,7 +146,8 @@ impl Task {
     /// Runs until the node ends. `self` is boxed, so that the future does not reserve space for it twice.
     pub(super) async fn run(mut self: Box<Self>, mut inputs: mpsc::Receiver<Input>) {
         let (shared, published) = (self.links.shared.clone(), self.links.published.clone());
-        let (mut batch, mut announced) = (Vec::new(), None);
+        let mut batch = Vec::new();
+        let mut announced = None;
         let mut wake = None;
         loop {
             let changed = published.changed.notified();

@@ -190,7 +190,8 @@ fn a_crash_among_three_or_five_voters_takes_no_vote() {
 #[test]
 fn three_or_four_hosts_that_crash_and_return_have_quorum_whenever_most_of_them_run() {
     for seed in 0..40 {
-        let (size, mut rng) = (3 + seed as usize % 2, seeded::rng(seed));
+        let size = 3 + seed as usize % 2;
+        let mut rng = seeded::rng(seed);
         let mut world = cluster(seed, size);
         for step in 0..10 {
             let node = rng.usize(..size);

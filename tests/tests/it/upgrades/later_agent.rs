@@ -96,7 +96,8 @@ fn streaming_commands_skip_the_events_and_fields_of_a_later_release() {
     let start = |line| Process::start(&mut agent.command(line));
     output(&agent.node, &["kv", "put", "mode", "first"]);
     let keys = ["kv watch", "kv watch --json", "watch kv mode -- sh -c cat"].map(start);
-    let (monitor, leaders) = (start("monitor"), start("leader --watch"));
+    let monitor = start("monitor");
+    let leaders = start("leader --watch");
     keys.iter().for_each(|watch| watch.wait_for("first"));
     output(&agent.node, &["kv", "put", "mode", "second"]);
     keys.iter().for_each(|watch| watch.wait_for("second"));

@@ -29,7 +29,8 @@ async fn value(node: &Node, key: &str) -> Option<String> {
 async fn a_side_without_quorum_refuses_to_act_and_changes_nothing() {
     for (size, near) in [(2, 1), (3, 1), (4, 2), (5, 2), (13, 6)] {
         let (cluster, nodes) = split(size, near).await;
-        let (node, kv) = (&nodes[0], nodes[0].kv());
+        let node = &nodes[0];
+        let kv = node.kv();
         let mut events = node.user_events();
         let refusals = tokio::join!(
             kv.put("mode", "second"),

@@ -41,7 +41,8 @@ impl Fault {
 
 /// Writes on this host until its node ends.
 fn keep_writing(host: &Host, expected: &Expected, mut rng: Rng) {
-    let (node, expected) = (host.node(), expected.clone());
+    let node = host.node();
+    let expected = expected.clone();
     let note = move |key: &str, exists: Option<bool>| {
         let mut expected = expected.lock().unwrap();
         match exists {
