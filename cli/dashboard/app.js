@@ -108,6 +108,7 @@ function select(member) {
 }
 
 function writeUrl() {
+  clearTimeout(urlTimer);
   const url = new URL(location.href);
   url.hash = new URLSearchParams(Object.entries(view).filter(([, value]) => value)).toString();
   history.replaceState(history.state, "", url);
@@ -172,7 +173,8 @@ forgetToken.addEventListener("click", () => {
   location.reload();
 });
 document.addEventListener("keydown", handleShortcut);
-window.addEventListener("hashchange", openUrl);
+// `hashchange` comes in a later task, and a pending `writeUrl` could undo the navigation before it.
+window.addEventListener("popstate", openUrl);
 
 applyTheme();
 openUrl();
