@@ -3,7 +3,6 @@
 //! Nothing here knows about peers or connections. All protocol timing is monotonic.
 
 pub(crate) mod clock;
-mod pool;
 pub(crate) mod tasks;
 pub(crate) mod timeout;
 pub(crate) mod timer;

@@ -11,8 +11,9 @@ use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use convoke_discovery::blocking::{BLOCKING_TIMEOUT, Pool, Threads};
 use dashmap::DashMap;
 use futures_util::FutureExt as _;
 use quinn::{AsyncTimer, AsyncUdpSocket, Runtime, TokioRuntime};
@@ -20,8 +21,15 @@ use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, Id, JoinHandle};
 use tokio_util::task::TaskTracker;
 
-use crate::host::runtime::pool::{BLOCKING_TIMEOUT, Pool};
 use crate::host::runtime::timer::Timer;
+
+/// The threads for a node's files, large maps and address checks. Only a node with files has work that can
+/// hang, and that node [reserves](Tasks::reserve_thread) a thread.
+const WORKERS: Threads = Threads {
+    name: "convoke-worker",
+    count_max: 64,
+    spare_lifetime: Duration::from_secs(10),
+};
 
 /// A node's running tasks. The tables change only when a task starts or ends.
 #[derive(Clone, Debug)]
@@ -61,7 +69,7 @@ impl Tasks {
     pub(crate) fn new(uses_threads: bool) -> Self {
         Self(Arc::new(Inner {
             home: Handle::current(),
-            pool: uses_threads.then(Pool::default),
+            pool: uses_threads.then(|| Pool::new(WORKERS)),
             tracker: TaskTracker::new(),
             quic: DashMap::new(),
             own: DashMap::new(),
