@@ -1,4 +1,9 @@
 //! Keeps a list of EndpointSlices current with a watch.
+//!
+//! `kube::runtime::watcher` does not say whether its watch is open, so its list cannot be known to be
+//! current. It waits for the answer to a watch request as long as for an event, and then repeats the watch
+//! without a new list. It also repeats a watch that ends at once, without a delay or an error. In each of
+//! these cases, this informer falls back to polling.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,7 +1,6 @@
 //! Selects the proxy for the API server from the environment, as kubectl does.
 //!
-//! The `kube` crate's own selection ignores the proxy variables in a pod, and compares `NO_PROXY`
-//! with the proxy's host instead of the server's.
+//! The `kube` crate's own selection ignores the proxy variables in a pod.
 
 use std::net::IpAddr;
 
