@@ -11,14 +11,14 @@ use std::fmt;
 
 pub use prometheus_client;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, text};
+use prometheus_client::encoding::{DescriptorEncoder, prometheus_text};
 use prometheus_client::registry::Registry;
 
 use crate::node::{Node, WeakNode};
 use writer::Writer;
 
 /// The media type of [`render`] and [`encode`].
-pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub const CONTENT_TYPE: &str = prometheus_text::CONTENT_TYPE;
 
 /// The node's metrics in the Prometheus text format.
 pub fn render(node: &Node) -> String {
@@ -33,24 +33,11 @@ pub fn render(node: &Node) -> String {
 /// # Errors
 /// If a metric in the registry has no text form.
 pub fn encode(registry: &Registry) -> Result<String, fmt::Error> {
-    let mut open_metrics = String::new();
-    text::encode_registry(&mut open_metrics, registry)?;
-    let mut page = String::with_capacity(open_metrics.len());
-    let mut lines = open_metrics.lines().peekable();
-    while let Some(line) = lines.next() {
-        // Unlike OpenMetrics, the Prometheus format includes `_total` in the name of a counter's
-        // family.
-        let counter = |line: &&str| line.starts_with("# TYPE ") && line.ends_with(" counter");
-        let help = line.strip_prefix("# HELP ");
-        match help.and_then(|help| help.split_once(' ')) {
-            Some((name, help)) if lines.next_if(counter).is_some() => {
-                page += &format!("# HELP {name}_total {help}\n# TYPE {name}_total counter\n");
-            }
-            _ if line.starts_with("# UNIT ") => {}
-            _ => page.extend([line, "\n"]),
-        }
-    }
-    Ok(page)
+    let mut page = String::new();
+    prometheus_text::encode(&mut page, registry)?;
+    // Prometheus 2 compares labels as text, and queries select this bucket by `le="1.0"`.
+    let bucket = |bound| format!("convoke_probe_rtt_seconds_bucket{{le=\"{bound}\"}}");
+    Ok(page.replacen(&bucket("1"), &bucket("1.0"), 1))
 }
 
 /// Adds a node's metrics to an application's [`Registry`]. It does not keep the node running.
