@@ -1,7 +1,8 @@
 //! `convoke secret`: generates, rotates and fingerprints the cluster secret.
 
+use std::fs::{self, File};
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt as _, fchown};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _, fchown};
 use std::path::Path;
 
 use anyhow::anyhow;
@@ -60,17 +61,31 @@ fn generate(file: Option<&Path>, is_token: bool, out: &mut dyn Write) -> anyhow:
     )?)
 }
 
-/// An existing file is never overwritten: it may be the only copy of a cluster's secret.
+/// An existing file is never overwritten: it may be the only copy of a cluster's secret. The file is written
+/// in place, because some volumes cannot rename a draft without the risk of overwriting one.
 fn write(file: &Path, text: &str) -> io::Result<()> {
-    convoke::atomic_file::create(file, |draft| {
-        if geteuid().is_root() {
-            // A service's own directory has files for that service, which may not run as root.
-            let directory = std::path::absolute(file)?.with_file_name("").metadata()?;
-            // This fails in a user namespace that does not map the owner.
-            let _ = fchown(&*draft, Some(directory.uid()), Some(directory.gid()));
-        }
-        draft.write_all(text.as_bytes())
+    let directory = std::path::absolute(file)?.with_file_name("");
+    let mut options = File::options();
+    let created = options
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(file)?;
+    fill(created, &directory, text).inspect_err(|_| {
+        let _ = fs::remove_file(file);
     })
+}
+
+fn fill(mut created: File, directory: &Path, text: &str) -> io::Result<()> {
+    if geteuid().is_root() {
+        // A service's own directory has files for that service, which may not run as root.
+        let owner = directory.metadata()?;
+        // This fails in a user namespace that does not map the owner.
+        let _ = fchown(&created, Some(owner.uid()), Some(owner.gid()));
+    }
+    created.write_all(text.as_bytes())?;
+    created.sync_all()?;
+    convoke::atomic_file::sync_directory(directory)
 }
 
 fn write_error(file: &Path, error: &io::Error) -> anyhow::Error {
@@ -95,7 +110,7 @@ mod tests {
         let file = folder.path().join("secret");
         generate(Some(&file), false, &mut Vec::new()).unwrap();
         assert_eq!(
-            std::fs::metadata(&file).unwrap().permissions().mode() & 0o777,
+            fs::metadata(&file).unwrap().permissions().mode() & 0o777,
             0o600
         );
         let first = Secret::load(&file).unwrap();
@@ -117,7 +132,7 @@ mod tests {
         ] {
             let file = folder.path().join(name);
             generate(Some(&file), is_token, &mut Vec::new()).unwrap();
-            assert_eq!(&std::fs::read_to_string(file).unwrap()[64..], end, "{name}");
+            assert_eq!(&fs::read_to_string(file).unwrap()[64..], end, "{name}");
         }
     }
 

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use tempfile::NamedTempFile;
 
-use super::filesystem::sync_directory;
+pub use super::filesystem::sync_directory;
 
 /// Replaces the file at `path` by a new one with mode 0600, which `fill` writes. Blocks.
 ///
@@ -19,11 +19,15 @@ pub fn replace(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> i
     write(path, fill, |draft| Ok(draft.persist(path)?))
 }
 
-/// Like [`replace`], but fails with [`io::ErrorKind::AlreadyExists`] if there is a file.
+/// Like [`replace`], but fails with [`io::ErrorKind::AlreadyExists`] if there is a file. The file system
+/// must have hard links or `RENAME_NOREPLACE`.
 ///
 /// # Errors
 /// Also if a step fails.
-pub fn create(path: &Path, fill: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
+pub(crate) fn create(
+    path: &Path,
+    fill: impl FnOnce(&mut File) -> io::Result<()>,
+) -> io::Result<()> {
     write(path, fill, |draft| Ok(draft.persist_noclobber(path)?))
 }
 

@@ -55,7 +55,10 @@ pub(crate) fn explain_denial(path: &Path, error: io::Error) -> io::Error {
 
 /// Makes the names in a directory durable. Some network file systems have no such operation, because
 /// their server completes a rename before it replies. Blocks.
-pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
+///
+/// # Errors
+/// If the directory cannot be opened or written to the disk.
+pub fn sync_directory(dir: &Path) -> io::Result<()> {
     let synced = File::open(dir)?.sync_all();
     synced.or_else(|error| match error.kind() {
         ErrorKind::InvalidInput | ErrorKind::Unsupported => Ok(()),

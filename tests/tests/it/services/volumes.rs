@@ -82,6 +82,22 @@ fn a_volume_that_changes_inode_numbers_stores_every_write() {
 }
 
 #[test]
+#[ignore = "long: needs rclone"]
+fn a_secret_is_generated_once_on_a_volume_without_hard_links() {
+    let fleet = Fleet::new();
+    let volume = Volume::mount(&fleet, RCLONE);
+    let generate = || fleet.convoke(&["secret", "generate", "--out", "share/secret"]);
+    let read = || fs::read_to_string(volume.path.join("secret")).unwrap();
+    generate().expect_code(0);
+    let first = read();
+    assert_eq!(first.len(), 65);
+    generate()
+        .expect_code(1)
+        .expect_complaint(&["already exists"]);
+    assert_eq!(read(), first);
+}
+
+#[test]
 #[ignore = "long: needs bindfs"]
 fn commands_reach_a_node_whose_volume_was_mounted_again_at_once() {
     let fleet = Fleet::new();
