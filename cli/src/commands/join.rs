@@ -66,8 +66,8 @@ async fn attempt(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     let Err(error) = outcome else {
         return outcome;
     };
-    // No diagnosis is needed if the local node did not respond, or the join took effect.
-    let Some(exit) = refusal(&error).filter(|_| !has_taken_effect(&error)) else {
+    // No diagnosis is needed if the local node did not respond, or its own disk is the cause.
+    let Some(exit) = refusal(&error).filter(|_| !is_disk_failure(&error)) else {
         return Err(error);
     };
     if !matches!(problem(&error), Some("unreachable" | "timeout")) {
@@ -131,18 +131,20 @@ async fn request(client: &Client, target: &Target) -> anyhow::Result<Done> {
 }
 
 /// Whether to try the next target. A target that has admitted this node, is already in its cluster or has
-/// to join it ends the search, because a later target could be in another cluster.
+/// to join it ends the search, because a later target could be in another cluster. So does a failing
+/// disk, which no other target changes.
 fn is_failed_attempt(error: &anyhow::Error) -> bool {
     let protects_keys = |exit: &Exit| {
         problem(error) == Some("refused") && exit.cause.as_deref() == Some("keys_at_risk")
     };
     refusal(error).is_some_and(|exit| !protects_keys(exit))
-        && !has_taken_effect(error)
+        && !is_disk_failure(error)
         && !is_already_member(error)
 }
 
-fn has_taken_effect(error: &anyhow::Error) -> bool {
-    problem(error) == Some("not-persisted")
+/// Whether the local node could not write to its disk, before or after it joined.
+fn is_disk_failure(error: &anyhow::Error) -> bool {
+    matches!(problem(error), Some("storage-failed" | "not-persisted"))
 }
 
 pub(super) fn is_already_member(error: &anyhow::Error) -> bool {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::os::unix::net::{UnixDatagram, UnixStream};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use convoke_tests::http::Request;
@@ -82,37 +83,73 @@ fn a_second_signal_ends_a_node_whose_main_thread_is_blocked() {
     assert_eq!(node.terminate().0, Some(143));
 }
 
-#[test]
-fn commands_fail_while_the_state_file_cannot_be_written() {
-    let fleet = Fleet::new();
-    // The removal needs a vote that three of the five nodes write to disk. With one node killed and
-    // one unable to write, exactly three remain.
-    let mut others = fleet.start_cluster(4);
-    let node = fleet.launch(5).args(&["--seed", &fleet.name(1)]).start();
-    Node::wait_until_one(&others.iter().chain([&node]).collect::<Vec<_>>());
-    others[2].kill();
-    // Not even root can rename a file over a directory.
+/// Not even root can rename a file over a directory.
+fn block_state_file(node: &Node) -> PathBuf {
     let state = node.data_dir().join("state.json");
     eventually("a directory replaces the state file", || {
         fs::remove_file(&state)
             .and_then(|()| fs::create_dir(&state))
             .map_err(|error| error.to_string())
     });
-    let commands: [&[&str]; 4] = [
+    state
+}
+
+#[test]
+fn commands_change_nothing_while_the_state_file_cannot_be_written() {
+    let fleet = Fleet::new();
+    let others = fleet.start_cluster(2);
+    let node = fleet.launch(3).args(&["--seed", &fleet.name(1)]).start();
+    let stranger = fleet.start(4);
+    let cluster = [&others[0], &others[1], &node];
+    Node::wait_until_one(&cluster);
+    let state = block_state_file(&node);
+    let commands: [&[&str]; 5] = [
         &["cluster", "discovery", "disable"],
-        &["cluster", "force-leave", &others[2].name],
+        &["cluster", "force-leave", &others[1].name],
         &["cluster", "leave"],
-        &["cluster", "join", &others[0].name],
+        &["cluster", "join", &stranger.name],
+        &["cluster", "join", &stranger.name, &others[0].name],
     ];
     for command in commands {
         let run = node.convoke(command);
         run.expect_code(1)
-            .expect_complaint(&["not written to disk", "is a directory"]);
+            .expect_complaint(&["nothing has changed", "is a directory"]);
+        assert_eq!(run.stderr.lines().count(), 1, "{run:#?}");
         assert_eq!(run.stdout, "");
+        assert_eq!(node.status().unwrap().running_nodes.len(), 3, "{command:?}");
     }
     fs::remove_dir(&state).unwrap();
+    // This is refused while discovery is disabled.
+    node.convoke(&["cluster", "discovery", "run"])
+        .expect_code(0);
+    Node::wait_until_one(&cluster);
     node.convoke(&["cluster", "leave"]).expect_code(0);
     assert!(state.is_file());
+}
+
+#[test]
+fn a_removal_restores_quorum_although_the_state_file_cannot_be_written() {
+    let mut nodes = Fleet::new().start_cluster(3);
+    Node::wait_until_voters(&nodes);
+    nodes[1].kill();
+    nodes[2].kill();
+    let [node, second, third] = &nodes[..] else {
+        unreachable!("three were started");
+    };
+    let has_quorum = |expected| {
+        let status = node.status()?;
+        (status.cluster.quorum == expected)
+            .then_some(())
+            .ok_or(format!("{status:?}"))
+    };
+    eventually("quorum is lost", || has_quorum(false));
+    let state = block_state_file(node);
+    let removal = ["cluster", "force-leave", "--without-quorum"];
+    node.convoke(&[&removal[..], &[&second.name, &third.name]].concat())
+        .expect_code(1)
+        .expect_complaint(&["took effect but was not written to disk"]);
+    fs::remove_dir(state).unwrap();
+    eventually("quorum is back", || has_quorum(true));
 }
 
 #[test]
