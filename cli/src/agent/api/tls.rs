@@ -9,9 +9,10 @@ use convoke::shortage::Shortage;
 use convoke_discovery::crypto;
 use convoke_discovery::pem::{Pem, PemError};
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, RootCertStore, ServerConfig};
+use rustls::{CertificateError, NamedGroup, RootCertStore, ServerConfig};
 use tokio::sync::{Notify, watch};
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::sleep;
@@ -218,7 +219,7 @@ impl Certificate {
             );
             return Err(invalid("http.cert", message));
         }
-        let config = ServerConfig::builder_with_provider(Arc::new(crypto::provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(provider()))
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")
             .with_no_client_auth()
@@ -246,6 +247,14 @@ impl Certificate {
             _ => None,
         }
     }
+}
+
+/// A rustls server chooses P-384 wherever both sides have it, whatever key the client has sent. That takes
+/// another round trip and three times the CPU time. Every client has P-256 (RFC 8446 §9.1).
+fn provider() -> CryptoProvider {
+    let mut provider = crypto::provider();
+    (provider.kx_groups).retain(|group| group.name() != NamedGroup::secp384r1);
+    provider
 }
 
 fn date(time: UnixTime) -> String {

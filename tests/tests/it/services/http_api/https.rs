@@ -87,6 +87,23 @@ fn curl_and_the_commands_use_the_api_over_tls() {
 }
 
 #[test]
+fn openssl_needs_one_hello_with_a_key_for_x25519_or_p256() {
+    convoke_tests::require("openssl");
+    let authority = Authority::new();
+    let issued = issue(&authority, "node");
+    let node = Fleet::new().launch(1).with_https(&issued).start();
+    let address = node.http_address().to_string();
+    // The client sends a key for the first group.
+    for groups in ["X25519:P-256:P-384", "P-256:P-384", "P-256"] {
+        let mut client = Command::new("openssl");
+        client.args(["s_client", "-msg", "-tls1_3", "-groups", groups]);
+        let shaken = run(client.args(["-connect", &address]));
+        let hellos = shaken.expect_code(0).stdout.matches("ClientHello").count();
+        assert_eq!(hellos, 1, "{groups}");
+    }
+}
+
+#[test]
 fn a_wrong_scheme_ca_or_name_is_refused_with_the_cause() {
     let (fleet, authority, other) = (Fleet::new(), Authority::new(), Authority::new());
     let issued = issue(&authority, "node");
