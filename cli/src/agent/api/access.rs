@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use anyhow::{anyhow, ensure};
 use axum::Extension;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
@@ -22,6 +23,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use convoke::Warning;
 use convoke::shortage::Shortage;
+use futures_util::TryStreamExt as _;
 
 use crate::config::http::{HostName, Http};
 use crate::host::token::{Token, TokenFile};
@@ -208,18 +210,27 @@ impl Policy {
     }
 
     async fn authenticate(&self, headers: &HeaderMap) -> Result<Role, Problem> {
-        match headers.get(header::AUTHORIZATION).map(bearer) {
-            None => Ok(Role::Anonymous),
-            // The lesser role wins if a rotation makes two tokens equal.
-            Some(Some(token)) if self.reader.accepts(&token).await => Ok(Role::Reader),
-            Some(Some(token)) if self.service.accepts(&token).await => Ok(Role::Service),
-            Some(Some(token)) if self.operator.accepts(&token).await => Ok(Role::Operator),
-            Some(_) => Err(Problem::new(
-                StatusCode::UNAUTHORIZED,
-                "wrong-token",
-                "the token is wrong, so nothing has changed: it may have been replaced, or belong to another node",
-            )),
+        let role = match headers.get(header::AUTHORIZATION).map(bearer) {
+            None => Some(Role::Anonymous),
+            Some(Some(token)) => self.role_of(&token).await,
+            Some(None) => None,
+        };
+        let detail = "the token is wrong, so nothing has changed: it may have been replaced, or belong to another node";
+        role.ok_or_else(|| Problem::new(StatusCode::UNAUTHORIZED, "wrong-token", detail))
+    }
+
+    /// The lesser role wins if a rotation makes two tokens equal.
+    async fn role_of(&self, token: &Token) -> Option<Role> {
+        for (file, role) in [
+            (&self.reader, Role::Reader),
+            (&self.service, Role::Service),
+            (&self.operator, Role::Operator),
+        ] {
+            if file.accepts(token).await {
+                return Some(role);
+            }
         }
+        None
     }
 
     fn check_origin(&self, headers: &HeaderMap) -> Result<(), Problem> {
@@ -296,11 +307,33 @@ pub(super) async fn authorize(
     State(policy): State<Arc<Policy>>,
     Extension(connection): Extension<Caller>,
     request: Request,
-) -> Result<Request, Problem> {
+    next: Next,
+) -> Result<Response, Problem> {
     let (mut head, body) = request.into_parts();
     let caller = policy.admit(connection, &head).await?;
+    let token = head.headers.get(header::AUTHORIZATION).and_then(bearer);
     head.extensions.insert(caller);
-    Ok(Request::from_parts(head, body))
+    let response = next.run(Request::from_parts(head, body)).await;
+    let is_streamed = response.body().size_hint().exact().is_none();
+    Ok(match token.filter(|_| is_streamed) {
+        Some(token) => response.map(|body| while_accepted(body, policy, token, caller.role)),
+        None => response,
+    })
+}
+
+/// Breaks a response off at its first chunk after the token has lost its role. Event streams and long
+/// listings would otherwise deliver what is written later. A quiet stream ends at its next keep-alive.
+fn while_accepted(body: Body, policy: Arc<Policy>, token: Token, role: Role) -> Body {
+    let token = Arc::new(token);
+    Body::from_stream(body.into_data_stream().and_then(move |chunk| {
+        let policy = policy.clone();
+        let token = token.clone();
+        async move {
+            let is_accepted = policy.role_of(&token).await == Some(role);
+            let revoked = || axum::Error::new("the token was replaced or revoked");
+            is_accepted.then_some(chunk).ok_or_else(revoked)
+        }
+    }))
 }
 
 /// Middleware for the probes, which anyone may call. The reason of a failure can name members, so only a

@@ -5,9 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderValue, StatusCode, Version, header};
-use axum::middleware::{
-    Next, from_fn, from_fn_with_state, map_request, map_request_with_state, map_response,
-};
+use axum::middleware::{Next, from_fn, from_fn_with_state, map_request, map_response};
 use axum::response::Response;
 use axum::routing::{get, post};
 
@@ -32,7 +30,7 @@ pub(super) fn tcp(service: Service, extra: Router, policy: Policy) -> Router {
     let probes =
         open_routes(service.clone()).layer(from_fn_with_state(policy.clone(), withhold_reason));
     let guarded = guarded_routes(service, extra)
-        .layer(map_request_with_state(policy, authorize))
+        .layer(from_fn_with_state(policy, authorize))
         .layer(from_fn(relative_links));
     let page = crate::agent::dashboard::routes().method_not_allowed_fallback(wrong_method);
     probes.merge(page).merge(guarded)

@@ -1,6 +1,7 @@
 //! Tokens, `Host` and `Origin`.
 
 use std::fs;
+use std::io::{BufRead as _, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 
 use convoke_tests::http::Request;
@@ -9,6 +10,7 @@ use convoke_tests::{Fleet, Network, curl, run};
 
 use super::contract::Api;
 use super::{trusting, wait_for};
+use crate::services::output;
 
 const FIRST: &str = "first-0123456789abcdef";
 const SECOND: &str = "second-0123456789abcdef";
@@ -281,6 +283,40 @@ fn a_mounted_token_is_rotated_and_revoked_without_a_restart() {
     wait_for(&[401, 200], statuses);
     fs::remove_file(&file).unwrap();
     wait_for(&[401, 401], statuses);
+}
+
+#[test]
+fn the_streams_of_a_replaced_or_deleted_token_end_and_others_continue() {
+    let node = Fleet::new().start(1);
+    let address = node.http_address();
+    let file = |name| node.data_dir().join(name);
+    let service = fs::read_to_string(file("http.service-token")).unwrap();
+    let revoked = [node.http_read_token(), service.trim().to_owned()];
+    let open = |token: &str| {
+        ["/v1/kv-watch", "/v1/events?filter=user"].map(|path| {
+            let (response, stream) = Request::get(path).token(token).open(address);
+            assert_eq!(response.status, 200);
+            stream
+        })
+    };
+    let ending = revoked.each_ref().map(|token| open(token));
+    let lasting = open(&node.http_token());
+
+    fs::write(file("http.read-token"), SECOND).unwrap();
+    fs::remove_file(file("http.service-token")).unwrap();
+    let status = |token: &String| Request::get("/v1/node").token(token).send(address).status;
+    wait_for(&[401, 401], || revoked.each_ref().map(status));
+    output(&node, &["kv", "put", "key", "afterwards"]);
+    output(&node, &["event", "deploy", "afterwards"]);
+    for mut stream in ending.into_iter().flatten() {
+        let mut rest = String::new();
+        stream.read_to_string(&mut rest).expect("the stream ends");
+        assert!(!rest.contains("afterwards"), "{rest}");
+    }
+    for stream in lasting {
+        let mut lines = stream.lines().map_while(Result::ok);
+        assert!(lines.any(|line| line.contains("afterwards")));
+    }
 }
 
 #[test]
