@@ -28,13 +28,6 @@ fn commands(page: &str) -> Vec<String> {
     commands.map(|command| command.trim().to_owned()).collect()
 }
 
-/// The Compose file of the scaled service.
-fn scaled_file() -> String {
-    let section = section("One service that is scaled");
-    let mut files = blocks(&section, "yaml");
-    files.next().expect("it shows a file").to_owned()
-}
-
 fn services(file: &str) -> Vec<Value> {
     let file: Value = serde_saphyr::from_str(file).expect("it is YAML");
     let services = file["services"].as_object().expect("it has services");
@@ -43,12 +36,27 @@ fn services(file: &str) -> Vec<Value> {
 
 #[test]
 fn every_service_runs_the_current_version_and_has_time_to_drain() {
-    let (shipped, scaled) = (services(&text("compose.yaml")), services(&scaled_file()));
-    assert_eq!((shipped.len(), scaled.len()), (3, 1));
-    for service in shipped.iter().chain(&scaled) {
+    let services = services(&text("compose.yaml"));
+    assert_eq!(services.len(), 3);
+    for service in services {
         assert_eq!(service["image"], IMAGE, "{service}");
         assert_eq!(service["pull_policy"], "never", "{service}");
         assert_eq!(service["stop_grace_period"], "35s", "{service}");
+    }
+}
+
+/// Otherwise a node is ready and empty after `down`.
+#[test]
+fn every_node_has_a_fixed_name_and_a_named_volume() {
+    let page = text("../docs/install.md");
+    let shipped = text("compose.yaml");
+    for service in blocks(&page, "yaml").chain([&*shipped]).flat_map(services) {
+        assert!(service["hostname"].is_string(), "{service}");
+        assert_eq!(service["volumes"][0], "data:/var/lib/convoke", "{service}");
+    }
+    for command in commands(&page).iter().filter(|it| it.contains(" start ")) {
+        assert!(command.contains(":/var/lib/convoke "), "{command}");
+        assert!(!command.contains("{hostname}"), "{command}");
     }
 }
 

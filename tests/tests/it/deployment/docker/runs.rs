@@ -5,7 +5,7 @@ use std::fs;
 use convoke_tests::{Status, artifact, eventually, require};
 
 use super::engine::Engine;
-use super::{IMAGE, commands, scaled_file, section};
+use super::{IMAGE, commands, section};
 use crate::deployment::{file, text};
 
 const COMPOSE: &str = "docker compose -f cli/deploy/compose.yaml";
@@ -142,28 +142,6 @@ fn the_substitutes_read_and_delete_files() {
     assert_eq!(engine.expect(nodes), format!("{running} convoke@old"));
     engine.expect(&delete);
     assert_eq!(engine.expect(nodes), running);
-}
-
-#[test]
-#[ignore = "long: needs a Docker engine"]
-fn the_scaled_service_keeps_its_keys_until_all_containers_are_recreated() {
-    let engine = with_secret();
-    fs::write(engine.folder().join("compose.yaml"), scaled_file()).unwrap();
-    let steps: [_; 3] = recipe("One service that is scaled");
-    for (n, step) in steps.iter().enumerate() {
-        engine.expect(step);
-        let (_, size) = step.rsplit_once('=').expect("it ends with the scale");
-        wait_for_cluster(&engine, size.parse().expect("a number"));
-        if n == 0 {
-            engine.expect("docker compose exec node convoke kv put kept 1");
-        }
-        wait_for_key(&engine, "1");
-    }
-
-    engine.expect("docker compose down");
-    engine.expect(&steps[0]);
-    wait_for_cluster(&engine, 3);
-    expect_no_key(&engine);
 }
 
 #[test]
