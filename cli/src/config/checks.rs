@@ -9,6 +9,7 @@ use hyper::http::uri::Authority;
 
 use super::check_request::{Header, RequestOptions, server_name};
 use super::error::nearest;
+use super::handler::redacted;
 use super::kinds::{Hidden, Tag};
 use super::screen::{Content, HAS_QUOTES, has_quotes};
 use super::syntax::{self, toml::TABLE};
@@ -123,6 +124,16 @@ impl Probe {
             Self::Command(program) => program.to_string(),
         }
     }
+
+    /// The target without a query or arguments, which may hold credentials.
+    fn redacted_target(&self) -> String {
+        let target = self.target();
+        match (self, target.split_once('?')) {
+            (Self::Command(program), _) => redacted(program.name(), program),
+            (Self::Http(_), Some((resource, _))) => format!("{resource}?(hidden)"),
+            (Self::Http(_) | Self::Tcp(_), _) => target,
+        }
+    }
 }
 
 /// Whether the address is a host with an optional valid port. Parsing an `Authority` is not enough:
@@ -168,8 +179,18 @@ impl Parse for CheckList {
     }
 
     fn print(&self) -> String {
-        let checks = Vec::from_iter(self.0.iter().map(print));
-        format!("{{{}}}", checks.join(", "))
+        self.print_with(Probe::target)
+    }
+
+    fn print_redacted(&self) -> String {
+        self.print_with(Probe::redacted_target)
+    }
+}
+
+impl CheckList {
+    fn print_with(&self, target: fn(&Probe) -> String) -> String {
+        let checks = self.0.iter().map(|it| print(it, &target(&it.probe)));
+        format!("{{{}}}", checks.collect::<Vec<_>>().join(", "))
     }
 }
 
@@ -185,13 +206,13 @@ fn inline_fields(text: &str) -> Result<Vec<(String, Raw)>, String> {
     entries.filter_map(field).collect()
 }
 
-fn print(check: &Check) -> String {
+fn print(check: &Check, target: &str) -> String {
     let tags = check
         .tags
         .iter()
         .map(|(key, value)| format!("{key}={value}"));
     let mut fields = vec![
-        (check.probe.kind(), check.probe.target().print()),
+        (check.probe.kind(), target.to_owned().print()),
         ("interval", check.timing.interval.print()),
         ("timeout", check.timing.timeout.print()),
         ("passes", check.timing.passes.print()),

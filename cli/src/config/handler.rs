@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::host::supervision::Program;
 use crate::model::{EventFilter, serf_events};
+use crate::text::shell;
 
 const DETACHED: &str = "detached:";
 const SERF: &str = "serf:";
@@ -39,6 +40,20 @@ impl Handler {
         // A script may begin with assignments to variables.
         let program = words.into_iter().find(|word| !word.contains('='));
         (program.filter(|_| self.is_serf())).unwrap_or_else(|| self.program.name().to_owned())
+    }
+
+    /// The handler as it is configured, without its arguments.
+    pub(super) fn redacted(&self) -> String {
+        self.prefix() + &redacted(&self.name(), &self.program)
+    }
+
+    /// What precedes the command.
+    fn prefix(&self) -> String {
+        let detached = if self.is_detached { DETACHED } else { "" };
+        match &self.style {
+            Style::Convoke => format!("{detached}{}=", self.filter),
+            Style::Serf(filter) => format!("{detached}{SERF}{filter}="),
+        }
     }
 
     /// Parses a handler in Serf's style. As in Serf, the first `=` ends the filter.
@@ -120,11 +135,17 @@ impl FromStr for Handler {
 
 impl fmt::Display for Handler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let detached = if self.is_detached { DETACHED } else { "" };
-        match &self.style {
-            Style::Convoke => write!(f, "{detached}{}={}", self.filter, self.program),
-            Style::Serf(filter) => write!(f, "{detached}{SERF}{filter}={}", self.program),
-        }
+        write!(f, "{}{}", self.prefix(), self.program)
+    }
+}
+
+/// A command that runs the program `name`, with a mark in place of everything else.
+pub(super) fn redacted(name: &str, command: &Program) -> String {
+    let text = command.to_string();
+    if shlex::split(&text).is_some_and(|words| words == [name]) {
+        text
+    } else {
+        format!("{} (hidden)", shell::quoted(name))
     }
 }
 

@@ -82,8 +82,7 @@ A value in a variable, flag or flat file is refused if it seems to include quote
 
 ## Credentials in settings
 
-Errors, the log, the status and `convoke why` never show `cluster.etcd.password`, the user, password or query in the URL of a server or check, a header's value or a command's arguments.
-`config show` hides the password and the headers, but prints commands and the URLs of checks in full.
+Errors, the log, the status, `convoke why` and `config show` never show `cluster.etcd.password`, the user, password or query in the URL of a server or check, a header's value or a command's arguments.
 
 A failed program's message is reported with `(hidden)` for each argument that it repeats, other than paths, option names and words under 6 bytes.
 So is an HTTP check's response, for the values of its query and headers. Anything else in such output is reported unchanged.

@@ -3,7 +3,7 @@
 use super::key::{Key, key};
 use super::screen::Content;
 use super::value::{Parse, Raw};
-use crate::config::handler::Handler;
+use crate::config::handler::{Handler, redacted};
 use crate::host::supervision::Program;
 
 pub(super) const HANDLERS_MAX: usize = 64;
@@ -37,6 +37,10 @@ impl Parse for Program {
 
     fn print(&self) -> String {
         self.to_string().print()
+    }
+
+    fn print_redacted(&self) -> String {
+        redacted(self.name(), self).print()
     }
 }
 
@@ -77,5 +81,9 @@ impl Parse for HandlerList {
 
     fn print(&self) -> String {
         Vec::from_iter(self.0.iter().map(Handler::to_string)).print()
+    }
+
+    fn print_redacted(&self) -> String {
+        Vec::from_iter(self.0.iter().map(Handler::redacted)).print()
     }
 }

@@ -79,7 +79,7 @@ pub(crate) fn show(effective: &Effective, places: &Places) -> String {
     let mut settings = effective.settings.clone();
     let line = |key: &Key| {
         let value = (key.field)(&mut settings)
-            .show()
+            .show_redacted()
             .or_else(|| computed(key.path, &effective.settings, places));
         let left = value.map_or_else(
             || format!("# {} (not set)", key.path),

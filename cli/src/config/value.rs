@@ -70,6 +70,10 @@ pub(crate) trait Parse: Sized {
     fn parse(raw: &Raw) -> Result<Self, String>;
     /// Formats the value as TOML.
     fn print(&self) -> String;
+    /// Like [`Parse::print`], without the parts that may be credentials: arguments and queries.
+    fn print_redacted(&self) -> String {
+        self.print()
+    }
     /// The value as a number, for range checks. Durations are in milliseconds.
     fn measure(&self) -> Option<u64> {
         None
@@ -114,6 +118,8 @@ pub(crate) trait Setting {
     fn read(&mut self, raw: &Raw) -> Result<(), String>;
     /// The value as TOML, or `None` if it is unset.
     fn show(&self) -> Option<String>;
+    /// As [`Parse::print_redacted`].
+    fn show_redacted(&self) -> Option<String>;
     /// As [`Parse::measure`].
     fn measure(&self) -> Option<u64>;
     /// As [`Parse::caveat`].
@@ -132,6 +138,10 @@ impl<T: Parse> Setting for T {
 
     fn show(&self) -> Option<String> {
         Some(self.print())
+    }
+
+    fn show_redacted(&self) -> Option<String> {
+        Some(self.print_redacted())
     }
 
     fn measure(&self) -> Option<u64> {
@@ -155,6 +165,10 @@ impl<T: Parse> Setting for Option<T> {
 
     fn show(&self) -> Option<String> {
         self.as_ref().map(T::print)
+    }
+
+    fn show_redacted(&self) -> Option<String> {
+        self.as_ref().map(T::print_redacted)
     }
 
     fn measure(&self) -> Option<u64> {

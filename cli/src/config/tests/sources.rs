@@ -130,3 +130,9 @@ fn a_changed_password_is_a_difference() {
     assert_eq!(with("a").differing(&with("b")), ["cluster.etcd.password"]);
     assert!(with("a").differing(&with("a")).is_empty());
 }
+
+#[test]
+fn a_changed_argument_is_a_difference_although_it_is_not_shown() {
+    let with = |handler| from_environment(&[("CONVOKE_HANDLERS_RUN", handler)]).unwrap();
+    assert_eq!(with("x a").differing(&with("x b")), ["handlers.run"]);
+}

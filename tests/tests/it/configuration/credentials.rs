@@ -1,5 +1,5 @@
-//! A credential in a setting never reaches an error, the log, the status or `why`, whether the setting
-//! is accepted or refused.
+//! A credential in a setting never reaches an error, the log, the status, `why` or `config show`, whether
+//! the setting is accepted or refused.
 
 use convoke_tests::{Fleet, Launch, Node};
 use toml::Value;
@@ -149,6 +149,23 @@ fn no_key_shows_a_credential_that_it_accepts() {
             node.wait_for_status_line(&["check_failing", "b is failing", "c is failing"]);
             expect_hidden_by(&node, &node);
         }
+    }
+}
+
+#[test]
+fn config_show_names_programs_and_hosts_without_their_credentials() {
+    let fleet = Fleet::new();
+    write(&fleet, "c.toml", file(ACCEPTED));
+    let shown = fleet.convoke(&["config", "show", "--config=c.toml", "--discovery=exec"]);
+    expect_hidden(&format!("{:?}", shown.expect_code(0)));
+    for value in [
+        r#"cluster.exec.command = "ls (hidden)""#,
+        r#"["user=ls (hidden)", "serf:user=false (hidden)"]"#,
+        r#"http = "http://127.0.0.1:1/?(hidden)""#,
+        r#"b = {command = "ls (hidden)""#,
+        r#"c = {command = "sh (hidden)""#,
+    ] {
+        assert!(shown.stdout.contains(value), "{value}: {}", shown.stdout);
     }
 }
 

@@ -54,6 +54,7 @@ fn assert_keys_are_read(path: &str) {
     }
     // `config show` redacts the password.
     released.remove("cluster.etcd.password");
+    released.iter_mut().for_each(redact);
     for source in &mut sources {
         let shown = show(source);
         for (key, value) in &released {
@@ -81,6 +82,7 @@ fn assert_checks_are_read(release: &str, redacted: &str) {
     let mut expected = parse(&text);
     expected.retain(|key, _| !key.contains(".headers"));
     expected.extend(parse(redacted));
+    expected.iter_mut().for_each(redact);
     let fleet = Fleet::new();
     let mut sources = [(); 3].map(|()| fleet.command(&["config", "show"]));
     let [file, variable, flag] = &mut sources;
@@ -155,6 +157,18 @@ fn defaults_that_nodes_must_agree_on_are_unchanged() {
 
 fn show(command: &mut Command) -> BTreeMap<String, Value> {
     parse(&run(command).expect_code(0).stdout)
+}
+
+/// Hides the arguments of a command and the query of a check's URL, as `config show` does.
+pub(crate) fn redact((key, value): (&String, &mut Value)) {
+    let separator = match key.rsplit('.').next() {
+        Some("command") => ' ',
+        Some("http") => '?',
+        _ => return,
+    };
+    if let Some((start, _)) = value.as_str().and_then(|text| text.split_once(separator)) {
+        *value = format!("{start}{separator}(hidden)").into();
+    }
 }
 
 /// The values of a TOML document by dotted key.

@@ -8,7 +8,7 @@ use convoke_tests::{Fleet, Launch, Run, run};
 use toml::Value;
 
 use super::file::File;
-use crate::upgrades::compatibility::configuration::parse;
+use crate::upgrades::compatibility::configuration::{parse, redact};
 
 /// The exit code of a configuration error.
 const REFUSED: i32 = 78;
@@ -115,7 +115,10 @@ impl Comparison {
 fn values(shown: &str) -> BTreeMap<String, Option<Value>> {
     let comments = shown.lines().filter_map(|line| line.strip_prefix("# "));
     let unset = comments.filter_map(|line| line.split_once(" (not set)"));
-    let set = parse(shown).into_iter().map(|(key, it)| (key, Some(it)));
+    let mut set = parse(shown);
+    // The release shows arguments and queries.
+    set.iter_mut().for_each(redact);
+    let set = set.into_iter().map(|(key, it)| (key, Some(it)));
     set.chain(unset.map(|(key, _)| (key.to_owned(), None)))
         .collect()
 }
