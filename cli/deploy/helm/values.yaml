@@ -28,7 +28,7 @@ configInPod: true
 
 secret:
   # A Secret with the keys `secret` and `read-token`. If empty, the chart generates one, once.
-  # Set it if your tool renders the chart without access to the cluster, as Argo CD does.
+  # Required if your tool renders the chart without access to the cluster, as Argo CD does.
   existingSecret: ""
   # Use the Secret's key `token` as the operator token of all nodes. Otherwise each node generates its own.
   operatorToken: false

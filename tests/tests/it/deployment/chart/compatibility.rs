@@ -41,10 +41,22 @@ fn the_default_values_give_objects_that_can_replace_those_of_0_1_3_and_later() {
     }
 }
 
+/// Checks the `data` of a generated Secret.
+pub(super) fn assert_has_released_keys(data: &Value) {
+    for (_, released) in RELEASES {
+        let released: Value = released.parse().expect("it is JSON");
+        for key in super::list(&released["secret_keys"]).filter_map(Value::as_str) {
+            assert!(data[key].is_string(), "{key}");
+        }
+    }
+}
+
 fn assert_can_replace(values: &Value, released: &str) {
     let released: Value = released.parse().expect("it is JSON");
     let objects = render("shop", values);
-    for (kind, name) in released["names"].as_object().expect("names by kind") {
+    let names = released["names"].as_object().expect("names by kind");
+    // Only an installation generates the Secret.
+    for (kind, name) in names.iter().filter(|(kind, _)| *kind != "Secret") {
         assert_eq!(find(&objects, kind)["metadata"]["name"], *name, "{kind}");
     }
     // The pods of the release read these variables whenever a container restarts.
@@ -52,9 +64,6 @@ fn assert_can_replace(values: &Value, released: &str) {
         let is_it = |it: &&Value| it["kind"] == "ConfigMap" && it["metadata"]["name"] == **name;
         let map = objects.iter().find(is_it).expect(name);
         assert_eq!(map["data"], *variables, "{name}");
-    }
-    for key in super::list(&released["secret_keys"]).filter_map(Value::as_str) {
-        assert!(find(&objects, "Secret")["data"][key].is_string(), "{key}");
     }
     let spec = &find(&objects, "StatefulSet")["spec"];
     for (field, value) in released["immutable"].as_object().expect("fields") {

@@ -1,7 +1,11 @@
 //! The chart on a real API server. The definitions of custom resources are stand-ins without a schema.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
 use convoke_tests::server::Kubernetes;
-use convoke_tests::{Fleet, long};
+use convoke_tests::{Fleet, long, run};
+use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 
 use super::{find, list, modes, render};
@@ -29,6 +33,8 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
     let data = |release| serde_json::from_str::<Value>(&secret(release)).unwrap()["data"].take();
     assert_ne!(data("default")["secret"], data("own-ca")["secret"]);
     let generated = secret("default");
+    super::compatibility::assert_has_released_keys(&data("default"));
+    assert_program_accepts(&fleet, &generated);
     upgrade(&api, "default", &json!({"replicaCount": 5}));
     assert_eq!(secret("default"), generated);
 
@@ -64,6 +70,23 @@ pub(super) fn upgrade(api: &Kubernetes, release: &str, values: &Value) {
     api.helm(&format!(
         "upgrade --install {release} ./chart --values=values.json --disable-openapi-validation"
     ));
+}
+
+fn assert_program_accepts(fleet: &Fleet, secret: &str) {
+    let secret: Secret = serde_json::from_str(secret).expect("a Secret");
+    let files = secret.data.expect("it has files");
+    let mut check = fleet.command(&["config", "check"]);
+    for (key, variable) in [
+        ("secret", "CONVOKE_SECURITY_SECRET_FILE"),
+        ("read-token", "CONVOKE_HTTP_READ_TOKEN_FILE"),
+        ("token", "CONVOKE_HTTP_TOKEN_FILE"),
+    ] {
+        let path = fleet.folder().join(key);
+        fs::write(&path, &files[key].0).expect("a writable folder");
+        fs::set_permissions(&path, fs::Permissions::from_mode(0o440)).expect("our file");
+        check.env(variable, path);
+    }
+    assert_eq!(run(&mut check).expect_code(0).stderr, "");
 }
 
 /// The first pod that the StatefulSet's controller would create.

@@ -71,8 +71,14 @@ fn helm(args: &[&str], values: &Value) -> Run {
         .env("PATH", std::env::var_os("PATH").unwrap_or_default()))
 }
 
+/// Runs `helm template`, which needs an existing Secret.
+fn template(release: &str, values: &Value) -> Run {
+    let existing = "--set=secret.existingSecret=mine";
+    helm(&["template", release, existing], values)
+}
+
 fn render(release: &str, values: &Value) -> Vec<Value> {
-    let rendered = helm(&["template", release], values);
+    let rendered = template(release, values);
     serde_saphyr::from_multiple(&rendered.expect_code(0).stdout).expect("it is YAML")
 }
 
@@ -181,9 +187,22 @@ fn wrong_values_are_refused_by_name() {
         ),
         (unknown_alert, "ConvokeFlaping"),
     ] {
-        helm(&["template", "shop"], &values)
+        template("shop", &values)
             .expect_code(1)
             .expect_complaint(&[complaint]);
+    }
+}
+
+#[test]
+fn a_render_without_a_cluster_generates_no_secret() {
+    for values in [json!({}), json!({"certManager": {"enabled": true}})] {
+        let refused = helm(&["template", "shop"], &values);
+        refused
+            .expect_code(1)
+            .expect_complaint(&["secret.existingSecret", "named shop-convoke"]);
+        assert_eq!(refused.stdout, "");
+        let objects = render("shop", &values);
+        assert!(objects.iter().all(|object| object["kind"] != "Secret"));
     }
 }
 
@@ -267,7 +286,7 @@ fn the_monitor_selects_the_headless_service_alone_and_reads_with_its_token() {
     assert!(list(&service["spec"]["ports"]).any(|port| port["name"] == endpoint["port"]));
     assert_eq!(
         endpoint["authorization"]["credentials"],
-        json!({"name": find(&objects, "Secret")["metadata"]["name"], "key": "read-token"})
+        json!({"name": "mine", "key": "read-token"})
     );
 }
 

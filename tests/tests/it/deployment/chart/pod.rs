@@ -7,7 +7,7 @@ use std::process::Command;
 
 use convoke_tests::server::Authority;
 use convoke_tests::{Fleet, run};
-use k8s_openapi::api::core::v1::{Container, Secret};
+use k8s_openapi::api::core::v1::Container;
 use serde_json::{Value, json};
 
 use super::{config_file, find, list, modes, render, variables_from_maps};
@@ -169,18 +169,12 @@ fn files(fleet: &Fleet, objects: &[Value], volume: &Value) -> Vec<(String, Vec<u
         }
         Some("mine") => {
             assert!(objects.iter().all(|object| object["kind"] != "Secret"));
-            Vec::from(["secret", "read-token"].map(|key| {
+            Vec::from(["secret", "read-token", "token"].map(|key| {
                 let generated = fleet.convoke(&["secret", "generate", "--out", key]);
                 generated.expect_code(0);
                 copy(key, key.as_ref())
             }))
         }
-        Some(name) => {
-            let secret = find(objects, "Secret");
-            assert_eq!(secret["metadata"]["name"], json!(name));
-            let secret: Secret = serde_json::from_value(secret.clone()).expect("a Secret");
-            let data = secret.data.into_iter().flatten();
-            data.map(|(key, bytes)| (key, bytes.0)).collect()
-        }
+        Some(name) => panic!("nobody creates the Secret {name}"),
     }
 }
