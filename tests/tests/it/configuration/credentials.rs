@@ -160,7 +160,7 @@ fn config_show_names_programs_and_hosts_without_their_credentials() {
     expect_hidden(&format!("{:?}", shown.expect_code(0)));
     for value in [
         r#"cluster.exec.command = "ls (hidden)""#,
-        r#"["user=ls (hidden)", "serf:user=false (hidden)"]"#,
+        r#"["user:*=ls (hidden)", "serf:user=false (hidden)"]"#,
         r#"http = "http://127.0.0.1:1/?(hidden)""#,
         r#"b = {command = "ls (hidden)""#,
         r#"c = {command = "sh (hidden)""#,
