@@ -66,7 +66,8 @@ fn warn(warning: &Problem) {
     print_warning(&format!("convoke: warning: {warning}\n"));
 }
 
-/// The report goes to stderr, so that stdout can be redirected to a file.
+/// Fails unless the result passes `config check FILE`. The report goes to stderr, so that stdout can be
+/// redirected to a file.
 fn import(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
     let imported = config::import(file).map_err(Exit::from)?;
     write!(out, "{}", imported.toml)?;
@@ -78,12 +79,15 @@ fn import(file: &Path, out: &mut dyn Write) -> anyhow::Result<()> {
             print_error(&format!("{heading}:\n  {}\n", lines.join("\n  ")));
         }
     }
-    match imported.incomplete {
-        None => Ok(()),
-        Some(error) => {
-            Err(Exit::from(error)).context("edit the converted configuration before use")
-        }
+    let mut problems = imported.incomplete;
+    if let Some(effective) = &imported.effective {
+        problems.extend(preflight::run(effective, None).errors);
     }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(Exit::from(ConfigError::new(problems)))
+        .context("edit the converted configuration before use")
 }
 
 /// The configuration that `start` would use.

@@ -2,7 +2,7 @@
 
 use convoke_core::codec::CLUSTER_NAME_BYTES_MAX;
 use convoke_core::member::tags_fit;
-use convoke_core::output;
+use convoke_core::{Host, output};
 
 use crate::error::{StartError, StoreError, TagsError};
 use crate::options::Options;
@@ -36,7 +36,11 @@ impl Options {
     pub fn check_addresses(&self) -> Result<Option<String>, StartError> {
         let policy = self.address_policy();
         let choice = policy.configured().transpose()?;
-        let advertise = choice.map(|it| it.advertise).or(policy.advertise);
+        let named = match self.name.host() {
+            Host::Ip(ip) if self.interface.is_none() => Some(ip),
+            Host::Ip(_) | Host::Domain(_) => None,
+        };
+        let advertise = choice.map(|it| it.advertise).or(policy.advertise).or(named);
         if let Some(ip) = advertise.filter(|ip| ip.is_unspecified()) {
             let address = self.advertise.unwrap_or((ip, 0).into());
             return Err(StartError::Unreachable { address });

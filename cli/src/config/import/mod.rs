@@ -18,7 +18,8 @@ use super::key::Key;
 use super::syntax::hocon::NULL;
 use super::value::{parse_duration, show_duration, unquote};
 use super::{
-    DISCOVERY, Discovery, Origin, Parse, Raw, SEEDS, Settings, emqx, key, pitfalls, unused,
+    DISCOVERY, Discovery, Effective, Origin, Parse, Raw, SEEDS, Settings, emqx, key, pitfalls,
+    unused,
 };
 use crate::text::escape;
 use crate::text::target::Target;
@@ -37,7 +38,9 @@ pub(crate) struct Imported {
     /// What may keep the converted node from working as its predecessor did, with the fix.
     pub(crate) notes: Vec<String>,
     /// What must be added or changed before a node starts with the result, and behaves like its source.
-    pub(crate) incomplete: Option<ConfigError>,
+    pub(crate) incomplete: Vec<Problem>,
+    /// The result as a node would read it, if it is valid.
+    pub(crate) effective: Option<Effective>,
 }
 
 /// # Errors
@@ -276,15 +279,16 @@ impl Conversion {
         self.note_pitfalls();
         self.skipped.sort_by_key(|problem| problem.origin.order());
         let toml = self.toml(product);
-        let invalid = super::check(&Document::new(Path::new("output"), toml.clone())).err();
-        let gaps = self.gaps.into_iter().map(|(_, problem)| problem);
-        let problems: Vec<_> = gaps
-            .chain(invalid.into_iter().flat_map(|it| it.problems))
-            .collect();
+        let checked = super::check(&Document::new(Path::new("output"), toml.clone()));
+        let mut incomplete: Vec<_> = self.gaps.into_iter().map(|(_, problem)| problem).collect();
+        let effective = checked
+            .map_err(|error| incomplete.extend(error.problems))
+            .ok();
         Imported {
             skipped: self.skipped.iter().map(Problem::to_string).collect(),
             notes: self.notes.iter().map(Problem::to_string).collect(),
-            incomplete: (!problems.is_empty()).then(|| ConfigError::new(problems)),
+            incomplete,
+            effective,
             toml,
         }
     }

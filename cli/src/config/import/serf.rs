@@ -325,6 +325,7 @@ impl Serf {
                 (self.conversion).leave_gap(path, Problem::of_key(origin, path, reason));
             }
         }
+        self.drop_wildcard_advertise();
         self.imply_discovery();
         self.imply_address();
         if !self.is_given("reconnect_timeout") {
@@ -349,6 +350,20 @@ impl Serf {
     fn is_given(&self, name: &str) -> bool {
         let path = translate(name, "").0;
         self.has(path) || (self.conversion.gaps.iter()).any(|(refused, _)| refused == path)
+    }
+
+    /// Templates repeat `bind` in `advertise`, but no node can connect to a wildcard.
+    fn drop_wildcard_advertise(&mut self) {
+        let advertise = &mut self.conversion.settings.node.advertise;
+        if let Some(wildcard) = advertise.take_if(|it| it.ip().is_unspecified())
+            && let Some((_, origin)) = self.conversion.values.remove("node.advertise")
+        {
+            let reason = format!(
+                "other nodes cannot reach {}, so the node advertises an address of its host: set node.advertise for another address or port",
+                wildcard.ip()
+            );
+            self.conversion.skip(origin, "advertise", reason);
+        }
     }
 
     fn imply_discovery(&mut self) {

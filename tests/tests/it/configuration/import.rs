@@ -42,6 +42,22 @@ fn an_emqx_4_file_is_converted() {
 }
 
 #[test]
+fn a_result_that_config_check_refuses_fails_the_import() {
+    let etcd = "node.name = app@192.0.2.1\ncluster.discovery = etcd\n\
+        cluster.etcd.server = https://192.0.2.9:2379\ncluster.etcd.ssl.cacertfile = /dev/null";
+    for (text, complaint) in [
+        ("node.name = app@0.0.0.0", "reach 0.0.0.0 (a wildcard)"),
+        (r#"{"node_name": "0.0.0.0"}"#, "reach 0.0.0.0 (a wildcard)"),
+        (etcd, "cluster.etcd.ssl"),
+    ] {
+        let imported = import(text);
+        for refused in [&imported, &config(&["check"], &imported.stdout)] {
+            refused.expect_code(78).expect_complaint(&[complaint]);
+        }
+    }
+}
+
+#[test]
 fn a_replicant_becomes_a_worker() {
     for (fields, is_worker) in [
         ("role = replicant", true),

@@ -121,6 +121,17 @@ fn a_refused_name_or_address_is_not_replaced_by_a_default() {
 }
 
 #[test]
+fn a_wildcard_advertise_is_left_out() {
+    for (bind, wildcard) in [("0.0.0.0:7946", "0.0.0.0"), ("[::]:7000", "::")] {
+        let imported =
+            import(&json!({"node_name": "a", "bind": bind, "advertise": bind}).to_string());
+        let without = import(&json!({"node_name": "a", "bind": bind}).to_string());
+        assert_eq!(converted(&imported), converted(&without));
+        imported.expect_complaint(&[&format!("advertise: other nodes cannot reach {wildcard},")]);
+    }
+}
+
+#[test]
 fn an_entry_that_cannot_be_converted_fails_the_import() {
     for (serf, reason) in [
         (
