@@ -95,6 +95,10 @@ pub struct Options {
     /// Labels that every member sees. Limited to 512 bytes, counting each tag as its key, its value and
     /// 2 bytes. Default none.
     pub tags: BTreeMap<String, String>,
+    /// Whether the node announces that held tags are about to return, until
+    /// [`Node::restore_tags`](crate::Node::restore_tags) has ended. Default `false`.
+    #[doc(hidden)]
+    pub restores_tags: bool,
     /// Whether the node starts with discovery enabled. A node without stored state then derives its
     /// cluster ID from the cluster name, so nodes that start together need not merge separate
     /// clusters. [`Node::start_discovering`](crate::Node::start_discovering) sets this field and
@@ -147,6 +151,7 @@ impl Options {
             engine: Config::lan(),
             services: ServicesConfig::default(),
             tags: BTreeMap::new(),
+            restores_tags: false,
             discovery: false,
             bootstrap: Bootstrap::Alone,
             voter: true,

@@ -357,6 +357,11 @@ impl Engine {
         self.quorum.down()
     }
 
+    /// Whether a member from before this node's restart has neither appeared nor been marked failed yet.
+    pub fn has_unseen_members(&self) -> bool {
+        self.shared.roster.has_unseen()
+    }
+
     /// The address book and the other members. Store them periodically, and pass them in
     /// [`Start::contacts`] at the next start.
     #[doc(alias("known peers", "address book"))]

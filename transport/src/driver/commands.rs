@@ -23,9 +23,10 @@ impl Driver {
                 members,
                 without_quorum,
             } => self.remove(now, members, without_quorum),
-            Command::SetTags(tags, withdrawal, reply) => {
+            Command::SetTags(tags, withdrawal, instances, reply) => {
                 // The second edit supersedes the first before either is sent.
                 self.local_state.withdrawal = withdrawal;
+                self.local_state.instances = instances;
                 self.engine.set_version(now, &self.local_state.version());
                 let set = self.engine.set_tags(now, tags);
                 self.drain();

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use convoke_core::output::Keys;
-use convoke_core::release::Pause;
+use convoke_core::release::{Instances, Pause};
 use convoke_core::{ClusterId, DiscoveryStep, Engine, Incarnation, Instance, Membership, Start};
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt as _, StreamExt, stream};
@@ -152,6 +152,9 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
     local_state.is_worker = !options.voter;
     local_state.pause = Pause::of(&options.engine);
     local_state.withdrawal = maintenance.is_on().then_some(NotServing::Maintenance);
+    if options.restores_tags {
+        local_state.instances.word = Instances::Restoring;
+    }
     let mut checkpointer = Checkpointer::new(&options, remembered.as_ref());
     let pending_keys = remembered.as_ref().map_or(Keys::Kept, |it| it.pending_keys);
     let mut engine = engine(&options, &shared, &ports, remembered, stopped, local_state);
@@ -253,7 +256,7 @@ async fn assemble(mut options: Options) -> Result<(Started, Subscription), Start
         hints,
         writer,
         services,
-        tags: LocalTags::new(tags),
+        tags: LocalTags::new(tags, local_state.instances.word),
         maintenance,
         may_enable_discovery: may_enable_discovery.into(),
         resumed_discovery,

@@ -29,6 +29,7 @@ impl History {
             quorum_status: Default::default(),
             uncertainty: None,
             is_in_doubt: false,
+            has_unseen_members: false,
             hazards: Vec::new(),
             blocked_peers: Default::default(),
             partition: None,

@@ -4,19 +4,31 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use convoke_core::NodeId;
+use convoke_core::release::Instances;
 use rpds::RedBlackTreeSetSync;
+use serde::{Deserialize, Serialize};
 
-use super::{MemberView, View};
+use super::{MemberState, MemberView, NotServing, View};
 use crate::view::ports::{declared, has_tag, is_scope};
 
+type Tags = BTreeMap<String, String>;
 /// A service's name in lower case, a member and a port.
 type Entry = (Arc<str>, NodeId, u16);
 
-/// The instances on serving members, so that a lookup need not read the other members. Views share it.
+/// Lets a lookup read only the members that it concerns. Views share it.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Index(RedBlackTreeSetSync<Entry>);
+pub(super) struct Index {
+    /// The instances in the tags of serving members.
+    serving: RedBlackTreeSetSync<Entry>,
+    /// Those of the other members that have not left.
+    pub(super) out: RedBlackTreeSetSync<Entry>,
+    /// The members that announce [`Instances::Withheld`], and have not left.
+    pub(super) withholding: RedBlackTreeSetSync<NodeId>,
+    /// The serving members that announce [`Instances::Restoring`].
+    restoring: RedBlackTreeSetSync<NodeId>,
+}
 
-/// One port of a service on a serving member.
+/// One port of a service on a member.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug)]
 pub struct ServiceInstance<'a> {
@@ -26,21 +38,68 @@ pub struct ServiceInstance<'a> {
     pub member: &'a MemberView,
     /// Its port.
     pub port: u16,
+    /// Whether it is in service.
+    pub state: InstanceState,
+    /// The tags that its member has while the instance is in service.
+    pub(super) member_tags: &'a Tags,
+}
+
+/// Whether an instance is in service, and why not. Members send it, so its variants cannot change.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InstanceState {
+    /// Lookups have it.
+    Passing,
+    /// Its [check fails](crate::HeldTags::set_failing).
+    CheckFailing,
+    /// Its [server has crashed](crate::Node::set_crashed_tags).
+    Crashed,
+    /// Its member lacks the cluster's keys.
+    Unready,
+    /// Its member is in maintenance.
+    Maintenance,
+    /// Its member was declared failed.
+    Failed,
 }
 
 impl Index {
     /// Follows the change of one member.
     pub(super) fn replace(&mut self, before: Option<&MemberView>, after: Option<&MemberView>) {
-        let [before, after] = [before, after].map(|it| it.filter(|it| it.is_serving()));
-        if before.map(MemberView::tags) == after.map(MemberView::tags) {
-            return;
-        }
-        for entry in before.into_iter().flat_map(entries) {
-            self.0.remove_mut(&entry);
-        }
-        for entry in after.into_iter().flat_map(entries) {
-            self.0.insert_mut(entry);
-        }
+        let both = [before, after].map(|it| it.filter(|it| it.state != MemberState::Left));
+        let only = |keep: fn(&&MemberView) -> bool| both.map(|it| it.filter(keep));
+        replace_entries(&mut self.serving, only(|it| it.is_serving()));
+        replace_entries(&mut self.out, only(|it| !it.is_serving()));
+        let withholding = only(|it| matches!(word(it), Instances::Withheld(_)));
+        replace_id(&mut self.withholding, withholding);
+        let restoring = only(|it| word(it) == Instances::Restoring && it.is_serving());
+        replace_id(&mut self.restoring, restoring);
+    }
+}
+
+fn word(member: &MemberView) -> Instances {
+    member.announcement.words.instances
+}
+
+fn replace_entries(
+    set: &mut RedBlackTreeSetSync<Entry>,
+    [before, after]: [Option<&MemberView>; 2],
+) {
+    if before.map(MemberView::tags) == after.map(MemberView::tags) {
+        return;
+    }
+    for entry in before.into_iter().flat_map(entries) {
+        set.remove_mut(&entry);
+    }
+    for entry in after.into_iter().flat_map(entries) {
+        set.insert_mut(entry);
+    }
+}
+
+fn replace_id(set: &mut RedBlackTreeSetSync<NodeId>, members: [Option<&MemberView>; 2]) {
+    match members {
+        [Some(before), None] => _ = set.remove_mut(&before.name.id()),
+        [None, Some(after)] => set.insert_mut(after.name.id()),
+        _ => {}
     }
 }
 
@@ -50,39 +109,81 @@ fn entries(member: &MemberView) -> impl Iterator<Item = Entry> {
 }
 
 impl View {
-    /// The instances that have all of these tags, grouped by service. The name of a `service` limits them
-    /// to it, whatever its case.
+    /// The instances in service that have all of these tags, grouped by service. The name of a `service`
+    /// limits them to it, whatever its case.
     #[doc(hidden)]
-    pub fn instances(
-        &self,
+    pub fn instances(&self, service: Option<&str>, tags: &Tags) -> Vec<ServiceInstance<'_>> {
+        let instances = self.indexed(&self.members.instances.serving, service);
+        instances.filter(|it| it.has_all(tags)).collect()
+    }
+
+    /// The serving members that have restarted, and whose held tags may not all be back.
+    #[doc(hidden)]
+    pub fn restoring_members(&self) -> impl Iterator<Item = &MemberView> {
+        let ids = self.members.instances.restoring.iter();
+        ids.filter_map(|id| self.members.by_id(*id))
+    }
+
+    pub(super) fn indexed<'a>(
+        &'a self,
+        set: &'a RedBlackTreeSetSync<Entry>,
         service: Option<&str>,
-        tags: &BTreeMap<String, String>,
-    ) -> Vec<ServiceInstance<'_>> {
+    ) -> impl Iterator<Item = ServiceInstance<'a>> + use<'a> {
         let wanted = service.map(str::to_ascii_lowercase);
         let first: Entry = (wanted.as_deref().unwrap_or_default().into(), NodeId(0), 0);
-        let entries = self.members.instances.0.range(first..);
-        let entries = entries.take_while(|it| wanted.as_deref().is_none_or(|name| *it.0 == *name));
-        let instances = entries.filter_map(|(service, id, port)| {
+        let is_wanted = move |it: &&Entry| wanted.as_deref().is_none_or(|name| *it.0 == *name);
+        let entries = set.range(first..).take_while(is_wanted);
+        entries.filter_map(|(service, id, port)| {
+            let member = self.members.by_id(*id)?;
             Some(ServiceInstance {
                 service,
-                member: self.members.by_id(*id)?,
+                member,
                 port: *port,
+                state: InstanceState::Passing.on(member),
+                member_tags: member.tags(),
             })
-        });
-        let has_all =
-            |it: &ServiceInstance<'_>| tags.iter().all(|tag| it.tags().any(|own| own == tag));
-        instances.filter(has_all).collect()
+        })
     }
 }
 
 impl<'a> ServiceInstance<'a> {
     /// Its member's tags, without those of the service's other instances.
     pub fn tags(self) -> impl Iterator<Item = (&'a String, &'a String)> {
-        let all = self.member.tags();
+        let all = self.member_tags;
         // `has_tag` reads every tag, and is always true for a member without scopes.
         let has_scopes = all.keys().any(|key| is_scope(key));
         let is_own = move |key| !is_scope(key) && has_tag(all, (self.service, self.port), key);
         all.iter().filter(move |it| !has_scopes || is_own(it.0))
+    }
+
+    pub(super) fn has_all(self, tags: &Tags) -> bool {
+        tags.iter().all(|tag| self.tags().any(|own| own == tag))
+    }
+}
+
+impl InstanceState {
+    /// The word, as in the HTTP API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Passing => "passing",
+            Self::CheckFailing => NotServing::CheckFailing.as_str(),
+            Self::Crashed => "crashed",
+            Self::Unready => NotServing::Unready.as_str(),
+            Self::Maintenance => NotServing::Maintenance.as_str(),
+            Self::Failed => MemberState::Failed.as_str(),
+        }
+    }
+
+    /// A reason that applies to the whole member hides the instance's own.
+    pub(super) fn on(self, member: &MemberView) -> Self {
+        if member.is_serving() {
+            return self;
+        }
+        match member.not_serving() {
+            Some(NotServing::Maintenance) => Self::Maintenance,
+            Some(NotServing::Unready) => Self::Unready,
+            Some(NotServing::CheckFailing) | None => Self::Failed,
+        }
     }
 }
 
@@ -91,14 +192,15 @@ mod tests {
     use convoke_core::NodeName;
 
     use super::*;
+    use crate::view::Withheld;
     use crate::view::fixture::{History, should_serve};
 
     type Found = (String, NodeName, u16);
 
     /// Reads every member, and knows the tags that a [`History`] has.
-    fn scan(view: &View, only_web: bool) -> Vec<Found> {
+    fn scan(view: &View, only_web: bool, is_listed: fn(&MemberView) -> bool) -> Vec<Found> {
         let mut found = Vec::new();
-        for member in view.members().filter(|it| should_serve(it)) {
+        for member in view.members().filter(|it| is_listed(it)) {
             let tag = |key| member.tags().get(key).map(String::as_str);
             for (service, key) in [
                 ("http", "http_port"),
@@ -118,7 +220,10 @@ mod tests {
     }
 
     fn look_up(view: &View, service: Option<&str>, tags: &BTreeMap<String, String>) -> Vec<Found> {
-        let instances = view.instances(service, tags);
+        describe(view.instances(service, tags))
+    }
+
+    fn describe(instances: Vec<ServiceInstance<'_>>) -> Vec<Found> {
         assert!(instances.is_sorted_by_key(|it| it.service));
         let describe = |it: ServiceInstance<'_>| {
             assert!(it.tags().all(|(key, _)| !key.contains('[')));
@@ -138,7 +243,17 @@ mod tests {
                 // A later change must not reach into a view that shares the index.
                 let next = history.step();
                 for tags in [BTreeMap::new(), History::eligible()] {
-                    let mut expected = scan(&view, !tags.is_empty());
+                    let withheld = Withheld::default();
+                    let all = view.all_instances(&withheld, None, &tags);
+                    let is_right = |it: &ServiceInstance<'_>| {
+                        (it.state == InstanceState::Passing) == should_serve(it.member)
+                    };
+                    assert!(all.iter().all(is_right), "seed {seed}");
+                    let has_stayed = |it: &MemberView| it.state != MemberState::Left;
+                    let expected = scan(&view, !tags.is_empty(), has_stayed);
+                    assert_eq!(describe(all), expected, "seed {seed}");
+
+                    let mut expected = scan(&view, !tags.is_empty(), should_serve);
                     assert_eq!(look_up(&view, None, &tags), expected, "seed {seed}");
                     expected.retain(|it| it.0 == "http");
                     assert_eq!(look_up(&view, Some("Http"), &tags), expected, "seed {seed}");

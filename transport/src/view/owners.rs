@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use convoke_core::Uncertainty;
 use convoke_core::services::{ZONE_TAG, owners};
+use convoke_core::{NodeId, Uncertainty};
 
-use super::{MemberView, View};
+use super::{MemberView, ServiceInstance, View};
 
 impl View {
     /// The `count` [serving](MemberView::is_serving) members that own a key, primary first; fewer if there are not enough.
@@ -81,13 +81,39 @@ impl View {
         Ok(self.owners_preferring_local_zone(key, count, tags))
     }
 
+    /// Like [`View::owners_tagged`] or [`View::owners_preferring_local_zone`], among the [instances](View::instances)
+    /// of a service. Each gets an equal share of the keys. Those of a member without a zone are one zone.
+    #[doc(hidden)]
+    pub fn instance_owners(
+        &self,
+        key: impl AsRef<[u8]>,
+        count: usize,
+        service: &str,
+        tags: &BTreeMap<String, String>,
+        prefers_local_zone: bool,
+    ) -> Vec<ServiceInstance<'_>> {
+        let zone = self.local_zone().filter(|_| prefers_local_zone);
+        let is_local = |it: &ServiceInstance<'_>| zone.is_some() && it.member.zone() == zone;
+        let mut others = self.instances(Some(service), tags);
+        let local: Vec<_> = others.extract_if(.., |it| is_local(it)).collect();
+        let mut owners = rank_instances(key.as_ref(), count, local);
+        if owners.len() < count {
+            owners.extend(rank_instances(key.as_ref(), count - owners.len(), others));
+        }
+        owners
+    }
+
     /// The [zone](MemberView::zone) of the node that produced this view.
     pub fn local_zone(&self) -> Option<&str> {
         self.member(&self.local)?.zone()
     }
 
     /// Checks that this node may name the owners of keys.
-    pub(crate) fn certain(&self) -> Result<(), Uncertainty> {
+    ///
+    /// # Errors
+    /// The same as for [`View::try_owners`].
+    #[doc(hidden)]
+    pub fn certain(&self) -> Result<(), Uncertainty> {
         let without_quorum = (!self.quorum).then_some(Uncertainty::Outvoted);
         self.uncertainty.or(without_quorum).map_or(Ok(()), Err)
     }
@@ -131,6 +157,20 @@ fn rank<'a>(
     owners(key, count, members.map(|it| (it.name.id(), it.zone(), it)))
 }
 
+/// Like the hash, the id of an instance is the same in every release.
+fn rank_instances<'a>(
+    key: &[u8],
+    count: usize,
+    instances: Vec<ServiceInstance<'a>>,
+) -> Vec<ServiceInstance<'a>> {
+    let candidates = instances.into_iter().map(|it| {
+        let id = NodeId(it.member.name.id().0 ^ u64::from(it.port));
+        let zone = it.member.zone().unwrap_or(it.member.name.as_str());
+        (id, Some(zone), it)
+    });
+    owners(key, count, candidates)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -146,6 +186,44 @@ mod tests {
                 owners.sort_by_key(|it| &it.name);
                 let expected: Vec<_> = view.members().filter(|it| should_serve(it)).collect();
                 assert_eq!(owners, expected, "seed {seed}");
+            }
+        }
+    }
+
+    #[test]
+    fn exactly_the_instances_own_keys_and_one_that_stays_loses_keys_only_to_a_new_one() {
+        let tags = &BTreeMap::new();
+        let named = |instances: Vec<ServiceInstance<'_>>| -> Vec<_> {
+            let instances = instances.into_iter();
+            instances
+                .map(|it| (it.member.name.clone(), it.port))
+                .collect()
+        };
+        let owners =
+            |view: &View, count| named(view.instance_owners("key", count, "http", tags, false));
+        for seed in 0..40 {
+            let mut history = History::new(seed);
+            let mut before = Vec::new();
+            for _ in 0..50 {
+                let view = history.step();
+                let after = owners(&view, usize::MAX);
+                assert_eq!(owners(&view, 1), after[..after.len().min(1)], "seed {seed}");
+                if let (Some(old), Some(new)) = (before.first(), after.first()) {
+                    assert!(old == new || !after.contains(old) || !before.contains(new));
+                }
+                let preferred = view.instance_owners("key", usize::MAX, "http", tags, true);
+                let zone = view.local_zone();
+                assert!(
+                    preferred.is_sorted_by_key(|it| zone.is_some() && it.member.zone() != zone)
+                );
+                let lists = [
+                    after.clone(),
+                    named(preferred),
+                    named(view.instances(Some("http"), tags)),
+                ];
+                let [all, preferred, expected] = lists.map(std::collections::BTreeSet::from_iter);
+                assert_eq!([&all, &preferred], [&expected; 2], "seed {seed}");
+                before = after;
             }
         }
     }

@@ -30,6 +30,29 @@ pub fn declared<'a>(key: &'a str, value: &str) -> Option<(&'a str, u16)> {
     first_instance(first.unwrap_or(key), value)
 }
 
+/// A warning if a tag's key is `NAME_port`, but its value is no port. The path of a device, as in
+/// `serial_port=/dev/ttyS0`, is no mistake.
+///
+/// ```
+/// use convoke::ports::warning;
+///
+/// for value in ["", "0", "8080/tcp", ":8080", "65536", "$PORT"] {
+///     assert!(warning("web_port", value).is_some());
+/// }
+/// assert_eq!(warning("web_port", "8080"), None);
+/// assert_eq!(warning("serial_port", "/dev/ttyS0"), None);
+/// assert_eq!(warning("transport", "tcp"), None);
+/// ```
+#[doc(hidden)]
+pub fn warning(key: &str, value: &str) -> Option<String> {
+    let is_port_key = first_instance(key, "1").is_some();
+    let is_mistaken = is_port_key && declared(key, value).is_none() && !value.starts_with('/');
+    is_mistaken.then(|| {
+        let tag = format!("{key}={value}");
+        format!("the tag {tag:?} declares no service: its value must be a port from 1 to 65535")
+    })
+}
+
 /// The key that a tag `NAME_port` has as a further instance. `None` for any other tag.
 #[doc(hidden)]
 pub fn instance_key(key: &str, value: &str) -> Option<String> {

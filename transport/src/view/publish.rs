@@ -24,6 +24,7 @@ use crate::view::doubt::{Contact, Doubt};
 use crate::view::events::{Notice, Notices, Subscriptions};
 use crate::view::members::Members;
 use crate::view::stats::{EventCounts, NodeStats};
+use crate::view::withheld::HeldInstances;
 use crate::view::{Down, Entries, MemberState, MemberView, Partition, View, serves};
 
 /// How often the counters are published and the system clock is checked for a step.
@@ -48,6 +49,8 @@ pub(crate) struct Published {
     pub(crate) unconfirmed_leaves: AtomicU32,
     /// Addresses by service name. Unlike the rest, the application writes these.
     pub(crate) services: DashMap<String, SocketAddr>,
+    /// Written by the node's handle, before the profile that announces a change.
+    pub(crate) held: ArcSwap<HeldInstances>,
 }
 
 impl Published {
@@ -115,6 +118,7 @@ impl Publisher {
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
             is_in_doubt: false,
+            has_unseen_members: engine.has_unseen_members(),
             hazards: engine.hazards().to_vec(),
             partition: None,
             blocked_peers: Arc::default(),
@@ -136,6 +140,7 @@ impl Publisher {
             discovery: AtomicBool::new(engine.membership().discovery),
             unconfirmed_leaves: AtomicU32::new(0),
             services: DashMap::with_shard_amount(2),
+            held: ArcSwap::default(),
         });
         let mut publisher = Self {
             published: published.clone(),
@@ -397,6 +402,7 @@ impl Publisher {
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
             is_in_doubt: self.doubt != Doubt::None,
+            has_unseen_members: engine.has_unseen_members(),
             hazards: engine.hazards().to_vec(),
             partition: self.partition.clone(),
             blocked_peers: self.blocked_peers.clone(),

@@ -5,7 +5,7 @@
 use std::fmt;
 
 use convoke_core::Profile;
-use convoke_core::release::{Announcement, Pause, Status, Words};
+use convoke_core::release::{Announcement, Instances, Pause, Status, Words};
 
 /// Why a running member is not serving, by its own account. If several reasons hold, it announces the
 /// first. In maintenance and while unready, it [serves](crate::MemberView::is_serving) nothing.
@@ -67,11 +67,21 @@ pub(crate) struct LocalState {
     pub(crate) keys: KeyState,
     /// The reason that its held tags are withdrawn.
     pub(crate) withdrawal: Option<NotServing>,
+    pub(crate) instances: InstancesWord,
     /// The opposite of [`Options::voter`](crate::Options::voter).
     pub(crate) is_worker: bool,
     pub(crate) pause: Pause,
     /// See [`Words::is_new`].
     pub(crate) is_new: bool,
+}
+
+/// What the local node says about the instances that its tags do not show.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct InstancesWord {
+    pub(crate) word: Instances,
+    /// They only wait for the node to be ready. Every start has that moment, so the word is left out
+    /// until the node announces that it is unready.
+    pub(crate) is_early: bool,
 }
 
 /// The part of a [`LocalState`] that the services decide.
@@ -87,7 +97,13 @@ impl LocalState {
     pub(crate) fn version(self) -> String {
         let unready = self.keys.is_unready.then_some(NotServing::Unready);
         let reason = self.withdrawal.into_iter().chain(unready).min();
+        let is_left_out = self.instances.is_early && !self.keys.is_unready;
         let words = Words {
+            instances: if is_left_out {
+                Instances::Tagged
+            } else {
+                self.instances.word
+            },
             status: reason.map(NotServing::status),
             is_worker: self.is_worker,
             pause: self.pause,
@@ -130,6 +146,7 @@ mod tests {
                     is_worker: nonvoter,
                     pause: Pause::of(&Config::wan()),
                     is_new: is_unready,
+                    ..LocalState::default()
                 }
                 .version();
                 assert_eq!(Announcement::parse(&version).words.is_worker, nonvoter);

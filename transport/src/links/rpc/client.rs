@@ -19,6 +19,7 @@ use crate::links::quic::peers::{Admitted, Port};
 use crate::links::quic::{as_family_of, canonical, errors};
 use crate::links::shared::Shared;
 use crate::view::why::{self, Testimony, Witness};
+use crate::view::withheld::HeldInstances;
 use crate::view::{MemberView, View};
 
 /// Members queried concurrently.
@@ -138,6 +139,18 @@ impl RpcClient {
         let request = Request::Service(service.to_owned());
         match self.ask(view, member, &request, limit).await? {
             Response::Service { address, .. } => Ok(address),
+            _ => Err(malformed(member)),
+        }
+    }
+
+    pub(crate) async fn held_instances(
+        &self,
+        view: &View,
+        member: &MemberView,
+        limit: Duration,
+    ) -> Result<HeldInstances, RpcError> {
+        match self.ask(view, member, &Request::Instances, limit).await? {
+            Response::Instances { held, .. } => Ok(held),
             _ => Err(malformed(member)),
         }
     }

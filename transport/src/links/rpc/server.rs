@@ -157,6 +157,10 @@ async fn respond(
             let cluster = view.cluster_id();
             Response::Knows { cluster, is_known }
         }
+        Some(Request::Instances) => Response::Instances {
+            cluster: view.cluster_id(),
+            held: Arc::unwrap_or_clone(published.held.load_full()),
+        },
         None => Response::Unknown,
     };
     let mut bytes = postcard::to_vec(&response).expect("a response is plain data");

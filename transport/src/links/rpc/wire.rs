@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::credentials::store::{Step, StepError};
 use crate::security::CredentialStatus;
 use crate::storage::absent_file::AbsentList;
+use crate::view::withheld::HeldInstances;
 
 /// Size limit of a request or response.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 10;
@@ -36,6 +37,8 @@ pub(super) enum Request {
     Markers { run: u64 },
     /// Whether the node has heard of this version of the caller. If not, it waits briefly for the gossip.
     Knows(Life),
+    /// The node's held instances. Only a member that announces withheld ones is asked.
+    Instances,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +91,11 @@ pub(super) enum Response {
     },
     /// The answer to [`Request::Knows`].
     Knows { cluster: ClusterId, is_known: bool },
+    /// The answer to [`Request::Instances`].
+    Instances {
+        cluster: ClusterId,
+        held: HeldInstances,
+    },
 }
 
 impl Response {
@@ -102,6 +110,7 @@ impl Response {
             | Self::Absent { cluster, .. }
             | Self::Markers { cluster, .. }
             | Self::Knows { cluster, .. }
+            | Self::Instances { cluster, .. }
             | Self::Why { cluster, .. }
             | Self::Service { cluster, .. } => Some(*cluster),
         }
@@ -163,6 +172,13 @@ pub(crate) fn fuzz_seeds() -> Vec<Vec<u8>> {
         Response::Markers {
             cluster,
             ages: vec![(1, 2)],
+        },
+        Response::Instances {
+            cluster,
+            held: HeldInstances {
+                tags: [(text(), text())].into(),
+                states: [((text(), 80), crate::view::InstanceState::Crashed)].into(),
+            },
         },
     ];
     let responses = responses.iter().map(postcard::to_vec);

@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 use crate::storage::absent_file::AbsentList;
 use crate::storage::writer::StateWriter;
 use crate::view::Entries;
-use crate::view::serving::{KeyState, NotServing};
+use crate::view::serving::{InstancesWord, KeyState, NotServing};
 
 /// Where the outcome of a command goes.
 pub(crate) type Reply<T> = oneshot::Sender<T>;
@@ -39,10 +39,11 @@ pub(crate) enum Command {
         members: Vec<(NodeName, RemovalReply)>,
         without_quorum: bool,
     },
-    /// Replace this node's tags, and the reason that its held tags are withdrawn.
+    /// Replace this node's tags, the reason that its held tags are withdrawn, and its word about those.
     SetTags(
         BTreeMap<String, String>,
         Option<NotServing>,
+        InstancesWord,
         Reply<Result<(), TagsError>>,
     ),
     /// Turn discovery on or off.

@@ -10,6 +10,8 @@ use crate::view::health::Health;
 
 /// How long a drain waits for the engine to apply the withdrawal of the held tags.
 const WITHDRAW_TIMEOUT: Duration = Duration::from_secs(1);
+/// The longest time for which a node announces that its held tags are about to return.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Holds tags of the local node. Dropping it withdraws them, and so does a [drain](Node::drain).
 /// They are never stored. The guard does not keep its node running.
@@ -76,6 +78,34 @@ impl Node {
     /// Those of this node's tags that an active [`HeldTags`] holds.
     pub fn held_tags(&self) -> BTreeMap<String, String> {
         self.tag_table().held()
+    }
+
+    /// Replaces the tags of the holders whose servers have crashed. [`View::all_instances`](crate::View::all_instances)
+    /// has their instances, unless a guard holds the same port. Never waits.
+    #[doc(hidden)]
+    pub fn set_crashed_tags(&self, crashed: Vec<BTreeMap<String, String>>) {
+        if self.edit_holders(|_, it| std::mem::replace(&mut it.crashed, crashed) != it.crashed) {
+            self.publish_tags_soon();
+        }
+    }
+
+    /// Ends the announcement of [`Options::restores_tags`](crate::Options::restores_tags) once the holders
+    /// have `returned` and their tags may be published, or after 30 s.
+    #[doc(hidden)]
+    pub async fn restore_tags(&self, returned: impl Future<Output = ()>) {
+        if !self.edit_holders(|_, withdrawal| withdrawal.is_restoring) {
+            return;
+        }
+        let restored = async {
+            returned.await;
+            let is_early = self.tag_table().is_early();
+            if is_early && self.0.started.services.may_serve().await {
+                self.tag_table().set_early(false);
+            }
+        };
+        let _ = tokio::time::timeout(RESTORE_TIMEOUT, restored).await;
+        self.edit_holders(|_, withdrawal| withdrawal.is_restoring = false);
+        self.publish_tags_soon();
     }
 
     /// Keeps held tags back until the node is first ready, or cannot become so for lack of quorum. They

@@ -5,10 +5,11 @@ mod held;
 mod table;
 mod withdrawal;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
 use convoke_core::output;
+use convoke_core::release::Instances;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
@@ -23,6 +24,7 @@ use crate::services::{ServiceError, lock};
 use crate::storage::health::DataFile;
 use crate::storage::tags::{Changes, StoredTags};
 use crate::storage::writer::{RETRY_INTERVAL, attempt};
+use crate::view::ports;
 
 /// The state behind a node's tags.
 pub(crate) struct LocalTags {
@@ -37,14 +39,17 @@ pub(crate) struct LocalTags {
     /// Locked from reading the table until the engine has received the tags, so that the engine
     /// ends up with the latest tags. It holds whether scopes were left out of them.
     publishing: tokio::sync::Mutex<bool>,
+    /// The logged warnings about the port tags that the node still has.
+    mistaken_ports: Mutex<BTreeSet<String>>,
     draining: CancellationToken,
 }
 
 impl LocalTags {
-    pub(super) fn new(stored: StoredTags) -> Self {
+    pub(super) fn new(stored: StoredTags, word: Instances) -> Self {
         Self {
             table: Table::new(stored.tags()).into(),
-            withdrawal: Mutex::default(),
+            withdrawal: Withdrawal::new(word).into(),
+            mistaken_ports: Mutex::default(),
             left_out: stored.left_out_warning().into(),
             stored: stored.into(),
             publishing: false.into(),
@@ -199,10 +204,26 @@ impl Node {
             tracing::warn!(node = %self.name(), "{warning}");
         }
         *has_warned = warning.is_some();
-        let (tags, reason) = self.edit_holders(|table, it| (table.published(), it.reason()));
-        let set = self.command(|reply| Command::SetTags(tags.clone(), reason, reply));
+        self.warn_of_mistaken_ports();
+        let (tags, reason, (word, held)) =
+            self.edit_holders(|table, it| (table.published(), it.reason(), it.instances(table)));
+        self.0.started.published.held.store(held);
+        let set = self.command(|reply| Command::SetTags(tags.clone(), reason, word, reply));
         set.await?.expect("the table's tags fit");
         Some(tags)
+    }
+
+    /// Logs each tag once that looks like a port and declares no service.
+    pub(super) fn warn_of_mistaken_ports(&self) {
+        let table = self.tag_table();
+        let warnings = table.all().filter_map(|it| ports::warning(it.0, it.1));
+        let warnings: BTreeSet<_> = warnings.collect();
+        drop(table);
+        let mut logged = lock(&self.0.started.tags.mistaken_ports);
+        for warning in warnings.difference(&logged) {
+            tracing::warn!(node = %self.name(), "{warning}");
+        }
+        *logged = warnings;
     }
 
     /// Publishes in a task of the node, so that it happens even if the caller or its runtime goes away.

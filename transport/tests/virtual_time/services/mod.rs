@@ -8,6 +8,7 @@ mod durability;
 mod embedding;
 #[cfg(feature = "tower")]
 mod endpoints;
+mod failing_instances;
 mod instances;
 mod key_histories;
 mod keys;

@@ -106,6 +106,32 @@ impl Table {
         }
     }
 
+    /// The tags of each holder, and whether it is active.
+    pub(super) fn holders(&self) -> impl Iterator<Item = (HolderId, &Tags, bool)> {
+        (self.holders.iter()).map(|(id, holder)| (*id, &holder.tags, holder.is_active))
+    }
+
+    /// The plain tags, and those of all holders.
+    pub(super) fn all(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.plain.iter().chain(self.holders().flat_map(|it| it.1))
+    }
+
+    /// The tags that would be published if the node served, and had exactly these active holders.
+    pub(super) fn published_with<'a>(&self, holders: impl Iterator<Item = &'a Tags>) -> Tags {
+        let mut table = Self::new(self.plain.clone());
+        for (id, tags) in (0..).zip(holders.cloned()) {
+            let is_active = true;
+            table
+                .holders
+                .insert(HolderId(id), Holder { tags, is_active });
+        }
+        table.published()
+    }
+
+    pub(super) fn is_early(&self) -> bool {
+        self.is_early
+    }
+
     fn is_withholding(&self) -> bool {
         self.is_draining || self.is_suspended || self.is_early
     }
