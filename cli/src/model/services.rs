@@ -40,6 +40,12 @@ impl PayloadFields {
         }
     }
 
+    /// The memory that it takes.
+    pub(crate) fn bytes(&self) -> usize {
+        let text = self.payload.as_ref().or(self.payload_base64.as_ref());
+        text.map_or(0, String::len)
+    }
+
     pub(crate) fn to_vec(&self) -> Vec<u8> {
         decode(self.payload.as_deref(), self.payload_base64.as_deref()).unwrap_or_default()
     }
@@ -282,11 +288,12 @@ impl QueryEvent {
     }
 }
 
-/// A member that owns a key.
+/// A member or an instance that owns a key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Owner {
     #[schema(value_type = String)]
     pub(crate) name: NodeName,
+    /// The member's gossip address or, with `service`, the instance's IP address and port.
     #[schema(value_type = String)]
     pub(crate) address: SocketAddr,
     /// The value of its tag `zone`.

@@ -14,6 +14,7 @@ use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::backlog::{self, Backlog, Budget, Room, Skipped};
 use super::ledger::{Ledger, Run, Ticket};
 use super::serf;
 use crate::config::handler::{Handler, Limits};
@@ -22,8 +23,6 @@ use crate::host::supervision::{Failure, Input, Program};
 use crate::model::EventObject;
 use crate::model::services::{CALL, QUERY, USER_EVENT, USER_EVENTS_MISSED};
 
-/// Maximum number of events that wait for one handler. Further events are dropped and reported.
-const BACKLOG_MAX: usize = 1024;
 /// Maximum number of queries and calls that are running or waiting. Further ones fail.
 const REQUESTS_MAX: usize = 256;
 /// Time between two attempts to start a handler during a shortage.
@@ -55,13 +54,21 @@ pub(crate) enum Local {
 #[derive(Clone)]
 struct Lane {
     handler: Arc<Handler>,
-    backlog: mpsc::Sender<Ticket>,
+    queue: Queue,
+}
+
+#[derive(Clone)]
+struct Queue {
+    /// The backlog bounds it.
+    tickets: mpsc::UnboundedSender<(Ticket, Room)>,
+    backlog: Arc<Backlog>,
 }
 
 struct Runner {
     local: Local,
     limits: Mutex<Limits>,
     running: Semaphore,
+    budget: Budget,
     report: Report,
 }
 
@@ -71,6 +78,7 @@ impl Dispatcher {
             local,
             limits: limits.into(),
             running: Semaphore::new(limits.concurrency),
+            budget: Budget::default(),
             report,
         });
         let dispatcher = Self {
@@ -94,13 +102,13 @@ impl Dispatcher {
         let is_unchanged = old.len() == handlers.len()
             && (old.iter().zip(handlers)).all(|(lane, handler)| is_same(lane, handler));
         let of_serf = old.iter().find(|lane| lane.handler.is_serf());
-        let mut shared = of_serf.map(|lane| lane.backlog.clone());
+        let mut shared = of_serf.map(|lane| lane.queue.clone());
         for handler in handlers {
             let kept = old.iter().position(|lane| is_same(lane, handler));
             lanes.push(kept.map_or_else(
                 || Lane {
                     handler: Arc::new(handler.clone()),
-                    backlog: match handler.is_serf() {
+                    queue: match handler.is_serf() {
                         true => shared.get_or_insert_with(|| self.runner.queue()).clone(),
                         false => self.runner.queue(),
                     },
@@ -131,10 +139,21 @@ impl Dispatcher {
     fn enqueue(&self, event: EventObject, has_style: fn(&Handler) -> bool) {
         let event = Arc::new(event);
         for lane in self.matching(&event).filter(|it| has_style(&it.handler)) {
-            let ticket = self.ledger.open(&lane.handler, &event);
-            if lane.backlog.try_send(ticket).is_err() {
-                let reason = format!("skipped, because {BACKLOG_MAX} events are already waiting");
-                (self.runner.report)(&lane.handler, &event, Err(&reason));
+            match lane.queue.backlog.admit(event.detail.payload.bytes()) {
+                Ok(room) => {
+                    let ticket = self.ledger.open(&lane.handler, &event);
+                    // This fails only while the runtime shuts down.
+                    let _ = lane.queue.tickets.send((ticket, room));
+                }
+                Err(Skipped::FirstOfBurst) => {
+                    let reason = format!(
+                        "skipped, because {} MiB of events are already waiting. Until the handler \
+                         catches up, further events are skipped without a warning",
+                        backlog::BYTES_MAX >> 20
+                    );
+                    (self.runner.report)(&lane.handler, &event, Err(&reason));
+                }
+                Err(Skipped::Further) => {}
             }
         }
     }
@@ -222,14 +241,16 @@ impl Dispatcher {
 
 impl Runner {
     /// Starts a worker task and returns its queue. The task ends once the queue is closed and empty.
-    fn queue(self: &Arc<Self>) -> mpsc::Sender<Ticket> {
-        let ((backlog, mut tickets), runner) = (mpsc::channel(BACKLOG_MAX), self.clone());
+    fn queue(self: &Arc<Self>) -> Queue {
+        let (tickets, mut waiting) = mpsc::unbounded_channel();
+        let runner = self.clone();
         tokio::spawn(async move {
-            while let Some(ticket) = tickets.recv().await {
+            while let Some((ticket, _room)) = waiting.recv().await {
                 let _ = runner.run(ticket, None).await;
             }
         });
-        backlog
+        let backlog = self.budget.backlog();
+        Queue { tickets, backlog }
     }
 
     /// Returns whether the limits have changed. A lower concurrency takes effect as runs end.

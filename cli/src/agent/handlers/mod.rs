@@ -4,6 +4,7 @@
 //! started without a shell, unless it is in Serf's style, and gets the event only through its
 //! environment and standard input.
 
+mod backlog;
 pub(crate) mod configured;
 mod dispatch;
 mod ledger;

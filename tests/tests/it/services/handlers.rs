@@ -107,6 +107,22 @@ fn no_more_handlers_run_than_the_limit_allows() {
 }
 
 #[test]
+fn a_burst_runs_a_handler_for_every_event() {
+    let fleet = Fleet::new();
+    let text = "until [ -e sent ]; do sleep 0.1; done; echo $CONVOKE_EVENT_SEQUENCE >> log";
+    let handler = format!("user={}", script(&fleet, "h", text));
+    let launch = fleet.launch(1).args(&["--set", "handlers.timeout=3m"]);
+    let node = launch.args(&["--handler", &handler]).start();
+    for _ in 0..1100 {
+        let response = node.api().send("POST /v1/user-events/purge", "");
+        assert_eq!(response.unwrap().status, 200);
+    }
+    fs::write(fleet.folder().join("sent"), "").unwrap();
+    let log = wait_for_text(&fleet.folder().join("log"), "1100\n");
+    assert_eq!(log.lines().count(), 1100);
+}
+
+#[test]
 fn monitor_exec_handles_events_and_answers_queries() {
     let fleet = Fleet::new();
     let nodes = cluster(&fleet, 2, |_, launch| launch);
