@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::ArgPredicate;
 use convoke::elections::{ElectionName, TOKEN_FLOOR_MAX};
 
 use super::run::{CheckArgs, StopSignalArgs};
@@ -14,8 +15,9 @@ use crate::exit::Code;
 pub(crate) struct LeadArgs {
     /// The election: 1 to 63 characters of a-z, 0-9, - and _
     pub(crate) name: ElectionName,
-    /// From 1s to 60s; a shorter lease replaces a crashed leader sooner, and tolerates only shorter pauses
-    #[arg(long, value_name = "T", default_value = "5s", value_parser = cli_lease)]
+    /// From 1s to 60s; a shorter lease replaces a crashed leader sooner, and tolerates only shorter pauses [default: 5s, or 60s with --min-term]
+    #[arg(long, value_name = "T", default_value = "5s", hide_default_value = true, value_parser = cli_lease,
+        default_value_if("min_term", ArgPredicate::IsPresent, "60s"))]
     pub(crate) lease: Duration,
     /// Give up if this node does not lead within this time; 0 tries once [default: wait forever]
     #[arg(long, value_name = "T", value_parser = cli_duration)]
@@ -23,7 +25,7 @@ pub(crate) struct LeadArgs {
     /// The exit code when --wait gives up because another command leads; any other reason gives 4
     #[arg(long, value_name = "CODE", default_value_t = Code::Timeout as u8, requires = "wait")]
     pub(crate) wait_exit_code: u8,
-    /// After the command has succeeded, keep leading until T after its start, so that a later host skips it
+    /// Run a job once: after a success, keep leading until T after its start, so that a later host skips it; after a lost lease, fail
     #[arg(long, value_name = "T", value_parser = cli_duration)]
     pub(crate) min_term: Option<Duration>,
     /// The program and its arguments; no shell is involved

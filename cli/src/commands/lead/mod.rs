@@ -188,7 +188,9 @@ async fn lead(
     if resign.await {
         job.order(&Order::Resigned).await;
     }
-    let (code, reason) = match outcome? {
+    let outcome = outcome?;
+    let has_run = !matches!(outcome, Outcome::NotRun { .. });
+    let (code, reason) = match outcome {
         Outcome::Exited(code) => return Ok(AfterTerm::Exit(code)),
         // The lease is released, so a candidate on another host can run the command meanwhile.
         Outcome::NotRun {
@@ -215,6 +217,11 @@ async fn lead(
     if is_exiting {
         report(&message);
         Ok(AfterTerm::Exit(code))
+    } else if has_run && args.min_term.is_some() {
+        report_problem(&format!(
+            "{message}. The job was interrupted, and with --min-term it is not run again"
+        ));
+        Ok(AfterTerm::Exit(Code::Refused as u8))
     } else {
         report_problem(&message);
         Ok(AfterTerm::Campaign)
