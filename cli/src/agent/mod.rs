@@ -21,7 +21,7 @@ pub(crate) mod stored_state;
 pub(crate) mod systemd;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ use self::discovery::Discovery;
 use self::epmd::Epmd;
 use self::events::journal::Journal;
 use self::events::leaders;
-use self::holders::Holders;
+use self::holders::{Returning, Upkeep};
 use self::reread::Reread;
 use self::systemd::Notifier;
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
@@ -133,10 +133,9 @@ struct Agent {
     journal: JoinHandle<()>,
     handlers: handlers::configured::Handlers,
     checks: checks::Configured,
-    holders: Holders,
+    upkeep: Upkeep,
     reread: Reread,
     next_start: NextStart,
-    data_dir: PathBuf,
     drain_timeout: Duration,
 }
 
@@ -163,11 +162,13 @@ impl Agent {
         };
         tcp::await_port(&settings.http, &settings.node.name).await?;
         let epmd = Epmd::of(settings, &Environment::of_process())?;
-        let options = settings.options(
+        let mut options = settings.options(
             credentials.security(settings),
             Some(data_dir.clone()),
             epmd.clone().map(|epmd| epmd as _),
         );
+        let returning = Returning::read(&data_dir);
+        options.restores_tags = returning.has_instances(&settings.checks.0);
         let starting = start::node(options, settings.node.address_timeout);
         let (configured, limits) = (settings.handlers.0.clone(), settings.handler_limits);
         let main = Handle::current();
@@ -208,7 +209,7 @@ impl Agent {
         service.quorum_rule = Some(settings.engine().quorum);
         let holders = service.holders.clone();
         // Both come first, so that the API never reports readiness without them.
-        holders.expect_clients(&data_dir);
+        holders.expect_clients(returning);
         let checks = checks::Configured::start(&node, &holders, &settings.checks.0);
         let api = match Api::start(service, &settings.http, &places) {
             Ok(api) => api,
@@ -219,13 +220,11 @@ impl Agent {
                 return Err(error);
             }
         };
-        holders.on_listening();
         Ok(Self {
             checks,
-            holders,
+            upkeep: Upkeep::start(&holders, data_dir),
             reread,
             next_start,
-            data_dir,
             node,
             discovery,
             epmd,
@@ -437,7 +436,7 @@ impl Agent {
                 self.api.report_drain(self.node.drain().await.has_only_copy);
             }
         };
-        tokio::join!(drained, self.holders.record_clients(self.data_dir));
+        tokio::join!(drained, self.upkeep.finish());
         let _ = tokio::time::timeout_at(deadline, self.handlers.idle()).await;
         let runs = self.handlers.abandon();
         if runs > 0 {

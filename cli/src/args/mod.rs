@@ -29,7 +29,7 @@ pub(crate) use demo::DemoArgs;
 pub(crate) use elections::{LeadArgs, LeaderArgs};
 pub(crate) use groups::with_grouped_help;
 pub(crate) use hints::{print_usage_error, suggest_command};
-pub(crate) use instances::{ServicesArgs, WatchCommand};
+pub(crate) use instances::{ServicesArgs, WatchCommand, WatchRunArgs};
 pub(crate) use maintenance::{MaintenanceCommand, StoppedNodeArgs};
 pub(crate) use measure::MeasureArgs;
 pub(crate) use member::MemberArg;

@@ -228,6 +228,9 @@ pub(crate) struct OwnerArgs {
     /// Number of owners to print, primary first
     #[arg(long, short = 'n', value_name = "N", default_value = "1")]
     pub(crate) count: NonZeroUsize,
+    /// Choose among this service's instances, and print the address and port of each
+    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub(crate) service: Option<String>,
     /// Choose only among members with this tag (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,

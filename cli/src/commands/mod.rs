@@ -46,6 +46,7 @@ mod top;
 mod watch;
 mod why;
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use anyhow::Context as _;
@@ -175,6 +176,15 @@ fn report(message: &str) {
 /// Like [`report`], with the priority of a warning in the journal.
 fn report_problem(message: &str) {
     crate::host::logging::print_warning(&format!("convoke: {}\n", escape::line(message)));
+}
+
+fn warn_of_mistaken_ports(tags: &BTreeMap<String, String>) {
+    for warning in tags
+        .iter()
+        .filter_map(|it| convoke::ports::warning(it.0, it.1))
+    {
+        report_problem(&format!("warning: {warning}"));
+    }
 }
 
 /// Whether the node has answered with an error that waiting does not cure.

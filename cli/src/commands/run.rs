@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use super::hold::Hold;
 use super::job::{Job, Order, Outcome, Received, Signals, Stage, status_after};
 use super::runtimes::reserve_thread;
-use super::{Wanted, is_refusal, report, report_problem};
+use super::{Wanted, is_refusal, report, report_problem, warn_of_mistaken_ports};
 use crate::agent::checks::{Group, verify_ca_files};
 use crate::args::RunArgs;
 use crate::config::checks::{Check, add_tags};
@@ -44,6 +44,7 @@ pub(super) async fn run(args: &RunArgs, wanted: &Wanted) -> anyhow::Result<()> {
     reserve_thread(&Handle::current())?;
     let mut tags = BTreeMap::new();
     add_tags(&mut tags, args.tags.clone()).map_err(|it| Exit::new(Code::Usage, it))?;
+    warn_of_mistaken_ports(&tags);
     let program = Path::new(&args.command[0]).file_name().unwrap_or_default();
     let checks = args.checks.checks(&program.to_string_lossy())?;
     verify_ca_files(&checks)?;

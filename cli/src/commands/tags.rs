@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use anyhow::ensure;
 use convoke::services::ZONE_TAG;
 
-use super::{Wanted, print_json};
+use super::{Wanted, print_json, warn_of_mistaken_ports};
 use crate::args::{OwnerArgs, TagsCommand};
 use crate::client::Url;
 use crate::model::services::{Owner, TagsRequest};
@@ -22,6 +22,7 @@ pub(super) async fn run(
     let tags: BTreeMap<String, String> = match command {
         TagsCommand::Set { tags } => {
             request.set = tags.into_iter().map(|tag| (tag.key, tag.value)).collect();
+            warn_of_mistaken_ports(&request.set);
             client.post("/v1/tags", &request).await?
         }
         TagsCommand::Delete { keys } => {
@@ -46,6 +47,7 @@ pub(super) async fn owner(
 ) -> anyhow::Result<()> {
     let url = Url::new("/v1/owners", &[&args.key]);
     let url = url.with("count", [args.count]).with_tags(&args.tags);
+    let url = url.with("service", args.service.as_deref());
     let url = url.with("stale", args.stale.then_some(true));
     let url = url.with("prefer_local_zone", args.prefer_local_zone.then_some(true));
     let client = wanted.client().await?;
@@ -59,6 +61,12 @@ pub(super) async fn owner(
             );
         }
     }
+    if let Some(service) = &args.service {
+        ensure!(
+            !owners.is_empty(),
+            "{service} has no instance in service, or none has all of the required tags: see `convoke services --all`"
+        );
+    }
     ensure!(
         !owners.is_empty(),
         "no running member serves, or none has all of the required tags: see `convoke members`"
@@ -67,7 +75,10 @@ pub(super) async fn owner(
         return print_json(out, &owners);
     }
     for owner in owners {
-        writeln!(out, "{}", owner.name)?;
+        match args.service {
+            Some(_) => writeln!(out, "{}", owner.address)?,
+            None => writeln!(out, "{}", owner.name)?,
+        }
     }
     Ok(())
 }

@@ -52,6 +52,7 @@ const COMMON_ERRORS: [(&str, &str); 4] = [
         holds::open_hold,
         holds::update_hold,
         instances::list_instances,
+        instances::list_pending,
         instances::list_services,
         kv::delete_key,
         kv::get_key,

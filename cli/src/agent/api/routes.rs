@@ -74,6 +74,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         )
         .route("/v1/services", get(instances::list_services))
         .route("/v1/services/{name}", get(instances::list_instances))
+        .route("/v1/services-pending", get(instances::list_pending))
         .route("/v1/owners/{*key}", get(tags::owners))
         .route(
             "/v1/kv",

@@ -4,29 +4,32 @@
 //! runs a client's check, so the API cannot make it start a program or open a connection.
 
 mod crashes;
+mod entry;
+mod lost;
 mod refusals;
 mod returning;
+mod upkeep;
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, RandomState};
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use convoke::{HeldTags, Node, ServiceError};
 use futures_util::future::{FutureExt as _, OptionFuture};
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
-use tracing::{info, warn};
+use tracing::warn;
 
 use self::crashes::Crashes;
+use self::entry::Entry;
+use self::lost::Lost;
 use self::refusals::Refusals;
-use self::returning::{Recorded, Returning};
-use crate::model::holds::{
-    CheckReport, CheckState, CheckStatus, EXPIRY_GRACE, HoldUpdate, bounded, show_tags,
-};
-use crate::model::rfc3339;
+use self::returning::Recorded;
+pub(crate) use self::returning::Returning;
+pub(crate) use self::upkeep::Upkeep;
+use crate::model::holds::{CheckStatus, EXPIRY_GRACE, HoldUpdate, show_tags};
 
 /// How long after its start the node's readiness waits for the first results of its checks.
 const FIRST_RESULTS_WAIT: Duration = Duration::from_secs(60);
@@ -50,34 +53,15 @@ pub(crate) struct Holders {
     crashes: Arc<Mutex<Crashes>>,
     /// The task that tells the other members while a service keeps crashing.
     crash_mark: Arc<Mutex<Option<AbortHandle>>>,
+    lost: Arc<Mutex<Lost>>,
+    /// Tells the [`Upkeep`] that a holder may have changed.
+    changed: watch::Sender<()>,
 }
 
 /// A handle to one holder. Dropping it withdraws the holder's tags, and removes its checks from the status.
 pub(crate) struct Holder {
     pub(crate) id: String,
     holders: Holders,
-    updated: Arc<Notify>,
-}
-
-struct Entry {
-    tags: Tags,
-    /// The reserved tags, or why they could not be reserved. A failed reservation is retried at
-    /// each update.
-    held: Result<HeldTags, ServiceError>,
-    /// Tags from before a reload, which are held while the holder's check is starting.
-    inherited: Option<HeldTags>,
-    /// A guard without tags, which tells the other members of the failure while `held` is an error.
-    blocked: Option<HeldTags>,
-    is_active: bool,
-    /// Since when it has been published as active without a break.
-    active_since: Option<Instant>,
-    opened: Instant,
-    has_crashed: bool,
-    /// `None` for a configured check.
-    client: Option<Recorded>,
-    /// The holder's latest reports, from which `checks` is derived.
-    reports: Vec<CheckReport>,
-    checks: Vec<CheckStatus>,
     updated: Arc<Notify>,
 }
 
@@ -92,27 +76,21 @@ impl Holders {
             refusals: Arc::default(),
             crashes: Arc::default(),
             crash_mark: Arc::default(),
+            lost: Arc::default(),
+            changed: watch::Sender::new(()),
         }
     }
 
-    /// Makes [`Self::awaited`] wait for the clients that the previous process has recorded. Blocks.
-    pub(crate) fn expect_clients(&self, data_dir: &Path) {
-        *self.returning() = Returning::read(data_dir);
+    /// Makes [`Self::awaited`] wait for the clients that the previous process has recorded.
+    pub(crate) fn expect_clients(&self, returning: Returning) {
+        *self.returning() = returning;
     }
 
-    /// Starts the time that clients have to reconnect.
-    pub(crate) fn on_listening(&self) {
-        self.returning().on_listening(Instant::now());
-    }
-
-    /// Returns a future that records, for the next process, the clients that hold tags now.
-    pub(crate) fn record_clients(&self, data_dir: PathBuf) -> impl Future<Output = ()> + use<> {
+    /// The clients that hold tags now.
+    fn clients(&self) -> Vec<Recorded> {
         let entries = self.lock();
         let active = (entries.values()).filter(|it| it.is_active && !it.tags.is_empty());
-        returning::record(
-            data_dir,
-            active.filter_map(|it| it.client.clone()).collect(),
-        )
+        active.filter_map(|it| it.client.clone()).collect()
     }
 
     /// Makes [`Self::awaited`] wait for a check, until the result is dropped.
@@ -120,11 +98,15 @@ impl Holders {
         self.first_results.subscribe()
     }
 
+    /// The time since the node's start.
+    pub(crate) fn age(&self) -> Duration {
+        self.started.elapsed()
+    }
+
     /// Why a node that has just started may lack tags that it had before. `with_clients` also allows
     /// for the clients of the API.
     pub(crate) fn awaited(&self, with_clients: bool) -> Option<String> {
-        let age = self.started.elapsed();
-        if age < FIRST_RESULTS_WAIT && !self.first_results.is_closed() {
+        if self.age() < FIRST_RESULTS_WAIT && !self.first_results.is_closed() {
             return Some("its health checks have no result yet".into());
         }
         (self.returning().awaited(Instant::now())).filter(|_| with_clients)
@@ -178,8 +160,15 @@ impl Holders {
         update: HoldUpdate,
     ) -> Option<impl Future<Output = ()> + use<>> {
         let mut entries = self.lock();
-        let entry = entries.get_mut(id)?;
+        let Some(entry) = entries.get_mut(id) else {
+            // This is how `run` ends its hold through a proxy that refuses `DELETE`.
+            if update.active == Some(false) && update.checks.is_none() && !update.crashed {
+                self.edit_lost(|lost| lost.on_ended(id));
+            }
+            return None;
+        };
         entry.updated.notify_one();
+        entry.must_be_ended = entry.client.is_some() && update.checks.is_some();
         if update.crashed && !std::mem::replace(&mut entry.has_crashed, true) {
             self.on_crash(entry);
         }
@@ -196,6 +185,10 @@ impl Holders {
             entry.derive_checks();
         }
         entry.publish(&self.node);
+        if !update.crashed && entry.is_listed() {
+            self.edit_lost(|lost| lost.forget(&entry.tags));
+        }
+        self.changed.send_replace(());
         let held = entry.held.as_ref().ok();
         if !entry.is_starting() {
             entry.inherited = None;
@@ -226,7 +219,8 @@ impl Holders {
 
     /// Ends a holder. Otherwise like [`Self::update`].
     pub(crate) fn end(&self, id: &str) -> Option<impl Future<Output = ()> + use<>> {
-        let entry = self.lock().remove(id)?;
+        self.edit_lost(|lost| lost.on_ended(id));
+        let entry = self.remove(id, true)?;
         entry.updated.notify_one();
         let applied = OptionFuture::from(entry.held.ok().map(|held| held.applied()));
         Some(applied.map(drop))
@@ -240,8 +234,31 @@ impl Holders {
         checks
     }
 
+    /// `is_ended` says that its client has asked for this.
+    fn remove(&self, id: &str, is_ended: bool) -> Option<Entry> {
+        let entry = self.lock().remove(id)?;
+        if entry.is_active || !entry.has_crashed {
+            self.edit_lost(|lost| {
+                if entry.must_be_ended && !is_ended {
+                    lost.on_disconnected(Instant::now(), id, &entry.tags);
+                } else {
+                    lost.forget(&entry.tags);
+                }
+            });
+        }
+        self.changed.send_replace(());
+        Some(entry)
+    }
+
+    fn edit_lost(&self, edit: impl FnOnce(&mut Lost)) {
+        let mut lost = lock(&self.lost);
+        edit(&mut lost);
+        self.node.set_crashed_tags(lost.review(Instant::now()));
+    }
+
     fn on_crash(&self, entry: &Entry) {
         let now = Instant::now();
+        self.edit_lost(|lost| lost.on_crash(now, &entry.tags));
         let uptime = now - entry.active_since.unwrap_or(now);
         let is_repeated = lock(&self.crashes).record(now, entry.opened, uptime, entry.tags.clone());
         let guard = is_repeated.then(|| self.node.reserve_tags(Tags::new()));
@@ -288,6 +305,7 @@ impl Holders {
             active_since: None,
             opened: Instant::now(),
             has_crashed: false,
+            must_be_ended: false,
             client,
             reports: Vec::new(),
             checks: Vec::new(),
@@ -372,6 +390,9 @@ impl Holder {
                         tags,
                         "a hold expired: its client sent no update for {ttl:?}"
                     );
+                    if let Some(entry) = self.holders.lock().get_mut(&self.id) {
+                        entry.must_be_ended |= entry.is_active;
+                    }
                     return format!("the node received no update for {ttl:?}");
                 }
             }
@@ -385,70 +406,6 @@ impl Holder {
 
 impl Drop for Holder {
     fn drop(&mut self) {
-        self.holders.lock().remove(&self.id);
-    }
-}
-
-impl Entry {
-    /// A check outlasts a few failed probes so that its tags do not flap. That is no reason to bring
-    /// back tags that are withdrawn.
-    fn end_grace(&mut self) {
-        for report in self.reports.iter_mut().filter(|it| it.probe_failed) {
-            self.is_active = false;
-            if report.is_passing() {
-                report.state = CheckState::Failing;
-            }
-        }
-    }
-
-    /// Gives the guard its state.
-    fn publish(&mut self, node: &Node) {
-        let since = self.active_since.unwrap_or_else(Instant::now);
-        self.active_since = self.is_active.then_some(since);
-        let blocked = self.blocked.take().filter(|_| self.held.is_err());
-        match &self.held {
-            Ok(held) if !self.is_active && self.checks.iter().any(CheckStatus::fails) => {
-                held.set_failing();
-            }
-            Ok(held) => held.set_active(self.is_active),
-            Err(_) => {
-                let guard = blocked.or_else(|| node.reserve_tags(Tags::new()).ok());
-                self.blocked = guard.inspect(HeldTags::set_failing);
-            }
-        }
-    }
-
-    fn derive_checks(&mut self) {
-        self.checks = (self.reports.iter().map(|it| self.status(it.clone()))).collect();
-    }
-
-    fn is_starting(&self) -> bool {
-        (self.checks.iter()).any(|it| it.state == CheckState::Starting.as_str())
-    }
-
-    /// Turns a report into a status, carrying over `since` and `falls` from the previous status of
-    /// the same check. Logs a change of state.
-    fn status(&self, mut report: CheckReport) -> CheckStatus {
-        if let Err(error) = &self.held {
-            (report.state, report.output) = (CheckState::Blocked, error.to_string());
-        }
-        report.output = bounded(&report.output);
-        let before = self.checks.iter().find(|it| it.name == report.name);
-        let unchanged = before.filter(|it| it.state == report.state.as_str());
-        match (unchanged, report.state) {
-            (Some(_), _) | (_, CheckState::Starting) => {}
-            (None, CheckState::Passing) => info!("{report}"),
-            (None, _) => warn!("{report}"),
-        }
-        let falls =
-            |it: &CheckStatus| it.falls + u64::from(it.is_passing() && !report.is_passing());
-        CheckStatus {
-            since: unchanged.map_or_else(|| rfc3339(SystemTime::now()), |it| it.since.clone()),
-            falls: before.map_or(0, falls),
-            state: report.state.as_str().into(),
-            tags: self.tags.clone(),
-            name: report.name,
-            output: report.output,
-        }
+        self.holders.remove(&self.id, false);
     }
 }

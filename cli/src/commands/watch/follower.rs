@@ -1,21 +1,24 @@
 //! Keeps the newest state that a node vouches for, across restarts of its agent.
 
 use std::convert::Infallible;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;
 
 use anyhow::Context as _;
 use hyper::Method;
+use serde::Deserialize;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::State;
+use super::instances::Instances;
 use crate::client::{Client, Url};
 use crate::commands::monitor::Events;
 use crate::commands::stale_token::StaleToken;
 use crate::commands::{Wanted, kv, print_json, report_problem};
 use crate::exit::{self, Code, Exit, problem};
+use crate::host::environment::Environment;
 use crate::model::EventObject;
-use crate::model::instances::Instance;
 use crate::model::services::KvEvent;
 
 /// Time between two attempts while the node is stopped or cannot tell.
@@ -36,14 +39,22 @@ const PASSING: [&str; 7] = [
 ];
 
 pub(super) enum Subject<'a> {
-    /// The route of its instances.
-    Service(Url),
+    Service(Instances),
     /// A prefix.
     Keys(&'a str),
 }
 
+/// The parts of a key's entry whose change runs the command. A write of the same value changes only the others.
+#[derive(Deserialize, Hash)]
+struct Content {
+    key: String,
+    owner: Option<String>,
+    value: Option<String>,
+    value_base64: Option<String>,
+}
+
 struct Follower<'a> {
-    subject: &'a Subject<'a>,
+    subject: Subject<'a>,
     wanted: Wanted,
     /// `None` while the node vouches for no state.
     newest: watch::Sender<Option<State>>,
@@ -56,7 +67,7 @@ struct Follower<'a> {
 
 /// Returns only an error that waiting does not cure.
 pub(super) async fn follow(
-    subject: &Subject<'_>,
+    subject: Subject<'_>,
     wanted: &Wanted,
     newest: watch::Sender<Option<State>>,
 ) -> anyhow::Error {
@@ -69,6 +80,7 @@ pub(super) async fn follow(
         reported: None,
     };
     loop {
+        let lacked_token = lacks_token(wanted);
         let Err(error) = follower.follow_stream().await;
         let is_usage = matches!(
             error.downcast_ref(),
@@ -78,7 +90,8 @@ pub(super) async fn follow(
             })
         );
         let is_refusal = problem(&error).is_some_and(|it| !PASSING.contains(&it));
-        if !follower.was_accepted && (is_usage || is_refusal) {
+        let is_mistake = is_usage && !lacked_token && !lacks_token(wanted);
+        if !follower.was_accepted && (is_mistake || is_refusal) {
             return error;
         }
         if let Err(stale) = follower.token.on_error(&error) {
@@ -86,6 +99,18 @@ pub(super) async fn follow(
         }
         follower.wait(&error).await;
     }
+}
+
+/// Whether the token's file is missing or empty. The agent creates it at its first start.
+fn lacks_token(wanted: &Wanted) -> bool {
+    let has_url =
+        wanted.remote.url.is_some() || Environment::of_process().text("CONVOKE_URL").is_some();
+    let is_remote = has_url && wanted.node.is_none();
+    let file = wanted.remote.token_file.as_deref().filter(|_| is_remote);
+    file.is_some_and(|file| match file.metadata() {
+        Ok(found) => found.is_file() && found.len() == 0,
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    })
 }
 
 impl Follower<'_> {
@@ -125,18 +150,28 @@ impl Follower<'_> {
         loop {
             let began = Instant::now();
             match self.subject.read(client).await {
-                Ok(json) => {
+                Ok(Some((json, digest))) => {
                     self.reported = None;
-                    let local_node = self.wanted.node.clone();
                     let state = Some(State {
                         json: json.into(),
-                        local_node,
+                        digest,
+                        local_node: self.wanted.node.clone(),
                     });
                     self.newest
                         .send_if_modified(|it| std::mem::replace(it, state) != *it);
                     let next = Instant::now() + (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
-                    changed.notified().await;
+                    match &self.subject {
+                        Subject::Service(instances) if instances.has_kept => {
+                            sleep(RETRY_DELAY).await;
+                        }
+                        Subject::Service(_) | Subject::Keys(_) => changed.notified().await,
+                    }
                     sleep_until(next).await;
+                }
+                Ok(None) => {
+                    let reason = "agents are restarting, and their instances have not all returned";
+                    self.wait(&anyhow::anyhow!(reason)).await;
+                    sleep((began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX)).await;
                 }
                 // No event says that the node can tell again.
                 Err(error) if problem(&error) == Some("members-unknown") => self.wait(&error).await,
@@ -169,23 +204,32 @@ impl Subject<'_> {
         }
     }
 
-    async fn read(&self, client: &Client) -> anyhow::Result<Vec<u8>> {
+    /// The JSON and the digest of the state. `None` if it would be incomplete.
+    async fn read(&mut self, client: &Client) -> anyhow::Result<Option<(Vec<u8>, u64)>> {
         let mut json = Vec::new();
-        match self {
-            Self::Service(url) => {
-                let instances: Vec<Instance> = client.get(url.as_str()).await?;
+        let digest = match self {
+            Self::Service(instances) => {
+                let Some(instances) = instances.read(client).await? else {
+                    return Ok(None);
+                };
                 print_json(&mut json, &instances)?;
+                digest(&json)
             }
             Self::Keys(prefix) => {
                 // A node that is out of contact still lists keys, but hides those of other owners.
                 let is_in_contact = || client.channel().text("/v1/services");
-                let url = Url::new("/v1/kv", &[]).with("prefix", [prefix]);
+                let url = Url::new("/v1/kv", &[]).with("prefix", [*prefix]);
                 is_in_contact().await?;
                 let listed = kv::print_entries(client, &url, &mut json).await;
                 listed.context("cannot list the keys")?;
                 is_in_contact().await?;
+                digest(serde_json::from_slice::<Vec<Content>>(&json)?)
             }
-        }
-        Ok(json)
+        };
+        Ok(Some((json, digest)))
     }
+}
+
+fn digest(content: impl Hash) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(content)
 }

@@ -4,11 +4,13 @@
 //! `runner` gives that to the command. Neither waits for the other.
 
 mod follower;
+mod instances;
 mod runner;
 
 use tokio::sync::watch;
 
 use self::follower::Subject;
+use self::instances::Instances;
 use self::runner::Runner;
 use super::Wanted;
 use super::monitor::Interrupt;
@@ -16,31 +18,35 @@ use crate::args::WatchCommand;
 use crate::client::Url;
 
 /// What the node says now.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 struct State {
     json: hyper::body::Bytes,
+    /// A hash of the parts whose change runs the command.
+    digest: u64,
     /// The node's name, if it is on this host.
     local_node: Option<String>,
 }
 
+impl PartialEq for State {
+    fn eq(&self, other: &Self) -> bool {
+        self.digest == other.digest && self.local_node == other.local_node
+    }
+}
+
 pub(super) async fn run(command: &WatchCommand, wanted: &Wanted) -> anyhow::Result<()> {
-    let (subject, words) = match command {
-        WatchCommand::Service {
-            name,
-            tags,
-            command,
-        } => (
-            Subject::Service(Url::new("/v1/services", &[name]).with_tags(tags)),
-            command,
-        ),
-        WatchCommand::Kv { prefix, command } => (Subject::Keys(prefix), command),
+    let (subject, runs) = match command {
+        WatchCommand::Service { name, tags, runs } => {
+            let url = Url::new("/v1/services", &[name]).with_tags(tags);
+            (Subject::Service(Instances::new(url)), runs)
+        }
+        WatchCommand::Kv { prefix, runs } => (Subject::Keys(prefix), runs),
     };
     let mut interrupt = Interrupt::listen()?;
     let (newest, states) = watch::channel(None);
-    let mut runner = Runner::new(words);
+    let mut runner = Runner::new(runs);
     let work = async {
         tokio::select! {
-            error = follower::follow(&subject, wanted, newest) => error,
+            error = follower::follow(subject, wanted, newest) => error,
             error = runner.deliver(states) => error,
         }
     };

@@ -13,12 +13,13 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::Answer;
-use super::instances::{sorted, vouched_view};
+use super::instances::{Lookup, vouched_view};
 use super::parameters::Parameters;
 use crate::agent::api::access::Caller;
 use crate::agent::api::http_addresses::Listener;
 use crate::agent::api::service::Service;
 use crate::member_filter::Filter;
+use crate::model::problem::Problem;
 
 /// Get this node's metrics
 #[utoipa::path(get, path = "/metrics", responses(
@@ -48,6 +49,7 @@ pub(in crate::agent::api) struct TargetGroup {
     params(
         ("service" = Option<String>, Query, description = "List this service's instances instead of the agents"),
         ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only serving members or instances with all of them"),
+        ("all" = Option<bool>, Query, description = "With `service`: include the instances that are out of service"),
         ("stale" = Option<bool>, Query, description = "With `service` or `tag`: use the members that the node lists, even if it is out of contact"),
     ),
     responses(
@@ -62,9 +64,14 @@ pub(in crate::agent::api) async fn targets(
 ) -> Answer<Vec<TargetGroup>> {
     let parameters = Parameters::parse(&uri)?;
     if let Some(name) = parameters.one("service", str::parse::<String>)? {
-        let view = vouched_view(&service.node, &parameters)?;
-        let instances = sorted(&view, &name, &parameters)?.into_iter();
-        return Ok(Json(instances.map(|it| of_instance(&view, it)).collect()));
+        let lookup = Lookup::new(&service.node, &parameters).await?;
+        let instances = lookup.sorted(&name).into_iter();
+        return Ok(Json(instances.map(|it| of_instance(&lookup, it)).collect()));
+    }
+    if parameters.wants_all()? {
+        return Err(Problem::malformed(
+            "all=true lists instances: add service=NAME",
+        ));
     }
     let filter = Filter {
         tags: parameters.all("tag", str::parse)?,
@@ -90,10 +97,14 @@ pub(in crate::agent::api) async fn targets(
     Ok(Json(members.filter_map(group).collect()))
 }
 
-fn of_instance(view: &View, instance: ServiceInstance<'_>) -> TargetGroup {
+fn of_instance(lookup: &Lookup, instance: ServiceInstance<'_>) -> TargetGroup {
     let ip = instance.member.address.ip().to_canonical();
-    let mut labels = labels(view, instance.member, instance.tags(), false);
+    let mut labels = labels(&lookup.view, instance.member, instance.tags(), false);
     labels.insert("__meta_convoke_service".into(), instance.service.into());
+    if lookup.has_all() {
+        let state = instance.state.as_str();
+        labels.insert("__meta_convoke_instance_state".into(), state.into());
+    }
     TargetGroup {
         targets: vec![SocketAddr::new(ip, instance.port).to_string()],
         labels,

@@ -19,6 +19,11 @@ impl Parameters {
         Ok(self.one("without_quorum", str::parse)? == Some(true))
     }
 
+    /// Whether the request also asks for the instances that are out of service.
+    pub(super) fn wants_all(&self) -> Result<bool, Problem> {
+        Ok(self.one("all", str::parse)? == Some(true))
+    }
+
     pub(in crate::agent::api) fn parse(uri: &Uri) -> Result<Self, Problem> {
         let Query(pairs) = Query::<Vec<_>>::try_from_uri(uri).map_err(Problem::malformed)?;
         if pairs.len() > PARAMETERS_MAX {
