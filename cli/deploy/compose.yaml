@@ -11,7 +11,8 @@ x-node: &node
   command: start --node-name convoke@{hostname} --seed convoke@node1,convoke@node2,convoke@node3 --http-listen 0.0.0.0
   # Each node has its own directory in this volume. The first to start creates the secret there, for all.
   volumes: [data:/var/lib/convoke]
-  # Healthy means ready, which needs two nodes. So no node may depend on another's health, but your services can.
+  # Healthy means ready, which needs all three nodes at the first start, and two later. So no node
+  # may depend on another's health, but your services can.
   healthcheck:
     test: [CMD, convoke, health]
     interval: 5s

@@ -516,6 +516,7 @@ impl<'a> Reader<'a> {
             quorum: self.take()?,
             members: self.list(GRANTED_MEMBERS_MAX, Self::profile)?,
             side: self.take::<Option<Side>>()?.ok_or(Fault::Malformed)?,
+            is_dead_end: !self.rest.is_empty() && self.take()?,
         })
     }
 

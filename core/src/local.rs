@@ -6,6 +6,7 @@
 //! 2. A leaving node stays leaving until it stops or withdraws to a cluster of its own.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::identity::{Identity, IdentityTag, Side};
 use crate::member::{Admission, Fingerprint, Incarnation, Instance, Life, Profile};
@@ -42,6 +43,10 @@ pub(crate) struct LocalNode {
     footing: Footing,
     /// Whether it has taken part in an election.
     has_lease: bool,
+    /// Whether this process has joined its cluster, or admitted a node to it, by a command.
+    has_joined_by_command: bool,
+    /// The longest interval of its discovery strategies.
+    discovery_interval: Duration,
     /// See `VotingState::new_until`.
     new_until: Instant,
     /// The same for a node that its peers have taken into a cluster, which has not admitted it itself.
@@ -69,6 +74,8 @@ impl LocalNode {
             leaving: false,
             footing: Footing::Counting,
             has_lease: false,
+            has_joined_by_command: false,
+            discovery_interval: Duration::ZERO,
             new_until: Instant::ORIGIN,
             carried_until: Instant::ORIGIN,
             borrowed: None,
@@ -127,6 +134,23 @@ impl LocalNode {
         self.has_lease
     }
 
+    pub(crate) fn has_joined_by_command(&self) -> bool {
+        self.has_joined_by_command && self.admitted
+    }
+
+    pub(crate) fn on_explicit_join(&mut self) {
+        self.has_joined_by_command = true;
+    }
+
+    /// A time in which discovery makes at least two passes, and never less than a minute.
+    pub(crate) fn discovery_period(&self) -> Duration {
+        (self.discovery_interval.saturating_mul(3)).max(Duration::from_secs(60))
+    }
+
+    pub(crate) fn on_strategy(&mut self, interval: Duration) {
+        self.discovery_interval = self.discovery_interval.max(interval);
+    }
+
     pub(crate) fn identity(&self) -> Option<Identity> {
         match self.footing {
             Footing::Voted(identity) => Some(identity),
@@ -180,6 +204,11 @@ impl LocalNode {
     /// then have given it the lower admission.
     pub(crate) fn succeeds(&self, other: &Profile) -> bool {
         !self.has_stored_admission && other.instance < self.profile.instance
+    }
+
+    /// The same without the other's profile. A process's incarnation begins at its start time.
+    pub(crate) fn succeeds_life(&self, other: Life) -> bool {
+        !self.has_stored_admission && other.incarnation.0 < self.profile.instance.started_ms()
     }
 
     /// Returns whether the identity has changed.
@@ -302,6 +331,7 @@ impl LocalNode {
     fn move_to(&mut self, cluster: ClusterId, admission: Admission, floor: Incarnation) {
         self.cluster = cluster;
         self.has_stored_admission = false;
+        self.has_joined_by_command = false;
         self.has_derived_id = cluster == ClusterId::from_name(&self.cluster_name);
         (self.borrowed, self.carried_until) = (None, Instant::ORIGIN);
         // Voting sets it again at once, but the packets that it sends meanwhile must not state the old one.

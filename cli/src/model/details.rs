@@ -110,6 +110,11 @@ impl fmt::Display for EpmdState {
 }
 
 impl DiscoveryState {
+    /// The source, while its lookups fail.
+    pub(crate) fn failing_source(&self) -> Option<&str> {
+        (self.source.as_deref()).filter(|_| self.enabled && self.failing.is_some())
+    }
+
     /// The first note of a lookup.
     pub(crate) fn lookup_note(strategy: impl fmt::Display, seeds: &str) -> String {
         format!("Discovery ({strategy}) found: [{seeds}]")

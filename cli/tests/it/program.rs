@@ -236,7 +236,7 @@ fn a_reload_logs_pending_changes_and_an_unreachable_seed_is_logged_once() {
     fs::write(&file, &first).expect("ours");
     let writer = fs::File::create(&log).expect("ours");
     let mut node = running_with_log(home.command("start"), writer.into());
-    await_in_log(&log, &["skipping seed"]);
+    await_in_log(&log, &["seed does not resolve"]);
     for _ in 0..3 {
         home.expect(0, "cluster discovery run");
     }
@@ -266,7 +266,7 @@ fn a_reload_logs_pending_changes_and_an_unreachable_seed_is_logged_once() {
     }
     let told = text
         .lines()
-        .filter(|line| line.contains("no-such-host") && line.contains("skipping seed"));
+        .filter(|line| line.contains("no-such-host") && line.contains("seed does not resolve"));
     assert_eq!(told.count(), 1, "{text}");
 }
 

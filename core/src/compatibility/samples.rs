@@ -130,6 +130,7 @@ fn join_request_from(side: Side, intent: Intent, cluster_name: &str) -> Message 
 
 pub(super) fn granted(members: Vec<Arc<Profile>>) -> Message {
     Message::JoinGranted(Box::new(JoinGranted {
+        is_dead_end: false,
         side: SIDE,
         seq: SEQ,
         cluster: CLUSTER,

@@ -9,9 +9,6 @@ use crate::local::Footing;
 use crate::message::{Claim, ClusterId};
 use crate::name::NodeId;
 
-/// How long an identity stays young if it has neither keys nor leases.
-const YOUNG_FOR: Duration = Duration::from_secs(60);
-
 /// What the node says about its side.
 pub(crate) fn own(cx: &Context<'_>) -> Side {
     let local = cx.local;
@@ -53,13 +50,19 @@ pub(crate) fn claim(cx: &Context<'_>) -> Claim {
     }
 }
 
+/// An identity without keys or leases stays young until discovery has had the time to find an older one.
 fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
     let now_ms = cx.now.as_micros() / 1000;
     let age = identity.map(|it| Duration::from_millis(it.0.started_ms().abs_diff(now_ms)));
-    // Programs that need no quorum have no operator to join two groups that have started apart.
-    let is_old = age >= Some(YOUNG_FOR) && cx.config.quorum != QuorumRule::None;
+    let is_old = age >= Some(cx.local.discovery_period());
+    let is_settled = if cx.local.has_discovery() {
+        // Programs that need no quorum have no operator to join two groups that have started apart.
+        is_old && cx.config.quorum != QuorumRule::None
+    } else {
+        is_old || identity.is_none() || cx.local.has_joined_by_command()
+    };
     let has_keys = || (cx.roster.announcements()).any(|(_, said)| said.words.holds_keys);
-    if is_old || !cx.local.has_discovery() || cx.local.has_lease() || has_keys() {
+    if is_settled || cx.local.has_lease() || has_keys() {
         Rank::Bound
     } else {
         Rank::Young
@@ -68,8 +71,7 @@ fn rank_of_member(cx: &Context<'_>, identity: Option<Identity>) -> Rank {
 
 /// Whether a node that the local one does not list may draw it away.
 pub(crate) fn may_be_drawn(cx: &Context<'_>) -> bool {
-    let rank = own(cx).rank;
-    rank == Rank::New || (rank < Rank::Bound && !has_keys(cx))
+    own(cx).rank < Rank::Bound
 }
 
 pub(crate) fn has_keys(cx: &Context<'_>) -> bool {

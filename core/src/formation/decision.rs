@@ -26,6 +26,8 @@ pub(super) struct NewNode {
     pub(super) awaits_discovery: bool,
     /// A seed may still turn out to have a cluster.
     pub(super) awaits_seeds: bool,
+    /// Its source has never answered, so it can only follow a node whose source has.
+    pub(super) lacks_answer: bool,
     /// It is a seed, and the members of a cluster have not had the time to notice that it runs.
     pub(super) awaits_probe: bool,
     /// It is the only seed, and the members have not had the time for a discovery pass.
@@ -57,6 +59,8 @@ pub(super) fn stage(node: &NewNode) -> Stage {
         Stage::Removed
     } else if let Some(wait) = wait(node).filter(|_| node.has_discovery) {
         wait
+    } else if node.has_discovery && node.lacks_answer {
+        Stage::Following
     } else if needs_no_vote && !node.has_peers {
         Stage::Alone
     } else if node.is_join_only || (node.has_moved_in && !may_found_here) {
@@ -86,13 +90,13 @@ mod tests {
 
     #[rustfmt::skip]
     fn all_nodes() -> impl Iterator<Item = NewNode> {
-        (0..1 << 15).map(|bits| {
+        (0..1 << 16).map(|bits| {
             let bit = |place: u32| bits >> place & 1 == 1;
             NewNode {
                 was_alone: bit(0), has_gained_discovery: bit(1), is_withdrawn: bit(2), has_discovery: bit(3),
                 awaits_discovery: bit(4), awaits_seeds: bit(5), awaits_probe: bit(6), awaits_dial: bit(7),
                 has_peers: bit(8), is_join_only: bit(9), suffices: bit(10), is_untouched: bit(11),
-                has_moved_in: bit(12), is_expected_to_found: bit(13), is_learning: bit(14),
+                has_moved_in: bit(12), is_expected_to_found: bit(13), is_learning: bit(14), lacks_answer: bit(15),
             }
         })
     }
@@ -106,7 +110,9 @@ mod tests {
                 searches && (node.awaits_discovery || node.awaits_seeds || may_be_dialed);
             let is_free = !may_find && !node.is_withdrawn;
             let knows_its_peers = node.has_peers && !node.is_learning;
+            let is_blind = searches && node.lacks_answer;
             let may_propose = !node.is_join_only
+                && !is_blind
                 && (!node.has_moved_in || (node.is_expected_to_found && knows_its_peers));
             let is_justified = match stage(&node) {
                 Discovering => searches && node.awaits_discovery,
@@ -114,7 +120,9 @@ mod tests {
                 Listening | ListeningAlone => searches && may_be_dialed,
                 Removed => node.is_withdrawn && !node.was_alone,
                 Alone if node.was_alone => node.is_withdrawn || !node.has_gained_discovery,
-                Alone => is_free && node.suffices && node.is_untouched && !node.has_peers,
+                Alone => {
+                    is_free && !is_blind && node.suffices && node.is_untouched && !node.has_peers
+                }
                 Founding => is_free && may_propose,
                 Following => is_free && !may_propose,
                 Reaching | Reached => false,
@@ -139,6 +147,7 @@ mod tests {
         let table: &[Row] = &[
             ("all seeds have answered", |_| (), Founding),
             ("discovery has not", |it| it.awaits_discovery = true, Discovering),
+            ("its source keeps failing", |it| (it.lacks_answer, it.is_untouched, it.suffices) = (true, true, true), Following),
             ("there is no discovery", |it| (it.awaits_discovery, it.has_discovery) = (true, false), Founding),
             ("a seed is silent", |it| it.awaits_seeds = true, Asking),
             ("a seed has just started", |it| (it.awaits_probe, it.has_peers) = (true, true), Listening),

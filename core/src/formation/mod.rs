@@ -14,16 +14,17 @@
 //! |---|---|---|---|
 //! | `Discovering` | A strategy to be attached | 5 s | `Seeds`, empty |
 //! | | Its first answer | 30 s | |
-//! | `Asking` | A silent seed or lookup, if the node may not run alone | While it is listed | `Seeds` |
+//! | `Asking` | A seed that is silent or does not resolve, if the node [needs evidence](Bootstrap::needs_evidence) | While it is listed | `Seeds` |
 //! | | Any other seed that is silent, closed or does not resolve | `suspicion_min`, 3 s | |
 //! | | Such seeds, if they are enough to be a cluster | `suspicion_max`, 12 s | |
-//! | | A seed that refuses the node, or enough that reject its credentials | 60 s after the last time | |
+//! | | A seed that refuses the node, or enough that reject its credentials | While it is listed | |
 //! | `Listening` | Members to notice this node, one of their seeds | 1 s from the start | `Seeds`, empty |
 //! | `ListeningAlone` | Members to dial this node, their only seed | One discovery interval, 7 s | `OnlySeed` |
 //! | `Founding` | The [`Bootstrap`] condition | No limit | `Bootstrap` |
 //! | | A member that is silent in the vote | 3 × `suspicion_max` | `Bootstrap` |
 //! | | A member in an earlier stage | Its own wait, or its second quick restart | |
 //! | `Following` | Another node to found the cluster | No limit | `JoinOnly`, `NoVoterSet` |
+//! | | That, or the first answer of discovery, if the node needs evidence | No limit | `Seeds`, empty |
 //! | `Removed` | An operator | No limit | `Removed` |
 //! | `Reaching` | The voter set that it has heard of | No limit | `NoVoterSet` |
 //! | | A peer, or quorum | No limit | `VotersUnreachable` |
@@ -64,13 +65,10 @@ pub use requests::SeedFault;
 pub(crate) use requests::{Cause, Proposal, is_joinable, is_member};
 use restarts::Restarts;
 
-/// A seed that discovery has not named for this long is taken to be no longer listed.
-const LISTED_FOR: Duration = Duration::from_secs(60);
 /// How long a node waits for its first seeds if the driver reports no [`DiscoveryStep`].
 const SEEDS_WAIT: Duration = Duration::from_secs(1);
 const ATTACH_WAIT: Duration = Duration::from_secs(5);
-/// The wait is limited because a source may fail until some node is ready, as the DNS name of a
-/// Kubernetes Service does.
+/// How long a node whose source fails keeps the other new nodes from forming a cluster.
 const ANSWER_WAIT: Duration = Duration::from_secs(30);
 const PROPOSAL_WAIT: Duration = Duration::from_millis(100);
 /// Time for a dial, after the discovery pass of another member.
@@ -90,9 +88,11 @@ pub enum DiscoveryStep {
     Configured,
     /// A strategy is looking for seeds, and does so again at this interval, with up to 25% of jitter.
     Asking(Duration),
-    /// The strategy's seeds have been proposed, except this many that do not resolve.
+    /// A pass has succeeded, and its seeds have been proposed, except this many that are known to be
+    /// absent. Report every such pass, because only passes take a seed off the list. With several
+    /// strategies, report it when each has had one.
     Answered(usize),
-    /// The same, but a lookup got no response, so its seed may be running.
+    /// The same, but one of those seeds does not resolve or is silent, and so may be running.
     Incomplete(usize),
     /// The application has proposed a seed without a strategy, and may propose more.
     Proposed,
@@ -127,6 +127,8 @@ pub(crate) struct Formation {
     stage: Stage,
     /// Until when discovery may still name its first seeds.
     discovery_due: Instant,
+    /// Whether a strategy has yet to succeed.
+    lacks_answer: bool,
     /// By when a running member that lists this node as a seed has dialed it.
     dial_due: Instant,
     /// When the node began to accept connections.
@@ -153,6 +155,7 @@ impl Formation {
                 _ => Stage::Following,
             },
             discovery_due: now + SEEDS_WAIT,
+            lacks_answer: false,
             dial_due: now,
             started: now,
             was_alone: false,
@@ -203,11 +206,13 @@ impl Formation {
             DiscoveryStep::Unconfigured | DiscoveryStep::Configured => ATTACH_WAIT,
             DiscoveryStep::Asking(interval) => {
                 self.dial_due = now + interval.min(ANSWER_WAIT).mul_f64(1.25) + DIAL_TIME;
+                self.lacks_answer = true;
                 ANSWER_WAIT
             }
             DiscoveryStep::Answered(unresolved) | DiscoveryStep::Incomplete(unresolved) => {
                 let is_silent = matches!(step, DiscoveryStep::Incomplete(_));
-                (self.requests.seeds).set_unresolved(now, unresolved, is_silent);
+                (self.requests.seeds).on_pass(now, unresolved, is_silent);
+                self.lacks_answer = false;
                 Duration::ZERO
             }
             DiscoveryStep::Proposed => PROPOSAL_WAIT,
@@ -283,6 +288,7 @@ impl Formation {
         let suffices = bootstrap.is_met_by(local.profile());
         let is_seed = self.requests.lists_local || bootstrap.lists(local.profile());
         let seeds = &self.requests.seeds;
+        let needs_evidence = bootstrap.needs_evidence(cx.config);
         NewNode {
             was_alone: self.was_alone && voting.is_bootstrapping(),
             has_gained_discovery: local.has_discovery() && local.has_moved(),
@@ -290,7 +296,8 @@ impl Formation {
             has_discovery: local.has_discovery(),
             awaits_discovery: cx.now < self.discovery_due,
             awaits_seeds: seeds.are_awaited(cx, bootstrap.rivals_min(met))
-                || (bootstrap.awaits_silent_seeds(cx.config) && seeds.has_unheard()),
+                || (needs_evidence && seeds.has_unheard()),
+            lacks_answer: needs_evidence && self.lacks_answer,
             awaits_probe: is_seed && cx.now < self.probe_due(cx),
             awaits_dial: suffices && bootstrap.listed() > 0 && cx.now < self.dial_due,
             has_peers: met > 1,
@@ -352,13 +359,14 @@ impl Formation {
         self.restarts.looping(cx)
     }
 
-    /// Why the node abstains from the first vote, if it does.
+    /// What the node waits for before it may propose a first voter set.
     pub(crate) fn reason(&self) -> Option<NoQuorum> {
         match self.stage {
             Stage::Discovering | Stage::Asking => {
                 Some(NoQuorum::Seeds(self.requests.seeds.unmet()))
             }
             Stage::Listening => Some(NoQuorum::Seeds(Vec::new())),
+            Stage::Following if self.lacks_answer => Some(NoQuorum::Seeds(Vec::new())),
             Stage::ListeningAlone => Some(NoQuorum::OnlySeed),
             Stage::Removed => Some(NoQuorum::Removed),
             _ => None,

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::Formation;
 use super::faults::SeedFaults;
-use super::seeds::Seeds;
-use super::{ATTACH_WAIT, Formation};
+use super::seeds::{Origin, Seeds};
 use crate::context::Context;
 use crate::context::side::claim;
 use crate::member::State;
@@ -70,14 +70,23 @@ pub(crate) struct Proposal {
 impl Formation {
     /// Records a seed that discovery named, and asks it for admission if `may_ask`.
     pub(crate) fn on_listed(&mut self, cx: &mut Context<'_>, target: Target, may_ask: bool) {
+        self.requests.lists_local |= cx.local.is(&target);
+        self.on_seed(cx, target, Origin::Listed(0), may_ask);
+    }
+
+    /// The same for a member that has left, and may have found the cluster.
+    pub(crate) fn on_left(&mut self, cx: &mut Context<'_>, member: Contact, may_ask: bool) {
+        self.on_seed(cx, Target::Node(member), Origin::Called(cx.now), may_ask);
+    }
+
+    fn on_seed(&mut self, cx: &mut Context<'_>, target: Target, origin: Origin, may_ask: bool) {
         let requests = &mut self.requests;
-        requests.lists_local |= cx.local.is(&target);
         if !cx.local.has_discovery() || cx.local.is(&target) {
             return;
         }
         let is_member = is_member(cx, &target);
         if cx.local.is_forming() && (is_member || is_joinable(cx, &target)) {
-            requests.seeds.add(cx.now, &target, false);
+            requests.seeds.add(&target, origin);
             if is_member {
                 requests.seeds.on_met(target.address());
             }
@@ -93,7 +102,7 @@ impl Formation {
     pub(crate) fn on_yielded(&mut self, cx: &mut Context<'_>, to: Contact) {
         let target = Target::Node(to);
         if cx.local.is_forming() && cx.local.has_discovery() && is_joinable(cx, &target) {
-            self.requests.seeds.add(cx.now, &target, true);
+            self.requests.seeds.add(&target, Origin::Called(cx.now));
         }
         (self.requests).ask(cx, target, Cause::Yielded, claim(cx));
     }
@@ -102,8 +111,8 @@ impl Formation {
         (self.requests).ask(cx, Target::Node(seed), Cause::Chosen, claim(cx));
     }
 
-    pub(crate) fn on_seeds_replaced(&mut self, now: Instant) {
-        self.requests.seeds.expire_within(now, ATTACH_WAIT);
+    pub(crate) fn on_seeds_replaced(&mut self) {
+        self.requests.seeds.on_replaced();
         self.requests.faults.forget_foreign_seeds();
     }
 
@@ -204,7 +213,9 @@ impl Formation {
         // transport, and their seeds would count as silent before they were dialed.
         let is_pending = |it: &Proposal| cx.now.since(it.sent) < cx.config.join_timeout;
         requests.proposals.retain(|_, it| is_pending(it));
-        requests.faults.sweep(cx);
+        for seed in requests.faults.sweep(cx).into_iter().filter(|_| may_ask) {
+            requests.ask(cx, Target::Node(seed), Cause::Listed, claim(cx));
+        }
         for target in requests.seeds.sweep(cx) {
             if may_ask && !is_asking(&requests.proposals, target.address()) {
                 requests.ask(cx, target, Cause::Listed, claim(cx));
@@ -239,7 +250,7 @@ impl Formation {
     /// A seed has answered, and neither side has moved yet.
     pub(crate) fn on_apart(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
         if asked.cause == Cause::Listed {
-            self.requests.faults.on_foreign_seed(cx.now, &seed.name);
+            self.requests.faults.on_foreign_seed(cx.now, seed);
         }
     }
 
@@ -297,12 +308,12 @@ impl Requests {
 }
 
 impl Cause {
-    /// Without discovery, a node moves only if it has yielded and has never had a peer, or is stranded.
+    /// Without discovery, a node moves only if it is stranded, or has yielded and no command has placed it.
     pub(crate) fn may_move(self, cx: &Context<'_>) -> bool {
-        let has_no_ties = !cx.local.is_admitted() && !cx.local.is_withdrawn();
+        let is_placed = cx.local.is_withdrawn() || cx.local.has_joined_by_command();
         match self {
             Self::Listed | Self::Chosen => cx.local.has_discovery(),
-            Self::Yielded => cx.local.has_discovery() || has_no_ties,
+            Self::Yielded => cx.local.has_discovery() || !is_placed,
             Self::Stranded => true,
         }
     }

@@ -4,14 +4,17 @@
 //! therefore waits until every seed is accounted for: it is a member, is not part of the cluster, or
 //! has had its time to answer. The founding vote then asks each member.
 //!
-//! A silent seed may be a running cluster behind a firewall. A node that may not run alone therefore
-//! waits for it for as long as discovery lists it, unless a port check finds its port closed. The
-//! same holds for a seed whose lookup gets no response.
+//! A silent seed may be a running cluster behind a firewall. A node that needs evidence therefore waits
+//! for it for as long as discovery lists it, unless a port check finds its port closed. The same holds for
+//! a name that does not resolve.
 //!
-//! Other seeds that cannot say whether they have a cluster are awaited for a time: those that are closed,
-//! do not resolve or have other credentials, and silent ones where the node may run alone. A few such
-//! seeds are usually hosts that are missing from a first start, and get little time or none. If they are
-//! enough to be a cluster, they get much more.
+//! A seed is listed until two successful passes in a row have omitted it. A source that names a seed again
+//! after omitting it gives partial answers, and then it takes twelve.
+//!
+//! Other seeds that cannot say whether they have a cluster are awaited for a time: those that are closed
+//! or have other credentials, and silent ones where the node needs no evidence. A few such seeds are
+//! usually hosts that are missing from a first start, and get little time or none. If they are enough to
+//! be a cluster, they get much more.
 //!
 //! The two waits are `suspicion_min` (3 s) and `suspicion_max` (12 s). How many silent seeds are enough
 //! to be a cluster depends on the node:
@@ -29,8 +32,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use super::SeedFault;
 use super::requests::{PROPOSALS_MAX, is_joinable};
-use super::{LISTED_FOR, SeedFault};
 use crate::context::Context;
 use crate::message::{Contact, Refusal};
 use crate::output::Target;
@@ -38,26 +41,42 @@ use crate::time::Instant;
 
 /// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
 const SEEDS_MAX: usize = 4096;
+/// How many passes in a row must omit a seed, if the source gives full answers.
+const OMISSIONS: u8 = 2;
+/// The same if it gives partial ones.
+const OMISSIONS_MAX: u8 = 12;
+/// How long a call or a refusal counts, unless it is repeated.
+const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct Seeds {
     seeds: BTreeMap<SocketAddr, Seed>,
     /// How many more seeds do not resolve, and since when they count as silent.
     unresolved: Option<(usize, Instant)>,
-    /// The lookup of one of them got no response.
+    /// One of them may be running.
     has_silent_lookup: bool,
+    /// Discovery has named a seed again that it had omitted.
+    is_partial: bool,
+    /// The operator has changed the seeds since the last pass.
+    is_replaced: bool,
 }
 
 #[derive(Debug)]
 struct Seed {
     target: Target,
-    /// When discovery last named it.
-    listed: Instant,
-    /// Discovery has not named it, but it has contacted the local node.
-    is_caller: bool,
+    origin: Origin,
     /// A port check has found its port closed.
     is_closed: bool,
     state: State,
+}
+
+/// Why a node counts as a seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// Discovery has named it. This many passes have ended since, including that one.
+    Listed(u8),
+    /// Discovery has not, but it last contacted the local node at this time.
+    Called(Instant),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,7 +95,7 @@ enum State {
 impl Seeds {
     /// The seeds that hold the node back the longest.
     pub(super) fn unmet(&self) -> Vec<SocketAddr> {
-        let unmet = self.seeds.iter().filter(|(_, it)| it.state != State::Met);
+        let unmet = self.current().filter(|(_, it)| it.state != State::Met);
         if self.has_unheard() {
             self.unheard().collect()
         } else {
@@ -92,21 +111,24 @@ impl Seeds {
     /// The listed seeds that may be running, but have not answered.
     fn unheard(&self) -> impl Iterator<Item = SocketAddr> {
         let is_unheard =
-            |it: &Seed| matches!(it.state, State::Silent(_)) && !it.is_closed && !it.is_caller;
-        let unheard = self.seeds.iter().filter(move |(_, it)| is_unheard(it));
+            |it: &Seed| matches!(it.state, State::Silent(_)) && !it.is_closed && !it.is_caller();
+        let unheard = self.current().filter(move |(_, it)| is_unheard(it));
         unheard.map(|(&address, _)| address)
     }
 
+    /// All seeds but those that are only kept to notice partial answers.
+    fn current(&self) -> impl Iterator<Item = (&SocketAddr, &Seed)> {
+        (self.seeds.iter()).filter(|(_, it)| !it.is_unlisted(self.is_partial))
+    }
+
     pub(super) fn is_caller(&self, address: SocketAddr) -> bool {
-        self.seeds.get(&address).is_some_and(|it| it.is_caller)
+        self.seeds.get(&address).is_some_and(Seed::is_caller)
     }
 
     /// Whether a listed seed has yet to have its time to answer.
     pub(super) fn may_answer_soon(&self, cx: &Context<'_>) -> bool {
-        let mut listed = self
-            .seeds
-            .values()
-            .filter(|it| !it.is_caller && !it.is_closed);
+        let seeds = self.current().map(|(_, seed)| seed);
+        let mut listed = seeds.filter(|it| !it.is_caller() && !it.is_closed);
         listed.any(|it| matches!(it.state, State::Silent(since) if cx.now < since + short_wait(cx)))
     }
 
@@ -133,10 +155,21 @@ impl Seeds {
     fn states(&self) -> impl Iterator<Item = State> {
         let (count, since) = self.unresolved.unwrap_or_default();
         let unresolved = std::iter::repeat_n(State::Silent(since), count.min(SEEDS_MAX));
-        self.seeds.values().map(|seed| seed.state).chain(unresolved)
+        self.current().map(|(_, seed)| seed.state).chain(unresolved)
     }
 
-    pub(super) fn set_unresolved(&mut self, now: Instant, count: usize, is_silent: bool) {
+    /// A pass has succeeded, and `count` of its seeds have no address.
+    pub(super) fn on_pass(&mut self, now: Instant, count: usize, is_silent: bool) {
+        let is_replaced = std::mem::take(&mut self.is_replaced);
+        self.is_partial &= !is_replaced;
+        let omissions = if is_replaced { 1 } else { OMISSIONS_MAX };
+        self.seeds.retain(|_, seed| match &mut seed.origin {
+            Origin::Listed(passes) => {
+                *passes += 1;
+                *passes <= omissions
+            }
+            Origin::Called(_) => true,
+        });
         self.has_silent_lookup = is_silent;
         let since = self.unresolved.map_or(now, |(_, since)| since);
         self.unresolved = (count > 0).then_some((count, since));
@@ -151,30 +184,27 @@ impl Seeds {
         }
     }
 
-    /// Records a seed that discovery has named, or one that `is_caller`.
-    pub(super) fn add(&mut self, now: Instant, target: &Target, is_caller: bool) {
+    pub(super) fn add(&mut self, target: &Target, origin: Origin) {
         let address = target.address();
         if self.seeds.len() < SEEDS_MAX || self.seeds.contains_key(&address) {
             let seed = self.seeds.entry(address).or_insert_with(|| Seed {
                 target: target.clone(),
-                listed: now,
-                is_caller,
+                origin,
                 is_closed: false,
                 state: State::Unasked,
             });
-            seed.is_caller &= is_caller;
-            if seed.is_caller == is_caller {
-                seed.listed = now;
+            let is_named = matches!(origin, Origin::Listed(_));
+            self.is_partial |= is_named && matches!(seed.origin, Origin::Listed(2..));
+            if is_named || seed.is_caller() || seed.is_unlisted(self.is_partial) {
+                seed.origin = origin;
             }
             seed.forget_meeting();
         }
     }
 
-    /// Forgets the seeds that discovery does not name again within `time`.
-    pub(super) fn expire_within(&mut self, now: Instant, time: Duration) {
-        for seed in self.seeds.values_mut() {
-            seed.listed = seed.listed.min(now.before(LISTED_FOR - time));
-        }
+    /// Makes the next pass the whole list.
+    pub(super) fn on_replaced(&mut self) {
+        self.is_replaced = true;
     }
 
     pub(super) fn on_port_closed(&mut self, address: SocketAddr) {
@@ -251,12 +281,17 @@ impl Seeds {
 
     /// Drops the seeds that need no answer any more, and returns those to ask again.
     pub(super) fn sweep(&mut self, cx: &mut Context<'_>) -> Vec<Target> {
+        let is_recent = |at| cx.now.since(at) < REMEMBERED_FOR;
         self.seeds.retain(|_, seed| {
-            let is_listed = seed.state.is_open(cx) || cx.now.since(seed.listed) < LISTED_FOR;
+            if matches!(seed.state, State::Refused(at) | State::Untrusted(at) if !is_recent(at)) {
+                seed.state = State::Unasked;
+            }
+            let is_forgotten = matches!(seed.origin, Origin::Called(at) if !is_recent(at));
             let is_useful = seed.state == State::Met || is_joinable(cx, &seed.target);
-            cx.local.is_forming() && is_listed && is_useful
+            cx.local.is_forming() && !is_forgotten && is_useful
         });
-        let silent = self.seeds.values().filter(|it| !it.state.is_answer());
+        let seeds = self.current().map(|(_, seed)| seed);
+        let silent = seeds.filter(|it| !it.state.is_answer());
         let open = silent.filter(|seed| seed.state.is_open(cx));
         let mut open = Vec::from_iter(open);
         if self.has_backlog() {
@@ -268,7 +303,7 @@ impl Seeds {
 
     /// Whether there are more seeds than can be asked at once, and some are still waiting for their turn.
     pub(super) fn has_backlog(&self) -> bool {
-        self.seeds.len() > PROPOSALS_MAX && self.seeds.values().any(|it| it.state == State::Unasked)
+        self.seeds.len() > PROPOSALS_MAX && self.current().any(|(_, it)| it.state == State::Unasked)
     }
 
     pub(super) fn is_silent(&self, address: SocketAddr) -> bool {
@@ -295,16 +330,22 @@ impl State {
     /// Whether the seed may still turn out to have a cluster.
     fn is_open(self, cx: &Context<'_>) -> bool {
         match self {
-            Self::Unasked => true,
+            Self::Unasked | Self::Refused(_) | Self::Untrusted(_) => true,
             Self::Met => false,
-            // Discovery asks again for as long as it lists the seed, and each failure renews `at`.
-            Self::Refused(at) | Self::Untrusted(at) => cx.now.since(at) < LISTED_FOR,
             Self::Silent(since) => cx.now.since(since) < cx.config.suspicion_max,
         }
     }
 }
 
 impl Seed {
+    fn is_caller(&self) -> bool {
+        matches!(self.origin, Origin::Called(_))
+    }
+
+    fn is_unlisted(&self, is_partial: bool) -> bool {
+        matches!(self.origin, Origin::Listed(passes) if passes > OMISSIONS && !is_partial)
+    }
+
     fn forget_meeting(&mut self) {
         if self.state == State::Met {
             self.state = State::Unasked;

@@ -212,6 +212,7 @@ mod tests {
     fn a_large_sync_is_followed_by_the_next_without_backoff() {
         let grant = Grant {
             message: JoinGranted {
+                is_dead_end: false,
                 seq: Default::default(),
                 cluster: ClusterId(1),
                 admission: life().admission,

@@ -45,6 +45,7 @@ fn request(n: u8) -> JoinRequest {
 
 fn granted(seq: SeqNo) -> JoinGranted {
     JoinGranted {
+        is_dead_end: false,
         side: Default::default(),
         seq,
         cluster: ClusterId(9),
@@ -108,6 +109,7 @@ fn only_an_accepted_command_ends_an_automatic_catch_up() {
     let grant = Grant {
         keys: Keys::Kept,
         message: JoinGranted {
+            is_dead_end: false,
             side: Default::default(),
             seq: SeqNo(1),
             cluster: CLUSTER,

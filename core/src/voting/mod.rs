@@ -52,5 +52,6 @@ pub use message::VotePacket;
 pub use paxos::record::VoteRecord;
 pub use reconfiguration::removals::Removal;
 pub(crate) use state::{Outcome, VotingState};
+pub(crate) use status::list;
 pub use status::{NoQuorum, QuorumStatus, UnsafeStop};
 pub use voters::VOTERS_MAX;

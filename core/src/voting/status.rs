@@ -195,6 +195,11 @@ impl NoQuorum {
             Some(Self::Removed) => Self::Removed,
             _ if *bootstrap == Bootstrap::JoinOnly => Self::JoinOnly,
             Some(awaited) if met >= needed => awaited,
+            None if met >= needed
+                && let Some(failed) = failed_majority(roster) =>
+            {
+                Self::VotersUnreachable(failed)
+            }
             _ => Self::Bootstrap {
                 met,
                 needed,
@@ -255,6 +260,16 @@ impl NoQuorum {
     }
 }
 
+/// The failed members that may vote, sorted, if they are at least half of all. A first set includes them.
+fn failed_majority(roster: &Roster) -> Option<Vec<NodeName>> {
+    let failed = roster
+        .members()
+        .filter(|&(id, it)| it.is_failed() && !roster.is_worker(id));
+    let mut names = Vec::from_iter(failed.map(|(_, it)| it.profile.name.clone()));
+    names.sort_unstable();
+    (!names.is_empty() && names.len() >= roster.present() - roster.workers()).then_some(names)
+}
+
 impl UnsafeStop {
     /// The message, up to the risky step that [`crate::remedy`] adds.
     pub(crate) fn observation(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -276,7 +291,8 @@ impl UnsafeStop {
 
 impl std::error::Error for UnsafeStop {}
 
-fn list(items: &[impl ToString]) -> String {
+/// The first few items, and the number of the others.
+pub(crate) fn list(items: &[impl ToString]) -> String {
     let shown: Vec<_> = items
         .iter()
         .take(NAMES_SHOWN_MAX)

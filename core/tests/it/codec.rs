@@ -127,7 +127,11 @@ proptest! {
     }
 
     #[test]
-    fn fields_that_a_later_version_appends_are_ignored(message in any_message(), more in any::<[u8; 5]>()) {
+    fn fields_that_a_later_version_appends_are_ignored(mut message in any_message(), more in any::<[u8; 5]>()) {
+        // It must send this optional field before its own.
+        if let Message::JoinGranted(granted) = &mut message {
+            granted.is_dead_end = true;
+        }
         let known = encode(&packet(vec![message.clone()]));
         let known = known.strip_suffix(&EMPTY_IDENTITY).unwrap();
         let kind = known[HEADER_BYTES];

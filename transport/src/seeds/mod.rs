@@ -7,6 +7,7 @@ mod counting;
 pub(crate) mod dials;
 pub(crate) mod probes;
 mod resolve;
+mod rounds;
 pub(crate) mod running;
 pub(crate) mod table;
 mod target;

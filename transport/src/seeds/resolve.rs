@@ -28,7 +28,8 @@ impl Target {
                     "cannot resolve {host} ({cause}): {}",
                     cause.remedy_or("check the name, or use an IP address")
                 ),
-                is_silent: cause.is_silent,
+                // The system resolver cannot tell an unknown name from a failing name server.
+                is_silent: true,
             }),
         }
     }

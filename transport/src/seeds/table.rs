@@ -13,6 +13,7 @@ use std::time::Duration;
 use convoke_core::{Host, Instant, NodeId, NodeName, Profile, Seed, Target as EngineTarget};
 use tokio::sync::Notify;
 
+use super::rounds::Rounds;
 use super::{Target, TargetError};
 use crate::net::failure::Failure;
 
@@ -38,6 +39,7 @@ struct Rows {
     places: HashMap<SocketAddr, Place>,
     /// A lookup that has not failed since this time is no longer made.
     expired: Option<Instant>,
+    rounds: Rounds,
 }
 
 /// A seed as it is written.
@@ -99,7 +101,7 @@ impl SeedTable {
         drop(rows);
         match (earlier, failure) {
             (None, Some(error)) if !self.is_stopping.load(Relaxed) => {
-                tracing::warn!(%seed, %error, "skipping seed until it resolves");
+                tracing::warn!(%seed, %error, "seed does not resolve; retrying");
             }
             (Some(_), None) => tracing::info!(%seed, "seed resolves again"),
             _ => {}
@@ -122,12 +124,21 @@ impl SeedTable {
         failures
     }
 
-    /// Whether a seed that discovery still lists got no response to its last lookup.
-    pub(crate) fn has_silent_lookup(&self, now: Instant) -> bool {
-        let listed_for = UNLISTED_AFTER.saturating_add(self.two_passes());
-        let rows = self.lock();
-        let mut failures = rows.lookups.values().filter_map(|it| it.failure.as_ref());
-        failures.any(|(at, error)| error.is_silent && now.since(*at) < listed_for)
+    /// Records a successful pass of a strategy. If it ends a [round](Rounds), returns the seeds that this
+    /// round or the one before could not look up, each with whether it may be running.
+    pub(crate) fn on_pass(
+        &self,
+        strategy: usize,
+        is_settled: bool,
+        now: Instant,
+    ) -> Option<Vec<(Target, bool)>> {
+        let mut rows = self.lock();
+        let began = rows.rounds.on_pass(strategy, is_settled, now)?;
+        let recent = |(seed, lookup): (&Target, &Lookup)| {
+            let (_, error) = lookup.failure.as_ref().filter(|(at, _)| *at >= began)?;
+            Some((seed.clone(), error.is_silent))
+        };
+        Some(rows.lookups.iter().filter_map(recent).collect())
     }
 
     /// Records what a static seed stands for. After a failed lookup the previous result remains, so that a
@@ -294,8 +305,10 @@ impl SeedTable {
         self.is_stopping.store(true, Relaxed);
     }
 
-    pub(crate) fn on_strategy(&self, interval: Duration) {
+    /// Adds a strategy, and returns its number.
+    pub(crate) fn on_strategy(&self, interval: Duration) -> usize {
         self.interval_secs.fetch_max(interval.as_secs(), Relaxed);
+        self.lock().rounds.add()
     }
 
     /// Marks the seeds that discovery no longer lists.
@@ -363,22 +376,36 @@ mod tests {
             unresolved.len() + seeds.failures().len()
         };
         let (start, later) = (Instant::ORIGIN, Instant::ORIGIN + UNLISTED_AFTER);
-        let mut error = TargetError::new("unknown".into());
+        let error = TargetError::new("unknown".into());
         seeds.resolved(&host, Some(&error), start);
-        assert!(!seeds.has_silent_lookup(start));
         seeds.propose(&EngineTarget::Address(address(1)), start);
         let silent = Failure::new(address(1), Cause::Unreachable, "did not respond");
         seeds.failed(address(1), silent, |_| false);
         assert_eq!(count(), 2);
         seeds.resolved(&host, None, start);
         assert_eq!(count(), 1);
-        error.is_silent = true;
         seeds.resolved(&host, Some(&error), start);
-        assert!(seeds.has_silent_lookup(start));
-        assert!(!seeds.has_silent_lookup(later), "it is no longer listed");
         seeds.expire(later);
         assert_eq!(count(), 0);
         seeds.propose(&EngineTarget::Address(address(1)), later);
         assert_eq!(count(), 0, "an expired reason does not return");
+    }
+
+    #[test]
+    fn a_failed_lookup_counts_until_each_strategy_has_omitted_it_twice() {
+        let seeds = SeedTable::default();
+        let [quick, slow, settled] =
+            [1, 60, 5].map(|it| seeds.on_strategy(Duration::from_secs(it)));
+        let host = "h.invalid".parse().unwrap();
+        let mut now = Instant::ORIGIN;
+        seeds.resolved(&host, Some(&TargetError::new("unknown".into())), now);
+        let counts = [settled, quick, quick, slow, slow, quick, quick, slow].map(|strategy| {
+            now += Duration::from_secs(1);
+            Some(seeds.on_pass(strategy, strategy == settled, now)?.len())
+        });
+        assert_eq!(
+            counts,
+            [None, None, None, Some(1), None, Some(1), None, Some(0)]
+        );
     }
 }

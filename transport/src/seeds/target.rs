@@ -46,7 +46,7 @@ impl TargetError {
     pub(crate) fn of_peer(error: &ResolveError) -> Self {
         let is_silent = match error {
             ResolveError::Port(cause) => matches!(cause, PortError::Silent(_)),
-            ResolveError::Host { cause, .. } => cause.is_silent,
+            ResolveError::Host { .. } => true,
         };
         let text = error.to_string();
         Self { text, is_silent }

@@ -24,6 +24,11 @@ impl Task {
     pub(super) fn note_holders(&mut self, view: &View) {
         let is_holder = |it: &MemberView| may_hold_keys(&it.profile().version);
         let missing = &mut self.disk.notes.missing;
+        // A node on loopback cannot have shared its keys with the members of other hosts.
+        let is_remote = |it: &MemberView| it.name != view.local && !it.address.ip().is_loopback();
+        if missing.files.iter().any(Trace::is_trial) && view.unordered_members().any(is_remote) {
+            missing.files.retain(|file| !file.is_trial());
+        }
         if !self.machine.has_copy() {
             (missing.holders).retain(|name| view.running_member(name).is_none_or(is_holder));
             let others = view.unordered_members().filter(|it| it.name != view.local);

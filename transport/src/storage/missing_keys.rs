@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use convoke_core::NodeName;
 use convoke_core::remedy::{Source, Step, quoted};
+use convoke_core::{Host, NodeName};
 use serde::{Deserialize, Serialize};
 
 use super::data_dir::is_locked;
@@ -140,6 +140,12 @@ impl Trace {
                 )
             }
         }
+    }
+
+    /// Whether it is the directory of a node on loopback, such as one that ran with the defaults.
+    pub(crate) fn is_trial(&self) -> bool {
+        let is_loopback = |host| matches!(host, Host::Ip(ip) if ip.is_loopback());
+        matches!(&self.kind, Kind::Directory { node, .. } if is_loopback(node.host()))
     }
 
     /// Any error but that counts as presence. Blocks.

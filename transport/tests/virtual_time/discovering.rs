@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
-use convoke::discovery::{BoxFuture, DiscoverError, Seed, Static, Strategy};
+use convoke::discovery::{BoxFuture, DiscoverError, Seed, Static, Strategy, WatchOptions};
 use convoke::testing::{Cluster, Host};
 use convoke::{Bootstrap, Node, NodeName};
 use tokio::time::sleep;
@@ -100,6 +101,30 @@ async fn a_campaign_that_cannot_be_granted_logs_the_reason_once() {
         assert!(lines.next_back().unwrap().contains(reason), "{text}");
         assert!(!lines.any(|it| it.contains(reason)), "{text}");
     }
+}
+
+/// The quick strategy's empty answers say nothing about the seeds of the slow one.
+#[tokio::test(start_paused = true)]
+async fn a_new_node_waits_for_each_strategy_and_for_its_seeds() {
+    let cluster = Cluster::new(2);
+    cluster.set_seeds([1]);
+    cluster[0].configure(|options| options.bootstrap = Bootstrap::Alone);
+    cluster[0].set_discovery_failing(true);
+    cluster[1].power_off().await;
+    let node = cluster[0].start_with(Node::start).await.unwrap();
+    let every = |interval| WatchOptions {
+        interval,
+        ..WatchOptions::default()
+    };
+    node.discover_with(Arc::new(Static::new(Vec::new())), every(secs(1)));
+    node.discover_with(cluster[0].discovery(), every(secs(120)));
+    let quorum = || node.wait_for(|view| view.quorum());
+    for _ in 0..2 {
+        assert!(tokio::time::timeout(secs(400), quorum()).await.is_err());
+        cluster[0].set_discovery_failing(false);
+    }
+    cluster[0].set_seeds(Vec::new());
+    within(secs(305), quorum()).await;
 }
 
 /// Lists host names and knows their addresses, as `k8s` does.

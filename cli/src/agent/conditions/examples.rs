@@ -222,8 +222,15 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
         (status, facts)
     });
     let causes = || Kind::all().map(cause).chain(waiting.clone());
-    let changes: [Change<'_>; 6] = [
+    let changes: [Change<'_>; 8] = [
         &|_, _| {},
+        &|_, facts| facts.unresolved_seeds.push("node3".into()),
+        &|_, facts| {
+            let failing = json!({"reason": "no response", "since": "2027-01-01T00:00:00Z"});
+            let state =
+                json!({"strategy": "dns", "source": "h", "enabled": true, "failing": failing});
+            facts.discovery = parse(state);
+        },
         &|_, facts| facts.mismatched_seeds.push(address),
         &|_, facts| facts.is_autoheal_off = true,
         &|_, facts| facts.quorum_rule = Some(QuorumRule::Static(3)),

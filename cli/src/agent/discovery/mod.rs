@@ -128,12 +128,21 @@ impl Discovery {
             let reason = self.name_check.explain(&failure);
             SeedFailure::new(failure.address.to_string(), reason, Some(&failure.cause))
         });
+        let unresolved =
+            (self.unresolved()).map(|(seed, reason)| SeedFailure::new(seed, reason, None));
+        failed.chain(unresolved).collect()
+    }
+
+    /// The seeds whose lookup fails.
+    pub(crate) fn unresolved_seeds(&self) -> Vec<String> {
+        self.unresolved().map(|(seed, _)| seed).collect()
+    }
+
+    fn unresolved(&self) -> impl Iterator<Item = (String, String)> {
         let names = self.attached.unresolved().into_iter();
-        let unresolved = names
+        names
             .map(|(seed, reason)| (seed.to_string(), reason))
             .chain(self.list.iter().flat_map(|list| list.unresolved()))
-            .map(|(seed, reason)| SeedFailure::new(seed, reason, None));
-        failed.chain(unresolved).collect()
     }
 
     /// Seeds that start on empty disks look like a first start to themselves, while the members that are

@@ -6,8 +6,9 @@ use crate::message::{Contact, Refusal};
 use crate::output::JoinError;
 
 impl Lifecycle {
-    /// Reverses the join, which the arrival of `target` then completes. Fails it if `target` has declined.
-    pub(crate) fn add(&mut self, cx: &mut Context<'_>, target: &Contact) {
+    /// Reverses the join, which the arrival of `target` then completes. Fails it if `target` has declined, or
+    /// `has_keys` to lose.
+    pub(crate) fn add(&mut self, cx: &mut Context<'_>, target: &Contact, has_keys: bool) {
         if cx.roster.is_present(target.id()) {
             return self.end_join(cx, Ok(()));
         }
@@ -16,7 +17,7 @@ impl Lifecycle {
         };
         if self.crossings.on_staying(cx, target) {
             joining.on_crossed(cx, target.id());
-        } else if joining.is_declined() {
+        } else if has_keys || joining.is_declined() {
             let refused = JoinError::Refused {
                 by: target.name.clone(),
                 refusal: Refusal::SmallerCluster,

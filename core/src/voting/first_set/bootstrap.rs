@@ -100,12 +100,12 @@ impl Bootstrap {
         self.weight(node) >= self.needed()
     }
 
-    /// Whether no cluster may form while a listed node may be running unheard. A founder, and a node that
-    /// may run alone, wait only for a time.
-    pub(crate) fn awaits_silent_seeds(&self, config: &Config) -> bool {
+    /// Whether the node forms a cluster only once discovery has succeeded, and each seed has answered or
+    /// has a closed port. A founder, and a node that is told to run alone, wait only for a time.
+    pub(crate) fn needs_evidence(&self, config: &Config) -> bool {
         matches!(
             self,
-            Self::Seeds(_) | Self::SeedsAndHosts(..) | Self::Expect(2..)
+            Self::Alone | Self::Seeds(_) | Self::SeedsAndHosts(..) | Self::Expect(2..)
         ) && !config.has_founder
             && config.quorum != QuorumRule::None
     }

@@ -112,6 +112,7 @@ fn joining() -> impl Strategy<Value = Message> {
     )
         .prop_map(
             |(seq, cluster, admission, floor, size, quorum, members)| JoinGranted {
+                is_dead_end: !quorum,
                 seq,
                 cluster,
                 admission: Admission(admission),

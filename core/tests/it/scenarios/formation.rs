@@ -5,7 +5,7 @@ use std::iter::repeat;
 use convoke_core::config::QuorumRule;
 use convoke_core::sim::chaos::quorum::{Haste, formation};
 use convoke_core::voting::{Bootstrap, NoQuorum};
-use convoke_core::{ClusterId, Config, Hazard, SeedFault, Target, Uncertainty};
+use convoke_core::{ClusterId, Config, DiscoveryStep, Hazard, SeedFault, Target, Uncertainty};
 
 use super::voting::{discover, start_discovering, with_quorum};
 use super::{World, group, ms, s, seeded, settled};
@@ -47,8 +47,13 @@ fn add_closed(world: &mut World) {
 fn list(world: &mut World, nodes: &[usize], seeds: &[usize]) {
     for &node in nodes {
         seeds.iter().for_each(|&seed| discover(world, node, seed));
-        world.tell(node, |engine, now| engine.set_discovery_wait(now, s(0)));
+        end_pass(world, node);
     }
+}
+
+pub(super) fn end_pass(world: &mut World, node: usize) {
+    let step = DiscoveryStep::Answered(0);
+    world.tell(node, |engine, now| engine.handle_discovery(now, step));
 }
 
 /// Runs `passes` discovery passes at the default interval.
@@ -167,11 +172,11 @@ fn a_first_start_waits_only_for_a_seed_that_is_missing() {
 
 #[test]
 fn missing_seeds_that_may_be_a_cluster_are_awaited_for_longer() {
-    for bootstrap in [Bootstrap::Alone, Bootstrap::Expect(3)] {
+    for bootstrap in [Bootstrap::Expect(1), Bootstrap::Expect(3)] {
         let mut world = seeded::new(1);
         let nodes = start_new(&mut world, 5, &bootstrap);
         (0..2).for_each(|_| match bootstrap {
-            Bootstrap::Alone => _ = world.add_down(),
+            Bootstrap::Expect(1) => _ = world.add_down(),
             _ => add_closed(&mut world),
         });
         list(&mut world, &nodes, &group(0, 7));
@@ -315,7 +320,7 @@ fn a_seed_with_the_local_name_keeps_a_cluster_from_forming_while_it_runs() {
     assert_eq!(uncertainty(&world, nodes[0]), Some(Uncertainty::NotReached));
     let hazard = Hazard::NameInUse(world.nodes[other].address);
     assert_eq!(hazards(&world, nodes[0]), [hazard]);
-    world.run_for(s(60));
+    keep_listing(&mut world, &nodes, &nodes, 2);
     assert_eq!(with_quorum(&world), nodes);
 }
 

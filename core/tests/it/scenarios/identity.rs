@@ -5,7 +5,7 @@ use convoke_core::release::Words;
 use convoke_core::voting::{Bootstrap, NoQuorum};
 use convoke_core::{ClusterId, Config, Departure, DiscoveryStep, Hazard, Identity, Signal, State};
 
-use super::formation::{keep_listing, start_new};
+use super::formation::{end_pass, keep_listing, start_new};
 use super::voting::{discover, start_discovering, with_quorum};
 use super::{World, group, ms, s, seeded};
 
@@ -76,7 +76,7 @@ impl Fleet {
             for &seed in &self.seeds[node] {
                 discover(&mut self.world, node, seed);
             }
-            (self.world).tell(node, |engine, now| engine.set_discovery_wait(now, s(0)));
+            end_pass(&mut self.world, node);
         }
     }
 
@@ -203,6 +203,20 @@ fn a_cluster_binds_at_its_first_key_or_after_a_minute() {
         let stays = |&node: &usize| (fleet.identity(node) != first) == is_bound;
         assert!(younger.iter().all(stays), "{has_key} {passes}");
     }
+}
+
+#[test]
+fn a_wrong_seed_draws_neither_a_singleton_with_keys_nor_nodes_that_were_joined_by_hand() {
+    let mut fleet = two_clusters(1);
+    let single = fleet.singletons(1);
+    fleet.store_key(single[0]);
+    let pair = [fleet.world.add(), fleet.world.add()];
+    fleet.world.join(pair[1], pair[0]).unwrap();
+    fleet.list(&[0], &[single[0], pair[0], pair[1]]);
+    fleet.run(6);
+    fleet.expect_cluster(&single, "the singleton");
+    fleet.expect_cluster(&pair, "the pair");
+    assert!(matches!(fleet.hazards(0), [Hazard::ForeignSeed(_)]));
 }
 
 #[test]

@@ -309,11 +309,15 @@ fn new_nodes_wait_for_a_majority_of_their_seeds_or_of_the_expected_size() {
 }
 
 #[test]
-fn lone_nodes_that_discover_a_minority_do_not_give_it_quorum() {
+fn new_nodes_that_discover_a_minority_do_not_give_it_quorum() {
     let mut world = seeded::new(6);
     for _ in 0..9 {
         let node = world.add_down();
-        start_discovering(&mut world, node, Bootstrap::Alone);
+        let bootstrap = match node {
+            0..4 => Bootstrap::JoinOnly,
+            _ => Bootstrap::Alone,
+        };
+        start_discovering(&mut world, node, bootstrap);
         world.run_for(s(1));
     }
     (4..8).for_each(|node| discover(&mut world, node, 8));

@@ -20,8 +20,6 @@ const ADDRESSES_MAX: usize = 16;
 pub struct LookupError {
     text: String,
     pub(crate) shortage: Option<Shortage>,
-    /// The lookup timed out or could not be made, so the name may well exist.
-    pub(crate) is_silent: bool,
 }
 
 impl LookupError {
@@ -33,11 +31,9 @@ impl LookupError {
 
 impl From<io::Error> for LookupError {
     fn from(error: io::Error) -> Self {
-        let shortage = Shortage::of(&error);
         Self {
             text: error.to_string(),
-            shortage,
-            is_silent: shortage.is_some() || error.kind() == io::ErrorKind::TimedOut,
+            shortage: Shortage::of(&error),
         }
     }
 }

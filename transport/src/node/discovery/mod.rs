@@ -30,6 +30,7 @@ use crate::links::shared::input::Input;
 use crate::net::peer::{Peer, ResolveError};
 use crate::options::Options;
 use crate::seeds::probes::can_probe;
+use crate::seeds::running::Running;
 use crate::seeds::table::SeedTable;
 use crate::seeds::{Target, TargetError};
 use crate::services::lock;
@@ -74,6 +75,9 @@ impl Node {
     /// `bootstrap` is met, and has no quorum until then. Pass [`Bootstrap::Expect`] with the number of
     /// nodes that you start initially, or [`Bootstrap::JoinOnly`] on a node that is added later. This
     /// call sets [`Options::bootstrap`] and [`Options::discovery`], and does not wait for other nodes.
+    ///
+    /// No cluster forms while the strategy has never succeeded, or a seed is silent or does not resolve,
+    /// because a cluster may be running there. Under `Bootstrap::Expect(1)` that wait ends by itself.
     ///
     /// `strategy` is given the new node, because some strategies need its
     /// [identity](Node::discovery_identity). The strategy runs until the node stops. After the node leaves
@@ -131,7 +135,7 @@ impl Node {
         options.enabled = self.discovery_enabled();
         let (address, interval) = (self.discovery_identity().address, options.interval);
         strategy.set_local_address(address);
-        started.seeds.on_strategy(interval);
+        let number = started.seeds.on_strategy(interval);
         if (turn_on || options.enabled) && lock(&self.0.watches).is_empty() {
             self.warn_if_founded();
         }
@@ -162,7 +166,9 @@ impl Node {
             .tasks
             .spawn(discovery.clone().follow(address, turn_on));
         let (shared, published) = (started.shared.clone(), started.published.clone());
-        let progress = discovery.clone().report(shared, published, interval);
+        let progress = discovery
+            .clone()
+            .report(shared, published, number, interval);
         started.shared.tasks.spawn(progress);
         discovery
     }
@@ -324,31 +330,44 @@ impl Discovery {
         }
     }
 
-    /// Tells the engine how far the strategy has come, until the node has reached its cluster.
-    async fn report(self, shared: Arc<Shared>, published: Arc<Published>, interval: Duration) {
+    /// Tells the engine of the strategy's successful passes. `number` is from [`SeedTable::on_strategy`].
+    async fn report(
+        self,
+        shared: Arc<Shared>,
+        published: Arc<Published>,
+        number: usize,
+        interval: Duration,
+    ) {
         let report = |step| shared.submit(Input::Command(Command::Discovery(step)));
-        let is_listed = |_: &Target, is_unlisted: bool| (!is_unlisted).then_some(());
         let has_reached = || published.view.load().uncertainty != Some(Uncertainty::NotReached);
         report(DiscoveryStep::Asking(interval)).await;
-        self.watch.proposed(1).await;
-        for lookups in 0.. {
-            let unresolved = self.seeds.unresolved(is_listed).len();
-            let is_last = unresolved == 0 || has_reached();
-            // The last report holds for good, so it must not keep a later formation waiting.
-            let step = if self.seeds.has_silent_lookup(shared.now()) && !is_last {
-                DiscoveryStep::Incomplete(unresolved)
-            } else {
-                DiscoveryStep::Answered(unresolved)
+        let mut passes = 0;
+        let mut lookups = 0;
+        loop {
+            self.watch.proposed(passes + 1).await;
+            passes = self.watch.counters().proposed;
+            let is_settled = self.strategy.is_settled();
+            let Some(failed) = self.seeds.on_pass(number, is_settled, shared.now()) else {
+                continue;
             };
+            let step = self.step(failed, &published.view.load());
             report(step).await;
-            if is_last {
-                return;
-            }
-            sleep(LOOKUP_INTERVAL).await;
-            if lookups < LOOKUPS_MAX && !has_reached() {
+            if step != DiscoveryStep::Answered(0) && lookups < LOOKUPS_MAX && !has_reached() {
+                lookups += 1;
+                sleep(LOOKUP_INTERVAL).await;
                 // The watch loop logs a failure.
                 let _ = self.watch.run_once().await;
             }
+        }
+    }
+
+    /// The result of a pass in which these lookups failed. A member has answered, whatever its lookup says.
+    fn step(&self, mut failed: Vec<(Target, bool)>, view: &View) -> DiscoveryStep {
+        let running = Running::new(view, &self.seeds);
+        failed.retain(|(seed, _)| running.member(seed).is_none());
+        match failed.iter().any(|&(_, may_run)| may_run) {
+            true => DiscoveryStep::Incomplete(failed.len()),
+            false => DiscoveryStep::Answered(failed.len()),
         }
     }
 

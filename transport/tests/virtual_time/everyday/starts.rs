@@ -41,7 +41,7 @@ impl PortMap for StartedNames {
     fn look_up<'a>(&'a self, name: &'a NodeName, host: IpAddr) -> PortFuture<'a, u16> {
         match self.0.lock().unwrap().contains(name) {
             true => PortRule.look_up(name, host),
-            false => Box::pin(async { Err(PortError::Service("no such name".into())) }),
+            false => Box::pin(async { Err(PortError::Silent("no such name".into())) }),
         }
     }
 
@@ -117,10 +117,14 @@ async fn a_first_start_with_names_that_resolve_in_turn() {
 async fn a_first_start_without_one_seed() {
     for (operation, resolves) in [
         ("First start, one seed is down", true),
-        ("First start, one seed does not resolve", false),
+        (
+            "First start with a founder, one seed does not resolve",
+            false,
+        ),
     ] {
         let mut sheet = Sheet::new(operation);
-        for case @ (size, setup) in cases(&[3, 13]) {
+        let forms = |(_, setup): &(usize, Setup)| resolves || !setup.awaits_silent_seeds();
+        for case @ (size, setup) in cases(&[3, 13]).filter(forms) {
             let cluster = setup.hosts(size);
             // Otherwise the host runs, and its port is closed.
             if !resolves || !setup.awaits_silent_seeds() {
@@ -133,6 +137,19 @@ async fn a_first_start_without_one_seed() {
             start_without(&cluster, &[2]).await;
             sheet.serving(&cluster, secs(4), secs(4)).await;
         }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_first_start_waits_for_a_name_that_does_not_resolve() {
+    for setup in Setup::ALL.into_iter().filter(|it| it.awaits_silent_seeds()) {
+        let cluster = setup.hosts(3);
+        resolve_only_started_names(&cluster);
+        start_without(&cluster, &[2]).await;
+        sleep(secs(90)).await;
+        assert!(!cluster.nodes().iter().any(is_ready), "{setup:?}");
+        cluster.start().await.unwrap();
+        cluster.converged(secs(8)).await.unwrap();
     }
 }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
 use crate::config::{QuorumRule, SplitBrain};
-use crate::engine::SeedFault;
+use crate::engine::{DiscoveryStep, SeedFault};
 use crate::hazard::Hazard;
 use crate::member::Instance;
 use crate::message::ClusterId;
@@ -138,7 +138,7 @@ impl Run {
         let world = &mut self.trial.world;
         for &host in &listed[nodes.len()..] {
             world.addresses.insert(world.nodes[host].address, host);
-            world.nodes[host].refuses = bootstrap.awaits_silent_seeds(&world.config);
+            world.nodes[host].refuses = bootstrap.needs_evidence(&world.config);
         }
         let founder = self.trial.rng.bool().then_some(nodes[0]);
         for &node in &nodes {
@@ -311,7 +311,7 @@ impl Run {
             let longest = [1, 1, 100, 2_000][rng.usize(..4)];
             *pass = world.now + Duration::from_millis(rng.u64(..longest));
             world.tell(node, |engine, now| {
-                engine.set_discovery_wait(now, Duration::from_secs(30));
+                engine.handle_discovery(now, DiscoveryStep::Asking(Duration::from_secs(5)));
             });
         }
     }
@@ -330,7 +330,7 @@ impl Run {
                         engine.handle_seed_fault(now, seed, SeedFault::NoPeer);
                     }
                 }
-                engine.set_discovery_wait(now, Duration::ZERO);
+                engine.handle_discovery(now, DiscoveryStep::Answered(0));
             });
         }
     }

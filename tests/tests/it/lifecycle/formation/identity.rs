@@ -91,6 +91,23 @@ fn a_renamed_host_names_its_old_data_and_a_way_to_recover_the_keys() {
 }
 
 #[test]
+fn a_key_from_a_trial_on_loopback_does_not_hold_back_a_member_of_a_real_cluster() {
+    let network = Network::new(2);
+    let name = Network::name(1);
+    let (local, _) = name.split_once('@').unwrap();
+    let mut trial = network
+        .launch_named(1, &format!("{local}@127.0.0.1"))
+        .start();
+    trial.convoke(&["kv", "put", "k", "v"]).expect_code(0);
+    trial.terminate();
+    let nodes = Node::start_all((1..=2).map(|n| super::launch(&network, n, 2)));
+    nodes[0]
+        .convoke(&["health", "--wait", "30s"])
+        .expect_code(0);
+    nodes[0].wait_for_status_line(&["holds the data of", &trial.name]);
+}
+
+#[test]
 #[ignore = "long: twin is twins::formation::a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys"]
 fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
     for by_discovery in [false, true] {

@@ -1,4 +1,4 @@
-//! New nodes wait for a seed whose lookup gets no response, as they do for a silent seed.
+//! New nodes wait for a seed whose lookup fails, as they do for a silent seed.
 
 use convoke_tests::{Cut, Launch, Network, Node};
 
@@ -21,11 +21,11 @@ fn start_cut_off(
     let new = Node::start_all((4..=5).map(launch));
     Node::wait_until_one(&new.iter().collect::<Vec<_>>());
     for node in &new {
-        node.wait_for_log(&["skipping seed until it resolves"]);
+        node.wait_for_log(&["seed does not resolve"]);
     }
     // Longer than `suspicion_max`, the longest wait for seeds that are absent.
     (0..3).for_each(|_| expect_unreached(&new));
-    new[0].wait_for_status_line(&["waiting for discovery"]);
+    new[0].wait_for_status_line(&["waiting for these seeds, whose lookup fails", &seed(1)]);
     new
 }
 
@@ -58,6 +58,32 @@ fn a_seed_whose_name_server_is_silent_is_awaited() {
     start_cut_off(&Network::new(5), seed, |launch| launch.resolver(&server));
 }
 
+/// The name server's port is closed, so each lookup fails at once.
+#[test]
+fn a_seed_whose_lookup_fails_is_awaited() {
+    let server = format!("nameserver {}", Network::address(4));
+    let seed = |n| format!("old{n}.test");
+    start_cut_off(&Network::new(5), seed, |launch| launch.resolver(&server));
+}
+
+#[test]
+fn a_node_whose_source_fails_names_it_and_starts_once_it_answers() {
+    let network = Network::new(1);
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("seeds");
+    let launch = network.launch(1).env("CONVOKE_CLUSTER_DISCOVERY", "exec");
+    let command = format!("cat {}", file.display());
+    let node = launch.env("CONVOKE_CLUSTER_EXEC_COMMAND", command).start();
+    node.wait_for_status_line(&["waiting for discovery, which fails", "the output of cat"]);
+    let health = node.convoke(&["health"]);
+    let advice = "`convoke cluster discovery run`";
+    assert!(format!("{health:?}").contains(advice), "{health:?}");
+    std::fs::write(&file, "").unwrap();
+    node.convoke(&["cluster", "discovery", "run"])
+        .expect_code(0);
+    node.convoke(&["health", "--wait", "30s"]).expect_code(0);
+}
+
 #[test]
 fn the_wait_ends_when_a_reload_removes_the_seed() {
     let network = Network::new(3);
@@ -73,8 +99,8 @@ fn the_wait_ends_when_a_reload_removes_the_seed() {
     let launch = |n| short_timers(network.launch(n)).args(&["--config", file.to_str().unwrap()]);
     let nodes = Node::start_all((1..=2).map(launch));
     for node in &nodes {
-        node.wait_for_log(&["skipping seed until it resolves", &name_with_port(3)]);
-        node.wait_for_status_line(&["gets no response", "remove them from the seeds"]);
+        node.wait_for_log(&["seed does not resolve", &name_with_port(3)]);
+        node.wait_for_status_line(&["correct their names", "remove them from the seeds"]);
     }
     list(2);
     nodes.iter().for_each(Node::reload);
