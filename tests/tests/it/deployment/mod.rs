@@ -352,6 +352,10 @@ fn systemd_accepts_the_unit() {
     let lead = folder.path().join("lead-convoke.service");
     std::fs::write(&lead, unit_of_lead()).expect("a fresh folder is writable");
     assert_eq!(complaints(verify(&lead).expect_code(0)), [""; 0]);
+    let watch = folder.path().join("watch-convoke.service");
+    std::fs::write(&watch, crate::services::applications::block("ini"))
+        .expect("a fresh folder is writable");
+    assert_eq!(complaints(verify(&watch).expect_code(0)), [""; 0]);
     std::fs::write(&lead, crate::services::held_tags::users::unit_of_run())
         .expect("a fresh folder is writable");
     assert_eq!(complaints(verify(&lead).expect_code(0)), [""; 0]);

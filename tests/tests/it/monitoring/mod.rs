@@ -8,7 +8,7 @@ mod dashboard;
 mod diagnose;
 mod measure;
 mod not_serving;
-mod prometheus;
+pub(crate) mod prometheus;
 mod remedies;
 mod roles;
 pub(crate) mod top;
@@ -238,7 +238,7 @@ fn list(value: &Value) -> &[Value] {
         .expect("a non-empty list")
 }
 
-fn supplied(name: &str) -> String {
+pub(crate) fn supplied(name: &str) -> String {
     read(&format!("../cli/deploy/monitoring/{name}"))
 }
 

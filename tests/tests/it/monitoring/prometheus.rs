@@ -11,7 +11,7 @@ use super::supplied;
 
 const ADDRESS: &str = "127.0.0.1:9090";
 
-pub(super) struct Prometheus {
+pub(crate) struct Prometheus {
     host: Host,
     child: Child,
     log: PathBuf,
@@ -20,7 +20,7 @@ pub(super) struct Prometheus {
 impl Prometheus {
     /// Starts Prometheus in `directory`, which must hold the token file. Only the addresses and
     /// intervals of `config` are changed.
-    pub(super) fn start(host: &Host, directory: &Path, config: &str) -> Self {
+    pub(crate) fn start(host: &Host, directory: &Path, config: &str) -> Self {
         let config = config
             .replace("10.0.0.1", &Network::address(1).to_string())
             .replace("10.0.0.2", &Network::address(2).to_string())
@@ -53,7 +53,7 @@ impl Prometheus {
     }
 
     /// Waits until the query returns at least one series.
-    pub(super) fn wait_for(&self, query: &str) {
+    pub(crate) fn wait_for(&self, query: &str) {
         let (url, form) = (
             format!("http://{ADDRESS}/api/v1/query"),
             format!("query={query}"),

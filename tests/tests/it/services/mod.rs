@@ -1,6 +1,6 @@
 //! What applications build on, through real processes: tags, keys, messages, elections, DNS and HTTP.
 
-mod applications;
+pub(crate) mod applications;
 pub(crate) mod dns_interface;
 pub(crate) mod elections;
 mod handlers;

@@ -3,10 +3,14 @@
 use std::fs;
 
 use convoke_tests::{Fleet, Node, eventually};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::compatibility::shape;
 use super::rolling::released_binary;
+use crate::services::applications::wait_for_states;
+use crate::services::elections::Process;
+use crate::services::held_tags::{SERVICE, run, signal};
 
 const CHECK: &str = "
     [node.checks.db]
@@ -41,6 +45,30 @@ fn each_version_shows_why_the_other_is_not_serving() {
         let report = json!({"maintenance": {"reason": "new disk"}});
         wait_for_account(observer, member, "maintenance", &report);
     }
+}
+
+#[test]
+fn the_previous_release_is_not_disturbed_by_failing_instances_and_serves_a_watch() {
+    let released = released_binary();
+    let fleet = Fleet::new();
+    let launches = (1..).zip([Some(&*released), None]);
+    let nodes = Node::start_all(launches.map(|(n, binary)| fleet.launch(n).binary(binary)));
+    Node::form_cluster(&nodes);
+    let servers = [0, 1].map(|n| run(&nodes[n], &format!("--tag web_port=8{n}"), SERVICE));
+    wait_for_states(&nodes[1], "web", "80 passing, 81 passing");
+    let mut watch = fleet.command(&["--node", &nodes[0].name, "watch", "service", "web"]);
+    let watch = Process::start(watch.args(["--", "sh", "-c", "echo instances $(grep -c address)"]));
+    watch.wait_for("instances 2");
+    signal(servers[1].number("pid", 0), Signal::KILL);
+    wait_for_states(&nodes[1], "web", "80 passing, 81 crashed");
+    eventually("the watch has the other instance", || {
+        let output = watch.output();
+        output
+            .ends_with("instances 1\n")
+            .then_some(())
+            .ok_or(output)
+    });
+    Node::wait_until_one(&[&nodes[0], &nodes[1]]);
 }
 
 /// Waits until `why` shows this word and this report of the member.

@@ -201,7 +201,7 @@ impl Cluster {
         self.site.perform(&[restart], &[], &[]);
         self.check("a restart");
         for machine in self.site.member_hosts() {
-            let query = "dig @127.0.0.1 -p 8600 +noall +answer web.role.tag.convoke";
+            let query = "dig @127.0.0.1 -p 8600 +noall +answer 8080.web_port.tag.convoke";
             assert_eq!(machine.expect(query).split_whitespace().nth(1), Some("3"));
         }
     }

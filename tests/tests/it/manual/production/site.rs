@@ -188,7 +188,10 @@ impl Site {
                 }
                 if block.hosts().ends_with("in turn") {
                     let tags = self.host(n).expect("convoke tags list");
-                    assert!(tags.contains("role=web"), "host{n} is not back: {block:?}");
+                    assert!(
+                        tags.contains("web_port=8080"),
+                        "host{n} is not back: {block:?}"
+                    );
                 }
             }
         }

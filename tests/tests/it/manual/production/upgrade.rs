@@ -140,7 +140,7 @@ fn the_archives_upgrade_keeps_the_secret_and_the_keys() {
     let site = released_site();
     let host = site.host(1);
     let procedure = site.procedures.blocks("Upgrade the package").remove(0);
-    host.expect("convoke tags set role=web");
+    host.expect("convoke tags set web_port=8080");
     // The only node is never safe to stop.
     let steps = procedure.script.lines();
     let steps: Vec<_> = steps.filter(|it| !it.contains("--safe-to-stop")).collect();

@@ -136,7 +136,7 @@ fn wait_until_listed(site: &Site) {
     let members = BTreeSet::from_iter(site.members.iter().map(|&n| address(n)));
     for machine in site.member_hosts() {
         eventually("DNS lists the service on every member", || {
-            let run = machine.shell("dig @127.0.0.1 -p 8600 +short web.role.tag.convoke");
+            let run = machine.shell("dig @127.0.0.1 -p 8600 +short 8080.web_port.tag.convoke");
             let listed = BTreeSet::from_iter(run.stdout.lines().map(str::to_owned));
             (listed == members).then_some(()).ok_or(run.stdout)
         });

@@ -1,12 +1,14 @@
 //! The manual's crontab line.
 
+use std::os::unix::fs::symlink;
 use std::process::Command;
+use std::time::Duration;
 
-use convoke_tests::{Fleet, Node, eventually, run};
+use convoke_tests::{Fleet, Node, artifact, eventually, run, throughout};
 use rustix::process::Signal;
 
-use super::words_after;
-use crate::services::elections::{Process, wait_until_gone};
+use super::{block, words_after};
+use crate::services::elections::{Process, is_running, wait_until_gone};
 use crate::services::output;
 
 /// The line with a shell script as its job.
@@ -58,4 +60,44 @@ fn the_job_runs_once_for_hosts_that_start_apart_and_fails_where_none_can_run_it(
         failed.expect_code(4).expect_complaint(&["quorum"]).stdout,
         ""
     );
+}
+
+#[test]
+fn the_lines_find_the_program_of_the_archive_and_of_the_package() {
+    let root = tempfile::tempdir().unwrap();
+    let (path, _) = block("text").split_once('\n').unwrap();
+    let path = path.replace("/usr/", &format!("{}/usr/", root.path().display()));
+    for folder in ["usr/local/bin", "usr/bin"] {
+        let program = root.path().join(folder).join("convoke");
+        std::fs::create_dir_all(program.parent().unwrap()).unwrap();
+        symlink(artifact("convoke"), &program).unwrap();
+        let found =
+            run(Command::new("/bin/sh").args(["-c", &format!("{path}; command -v convoke")]));
+        assert_eq!(
+            found.expect_code(0).stdout.trim(),
+            program.to_str().unwrap()
+        );
+        std::fs::remove_file(program).unwrap();
+    }
+}
+
+#[test]
+fn the_job_outlasts_a_short_silence_and_is_not_started_again_after_a_lost_lease() {
+    let fleet = Fleet::new();
+    let nodes = Node::start_all((1..=3).map(|n| fleet.launch(n).tolerating_silence()));
+    Node::form_cluster(&nodes);
+    Node::wait_until_voters(&nodes);
+    let mut job = Process::start(&mut nightly(&nodes[0], "echo pid $$; exec sleep 600"));
+    let pid = job.number("pid", 0);
+    nodes[1..].iter().for_each(Node::freeze);
+    // This is longer than the lease without `--min-term`.
+    throughout("the job runs", Duration::from_secs(5), || {
+        is_running(pid).then_some(()).ok_or_else(|| job.output())
+    });
+    nodes[1..].iter().for_each(Node::thaw);
+
+    output(&nodes[1], &["leader", "backup", "--step-down"]);
+    assert_eq!(job.exit_code(), Some(1), "{}", job.output());
+    job.wait_for("it is not run again");
+    assert_eq!(job.output().matches("pid ").count(), 1);
 }

@@ -1,8 +1,10 @@
 //! Services, watches, and the recipes of the manual's page for applications.
 
 mod cron;
+mod failing;
 mod instances;
 mod nginx;
+mod restarts;
 mod streams;
 mod watch;
 
@@ -17,6 +19,26 @@ const PAGE: &str = include_str!("../../../../../cli/docs/applications.md");
 fn words_after(start: &str) -> Vec<&'static str> {
     let line = PAGE.lines().find_map(|line| line.strip_prefix(start));
     line.expect(start).split(' ').collect()
+}
+
+/// The page's first block in this language.
+pub(crate) fn block(language: &str) -> &'static str {
+    let (_, rest) = PAGE
+        .split_once(&format!("```{language}\n"))
+        .expect(language);
+    rest.split_once("```").expect("the block ends").0
+}
+
+/// Waits until `services --all` shows these instances of a service, as in `80 passing, 81 crashed`.
+#[track_caller]
+pub(crate) fn wait_for_states(node: &Node, service: &str, expected: &str) {
+    eventually(&format!("{service} has {expected:?}"), || {
+        let run = node.convoke(&["services", service, "--all", "--json"]);
+        let listed: Vec<Value> = serde_json::from_str(&run.stdout).or(Err(run.stderr))?;
+        let describe = |it: &Value| format!("{} {}", it["port"], it["state"]).replace('"', "");
+        let found = listed.iter().map(describe).collect::<Vec<_>>().join(", ");
+        (found == expected).then_some(()).ok_or(found)
+    });
 }
 
 /// `convoke watch` with a command that prints each state on one line.

@@ -4,10 +4,10 @@ use std::fs;
 use std::time::Duration;
 
 use convoke_tests::{Fleet, throughout};
-use rustix::process::Signal;
+use rustix::process::{Signal, kill_process};
 
 use super::Watch;
-use crate::services::elections::is_running;
+use crate::services::elections::{Process, is_running, pid, wait_until_gone};
 use crate::services::{json, output, wait_for_output};
 
 #[test]
@@ -38,6 +38,7 @@ fn a_command_runs_at_the_start_and_for_each_change_across_restarts_of_the_agent(
 
     // None of this changes a state.
     output(&nodes[2], &["tags", "set", "http_port=83", "role=db"]);
+    output(&nodes[2], &["kv", "put", "flags/b", "on"]);
     output(&nodes[2], &["kv", "put", "other", "1"]);
     nodes[0].terminate();
     nodes[0].restart();
@@ -111,4 +112,66 @@ fn sigterm_ends_a_watch_with_its_run_and_a_missing_program_is_an_error() {
     missing
         .expect_code(1)
         .expect_complaint(&["cannot run /no/such/program"]);
+}
+
+#[test]
+fn a_timeout_ends_a_run_with_its_children_and_spares_those_of_a_finished_run() {
+    let node = Fleet::new().start(1);
+    let script = r#"if grep -q hang; then (trap '' TERM; exec sleep 600) & echo child $!; wait
+        else sleep 600 & echo daemon $!; fi"#;
+    let line = ["watch", "kv", "--timeout", "2s", "--", "sh", "-c", script];
+    let mut watch = Process::start(&mut node.command(&line));
+    let daemon = watch.number("daemon", 0);
+    output(&node, &["kv", "put", "key", "hang"]);
+    watch.wait_for("sh failed, and runs again within 1s: it was ended after --timeout 2s");
+    assert!(!is_running(watch.number("child", 0)));
+    let child = watch.number("child", 1);
+    watch.signal(Signal::TERM);
+    assert_eq!(watch.exit_code(), Some(0));
+    wait_until_gone(child);
+    assert!(is_running(daemon));
+    kill_process(pid(daemon), Signal::KILL).unwrap();
+
+    let zero = node.convoke(&["watch", "kv", "--timeout", "0", "--", "true"]);
+    zero.expect_code(2)
+        .expect_complaint(&["leave the flag out"]);
+}
+
+#[test]
+#[ignore = "long: waits 30 s for the report"]
+fn a_run_that_hangs_is_reported_and_keeps_running() {
+    let node = Fleet::new().start(1);
+    let mut watch = Watch::start(&node, "kv", "key", "echo pid $$; exec sleep 600").process;
+    watch.wait_for("sh still runs after 30s");
+    assert!(is_running(watch.number("pid", 0)));
+    watch.signal(Signal::TERM);
+    assert_eq!(watch.exit_code(), Some(0));
+}
+
+#[test]
+fn a_token_file_that_is_missing_or_empty_is_awaited() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let url = node.http_address().to_string();
+    let files = ["missing", "empty"].map(|name| fleet.folder().join(name));
+    fs::write(&files[1], "").unwrap();
+    for file in &files {
+        let flags = [
+            "--token-file",
+            file.to_str().unwrap(),
+            "watch",
+            "kv",
+            "--",
+            "echo",
+            "ran",
+        ];
+        fleet
+            .convoke(&flags)
+            .expect_code(2)
+            .expect_complaint(&["needs --url"]);
+        let watch = Process::start(fleet.command(&["--url", &url]).args(flags));
+        watch.wait_for("waiting for a new state: --token-file");
+        fs::write(file, node.http_read_token()).unwrap();
+        watch.wait_for("ran\n");
+    }
 }

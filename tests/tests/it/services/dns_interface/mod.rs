@@ -106,7 +106,8 @@ fn reply(proxy: &str) -> Option<u8> {
 fn dig_and_haproxy_follow_a_join_a_drain_and_a_crash() {
     let fleet = Fleet::new();
     let mut node = server(&fleet).start();
-    let recipe = recipe("haproxy");
+    // This test also takes a server out by a tag.
+    let recipe = recipe("haproxy").replace("_web._tcp", "_http._tcp.web.role.tag");
     // One proxy uses the manual's recipe, which queries over TCP, and the other queries over UDP.
     let proxies = [("tcp@", 8001), ("", 8002)].map(|(protocol, port)| {
         let (ip, listen) = (fleet.address(1), format!("{}:{port}", fleet.address(1)));

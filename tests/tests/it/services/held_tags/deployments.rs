@@ -59,7 +59,7 @@ fn a_blue_green_deployment_of_the_only_instance_loses_no_request() {
 fn a_blue_green_deployment_replaces_an_instance_that_is_failing() {
     let fleet = site();
     let node = server(&fleet).start();
-    let flags = "--tag role=web --tag http_port=8080 --check-command false --check-interval 50ms";
+    let flags = "--tag web_port=8080 --check-command false --check-interval 50ms";
     let mut blue = super::run(&node, &format!("{flags} --stop-delay 0s"), super::SERVICE);
     super::wait_for_check(&node, "sh-command", "failing", "");
     let [block] = blocks(CHECKS, "Several instances on one node");

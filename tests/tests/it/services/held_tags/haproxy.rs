@@ -59,7 +59,7 @@ fn no_request_is_lost_in_a_rolling_stop_and_traffic_leaves_a_killed_or_hung_serv
     let start = |n: u8| {
         let ip = fleet.address(n).to_string();
         let flags = format!(
-            "run --tag role=web --tag http_port=8080 --check-http http://{ip}:8080/ --check-interval 500ms"
+            "run --tag web_port=8080 --check-http http://{ip}:8080/ --check-interval 500ms"
         );
         let mut run = nodes[usize::from(n) - 1].command(&Vec::from_iter(flags.split(' ')));
         Process::start(run.args(["--", "python3", "-c", WEB_SERVER, &ip, &n.to_string()]))

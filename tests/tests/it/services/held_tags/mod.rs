@@ -21,10 +21,10 @@ use serde_json::Value;
 use crate::services::elections::{Process, pid};
 
 /// Prints its process id, and runs until it gets a signal.
-const SERVICE: &str = r#"echo "pid $$"; exec sleep 600"#;
+pub(crate) const SERVICE: &str = r#"echo "pid $$"; exec sleep 600"#;
 
 /// `convoke run` with these flags, which are split at spaces, and a shell script.
-fn run(node: &Node, flags: &str, script: &str) -> Process {
+pub(crate) fn run(node: &Node, flags: &str, script: &str) -> Process {
     let mut command = node.command(&["run"]);
     Process::start(
         command
@@ -33,7 +33,7 @@ fn run(node: &Node, flags: &str, script: &str) -> Process {
     )
 }
 
-fn signal(process: u64, signal: Signal) {
+pub(crate) fn signal(process: u64, signal: Signal) {
     kill_process(pid(process), signal).expect("the test has started it");
 }
 

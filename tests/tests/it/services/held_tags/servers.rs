@@ -143,7 +143,7 @@ impl Site {
         let mut command = Command::new(program);
         if !self.has_checks {
             let flags = format!(
-                "run --node {} --tag role=web --tag http_port={port} --check-http http://{address}/ \
+                "run --node {} --tag web_port={port} --check-http http://{address}/ \
                  --check-timeout 1m --ttl 1h --stop-delay 1h --stop-signal {stop_signal} -- {program}",
                 self.fleet.name(number % GREEN)
             );
@@ -184,7 +184,7 @@ impl Site {
             let (address, port) = self.address(*number);
             format!(
                 "[node.checks.web{number}]\nhttp = 'http://{address}{path}'\ninterval = '4s'\n\
-                 timeout = '1m'\ntags = ['role=web', 'http_port={port}']\n"
+                 timeout = '1m'\ntags = ['web_port={port}']\n"
             )
         };
         for n in [NGINX, GUNICORN].into_iter().filter(|_| self.has_checks) {

@@ -70,7 +70,7 @@ fn the_manuals_unit_starts_without_the_agent_and_has_no_operator_rights() {
     assert_eq!(web.number("user", 0), u64::from(NOBODY));
     web.wait_for("cannot hold the tags, retrying");
     let node = launch.start();
-    wait_for_tags(&node, &node, "http_port=8080 role=web");
+    wait_for_tags(&node, &node, "web_port=8080");
 
     let token = fs::read_to_string(source).unwrap();
     for line in [

@@ -1,0 +1,72 @@
+//! Watches while agents restart and their servers keep running.
+
+use std::time::Duration;
+
+use convoke_tests::{Fleet, Node, throughout};
+use rustix::process::Signal;
+
+use super::{Watch, wait_for_states};
+use crate::services::elections::Process;
+use crate::services::held_tags::{SERVICE, run};
+use crate::services::{output, wait_for_text};
+
+/// Node `n` has the port `80 + n`.
+fn serve(nodes: &[Node]) -> Vec<Process> {
+    let serve = |(n, node): (u8, &Node)| {
+        let server = run(
+            node,
+            &format!("--tag web_port={} --ttl 1m", 80 + n),
+            SERVICE,
+        );
+        wait_for_text(&node.data_dir().join("tags.json.held"), "web_port");
+        server
+    };
+    (1..).zip(nodes).map(serve).collect()
+}
+
+#[test]
+fn no_list_is_partial_when_all_agents_are_killed_and_return_one_by_one() {
+    let fleet = Fleet::new();
+    let mut nodes = fleet.start_cluster(3);
+    let servers = serve(&nodes);
+    let all = "81 passing, 82 passing, 83 passing";
+    wait_for_states(&nodes[0], "web", all);
+    let watch = Watch::start(&nodes[0], "service web", "port", "");
+    watch.wait_for("81 82 83");
+
+    // This holder is slow to reconnect.
+    servers[1].signal(Signal::STOP);
+    Node::kill_together(&mut nodes);
+    nodes[0].restart();
+    nodes[1].restart();
+    wait_for_states(&nodes[0], "web", "81 passing");
+    let late = Watch::start(&nodes[0], "service web", "port", "");
+    late.process.wait_for("agents are restarting");
+    nodes[2].restart();
+    wait_for_states(&nodes[0], "web", "81 passing, 83 passing");
+    servers[1].signal(Signal::CONT);
+    wait_for_states(&nodes[0], "web", all);
+    late.wait_for("81 82 83");
+    throughout("each has run once", Duration::from_millis(500), || {
+        let states = [watch.states(), late.states()];
+        (states == [["81 82 83"]; 2])
+            .then_some(())
+            .ok_or(format!("{states:?}"))
+    });
+}
+
+#[test]
+fn a_holder_that_does_not_return_delays_no_other_change_and_is_dropped() {
+    let fleet = Fleet::new();
+    let mut nodes = fleet.start_cluster(2);
+    let gone = run(&nodes[0], "--tag web_port=81 --ttl 5s", SERVICE);
+    wait_for_text(&nodes[0].data_dir().join("tags.json.held"), "web_port");
+    let watch = Watch::start(&nodes[0], "service web", "port", "");
+    watch.wait_for("81");
+    nodes[0].kill();
+    drop(gone);
+    output(&nodes[1], &["tags", "set", "web_port=82"]);
+    nodes[0].restart();
+    watch.wait_for("82");
+    assert_eq!(watch.states(), ["81", "81 82", "82"]);
+}
