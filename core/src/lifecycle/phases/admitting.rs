@@ -1,6 +1,6 @@
 //! How the node answers another node's join request in each phase.
 
-use crate::context::Context;
+use crate::context::{Context, side};
 use crate::formation::Formation;
 use crate::lifecycle::admit::{Applicant, Conditions};
 use crate::lifecycle::{Lifecycle, Phase};
@@ -85,10 +85,11 @@ impl Lifecycle {
             }
             Phase::PreparingJoin(_) | Phase::PreparingLeave | Phase::Leaving(_) => (true, false),
         };
-        let joins_instead =
+        let asks_back =
             request.intent == Intent::Discovered && meeting::yields_to(cx, contact, request);
         let yields = match request.intent {
-            Intent::Discovered => joins_instead,
+            // A refusal would promise that the node comes, but its keys may hold it.
+            Intent::Discovered => asks_back && (cx.local.is_forming() || !side::has_keys(cx)),
             Intent::Explicit => yields,
             Intent::Return => false,
         };
@@ -103,12 +104,15 @@ impl Lifecycle {
             if let Phase::Joining(joining) = &mut self.phase {
                 joining.on_admitting(cx, &applicant);
             }
+            if asks_back && self.is_idle() {
+                formation.on_yielded(cx, applicant.contact.clone());
+            }
             return Some(applicant);
         };
-        let joins_instead = joins_instead && refusal == Refusal::SmallerCluster;
+        let asks_back = asks_back && refusal == Refusal::SmallerCluster;
         applicant.refuse(cx, refusal);
         self.crossings.on_answered(cx, &applicant);
-        if joins_instead && self.is_idle() {
+        if asks_back && self.is_idle() {
             formation.on_yielded(cx, applicant.contact);
         }
         None

@@ -49,8 +49,12 @@ fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
                 let names_it = reason.contains("cannot resolve gone.invalid");
                 names_it.then_some(()).ok_or(reason)
             });
+            // The two are enough, and wait only for that name.
+            let awaited = ["whose lookup fails", "gone.invalid:4370"];
+            start(b).wait_for_status_line(&awaited);
+        } else {
+            Node::wait_until_voters(&[first, start(b)]);
         }
-        Node::wait_until_voters(&[first, start(b)]);
     }
 }
 

@@ -15,10 +15,10 @@ const MOVES: [(Past, &str); 8] = [
     //               New Solo Fresh Keyed Young Aged Seeded Manual Stale Left Removed
     (Past::New,     "?   A    A     A     A     A    A      A      A     .    ."),
     (Past::Solo,    "B   ?    A     A     A     A    A      A      .     .    ."),
-    (Past::Young,   "B   .    B     .     ?     A    A      A      A     .    ."),
+    (Past::Young,   "B   .    B     .     ?     A    A      A      .     .    ."),
     (Past::Aged,    "B   .    B     .     B     .    .      .      .     .    ."),
     (Past::Seeded,  "B   .    B     .     B     .    .      .      .     .    ."),
-    (Past::Stale,   "B   .    B     .     B     .    .      .      .     .    ."),
+    (Past::Stale,   "B   .    .     .     .     .    .      .      .     .    ."),
     (Past::Left,    ".   .    .     .     .     .    .      .      .     .    ."),
     (Past::Removed, ".   .    .     .     .     .    .      .      .     .    ."),
 ];
@@ -148,7 +148,8 @@ async fn both_sides_list_each_other() {
 async fn a_host_of_an_earlier_cluster_meets_the_new_uses_of_its_lost_members() {
     use Past::*;
     let cells = [Solo, Fresh, Keyed, Young, Aged, Seeded, Manual];
-    let cells = cells.map(|b| (Stale, Link::Replaced, b, mover(Stale, b)));
+    // They have seats there, so they follow it as they would a cluster with quorum.
+    let cells = cells.map(|b| (Stale, Link::Replaced, b, mover(Seeded, b)));
     check(QuorumRule::Majority, cells).await;
 }
 
