@@ -54,7 +54,11 @@ impl Returning {
             json => Ok(serde_json::from_slice(json)?),
         });
         let expected: Vec<_> = read.unwrap_or_else(|error| {
-            if error.kind() != io::ErrorKind::NotFound {
+            // The start reports a path that cannot be a data directory.
+            if !matches!(
+                error.kind(),
+                io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+            ) {
                 warn!("ignoring {}: {error}", path.display());
             }
             Vec::new()

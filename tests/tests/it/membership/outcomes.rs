@@ -19,10 +19,18 @@ fn own_seed(fleet: &Fleet, n: u8) -> Node {
 fn a_join_that_took_effect_but_was_not_stored_tries_no_further_target() {
     let fleet = Fleet::new();
     let [node, first, second] = [1, 2, 3].map(|n| fleet.start(n));
+    first.freeze();
+    let mut command = node.command(&["cluster", "join", &first.name, &second.name]);
+    let join = std::thread::spawn(move || run_within(&mut command, TIMEOUT));
+    eventually("the join has begun", || match node.ready() {
+        Err(reason) if reason.contains("joining or leaving") => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
     eventually("the state cannot be written", || {
         fs::create_dir(node.data_dir().join("state.json.new")).map_err(|error| error.to_string())
     });
-    let join = node.convoke(&["cluster", "join", &first.name, &second.name]);
+    first.thaw();
+    let join = join.join().unwrap();
     join.expect_code(1).expect_complaint(&["took effect"]);
     assert!(!join.stderr.contains("none of the nodes"), "{join:?}");
     node.wait_for_state(&first.name, "alive");
