@@ -5,7 +5,7 @@ use std::os::fd::AsFd as _;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail};
-use futures_util::future::OptionFuture;
+use futures_util::future::{OptionFuture, select_all};
 use http_body_util::BodyExt;
 use hyper::Method;
 use hyper::body::Incoming;
@@ -15,9 +15,11 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::timeout;
 
 use super::exec::Exec;
+use super::job::ignored_signals;
 use super::{Wanted, payload};
 use crate::args::MonitorArgs;
 use crate::client::{Client, Url};
+use crate::exit::problem;
 use crate::host::orphans;
 use crate::model::services::USER_EVENTS_MISSED;
 use crate::model::stream::StreamEvent;
@@ -68,19 +70,33 @@ pub(super) async fn run(
 
 /// SIGINT and SIGTERM, which end a streaming command cleanly.
 pub(super) struct Interrupt {
-    signals: [Signal; 2],
+    signals: Vec<Signal>,
     /// Reports an error once it is a pipe without a reader.
     stdout: Option<pipe::Sender>,
 }
 
 impl Interrupt {
     pub(super) fn listen() -> anyhow::Result<Self> {
-        let listen = |kind| signal(kind).context("cannot install signal handlers");
+        Self::of([])
+    }
+
+    /// Also SIGHUP and SIGQUIT, unless they are ignored, as under `nohup`. A terminal does not send them to
+    /// children in another process group.
+    pub(super) fn of_parent() -> anyhow::Result<Self> {
+        let ignored = ignored_signals();
+        let is_fatal = |kind: &SignalKind| ignored >> (kind.as_raw_value() - 1) & 1 == 0;
+        Self::of(
+            [SignalKind::hangup(), SignalKind::quit()]
+                .into_iter()
+                .filter(is_fatal),
+        )
+    }
+
+    fn of(more: impl IntoIterator<Item = SignalKind>) -> anyhow::Result<Self> {
+        let kinds = [SignalKind::interrupt(), SignalKind::terminate()].into_iter();
+        let signals: io::Result<_> = kinds.chain(more).map(signal).collect();
         Ok(Self {
-            signals: [
-                listen(SignalKind::interrupt())?,
-                listen(SignalKind::terminate())?,
-            ],
+            signals: signals.context("cannot install signal handlers")?,
             stdout: None,
         })
     }
@@ -97,12 +113,11 @@ impl Interrupt {
 
     /// The result of `work`, or `None` if an interruption comes first.
     pub(super) async fn or<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
-        let [interrupt, terminate] = &mut self.signals;
+        let received = select_all(self.signals.iter_mut().map(|it| Box::pin(it.recv())));
         let closed = OptionFuture::from(self.stdout.as_ref().map(|it| it.ready(Interest::ERROR)));
         tokio::select! {
             done = work => Some(done),
-            _ = interrupt.recv() => None,
-            _ = terminate.recv() => None,
+            _ = received => None,
             Some(_) = closed => None,
         }
     }
@@ -143,10 +158,16 @@ impl Events {
             return Ok(event);
         }
         let name = client.name();
-        if self.is_cut && client.channel().text("/v1/node").await.is_ok() {
-            bail!(
-                "{name} closed the stream: it has restarted, or this command did not read for 10 minutes"
-            );
+        if self.is_cut {
+            match client.channel().text("/v1/node").await {
+                Ok(_) => bail!(
+                    "{name} closed the stream: it has restarted, or this command did not read for 10 minutes"
+                ),
+                Err(error) if problem(&error) == Some("wrong-token") => {
+                    bail!("{name} closed the stream, because its token was replaced or revoked")
+                }
+                Err(_) => {}
+            }
         }
         bail!("{name} has stopped")
     }

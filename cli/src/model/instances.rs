@@ -55,10 +55,9 @@ pub(crate) struct PendingMembers {
 impl PendingMembers {
     pub(crate) const PATH: &str = "/v1/services-pending";
 
-    /// Whether instances of this member may be about to return.
-    pub(crate) fn includes(&self, node: &NodeName) -> bool {
-        let is_unheard = self.heard_of.as_ref().is_some_and(|it| !it.contains(node));
-        is_unheard || self.restoring.contains(node)
+    /// Whether the node has just started, and does not list this member.
+    pub(crate) fn is_unheard(&self, node: &NodeName) -> bool {
+        self.heard_of.as_ref().is_some_and(|it| !it.contains(node))
     }
 
     /// Whether the node expects any instances to return.

@@ -123,6 +123,9 @@ impl Follower<'_> {
         let mut events = Events::new(stream.await?).expecting_keep_alives();
         self.was_accepted = true;
         self.token.on_accepted();
+        if let Subject::Service(instances) = &mut self.subject {
+            instances.on_connected();
+        }
         let has_keys = matches!(self.subject, Subject::Keys(_));
         let changed = Notify::new();
         let listen = async {
@@ -161,7 +164,7 @@ impl Follower<'_> {
                         .send_if_modified(|it| std::mem::replace(it, state) != *it);
                     let next = Instant::now() + (began.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
                     match &self.subject {
-                        Subject::Service(instances) if instances.has_kept => {
+                        Subject::Service(instances) if instances.needs_polling() => {
                             sleep(RETRY_DELAY).await;
                         }
                         Subject::Service(_) | Subject::Keys(_) => changed.notified().await,

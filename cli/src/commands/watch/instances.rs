@@ -1,12 +1,13 @@
 //! The instances that a watch delivers.
 //!
 //! Held tags end with their agent, so the lists of a restarted agent lack servers that have kept running.
-//! The watch therefore keeps the last instances of each member that its node calls pending. Changes of other
-//! members are not delayed.
+//! The watch therefore keeps the last instances of each member that its node calls pending, until they have
+//! been listed again. Changes of other members are not delayed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use convoke_core::NodeName;
 use tokio::time::Instant;
 
 use crate::client::{Client, Url};
@@ -22,8 +23,12 @@ pub(super) struct Instances {
     last: Option<Vec<Instance>>,
     /// When the node first answered.
     answered_at: Option<Instant>,
-    /// Whether the last list has instances that the node's had not. No event says when that should end.
-    pub(super) has_kept: bool,
+    /// Whether the last list has instances that the node's had not.
+    has_kept: bool,
+    /// The members of the last list that the node has not listed since the watch reconnected.
+    unseen: BTreeSet<NodeName>,
+    /// The instances that are back although their member still waits for others.
+    returned: BTreeSet<(NodeName, u16)>,
 }
 
 impl Instances {
@@ -33,7 +38,20 @@ impl Instances {
             last: None,
             answered_at: None,
             has_kept: false,
+            unseen: BTreeSet::new(),
+            returned: BTreeSet::new(),
         }
+    }
+
+    /// The watch has a new stream, so its agent may have restarted.
+    pub(super) fn on_connected(&mut self) {
+        self.unseen = (self.last.iter().flatten().map(|it| it.node.clone())).collect();
+        self.returned.clear();
+    }
+
+    /// Whether the list depends on pending members. No event says when that ends.
+    pub(super) fn needs_polling(&self) -> bool {
+        self.has_kept || !self.returned.is_empty()
     }
 
     /// `None` while the first list would be incomplete.
@@ -43,7 +61,7 @@ impl Instances {
         let last = self.last.as_ref();
         let is_complete = last.is_some_and(|last| last.iter().all(|it| contains(&listed, it)));
         self.has_kept = false;
-        if !is_complete {
+        if !is_complete || !self.returned.is_empty() {
             // A member may begin or cease to be pending while the list is read.
             let before = pending(client).await?;
             listed = client.get(self.url.as_str()).await?;
@@ -55,22 +73,51 @@ impl Instances {
                 }
                 return Ok(Some(self.last.insert(listed)));
             };
-            let is_pending = |it: &&Instance| before.includes(&it.node) || after.includes(&it.node);
-            let kept = last.iter().filter(is_pending);
-            let kept: Vec<_> = kept.filter(|it| !contains(&listed, it)).cloned().collect();
+            let is_restoring = |node: &NodeName| before.restoring.contains(node);
+            self.returned.retain(|(node, _)| is_restoring(node));
+            let back = listed.iter().filter(|it| is_restoring(&it.node));
+            self.returned.extend(back.map(place));
+            let may_return = |it: &&Instance| {
+                let has_ended = self.returned.contains(&place(it)) && find(&listed, it).is_none();
+                let is_pending = |members: &PendingMembers| {
+                    (members.restoring.contains(&it.node) && !has_ended)
+                        || (members.is_unheard(&it.node) && self.unseen.contains(&it.node))
+                };
+                is_pending(&before) || is_pending(&after)
+            };
+            let missing = last.iter().filter(|it| !contains(&listed, it));
+            let kept: Vec<_> = missing.filter(may_return).cloned().collect();
+            self.note_listed(&listed);
             self.has_kept = !kept.is_empty();
             let all = listed.into_iter().chain(kept);
-            let all: BTreeMap<_, _> = all.map(|it| ((it.node.clone(), it.port), it)).collect();
+            let all: BTreeMap<_, _> = all.map(|it| (place(&it), it)).collect();
             listed = all.into_values().collect();
+        } else {
+            self.unseen.clear();
         }
         Ok(Some(self.last.insert(listed)))
     }
+
+    fn note_listed(&mut self, listed: &[Instance]) {
+        for instance in listed {
+            self.unseen.remove(&instance.node);
+        }
+    }
+}
+
+fn place(instance: &Instance) -> (NodeName, u16) {
+    (instance.node.clone(), instance.port)
+}
+
+/// The instance with the same member and port, whose tags may differ.
+fn find<'a>(sorted: &'a [Instance], instance: &Instance) -> Option<&'a Instance> {
+    let place = (&instance.node, instance.port);
+    let found = sorted.binary_search_by(|it| (&it.node, it.port).cmp(&place));
+    found.ok().map(|index| &sorted[index])
 }
 
 fn contains(sorted: &[Instance], instance: &Instance) -> bool {
-    let place = (&instance.node, instance.port);
-    let found = sorted.binary_search_by(|it| (&it.node, it.port).cmp(&place));
-    found.is_ok_and(|index| sorted[index] == *instance)
+    find(sorted, instance) == Some(instance)
 }
 
 async fn pending(client: &Client) -> anyhow::Result<PendingMembers> {

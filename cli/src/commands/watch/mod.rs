@@ -41,7 +41,7 @@ pub(super) async fn run(command: &WatchCommand, wanted: &Wanted) -> anyhow::Resu
         }
         WatchCommand::Kv { prefix, runs } => (Subject::Keys(prefix), runs),
     };
-    let mut interrupt = Interrupt::listen()?;
+    let mut interrupt = Interrupt::of_parent()?;
     let (newest, states) = watch::channel(None);
     let mut runner = Runner::new(runs);
     let work = async {

@@ -1,6 +1,6 @@
 //! Watches while agents restart and their servers keep running.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use convoke_tests::{Fleet, Node, throughout};
 use rustix::process::Signal;
@@ -69,4 +69,47 @@ fn a_holder_that_does_not_return_delays_no_other_change_and_is_dropped() {
     nodes[0].restart();
     watch.wait_for("82");
     assert_eq!(watch.states(), ["81", "81 82", "82"]);
+}
+
+#[test]
+fn an_instance_that_has_returned_is_dropped_when_it_stops_although_another_is_awaited() {
+    let fleet = Fleet::new();
+    let mut nodes = fleet.start_cluster(2);
+    let web = serve(&nodes[..1]).remove(0);
+    let api = run(&nodes[0], "--tag api_port=90 --ttl 1m", SERVICE);
+    wait_for_text(&nodes[0].data_dir().join("tags.json.held"), "api_port");
+    let watch = Watch::start(&nodes[0], "service web", "port", "");
+    watch.wait_for("81");
+    nodes[0].kill();
+    drop(api);
+    nodes[0].restart();
+    wait_for_states(&nodes[0], "web", "81 passing");
+    // This instance shows that the watch has read the list since.
+    output(&nodes[1], &["tags", "set", "web_port=82"]);
+    watch.wait_for("81 82");
+    web.signal(Signal::TERM);
+    watch.wait_for("82");
+    let pending = nodes[0].api().json("/v1/services-pending").unwrap();
+    assert_eq!(pending["restoring"][0], *nodes[0].name);
+}
+
+#[test]
+fn a_member_that_is_removed_just_after_the_agents_restart_is_dropped() {
+    let fleet = Fleet::new();
+    let mut nodes = fleet.start_cluster(3);
+    output(&nodes[1], &["tags", "set", "web_port=82"]);
+    let watch = Watch::start(&nodes[0], "service web", "port", "");
+    watch.wait_for("82");
+    nodes[0].kill();
+    output(&nodes[2], &["tags", "set", "web_port=83"]);
+    let restarted = Instant::now();
+    nodes[0].restart();
+    watch.wait_for("82 83");
+    Node::wait_until_voters(&nodes);
+    output(&nodes[0], &["cluster", "force-leave", &nodes[2].name]);
+    // The agent expects unlisted members for 15 s, which a busy machine may have used up.
+    let is_late = restarted.elapsed() > Duration::from_secs(8);
+    watch.wait_for("82");
+    let pending = nodes[0].api().json("/v1/services-pending").unwrap();
+    assert!(is_late || pending["heard_of"].is_array(), "{pending}");
 }

@@ -7,7 +7,7 @@ use convoke_tests::{Fleet, throughout};
 use rustix::process::{Signal, kill_process};
 
 use super::Watch;
-use crate::services::elections::{Process, is_running, pid, wait_until_gone};
+use crate::services::elections::{Process, is_running, pid, wait_until_gone, wrapped};
 use crate::services::{json, output, wait_for_output};
 
 #[test]
@@ -135,6 +135,27 @@ fn a_timeout_ends_a_run_with_its_children_and_spares_those_of_a_finished_run() {
     let zero = node.convoke(&["watch", "kv", "--timeout", "0", "--", "true"]);
     zero.expect_code(2)
         .expect_complaint(&["leave the flag out"]);
+}
+
+#[test]
+fn the_signals_of_a_terminal_end_the_run_too() {
+    let node = Fleet::new().start(1);
+    for signal in [Signal::HUP, Signal::QUIT] {
+        let command = node.command(&[
+            "watch",
+            "kv",
+            "--",
+            "sh",
+            "-c",
+            "echo pid $$; exec sleep 600",
+        ]);
+        // A background job inherits some signals as ignored.
+        let mut watch = Process::start(&mut wrapped(&["env", "--default-signal"], &command));
+        let run = watch.number("pid", 0);
+        watch.signal(signal);
+        assert_eq!(watch.exit_code(), Some(0));
+        wait_until_gone(run);
+    }
 }
 
 #[test]

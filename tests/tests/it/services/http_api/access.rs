@@ -10,6 +10,7 @@ use convoke_tests::{Fleet, Network, curl, run};
 
 use super::contract::Api;
 use super::{trusting, wait_for};
+use crate::services::elections::Process;
 use crate::services::output;
 
 const FIRST: &str = "first-0123456789abcdef";
@@ -317,6 +318,36 @@ fn the_streams_of_a_replaced_or_deleted_token_end_and_others_continue() {
         let mut lines = stream.lines().map_while(Result::ok);
         assert!(lines.any(|line| line.contains("afterwards")));
     }
+}
+
+#[test]
+fn a_command_says_that_its_stream_has_ended_with_its_token() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    let url = format!("http://{}", node.http_address());
+    let file = node.data_dir().join("http.read-token");
+    let line = [
+        "--url",
+        &url,
+        "--token-file",
+        file.to_str().unwrap(),
+        "kv",
+        "watch",
+    ];
+    let mut watch = Process::start(&mut fleet.command(&line));
+    watch.wait_for("caught up");
+    let token = node.http_read_token();
+    fs::write(&file, SECOND).unwrap();
+    let status = || {
+        Request::get("/v1/node")
+            .token(&token)
+            .send(node.http_address())
+            .status
+    };
+    wait_for(&401, status);
+    output(&node, &["kv", "put", "key", "afterwards"]);
+    watch.wait_for("its token was replaced or revoked");
+    assert_eq!(watch.exit_code(), Some(1));
 }
 
 #[test]
