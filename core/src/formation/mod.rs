@@ -135,6 +135,8 @@ pub(crate) struct Formation {
     started: Instant,
     /// See [`NewNode::was_alone`].
     was_alone: bool,
+    /// Whether the process started with a stored cluster, even one of its own.
+    has_resumed: bool,
     /// Whether the node started new, with a bootstrap condition that it meets by itself.
     may_start_alone: bool,
     /// The member that admitted the node to its current cluster.
@@ -159,6 +161,7 @@ impl Formation {
             dial_due: now,
             started: now,
             was_alone: false,
+            has_resumed: false,
             may_start_alone: false,
             sponsor: None,
             had_other_members: false,
@@ -184,6 +187,7 @@ impl Formation {
             bootstrap.of(local.profile())
         };
         self.was_alone = has_left || has_set == Some(true);
+        self.has_resumed = self.was_alone;
         self.may_start_alone = !local.is_admitted() && bootstrap.is_met_by(local.profile());
         bootstrap
     }
@@ -344,6 +348,10 @@ impl Formation {
 
     pub(crate) fn starts_alone(&self) -> bool {
         self.stage == Stage::Alone
+    }
+
+    pub(crate) fn has_resumed(&self) -> bool {
+        self.has_resumed
     }
 
     pub(crate) fn is_removed(&self) -> bool {

@@ -7,7 +7,7 @@ use convoke_core::voting::NoQuorum;
 
 use super::super::{group, s, seeded};
 use super::discovery::SourceFault;
-use super::fleet::{Fleet, Stop};
+use super::fleet::{Cluster, Fleet, Stop};
 use super::history::{Plan, Seeds};
 
 const NEVER: Duration = s(100_000);
@@ -170,6 +170,38 @@ fn an_erased_seed_that_has_written_returns_only_to_a_side_with_quorum() {
             fleet.expect_only_ready(&[0]);
         }
     }
+}
+
+#[test]
+fn old_hosts_that_boot_later_do_not_draw_a_rebuilt_seed_with_keys() {
+    let mut fleet = Fleet::running_with_keys(plan(3, Seeds::FirstNode));
+    fleet.stop(&[1, 2], Stop::PowerOff);
+    fleet.rebuild(&[0], Stop::PowerOff);
+    fleet.boot(&[0], s(0), &SourceFault::None);
+    fleet.expect_whole(s(10));
+    fleet.write(0);
+    fleet.boot(&[1, 2], s(0), &SourceFault::None);
+    fleet.run_for(s(60));
+    assert!(fleet.is_ready(1), "they have quorum");
+    assert_eq!(fleet.cluster(0), Some(Cluster::Singleton(0)));
+    fleet.stop(&[0], Stop::Graceful);
+    fleet.boot(&[0], s(0), &SourceFault::None);
+    fleet.run_for(s(60));
+    assert_eq!(fleet.cluster(0), Some(Cluster::Singleton(0)));
+}
+
+#[test]
+fn a_former_member_that_runs_without_discovery_keeps_its_keys() {
+    let mut fleet = Fleet::running_with_keys(plan(3, Seeds::FirstNodeForOthers));
+    fleet.rebuild(&[0], Stop::Graceful);
+    fleet.boot(&[0], s(5), &SourceFault::None);
+    fleet.write(0);
+    fleet.run_for(s(60));
+    assert_eq!(fleet.cluster(0), Some(Cluster::Singleton(0)));
+    assert!(matches!(
+        fleet.engine(1).hazards(),
+        [Hazard::ForeignSeed(_)]
+    ));
 }
 
 #[test]

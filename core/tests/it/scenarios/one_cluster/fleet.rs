@@ -42,6 +42,8 @@ pub(super) struct Host {
     /// Whether it runs its node, or reports the port as closed.
     pub(super) is_on: bool,
     starts: Option<Instant>,
+    /// When its process started.
+    pub(super) started: Instant,
     network_comes: Option<Instant>,
     pub(super) fault: SourceFault,
     pub(super) fault_ends: Instant,
@@ -187,6 +189,7 @@ impl Fleet {
             state.fault_ends - Instant::ORIGIN
         );
         state.is_on = true;
+        state.started = self.world.now;
         state.passes = Passes::default();
         let role = state.role;
         self.log(format!("n{host} starts: {faults}"));

@@ -18,7 +18,7 @@ const NEARLY_BOUND: Duration = s(30);
 pub(super) enum Exception {
     /// A listed host stays silent.
     SilentHost,
-    /// New nodes saw no running member, and had bound when they met one.
+    /// New nodes saw no running member, and had bound or written when they met one.
     BoundFirst,
     /// A quorum of the voters is gone for good.
     QuorumGone,
@@ -265,11 +265,14 @@ impl Fleet {
         let is_old = formed.is_none_or(|&at| self.world.now - at >= NEARLY_BOUND);
         let is_bound = disks().any(|it| it.has_led)
             || matches!(younger, Cluster::Voted(_)) && (is_old || disks().any(|it| it.has_keys));
-        // Keys hold a singleton against a stranger.
+        // Keys hold a singleton against a caller, unless it has looked for that cluster while it ran.
         let is_known = |it: &Acquaintance| it.name == self.world.nodes[seed].name;
-        let is_held = theirs == younger
-            && self.hosts[seed].disk.has_keys
-            && !self.engine(host).acquaintances().iter().any(is_known);
+        let was_running = |&it: &usize| self.hosts[it].started < self.hosts[seed].started;
+        let has_missed = self.engine(seed).membership().discovery
+            && self.engine(host).acquaintances().iter().any(is_known)
+            && formed > Some(&self.hosts[seed].started)
+            && clusters[&older].iter().any(was_running);
+        let is_held = theirs == younger && self.hosts[seed].disk.has_keys && !has_missed;
         let must_follow = !is_bound && !is_held && self.works(&clusters[&older]);
         if must_follow && self.record.must_merge.insert(pair) {
             self.log(format!("n{host} lists n{seed}, so {younger:?} must follow"));
