@@ -25,7 +25,7 @@ pub(super) struct Instances {
     answered_at: Option<Instant>,
     /// Whether the last list has instances that the node's had not.
     has_kept: bool,
-    /// The members of the last list that the node has not listed since the watch reconnected.
+    /// The members of the last list that the node has not heard of since the watch reconnected.
     unseen: BTreeSet<NodeName>,
     /// The instances that are back although their member still waits for others.
     returned: BTreeSet<(NodeName, u16)>,
@@ -59,13 +59,16 @@ impl Instances {
         let mut listed: Vec<Instance> = client.get(self.url.as_str()).await?;
         let answered_at = *self.answered_at.get_or_insert_with(Instant::now);
         let last = self.last.as_ref();
-        let is_complete = last.is_some_and(|last| last.iter().all(|it| contains(&listed, it)));
         self.has_kept = false;
-        if !is_complete || !self.returned.is_empty() {
+        if last != Some(&listed) || !self.returned.is_empty() || !self.unseen.is_empty() {
             // A member may begin or cease to be pending while the list is read.
             let before = pending(client).await?;
             listed = client.get(self.url.as_str()).await?;
             let after = pending(client).await?;
+            let is_restoring = |node: &NodeName| before.restoring.contains(node);
+            self.returned.retain(|(node, _)| is_restoring(node));
+            let back = listed.iter().filter(|it| is_restoring(&it.node));
+            self.returned.extend(back.map(place));
             let Some(last) = last else {
                 let expects_some = before.expects_some() || after.expects_some();
                 if expects_some && answered_at.elapsed() < FIRST_WAIT {
@@ -73,10 +76,6 @@ impl Instances {
                 }
                 return Ok(Some(self.last.insert(listed)));
             };
-            let is_restoring = |node: &NodeName| before.restoring.contains(node);
-            self.returned.retain(|(node, _)| is_restoring(node));
-            let back = listed.iter().filter(|it| is_restoring(&it.node));
-            self.returned.extend(back.map(place));
             let may_return = |it: &&Instance| {
                 let has_ended = self.returned.contains(&place(it)) && find(&listed, it).is_none();
                 let is_pending = |members: &PendingMembers| {
@@ -87,21 +86,16 @@ impl Instances {
             };
             let missing = last.iter().filter(|it| !contains(&listed, it));
             let kept: Vec<_> = missing.filter(may_return).cloned().collect();
-            self.note_listed(&listed);
+            let is_listed =
+                |node: &NodeName| listed.binary_search_by_key(&node, |it| &it.node).is_ok();
+            self.unseen
+                .retain(|node| after.is_unheard(node) && !is_listed(node));
             self.has_kept = !kept.is_empty();
             let all = listed.into_iter().chain(kept);
             let all: BTreeMap<_, _> = all.map(|it| (place(&it), it)).collect();
             listed = all.into_values().collect();
-        } else {
-            self.unseen.clear();
         }
         Ok(Some(self.last.insert(listed)))
-    }
-
-    fn note_listed(&mut self, listed: &[Instance]) {
-        for instance in listed {
-            self.unseen.remove(&instance.node);
-        }
     }
 }
 

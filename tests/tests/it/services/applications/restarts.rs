@@ -73,17 +73,24 @@ fn a_holder_that_does_not_return_delays_no_other_change_and_is_dropped() {
 
 #[test]
 fn an_instance_that_has_returned_is_dropped_when_it_stops_although_another_is_awaited() {
+    stop_a_returned_instance(Node::kill, 0);
+    // Another member's watch drops the instance in between.
+    stop_a_returned_instance(|node| _ = node.terminate(), 1);
+}
+
+/// Ends the first agent with `end`. The watch asks the node `watcher`.
+fn stop_a_returned_instance(end: fn(&mut Node), watcher: usize) {
     let fleet = Fleet::new();
     let mut nodes = fleet.start_cluster(2);
     let web = serve(&nodes[..1]).remove(0);
     let api = run(&nodes[0], "--tag api_port=90 --ttl 1m", SERVICE);
     wait_for_text(&nodes[0].data_dir().join("tags.json.held"), "api_port");
-    let watch = Watch::start(&nodes[0], "service web", "port", "");
+    let watch = Watch::start(&nodes[watcher], "service web", "port", "");
     watch.wait_for("81");
-    nodes[0].kill();
+    end(&mut nodes[0]);
     drop(api);
     nodes[0].restart();
-    wait_for_states(&nodes[0], "web", "81 passing");
+    wait_for_states(&nodes[watcher], "web", "81 passing");
     // This instance shows that the watch has read the list since.
     output(&nodes[1], &["tags", "set", "web_port=82"]);
     watch.wait_for("81 82");
