@@ -84,6 +84,7 @@ impl Parse for HandlerList {
     }
 
     fn print_redacted(&self) -> String {
-        Vec::from_iter(self.0.iter().map(Handler::redacted)).print()
+        let handlers: Vec<_> = self.0.iter().map(Handler::redacted).collect();
+        handlers.print()
     }
 }

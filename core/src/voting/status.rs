@@ -265,7 +265,7 @@ fn failed_majority(roster: &Roster) -> Option<Vec<NodeName>> {
     let failed = roster
         .members()
         .filter(|&(id, it)| it.is_failed() && !roster.is_worker(id));
-    let mut names = Vec::from_iter(failed.map(|(_, it)| it.profile.name.clone()));
+    let mut names: Vec<_> = failed.map(|(_, it)| it.profile.name.clone()).collect();
     names.sort_unstable();
     (!names.is_empty() && names.len() >= roster.present() - roster.workers()).then_some(names)
 }

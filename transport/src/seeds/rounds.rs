@@ -32,9 +32,10 @@ impl Rounds {
         is_settled: bool,
         now: Instant,
     ) -> Option<Instant> {
-        self.strategies[strategy] = match is_settled {
-            true => Progress::Settled,
-            false => Progress::Passed,
+        self.strategies[strategy] = if is_settled {
+            Progress::Settled
+        } else {
+            Progress::Passed
         };
         if self.strategies.contains(&Progress::Pending) {
             return None;

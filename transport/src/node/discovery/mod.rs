@@ -365,9 +365,10 @@ impl Discovery {
     fn step(&self, mut failed: Vec<(Target, bool)>, view: &View) -> DiscoveryStep {
         let running = Running::new(view, &self.seeds);
         failed.retain(|(seed, _)| running.member(seed).is_none());
-        match failed.iter().any(|&(_, may_run)| may_run) {
-            true => DiscoveryStep::Incomplete(failed.len()),
-            false => DiscoveryStep::Answered(failed.len()),
+        if failed.iter().any(|&(_, may_run)| may_run) {
+            DiscoveryStep::Incomplete(failed.len())
+        } else {
+            DiscoveryStep::Answered(failed.len())
         }
     }
 

@@ -69,7 +69,7 @@ impl Fleet {
         for _ in 0..600 {
             self.run_for(s(1));
             let ready = self.running().into_iter().filter(|&it| self.is_ready(it));
-            assert_eq!(Vec::from_iter(ready), hosts, "{}", self.describe());
+            assert_eq!(ready.collect::<Vec<_>>(), hosts, "{}", self.describe());
         }
     }
 

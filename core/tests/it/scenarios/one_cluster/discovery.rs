@@ -55,9 +55,10 @@ impl Fleet {
         let is_fixed = !self.plan.is_dynamic() && !self.plan.has_names;
         let is_settled = is_fixed && self.listed().iter().all(is_member);
         let passes = &self.hosts[host].passes;
-        let is_due = match passes.is_paused {
-            true => !is_settled,
-            false => self.world.now >= passes.next,
+        let is_due = if passes.is_paused {
+            !is_settled
+        } else {
+            self.world.now >= passes.next
         };
         if is_due {
             self.hosts[host].passes.is_paused = is_settled;

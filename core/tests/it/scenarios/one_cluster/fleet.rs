@@ -127,9 +127,10 @@ impl Fleet {
     pub(super) fn erase(&mut self, host: usize) {
         self.log(format!("n{host} has an empty disk"));
         let has_discovery = self.plan.has_discovery(self.hosts[host].role);
-        let cluster = match has_discovery {
-            true => ClusterId::from_name("convoke"),
-            false => ClusterId(self.rng.u128(..)),
+        let cluster = if has_discovery {
+            ClusterId::from_name("convoke")
+        } else {
+            ClusterId(self.rng.u128(..))
         };
         self.world.forget(host, cluster);
         self.world.nodes[host].memory.membership =
@@ -199,12 +200,13 @@ impl Fleet {
         self.world.nodes[host].bootstrap = self.plan.bootstrap(role, seeds);
         self.world.start(host);
         self.announce(host);
-        let steps = match self.plan.has_discovery(role) {
-            true => vec![
+        let steps = if self.plan.has_discovery(role) {
+            vec![
                 DiscoveryStep::Configured,
                 DiscoveryStep::Asking(self.plan.interval),
-            ],
-            false => vec![DiscoveryStep::Unconfigured],
+            ]
+        } else {
+            vec![DiscoveryStep::Unconfigured]
         };
         for step in steps {
             (self.world).tell(host, |engine, now| engine.handle_discovery(now, step));
@@ -224,9 +226,10 @@ impl Fleet {
         }
         for &host in hosts {
             self.hosts[host].is_on = matches!(how, Stop::Graceful | Stop::Kill);
-            match self.hosts[host].is_on {
-                true => self.world.kill(host),
-                false => self.world.crash(host),
+            if self.hosts[host].is_on {
+                self.world.kill(host);
+            } else {
+                self.world.crash(host);
             }
         }
     }
@@ -426,12 +429,17 @@ impl Fleet {
             status.voters().count(),
             self.hosts[host].disk.has_keys,
             reason,
-            Vec::from_iter(engine.hazards().iter().map(|it| it.kind()))
+            engine
+                .hazards()
+                .iter()
+                .map(|it| it.kind())
+                .collect::<Vec<_>>()
         )
     }
 
     pub(super) fn describe(&self) -> String {
         let states = self.running().into_iter().map(|host| self.state(host));
-        Vec::from_iter(self.log.iter().cloned().chain(states)).join("\n")
+        let lines: Vec<_> = self.log.iter().cloned().chain(states).collect();
+        lines.join("\n")
     }
 }

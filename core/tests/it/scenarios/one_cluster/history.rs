@@ -138,7 +138,7 @@ fn outage(fleet: &mut Fleet) {
     let Plan {
         voters, workers, ..
     } = fleet.plan;
-    let mut roles = Vec::from_iter(0..voters + workers);
+    let mut roles: Vec<_> = (0..voters + workers).collect();
     fleet.rng.shuffle(&mut roles);
     match fleet.rng.u8(..6) {
         0 => roles.truncate(1),
@@ -151,7 +151,8 @@ fn outage(fleet: &mut Fleet) {
     roles.retain(|&role| fleet.running().contains(&fleet.current[role]));
     let before = fleet.current.clone();
     let how = fleet.rng.choice(Stop::ALL).unwrap();
-    fleet.stop(&Vec::from_iter(roles.iter().map(|&role| before[role])), how);
+    let stopping: Vec<_> = roles.iter().map(|&role| before[role]).collect();
+    fleet.stop(&stopping, how);
     let pause = gap(&mut fleet.rng);
     fleet.run_for(pause);
 
@@ -165,10 +166,11 @@ fn outage(fleet: &mut Fleet) {
     let moves = (fleet.plan.is_dynamic() || fleet.plan.has_names) && fleet.rng.bool();
     let mut hosts = Vec::new();
     for role in roles {
-        match fleet.rng.f64() < erased_share {
-            true if moves => fleet.replace(role),
-            true => fleet.erase(before[role]),
-            false => {}
+        let is_erased = fleet.rng.f64() < erased_share;
+        if is_erased && moves {
+            fleet.replace(role);
+        } else if is_erased {
+            fleet.erase(before[role]);
         }
         hosts.push(fleet.current[role]);
     }

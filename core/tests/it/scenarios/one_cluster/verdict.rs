@@ -83,7 +83,7 @@ fn operate(fleet: &mut Fleet) -> Verdict<Exception> {
         let status = fleet.engine(host).quorum_status();
         matches!(status.reason(), Some(NoQuorum::VotersUnreachable(_)))
     };
-    let waiting = Vec::from_iter(fleet.running().into_iter().filter(misses_voters));
+    let waiting: Vec<_> = fleet.running().into_iter().filter(misses_voters).collect();
     match clusters.len() {
         0 if !waiting.is_empty() => remove_voters(fleet, &waiting),
         0 => unlist_silent_host(fleet),
@@ -154,7 +154,7 @@ fn join_one_side(
         }
         fleet.run_for(fleet.plan.interval / 10);
     }
-    let mut sides = Vec::from_iter(clusters);
+    let mut sides: Vec<_> = clusters.iter().collect();
     sides.sort_by_key(|(cluster, _)| fleet.record.formed.get(cluster));
     let kept = sides.iter().position(|(_, side)| fleet.works(side));
     let exception = match kept.map(|kept| (kept, sides[kept].0)) {
