@@ -34,7 +34,7 @@ impl Page {
         code(self.section(heading), language)
     }
 
-    fn section(&self, heading: &str) -> &str {
+    pub(super) fn section(&self, heading: &str) -> &str {
         let (_, rest) = (self.0.split_once(&format!("\n## {heading}\n"))).expect(heading);
         rest.split("\n## ").next().expect("a first part")
     }

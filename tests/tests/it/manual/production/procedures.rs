@@ -20,7 +20,8 @@ const ROTATE_SECRET: &str = "Rotate the secret";
 const HTTPS: &str = "Turn on HTTPS";
 const REBOOT: &str = "Reboot hosts in turn";
 const UPGRADE: &str = "Upgrade the package";
-const RECOVER: &str = "Recovering quorum";
+const ROLLING_UPGRADE: &str = "Rolling upgrade";
+const RECOVER: &str = "Recover a lost quorum";
 
 /// The service stops at once, so that only a procedure's own steps protect its requests.
 const NO_DELAY: &str = "0s";
@@ -30,17 +31,56 @@ const DEFAULT_DELAY: &str = "5s";
 #[test]
 fn the_pages_have_no_other_procedure() {
     let page = Page::open("procedures.md");
-    let tested = [CONFIGURE, ROTATE_TOKEN, HTTPS, REBOOT, UPGRADE];
-    assert_eq!(Vec::from_iter(page.headings()), tested);
+    let tested = [
+        ADD,
+        REMOVE,
+        BRING_BACK,
+        RECOVER,
+        CONFIGURE,
+        ROTATE_TOKEN,
+        HTTPS,
+        REBOOT,
+        UPGRADE,
+    ];
+    assert_eq!(page.headings().collect::<Vec<_>>(), tested);
     let blocks = tested.map(|section| page.blocks(section)).concat();
-    assert_eq!(page.all_blocks()[1..], blocks);
+    assert_eq!(page.all_blocks(), blocks);
 
-    let page = Page::open("members.md");
-    let blocks = [ADD, REMOVE, BRING_BACK].map(|section| page.blocks(section));
-    assert_eq!(page.all_blocks(), blocks.concat());
-    for (name, section) in [("quorum.md", RECOVER), ("rotation.md", ROTATE_SECRET)] {
+    for name in ["members.md", "quorum.md"] {
+        assert_eq!(Page::open(name).all_blocks(), []);
+    }
+    for (name, section) in [
+        ("upgrades.md", ROLLING_UPGRADE),
+        ("rotation.md", ROTATE_SECRET),
+    ] {
         let page = Page::open(name);
         assert_eq!(page.all_blocks(), page.blocks(section));
+    }
+}
+
+/// A reader who jumps to a section finds an example for each variable of its blocks there.
+#[test]
+fn each_procedure_explains_its_variables() {
+    for name in [
+        "procedures.md",
+        "large-fleets.md",
+        "rotation.md",
+        "upgrades.md",
+    ] {
+        let page = Page::open(name);
+        for heading in page.headings() {
+            let text = page.section(heading);
+            for block in page.blocks(heading) {
+                for rest in block.script.split('$').skip(1) {
+                    let variable: String =
+                        rest.chars().take_while(char::is_ascii_uppercase).collect();
+                    assert!(
+                        variable.is_empty() || text.contains(&format!("{variable}=")),
+                        "{name}, {heading}: {variable}"
+                    );
+                }
+            }
+        }
     }
 }
 
@@ -81,6 +121,7 @@ fn rotate_tokens_and_upgrade(size: u8) {
     let mut cluster = Cluster::of(size, DEFAULT_DELAY);
     cluster.rotate_tokens();
     cluster.restart_by(UPGRADE);
+    cluster.restart_by(ROLLING_UPGRADE);
 }
 
 fn configure_and_reboot(size: u8) {
@@ -243,8 +284,7 @@ impl Cluster {
 
     fn blocks(&self, section: &str) -> Vec<Block> {
         match section {
-            ADD | REMOVE | BRING_BACK => Page::open("members.md").blocks(section),
-            RECOVER => Page::open("quorum.md").blocks(section),
+            ROLLING_UPGRADE => Page::open("upgrades.md").blocks(section),
             ROTATE_SECRET => Page::open("rotation.md").blocks(section),
             _ => self.site.procedures.blocks(section),
         }

@@ -144,15 +144,13 @@ impl Site {
     /// Runs blocks of the procedures page, which concern the hosts that are `arriving` or `gone`.
     /// Neither are in `members`. The last host of each block runs it twice, as after a lost connection.
     pub(super) fn perform(&self, blocks: &[Block], arriving: &[u8], gone: &[u8]) {
+        let everyone = [&self.members[..], arriving].concat();
         let list = |hosts: &[u8]| Vec::from_iter(hosts.iter().map(|&n| address(n))).join(" ");
-        let function = self.procedures.all_blocks().remove(0);
-        assert_eq!(function.hosts(), "any host, in each new shell");
         let prelude = format!(
-            "PEER={} MEMBERS='{}' GONE='{}'\n{}",
+            "PEER={} MEMBERS='{}' GONE='{}'\n",
             address(self.members[0]),
-            list(&[&self.members[..], arriving].concat()),
+            list(&everyone),
             list(gone),
-            function.script
         );
         let script = |block: &Block| format!("{prelude}{}", block.script);
         let mut blocks = blocks.iter().peekable();
@@ -161,8 +159,9 @@ impl Site {
                 blocks.next_if(|it| it.hosts() == "the same host, after it has booted");
             let hosts = match block.hosts() {
                 "every member" | "every member, in turn" => &self.members,
-                "every member but PEER" => &self.members[1..],
-                "PEER" => &self.members[..1],
+                "every member, and on the host that returns" => &everyone,
+                "every other member" => &self.members[1..],
+                "one member" => &self.members[..1],
                 "the new host" | "the host that returns" => arriving,
                 "the host that leaves" => gone,
                 "monitor" => &[MONITOR],

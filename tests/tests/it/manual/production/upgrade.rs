@@ -12,7 +12,8 @@ use convoke_tests::{eventually, run};
 use super::POSTINST;
 use super::machine::Machine;
 use super::mistakes::{ALLOW_RESTARTS, COPY, START, expect_complaint, site};
-use super::site::Site;
+use super::page::Page;
+use super::site::{Program, Site};
 use crate::manual::repository;
 use crate::upgrades::rolling::released_binary;
 
@@ -37,6 +38,9 @@ ln -s private/convoke /var/lib/convoke
 sed -i /^convoke:/d /etc/{passwd,group,shadow,gshadow}";
 const ADD_ERROR: &str = "echo 'bogus = 1' >>/etc/convoke/convoke.toml";
 const REMOVE_ERROR: &str = "sed -i /bogus/d /etc/convoke/convoke.toml";
+
+/// A setting that the running agent does not have. It stands for one that only a new release refuses.
+const REFUSED_VARIABLE: &str = "CONVOKE_DETECTOR_PROFILE=bogus";
 
 /// A host that runs the previous release, and has a key.
 fn released_site() -> Site {
@@ -151,6 +155,53 @@ fn the_archives_upgrade_keeps_the_secret_and_the_keys() {
         "{UNPACK_OLD}\nsystemctl daemon-reload; systemctl restart convoke"
     ));
     expect_intact(host, "released");
+}
+
+/// The file alone is valid, so only a check in the agent's environment finds the error.
+#[test]
+fn an_upgrade_stops_no_agent_whose_environment_is_refused() {
+    let mut site = Site::new(Program::Linked);
+    for section in ["Install", "Secret", "Seeds"] {
+        site.follow(section);
+    }
+    let (page, section) = (Page::open("upgrades.md"), "Rolling upgrade");
+    let (service, manual) = (site.host(1), site.host(3));
+    for n in [1, 2] {
+        site.host(n).expect("systemctl start convoke");
+    }
+    // The agent must not hold the shell's output open.
+    let shell = "exec >>/var/lib/manual.log 2>&1
+        export CONVOKE_SECURITY_SECRET_FILE=/var/lib/convoke/secret";
+    manual.expect(&format!(
+        "{shell}\nconvoke start &\nconvoke health --wait 1m"
+    ));
+
+    let [typed] = page.code(section, "console").try_into().expect("one block");
+    let typed = typed.replace("$ ", "");
+    let pid = || manual.expect("pgrep -f '^convoke start'");
+    let first = pid();
+    let refused = manual.shell(&format!("{shell} {REFUSED_VARIABLE}\n{typed}"));
+    refused.expect_code(78);
+    assert_eq!(pid(), first);
+    manual.expect(&format!("{shell}\n{typed}"));
+    assert_ne!(pid(), first);
+
+    let drop_in = format!("[Service]\nEnvironment={REFUSED_VARIABLE}\n");
+    service.write(
+        "etc/systemd/system/convoke.service.d/refused.conf",
+        &drop_in,
+    );
+    service.expect("systemctl daemon-reload; convoke health --safe-to-stop --wait 1m");
+    let first = invocation(service);
+    let blocks = [
+        page.blocks(section),
+        site.procedures.blocks("Upgrade the package"),
+    ];
+    for block in blocks.concat() {
+        expect_complaint(service, &block.script, 1, &["convoke.service"]);
+        assert_eq!(invocation(service), first, "{block:?}");
+        service.expect("convoke health --wait 1m");
+    }
 }
 
 /// systemd deletes its link, and then fails to rename a directory that is on another file system.
