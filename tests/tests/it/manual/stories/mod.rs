@@ -19,10 +19,11 @@ use crate::services::elections::Process;
 
 const HOSTS: u8 = 5;
 /// The commands that change nothing.
-const QUERIES: [&str; 6] = [
+const QUERIES: [&str; 7] = [
     "cluster status",
     "health",
     "kv get",
+    "kv list",
     "members",
     "owner",
     "why",
@@ -39,7 +40,7 @@ fn members_are_added_removed_brought_back_and_replaced() {
 }
 
 #[test]
-fn quorum_is_lost_and_recovered() {
+fn quorum_is_lost_and_recovered_and_a_first_start_waits() {
     tell("cli/docs/quorum.md");
 }
 
@@ -51,6 +52,11 @@ fn a_partition_forms_and_heals() {
 #[test]
 fn a_node_starts_stops_and_returns() {
     tell("cli/docs/lifecycle.md");
+}
+
+#[test]
+fn keys_are_written_and_a_cut_off_host_refuses_a_write() {
+    tell("cli/docs/kv.md");
 }
 
 #[test]
