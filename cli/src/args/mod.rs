@@ -285,7 +285,7 @@ pub(crate) struct MembersArgs {
     /// List only members in one of these states (comma-separated)
     #[arg(long, value_name = "S", value_delimiter = ',')]
     pub(crate) state: Vec<StateArg>,
-    /// List only serving members with this tag, or stopped ones with --state (repeatable; all must match)
+    /// List only members in service with this tag, or stopped ones with --state (repeatable; all must match)
     #[arg(long = "tag", value_name = "K=V")]
     pub(crate) tags: Vec<Tag>,
     /// With --tag, use the members that the node lists, even if it is out of contact

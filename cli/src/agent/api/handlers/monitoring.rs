@@ -48,7 +48,7 @@ pub(in crate::agent::api) struct TargetGroup {
 #[utoipa::path(get, path = "/v1/targets",
     params(
         ("service" = Option<String>, Query, description = "List this service's instances instead of the agents"),
-        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only serving members or instances with all of them"),
+        ("tag" = Option<Vec<String>>, Query, description = "`key=value`; only members or instances in service that have all of them"),
         ("all" = Option<bool>, Query, description = "With `service`: include the instances that are out of service"),
         ("stale" = Option<bool>, Query, description = "With `service` or `tag`: use the members that the node lists, even if it is out of contact"),
     ),
@@ -93,7 +93,7 @@ pub(in crate::agent::api) async fn targets(
             labels: labels(&view, member, member.tags().iter(), is_https),
         })
     };
-    let members = view.members().filter(|it| filter.matches(it));
+    let members = filter.select(&view).into_iter();
     Ok(Json(members.filter_map(group).collect()))
 }
 
