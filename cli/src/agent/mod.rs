@@ -178,7 +178,7 @@ impl Agent {
             // handlers have subscribed.
             let _main = main.enter();
             let (log, journal) = Journal::keep(notices);
-            leaders::log(&node);
+            leaders::record(&node, &log);
             let handlers = handlers::configured::start(&node, &log, &configured, limits);
             anyhow::Ok((node, log, journal, handlers))
         });

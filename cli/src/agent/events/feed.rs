@@ -44,14 +44,22 @@ pub(crate) enum Queries {
 }
 
 /// The events that match `filter`, until the node stops. Only membership events are numbered and
-/// can be resumed. Any other event carries the `seq` of the last membership event before it.
+/// can be resumed. Any other event carries the `seq` of the last membership event before it. A client's
+/// replay of the whole journal includes the past changes of leaders.
 pub(crate) fn merged(
     node: &Node,
-    journal: Reader,
+    mut journal: Reader,
     filter: EventFilter,
     queries: Queries,
 ) -> BoxStream<'static, Item> {
     let mut seq = journal.position();
+    let interest = match queries {
+        // The handlers share one unfiltered feed, and observe as their own filters ask.
+        Queries::Answer => Interest::None,
+        Queries::Observe | Queries::Forward => filter.leaders(),
+    };
+    let observer = leaders::observer(node, interest);
+    let has_leaders = interest != Interest::None && journal.replay_leaders();
     let membership = stream::unfold(journal, |mut journal| async {
         let event = journal.next().await?;
         Some((Item { event, query: None }, journal))
@@ -60,13 +68,8 @@ pub(crate) fn merged(
     let membership = membership
         .filter(move |item| ready(!item.event.is_reset() || wants_reset(&local, queries)));
     let mut streams = vec![membership.boxed()];
-    if filter.leaders() != Interest::None {
-        let interest = match queries {
-            // The handlers share one unfiltered feed, and observe as their own filters ask.
-            Queries::Answer => Interest::None,
-            Queries::Observe | Queries::Forward => filter.leaders(),
-        };
-        let changes = leaders::changes(node, interest);
+    if filter.leaders() != Interest::None && !has_leaders {
+        let changes = leaders::changes(node);
         streams.push(changes.map(|event| Item { event, query: None }).boxed());
     }
     if filter.has_user_events() {
@@ -84,6 +87,7 @@ pub(crate) fn merged(
         });
     }
     let matching = stream::select_all(streams).filter_map(move |mut item| {
+        let _observer = &observer;
         if item.event.seq == 0 {
             item.event.seq = seq;
         }

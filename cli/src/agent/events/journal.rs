@@ -18,6 +18,8 @@ use convoke::{NodeName, Notice, Received, Subscription};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use super::crashes::Crashes;
+use super::leader_log::{LeaderLog, LeaderReader};
 use crate::model::{Detail, EventObject, rfc3339};
 
 /// Events kept for readers that reconnect.
@@ -31,6 +33,7 @@ pub struct Journal {
     origin: u64,
     log: Arc<Mutex<Log>>,
     latest: watch::Receiver<u64>,
+    leaders: LeaderLog,
 }
 
 #[derive(Debug, Default)]
@@ -43,6 +46,7 @@ struct Log {
     reset_count: u64,
     /// The notices and resets that the subscription has dropped since the latest event.
     dropped: u64,
+    crashes: Crashes,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +64,9 @@ pub(crate) struct Reader {
     last_reset: u64,
     /// Whether the reader has yet to be told that its position was not from this process.
     is_foreign: bool,
+    /// Whether the reader has asked for every event that is kept.
+    is_replay: bool,
+    leaders: Option<LeaderReader>,
 }
 
 impl Journal {
@@ -83,6 +90,7 @@ impl Journal {
                 origin,
                 log: Arc::default(),
                 latest,
+                leaders: LeaderLog::default(),
             },
             sender,
         )
@@ -104,7 +112,19 @@ impl Journal {
             last: if is_own { last } else { self.origin },
             last_reset,
             is_foreign: !is_own && last != 0,
+            is_replay: last == 0,
+            leaders: None,
         }
+    }
+
+    /// Whether the `unreachable` members of the node's current partition have only crashed.
+    pub(crate) fn have_crashed(&self, unreachable: &[NodeName]) -> bool {
+        self.lock().crashes.explain(unreachable)
+    }
+
+    pub(super) fn write_leader_change(&self, change: &EventObject) {
+        let after = *self.latest.borrow();
+        self.leaders.write(after, change);
     }
 
     /// The members that the retained events are about.
@@ -131,6 +151,8 @@ impl Journal {
             Received::Missed(count) => {
                 let mut log = self.lock();
                 log.dropped += count;
+                // The dropped notices may have reported a member's return.
+                log.crashes = Crashes::default();
                 self.latest_in(&log)
             }
         }
@@ -149,6 +171,7 @@ impl Journal {
         };
         let json = serde_json::to_string(&event).expect("an event is plain data");
         let mut log = self.lock();
+        log.crashes.record(&notice.event);
         if log.events.len() == EVENTS_MAX
             && let Some((dropped, _)) = log.events.pop_front()
         {
@@ -163,6 +186,7 @@ impl Journal {
         let mut log = self.lock();
         let after = self.latest_in(&log);
         log.reset_count += 1;
+        log.crashes = Crashes::default();
         let reset = Reset {
             ordinal: log.reset_count,
             at: SystemTime::now(),
@@ -183,6 +207,12 @@ impl Reader {
         self.last
     }
 
+    /// Adds the past and future changes of leaders, if the reader replays the journal. Returns whether it does.
+    pub(super) fn replay_leaders(&mut self) -> bool {
+        self.leaders = self.is_replay.then(|| self.journal.leaders.read());
+        self.is_replay
+    }
+
     /// The next event, or a report of missed ones. `None` once the node has stopped.
     ///
     /// Cancel safe.
@@ -191,7 +221,15 @@ impl Reader {
             if let Some(event) = self.try_next() {
                 return Some(event);
             }
-            self.journal.latest.changed().await.ok()?;
+            let latest = self.journal.latest.changed();
+            match &mut self.leaders {
+                None => latest.await.ok()?,
+                Some(leaders) => tokio::select! {
+                    biased;
+                    () = leaders.changed() => {}
+                    changed = latest => changed.ok()?,
+                },
+            }
         }
     }
 
@@ -201,6 +239,11 @@ impl Reader {
             let missed = EventObject::unnumbered("missed", Detail::default());
             let seq = self.last;
             return Some(EventObject { seq, ..missed });
+        }
+        if let Some(leaders) = &mut self.leaders
+            && let Some(change) = leaders.try_next(self.last)
+        {
+            return Some(change);
         }
         let (seq, json) = {
             let log = self.journal.lock();

@@ -6,6 +6,7 @@ use futures_util::stream::{self, BoxStream, StreamExt as _};
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 
+use super::journal::Journal;
 use crate::model::Interest;
 use crate::model::elections::{LEADER_ELECTED, LEADER_ENDED, Leader};
 use crate::model::{Detail, EventObject, Place, place};
@@ -31,25 +32,30 @@ pub(crate) async fn observe(node: Node, interest: Interest) {
     }
 }
 
-/// The leader changes from now on, until the node stops.
-pub(super) fn changes(node: &Node, interest: Interest) -> BoxStream<'static, EventObject> {
+/// Runs [`observe`] until the handle is dropped.
+pub(super) fn observer(node: &Node, interest: Interest) -> Option<AbortOnDropHandle<()>> {
+    (interest != Interest::None)
+        .then(|| AbortOnDropHandle::new(tokio::spawn(observe(node.clone(), interest))))
+}
+
+/// The leader changes that the node learns of from now on, until it stops.
+pub(super) fn changes(node: &Node) -> BoxStream<'static, EventObject> {
     let here = place(&node.view());
     let leaders = Leader::all(&node.elections().leaders);
     let mut known = leaders.into_iter().map(|leader| (leader, here)).collect();
-    let observer = (interest != Interest::None)
-        .then(|| AbortOnDropHandle::new(tokio::spawn(observe(node.clone(), interest))));
     let local = node.clone();
-    let events = node.election_changes().flat_map(move |now| {
-        let _observer = &observer;
-        stream::iter(update(&mut known, &now, &local.view()))
-    });
+    let events = node
+        .election_changes()
+        .flat_map(move |now| stream::iter(update(&mut known, &now, &local.view())));
     events.boxed()
 }
 
-/// Logs every change that the node learns of, until it stops.
-pub(crate) fn log(node: &Node) {
-    tokio::spawn(changes(node, Interest::None).for_each(
-        |EventObject { event, detail, .. }| async move {
+/// Writes every change that the node learns of to the journal and the log, until the node stops.
+pub(crate) fn record(node: &Node, journal: &Journal) {
+    let journal = journal.clone();
+    let changes = changes(node).inspect(move |change| journal.write_leader_change(change));
+    tokio::spawn(
+        changes.for_each(|EventObject { event, detail, .. }| async move {
             let holder = detail.node.map(tracing::field::display);
             info!(
                 election = detail.name,
@@ -58,8 +64,8 @@ pub(crate) fn log(node: &Node) {
                 "{}",
                 event.replace('_', " ")
             );
-        },
-    ));
+        }),
+    );
 }
 
 /// Updates `known`, which has each leader with its cluster, and returns the events for its changes. A

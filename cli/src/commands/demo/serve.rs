@@ -18,6 +18,7 @@ use crate::agent::api::Service;
 use crate::agent::api::tcp::Endpoint;
 use crate::agent::discovery::Discovery;
 use crate::agent::events::journal::Journal;
+use crate::agent::events::leaders;
 use crate::args::DemoArgs;
 use crate::commands::dashboard;
 use crate::config::Settings;
@@ -92,6 +93,7 @@ fn open_api(
     };
     let since_start = std::mem::replace(&mut cluster.participants[0].events, node.subscribe());
     let (journal, _) = Journal::keep(since_start);
+    leaders::record(&node, &journal);
     let service = Service::new(node, journal, discovery, None, Arc::new(details));
     Ok((endpoint, service))
 }

@@ -29,7 +29,7 @@ const OPENED: &str = "opened";
 /// Stream membership events, changes of leaders, user events and queries
 #[utoipa::path(get, path = "/v1/events",
     params(
-        ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained. An ID from another process gets `missed`, and then that replay"),
+        ("Last-Event-ID" = Option<u64>, Header, description = "Resume membership events after this `seq`; 0 replays all that are retained, with the changes of leaders that the filter selects. An ID from another process gets `missed`, and then that replay"),
         ("filter" = Option<String>, Query, description = "Comma-separated: `*`, `membership` (the default), an event kind, `leader[:NAME]`, `user[:NAME]` or `query[:NAME]`"),
         ("reply" = Option<bool>, Query, description = "Give each query an `id`, and make its sender wait for `POST /v1/replies/{id}`. Needs the operator token"),
     ),
