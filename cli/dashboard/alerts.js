@@ -1,10 +1,11 @@
 // Banners: a lost connection, and the conditions that the node reports.
 
-import { canLeave, commandButton } from "./commands.js";
+import { commandButton } from "./commands.js";
 import { conditionCards } from "./conditions.js";
 import { byId, html, render } from "./dom.js";
-import { sortNaturally } from "./fleet.js";
+import { isRunning, sortNaturally } from "./fleet.js";
 import { clock, count, icon, memberLink, printable, withCode } from "./format.js";
+import { canLeave } from "./moves.js";
 
 /** @import { Member, Partition, Status } from "./api.js" */
 
@@ -62,9 +63,7 @@ function banner(title, text, extra) {
 /** @param {Partition} partition @param {Member[]} members */
 function sides({ unreachable }, members) {
   const far = new Set(unreachable);
-  const near = members.filter(
-    ({ name, state }) => !far.has(name) && (state === "alive" || state === "suspect"),
-  );
+  const near = members.filter((member) => !far.has(member.name) && isRunning(member));
   return html(
     "div",
     { class: "sides", "data-key": "sides" },

@@ -1,8 +1,8 @@
 // The node's HTTP API: response types, requests and the event stream.
 
 /**
- * @typedef {"alive" | "suspect" | "failed" | "left" | "absent"} State The page adds `absent`, for
- *   a node in `absent_nodes`.
+ * @typedef {"alive" | "suspect" | "failed" | "left" | "absent" | "reaped"} State The page adds
+ *   `absent`, for a node in `absent_nodes`, and `reaped`, for any other in the record of reaped members.
  *
  * @typedef {State | "maintenance" | "not-serving"} Mark A symbol, with its color.
  *
@@ -18,6 +18,8 @@
  * @property {string} version
  * @property {Record<string, string>} tags
  * @property {string[]} [leads] Its elections, which the page adds.
+ *
+ * @typedef {{name: string, incarnation: number, at: string, address?: string}} Reaped
  *
  * @typedef {{unreachable: string[]}} Partition
  *
@@ -85,8 +87,7 @@
  */
 
 const READ_TIMEOUT_MS = 8_000;
-/** A join waits for the cluster's keys, and only its response has the path of the backup. */
-const COMMAND_TIMEOUT_MS = 600_000;
+const COMMAND_TIMEOUT_MS = 120_000;
 /** Three of the node's keep-alive intervals. */
 const STREAM_TIMEOUT_MS = 45_000;
 
@@ -98,6 +99,9 @@ const TOKEN_PROBLEMS = new Map([
   ["read-only-token", "This token is read-only. Nothing has changed. Enter the operator token."],
   ["service-token", "This token is for services. Nothing has changed. Enter the operator token."],
 ]);
+
+/** The refusals of a command that has already taken effect. A browser may repeat a request by itself. */
+const REPEATED = ["already-in-the-cluster", "not-in-a-cluster", "not-in-the-cluster"];
 
 /** An error response or, with the status 0, a command that got none. */
 export class ApiError extends Error {
@@ -114,6 +118,13 @@ export function isDenied(error) {
   return error instanceof ApiError && (error.status === 401 || error.status === 403);
 }
 
+/** Whether a command may have taken effect despite this error. @param {unknown} error */
+export function isInconclusive(error) {
+  if (!(error instanceof ApiError)) return false;
+  // An error without a kind is that of a reverse proxy.
+  return error.kind ? REPEATED.includes(error.kind) : error.status === 0 || error.status >= 500;
+}
+
 /** @param {unknown} error */
 export function explain(error) {
   return error instanceof ApiError ? error.message : NO_RESPONSE;
@@ -123,6 +134,11 @@ export function explain(error) {
 export async function get(path, token) {
   const response = await send(path, token, { signal: AbortSignal.timeout(READ_TIMEOUT_MS) });
   return response.json();
+}
+
+/** @param {string} token @returns {Promise<Reaped[]>} */
+export function listReaped(token) {
+  return get("v1/members?forgotten=true", token);
 }
 
 /** The number of cluster-wide keys that the node has. @param {string} token */
@@ -136,17 +152,19 @@ export async function countKeys(token) {
  * @param {string} path @param {string} token @param {object} body
  * @returns {Promise<{changed?: boolean, notes?: string[]}>}
  */
-export async function post(path, token, body) {
-  const response = await send(path, token, {
-    method: "POST",
-    headers: { "Content-Type": "application/json" },
-    body: JSON.stringify(body),
-    signal: AbortSignal.timeout(COMMAND_TIMEOUT_MS),
-  }).catch((error) => {
+export async function post(path, token, body, timeoutMs = COMMAND_TIMEOUT_MS) {
+  try {
+    const response = await send(path, token, {
+      method: "POST",
+      headers: { "Content-Type": "application/json" },
+      body: JSON.stringify(body),
+      signal: AbortSignal.timeout(timeoutMs),
+    });
+    return await response.json();
+  } catch (error) {
     if (error instanceof ApiError) throw error;
     throw new ApiError(0, `${NO_RESPONSE} The change may still happen.`);
-  });
-  return response.json();
+  }
 }
 
 /**

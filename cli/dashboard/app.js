@@ -1,5 +1,6 @@
 // The entry point: connects the live data, the user's input and the panels.
 
+import { Address } from "./address.js";
 import { renderAlerts, renderConnection } from "./alerts.js";
 import { COMMANDS } from "./commands.js";
 import { demoCommand, renderDemo } from "./demo.js";
@@ -8,22 +9,23 @@ import { CommandDialog } from "./dialog.js";
 import { byId, html, onClick, render } from "./dom.js";
 import { group } from "./fleet.js";
 import { count, printable } from "./format.js";
+import { reserveRoomFor } from "./insets.js";
 import { renderLatency } from "./latency.js";
 import { Live } from "./live.js";
 import { ReportLookup } from "./lookup.js";
 import { MemberMap } from "./map.js";
-import { notices, theme, token } from "./storage.js";
+import { theme, token } from "./storage.js";
 import {
   renderChecks,
   renderCounts,
   renderIdentity,
   renderLeaders,
   renderNotServing,
+  renderReaped,
 } from "./summary.js";
 import { eventList } from "./timeline.js";
 
-/** Browsers limit how often a page may change its URL. */
-const URL_DELAY_MS = 300;
+/** @import { View } from "./address.js" */
 
 const search = byId("search", HTMLInputElement);
 const grouping = byId("group", HTMLSelectElement);
@@ -35,10 +37,7 @@ const map = new MemberMap(select);
 const lookup = new ReportLookup(renderView);
 const detail = new Detail(live, lookup);
 const dialog = new CommandDialog(live);
-
-/** What the user is looking at. The URL's fragment mirrors it, so that it can be shared. */
-let view = { search: "", state: "", group: "", member: "" };
-let urlTimer = 0;
+const address = new Address(handleNavigation);
 
 function renderAll() {
   renderConnection(live);
@@ -55,24 +54,27 @@ function renderAll() {
   renderView();
 }
 
-/** Renders the panels that depend on `view`. */
+/** Renders the panels that depend on what the user is looking at. */
 function renderView() {
   const { fleet, status } = live;
   if (!status) return;
-  const local = fleet.members.find(({ name }) => name === status.local);
+  const { view } = address;
+  const local = fleet.find(status.local);
   if (local) lookup.record(local, status);
   if (view.search.trim() && live.connection === "live") lookup.request(fleet);
   const matches = fleet.search(view.search, view.state, (member) => lookup.text(member));
-  const total = fleet.members.length;
+  const total = fleet.searched(view.search, view.state);
   render("matches", matches.length < total && `${count(matches.length)} of `, count(total));
   renderCounts(status, fleet, view.state);
   renderNotServing(fleet.notServing, view.state);
-  renderGroupings();
+  renderReaped(fleet.reaped.length, view.state);
+  renderGroupings(view.group);
   map.show(group(matches, grouping.value), status.local, view.member, fleet.hasWorkers);
   detail.show(view.member);
 }
 
-function renderGroupings() {
+/** @param {string} chosen */
+function renderGroupings(chosen) {
   const options = new Map([
     ["none", "No grouping"],
     ["state", "By state"],
@@ -81,59 +83,29 @@ function renderGroupings() {
   ]);
   for (const key of live.fleet.tagKeys) options.set(`tag:${key}`, `By tag: ${printable(key)}`);
   render("group", ...Array.from(options, ([value, label]) => html("option", { value }, label)));
-  const wanted = options.has(view.group) ? view.group : live.fleet.defaultGrouping();
+  const wanted = options.has(chosen) ? chosen : live.fleet.defaultGrouping();
   if (grouping.value !== wanted) grouping.value = wanted;
 }
 
-/** @param {Partial<typeof view>} change */
+/** @param {Partial<Omit<View, "member">>} change */
 function update(change) {
-  view = { ...view, ...change };
+  address.update(change);
   renderView();
-  clearTimeout(urlTimer);
-  urlTimer = setTimeout(writeUrl, URL_DELAY_MS);
 }
 
 /** Opens a member's details, or closes them if the name is empty. @param {string} member */
 function select(member) {
-  // The details have one entry in the history, so that Back closes them.
-  if (member && !view.member && !history.state?.hasDetails) {
-    writeUrl();
-    history.pushState({ hasDetails: true }, "");
-  }
-  // The entry before has an older search, so the next details need a new one.
-  if (!member) history.replaceState(null, "");
-  update({ member });
-  writeUrl();
+  address.select(member);
+  renderView();
   (member ? detail : map).focus();
 }
 
-function writeUrl() {
-  clearTimeout(urlTimer);
-  const url = new URL(location.href);
-  url.hash = new URLSearchParams(Object.entries(view).filter(([, value]) => value)).toString();
-  history.replaceState(history.state, "", url);
-}
-
-/** Also moves the token of a link from the address bar to the tab's storage. */
-function openUrl() {
-  const fragment = new URLSearchParams(location.hash.slice(1));
-  /** @param {string} key */
-  const read = (key) => fragment.get(key) ?? "";
-  const hasToken = /^[ -~]+$/.test(read("token"));
-  if (hasToken) token.set(read("token"));
-  const closesDetails = view.member && !read("member");
-  view = {
-    search: read("search"),
-    state: read("state"),
-    group: read("group"),
-    member: read("member"),
-  };
-  search.value = view.search;
-  writeUrl();
-  // A new connection would lose the events about leaders, which the node does not replay.
+/** @param {View} before @param {boolean} hasToken */
+function handleNavigation(before, hasToken) {
+  search.value = address.view.search;
   if (hasToken || live.connection !== "live") live.connect();
   renderView();
-  if (closesDetails) map.focus();
+  if (before.member && !address.view.member) map.focus();
 }
 
 /** @param {KeyboardEvent} event */
@@ -142,7 +114,7 @@ function handleShortcut(event) {
   const searching = event.target === search;
   if (searching && (event.key === "Enter" || event.key === "ArrowDown")) map.focus();
   else if (!searching && event.key === "/") search.focus();
-  else if (!searching && event.key === "Escape" && view.member) select("");
+  else if (!searching && event.key === "Escape" && address.view.member) select("");
   else return;
   event.preventDefault();
 }
@@ -153,7 +125,7 @@ function applyTheme() {
 }
 
 onClick("data-member", select);
-onClick("data-state", (state) => update({ state: state === view.state ? "" : state }));
+onClick("data-state", (state) => update({ state: state === address.view.state ? "" : state }));
 onClick("data-demo", (action, button) =>
   dialog.run(demoCommand(action, button.getAttribute("data-node"))),
 );
@@ -169,12 +141,11 @@ themes.addEventListener("change", () => {
 });
 forgetToken.addEventListener("click", () => {
   token.set("");
-  notices.set("");
   location.reload();
 });
 document.addEventListener("keydown", handleShortcut);
-// `hashchange` comes in a later task, and a pending `writeUrl` could undo the navigation before it.
-window.addEventListener("popstate", openUrl);
+reserveRoomFor("results");
+reserveRoomFor("lost");
 
 applyTheme();
-openUrl();
+address.read();

@@ -1,4 +1,6 @@
 // Cards for the conditions that a node reports.
+//
+// A message or detail may quote a user, as in the reason of a maintenance. Only remedies have markup.
 
 import { html } from "./dom.js";
 import { icon, printable, withCode } from "./format.js";
@@ -48,8 +50,8 @@ function card(related, extra) {
       ` ${printable(title)} `,
       html("span", { class: "muted" }, printable(`${severity} · ${ids.join(", ")}`)),
     ),
-    html("p", {}, ...withCode(message)),
-    ...details.map((line) => html("p", {}, ...withCode(line))),
+    html("p", {}, printable(message)),
+    ...details.map((line) => html("p", {}, printable(line))),
     ...effects.map((effect) => html("p", {}, html("b", {}, printable(effect.title)))),
     labelled("Remedy", ...withCode(remedy)),
     effects.length > 0 &&
@@ -58,9 +60,9 @@ function card(related, extra) {
         { "data-key": "further" },
         html("summary", {}, "Details and further remedies"),
         ...effects.map((effect) =>
-          labelled(effect.title, ...withCode(`${effect.message}. `), ...withCode(effect.remedy)),
+          labelled(effect.title, printable(`${effect.message}. `), ...withCode(effect.remedy)),
         ),
-        ...Array.from(further, (line) => html("p", {}, ...withCode(line))),
+        ...Array.from(further, (line) => html("p", {}, printable(line))),
       ),
     extra,
   );

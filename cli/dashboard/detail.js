@@ -11,7 +11,7 @@ import { memberReport } from "./report.js";
 import { token } from "./storage.js";
 import { eventList, timeline } from "./timeline.js";
 
-/** @import { Member, State, Why } from "./api.js" */
+/** @import { ClusterEvent, Member, State, Why } from "./api.js" */
 /** @import { Live } from "./live.js" */
 /** @import { ReportLookup } from "./lookup.js" */
 
@@ -47,7 +47,7 @@ export class Detail {
     this.#name = name;
     this.#element.hidden = !name;
     byId("events", HTMLElement).hidden = Boolean(name);
-    const member = this.#live.fleet.members.find((candidate) => candidate.name === name);
+    const member = this.#live.fleet.find(name);
     const { state, incarnation, not_serving } = member ?? {};
     // The token decides whether the report has the output of checks.
     const subject = [
@@ -83,7 +83,7 @@ export class Detail {
     );
     if (subject !== this.#requested) return;
     this.#why = why;
-    const member = this.#live.fleet.members.find(({ name }) => name === this.#name);
+    const member = this.#live.fleet.find(this.#name);
     if (member && typeof why !== "string" && why.report) this.#lookup.record(member, why.report);
     this.show(this.#name);
   }
@@ -95,13 +95,19 @@ export class Detail {
     const why = this.#why;
     const refresh = () => html("button", { class: "link", "data-refresh-why": "" }, "Refresh");
     const history = events.filter((event) => event.node === name);
-    const isListed = member && member.state !== "absent";
-    const isReaped = history.at(-1)?.event === "member_forgotten";
-    const isPeer = (member || isReaped) && name !== status?.local;
+    const removal = member ? undefined : findRemoval(history, why);
+    if (removal && !history.includes(removal)) history.push({ ...removal, node: name });
+    const isListed = member && member.state !== "absent" && member.state !== "reaped";
+    const isPeer = member && name !== status?.local;
     render(
       "detail",
-      html("header", {}, html("h2", {}, name), html("button", { "data-member": "" }, "Close")),
-      isListed ? attributes(member) : empty(member ? ABSENT : "Not in the cluster."),
+      html(
+        "header",
+        {},
+        html("h2", {}, printable(name)),
+        html("button", { "data-member": "" }, "Close"),
+      ),
+      isListed ? attributes(member) : empty(absence(member, removal)),
       isListed &&
         html(
           "div",
@@ -127,6 +133,28 @@ export class Detail {
         : decisions(why)),
     );
   }
+}
+
+/** Why the node does not list a member. @param {Member | undefined} member @param {ClusterEvent} [removal] */
+function absence(member, removal) {
+  if (removal) return `Not in the cluster: it was removed at ${clock(removal.at)}.`;
+  if (!member) return "Not in the cluster.";
+  if (member.state === "absent") return ABSENT;
+  const address = member.address && ` Its last address was ${member.address}.`;
+  return `Reaped at ${clock(member.since)}, after it had failed or left. It can still return.${address}`;
+}
+
+/**
+ * The removal that a member has not returned from. That of a reaped member has no event, so the
+ * decision logs supply it.
+ * @param {ClusterEvent[]} history @param {Why | string} why @returns {ClusterEvent | undefined}
+ */
+function findRemoval(history, why) {
+  const event = history.findLast((it) => ["member_joined", "member_removed"].includes(it.event));
+  if (event?.event === "member_removed") return event;
+  const findings = typeof why === "string" ? [] : why.findings;
+  const found = findings.findLast((it) => ["admitted", "removed"].includes(it.finding));
+  return found?.finding === "removed" ? { at: found.at, event: "member_removed" } : undefined;
 }
 
 /** @param {Member} member */
@@ -156,7 +184,7 @@ function decisions({ asked, findings }) {
   const list = timeline(findings, ({ node, finding, description }) => [
     FINDINGS.find(([, kinds]) => kinds.includes(finding))?.[0] ?? "alive",
     html("b", {}, node),
-    ` ${description}`,
+    ` ${printable(description)}`,
   ]);
   const silent = asked.filter(({ error }) => error).map(({ name }) => name);
   return [

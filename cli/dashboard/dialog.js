@@ -1,13 +1,15 @@
 // Asks for confirmation and a token, runs a command, and reports the outcome.
 //
-// The description follows the cluster while the dialog is open. It can still be a poll behind, so a
-// confirmation reads the facts once more, and sends nothing if the risk is no longer the one shown.
+// The description follows the cluster while the dialog is open, but the user may not read it again. So
+// the first confirmation after a new risk sends nothing, unless the user has since ticked the checkbox.
+// The description can be a poll behind, so a confirmation reads the facts once more.
 
-import { ApiError, countKeys, explain, get, isDenied } from "./api.js";
+import { ApiError, countKeys, explain, get, isDenied, isInconclusive, listReaped } from "./api.js";
 import { byId, rememberFocus, render } from "./dom.js";
 import { withCode } from "./format.js";
 import { Notices } from "./notices.js";
 import { token } from "./storage.js";
+import { Unanswered } from "./unanswered.js";
 
 /** @import { Command, Facts } from "./commands.js" */
 /** @import { Live } from "./live.js" */
@@ -18,12 +20,15 @@ import { token } from "./storage.js";
  * @property {Facts} facts
  * @property {Command} command As it is shown.
  * @property {"asking" | "checking" | "sent"} phase
+ * @property {boolean} [hasNewRisk] Since the dialog was opened, or has refused a confirmation.
  * @property {boolean} [isCounting]
  * @property {boolean} [isAbandoned] The page is being left, which aborts the request.
  * @property {() => void} [withdrawNotice] Set if the dialog was closed after the command was sent.
  */
 
-const CHANGED = "The situation has changed, so nothing was done. Read the new description above.";
+const CHANGED = "The situation has changed since this dialog was opened.";
+const REFUSED = "The situation has changed, so nothing was done. Read the new description above.";
+const UNCONFIRMED = "The node's response was lost, but its status shows the change.";
 const GOES_ON = "The command cannot be cancelled any more. Its result will appear on this page.";
 
 export class CommandDialog {
@@ -35,6 +40,7 @@ export class CommandDialog {
   #cancel = byId("dialog-cancel", HTMLElement);
   #confirm = byId("dialog-confirm", HTMLButtonElement);
   #notices = new Notices();
+  #unanswered = new Unanswered();
   /** @type {Prompt | null} */
   #prompt = null;
   #live;
@@ -78,27 +84,36 @@ export class CommandDialog {
     else this.confirm(describe);
   }
 
-  /** Brings the description up to date. */
+  /** Brings the description up to date, and looks for the effects of commands without a response. */
   async update() {
+    this.#unanswered.check(this.#live.situation);
     const prompt = this.#prompt;
     if (!prompt || !this.#isAsking(prompt)) return;
-    this.#learn(prompt, { status: this.#live.status });
+    this.#learn(prompt, this.#live.situation);
     if (!prompt.command.countsKeys || prompt.isCounting) return;
     prompt.isCounting = true;
     const keys = await countKeys(token.get()).catch(() => undefined);
     prompt.isCounting = false;
-    if (this.#isAsking(prompt)) this.#learn(prompt, { keys });
+    if (keys === undefined || !this.#isAsking(prompt)) return;
+    // The first count completes the description, which has already warned about keys.
+    if (prompt.facts.keys === undefined)
+      prompt.command = prompt.describe({ ...prompt.facts, keys });
+    this.#learn(prompt, { keys });
   }
 
   #announceRunning() {
     const prompt = this.#prompt;
     if (prompt?.phase !== "sent") return;
-    prompt.withdrawNotice ??= this.#notices.pending(subject(prompt), GOES_ON);
+    prompt.withdrawNotice ??= this.#notices.pending(
+      subject(prompt),
+      GOES_ON,
+      prompt.command.notes ?? [],
+    );
   }
 
   /** @param {Prompt["describe"]} describe @returns {Prompt} */
   #begin(describe) {
-    const facts = { status: this.#live.status, refusals: new Set() };
+    const facts = { ...this.#live.situation, opening: this.#live.status, refusals: new Set() };
     return { describe, facts, command: describe(facts), phase: "asking" };
   }
 
@@ -112,30 +127,40 @@ export class CommandDialog {
     return this.#isShown(prompt) && prompt.phase === "asking";
   }
 
-  /** Returns whether the risk has changed. @param {Prompt} prompt @param {Partial<Facts>} facts */
+  /** @param {Prompt} prompt */
+  #isAsserted({ command }) {
+    return Boolean(command.assertion) && this.#assertion.checked;
+  }
+
+  /** @param {Prompt} prompt @param {Partial<Facts>} facts */
   #learn(prompt, facts) {
-    const { risk } = prompt.command;
+    const known = prompt.command.risks;
     prompt.facts = { ...prompt.facts, ...facts };
     prompt.command = prompt.describe(prompt.facts);
-    const hasChanged = prompt.command.risk !== risk;
-    if (hasChanged) this.#assertion.checked = false;
+    const risks = Object.entries(prompt.command.risks ?? {});
+    if (risks.some(([risk, holds]) => holds && !known?.[risk])) {
+      prompt.hasNewRisk = true;
+      this.#assertion.checked = false;
+    }
     this.#draw(prompt);
-    return hasChanged;
   }
 
   /** @param {Prompt} prompt */
-  #draw({ command, phase }) {
+  #draw({ command, phase, hasNewRisk }) {
+    const { assertion, obsolete } = command;
     this.#node.disabled = !command.asksForNode;
-    this.#assertion.disabled = !command.assertion;
-    this.#assertion.required = command.assertion?.isRequired ?? false;
+    this.#assertion.disabled = !assertion || Boolean(obsolete);
+    this.#assertion.required = assertion?.isRequired ?? false;
     if (!token.get()) this.#token.disabled = false;
+    if (obsolete && document.activeElement === this.#confirm) this.#cancel.focus();
     this.#confirm.className = command.destructive ? "danger" : "primary";
-    this.#confirm.disabled = phase !== "asking";
+    this.#confirm.disabled = phase !== "asking" || Boolean(obsolete);
     render("dialog-title", command.title);
-    render("dialog-text", ...withCode(command.text));
-    render("dialog-assertion-label", command.assertion?.label);
+    render("dialog-change", (hasNewRisk || obsolete) && CHANGED);
+    render("dialog-text", ...withCode(obsolete || command.text));
+    render("dialog-assertion-label", assertion?.label);
     render("dialog-progress", phase === "sent" && GOES_ON);
-    render("dialog-cancel", phase === "sent" ? "Close" : "Cancel");
+    render("dialog-cancel", phase === "sent" || obsolete ? "Close" : "Cancel");
     render("dialog-confirm", phase === "asking" ? command.verb : "Working…");
   }
 
@@ -154,46 +179,66 @@ export class CommandDialog {
     }
     // Until the command is sent, closing the dialog cancels it.
     if (!this.#isShown(prompt)) return;
-    if (this.#learn(prompt, facts)) this.#askAgain(prompt, CHANGED);
+    this.#learn(prompt, facts);
+    const isUnread = prompt.hasNewRisk && !this.#isAsserted(prompt);
+    prompt.hasNewRisk = false;
+    if (isUnread || prompt.command.obsolete) this.#askAgain(prompt, REFUSED);
     else await this.#send(prompt, credential);
   }
 
   /** @param {Prompt} prompt @param {string} credential */
   async #send(prompt, credential) {
     const { command } = prompt;
-    const isAsserted = Boolean(command.assertion) && this.#assertion.checked;
+    const node = this.#node.value.trim();
+    const isAsserted = this.#isAsserted(prompt);
     prompt.phase = "sent";
     if (this.#isShown(prompt)) this.#draw(prompt);
     try {
-      const { changed, notes } = await command.send(
-        credential,
-        this.#node.value.trim(),
-        isAsserted,
-      );
+      const { changed, notes } = await command.send(credential, node, isAsserted);
       prompt.phase = "asking";
       token.set(credential);
-      if (this.#isShown(prompt)) {
-        this.#form.reset();
-        this.#dialog.close();
-      }
-      const result = changed === false ? "Nothing changed." : command.done;
-      if (notes?.length || prompt.withdrawNotice) this.#notices.keep(result, notes ?? []);
-      else this.#notices.flash(result);
-      if (this.#live.connection === "live") this.#live.refresh();
-      else this.#live.connect();
+      this.#unanswered.forget(command);
+      this.#finish(prompt, changed === false ? "Nothing changed." : command.done, notes ?? []);
     } catch (error) {
       if (prompt.isAbandoned) return;
       prompt.phase = "asking";
-      if (this.#isShown(prompt)) this.#retry(prompt, error);
-      else this.#notices.keep(`Error: ${subject(prompt)}`, [refusal(command, error)]);
+      this.#fail(prompt, node, error);
     }
     prompt.withdrawNotice?.();
+    if (this.#live.connection === "live") this.#live.refresh();
+    else this.#live.connect();
+  }
+
+  /** @param {Prompt} prompt @param {string} result @param {string[]} notes */
+  #finish(prompt, result, notes) {
+    if (this.#isShown(prompt)) {
+      this.#form.reset();
+      this.#dialog.close();
+    }
+    if (notes.length > 0 || prompt.withdrawNotice) this.#notices.keep(result, notes);
+    else this.#notices.flash(result);
+  }
+
+  /** @param {Prompt} prompt @param {string} node @param {unknown} error */
+  #fail(prompt, node, error) {
+    const { command } = prompt;
+    const withdrawError = this.#isShown(prompt)
+      ? undefined
+      : this.#notices.keep(`Error: ${subject(prompt)}`, [refusal(command, error)]);
+    if (this.#isShown(prompt)) this.#retry(prompt, error);
+    if (!isInconclusive(error)) return;
+    const onHappened = () => {
+      withdrawError?.();
+      this.#finish(prompt, command.done, [UNCONFIRMED, ...(command.notes ?? [])]);
+    };
+    this.#unanswered.add({ command, node, onHappened });
   }
 
   /** @param {Prompt} prompt @param {unknown} error */
   #retry(prompt, error) {
     if (error instanceof ApiError) prompt.facts.refusals.add(error.kind);
-    this.#learn(prompt, {});
+    // The error announces any risk that the refusal adds.
+    prompt.command = prompt.describe(prompt.facts);
     this.#askAgain(prompt, refusal(prompt.command, error));
     if (!isDenied(error)) return;
     this.#token.disabled = false;
@@ -213,11 +258,14 @@ export class CommandDialog {
 }
 
 /** @param {Command} command @param {string} credential @returns {Promise<Partial<Facts>>} */
-async function currentFacts({ risk, countsKeys }, credential) {
-  if (!risk) return {};
-  const status = await get("v1/status", credential);
-  if (!countsKeys) return { status };
-  return { status, keys: await countKeys(credential).catch(() => undefined) };
+async function currentFacts({ risks, countsKeys, readsReaped }, credential) {
+  if (!risks) return {};
+  /** @type {Partial<Facts>} */
+  const facts = { status: await get("v1/status", credential) };
+  facts.node = await get("v1/node", credential);
+  if (readsReaped) facts.reaped = await listReaped(credential);
+  if (countsKeys) facts.keys = await countKeys(credential).catch(() => undefined);
+  return facts;
 }
 
 /** @param {Command} command @param {unknown} error */

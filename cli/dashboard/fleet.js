@@ -1,14 +1,16 @@
 // Sorts, searches and groups the member list. No DOM access.
 
-/** @import { Mark, Member, State, Status } from "./api.js" */
+/** @import { Mark, Member, Reaped, State, Status } from "./api.js" */
 /** @typedef {{title: string, members: Member[]}} Group */
 
 /** @type {State[]} */
 export const STATES = ["alive", "suspect", "failed", "left"];
 /** @type {Mark[]} */
-export const MARKS = [...STATES, "absent", "maintenance", "not-serving"];
+export const MARKS = [...STATES, "absent", "reaped", "maintenance", "not-serving"];
 /** The filter that selects members by `not_serving` instead of their state. */
 export const NOT_SERVING = "not-serving";
+/** Members in this state can far outnumber the others, so only this filter or a search shows them. */
+export const REAPED = "reaped";
 
 /** Further groups are merged into one. */
 const GROUPS_MAX = 48;
@@ -25,16 +27,25 @@ const ROLE_TITLES = new Map([
 
 /** An index of one status response, so that a keystroke costs a single pass over the members. */
 export class Fleet {
+  /** The members, followed by the reaped ones. */
+  #all;
   #searchTexts;
 
-  /** @param {Pick<Status, "local" | "members" | "absent_nodes" | "leaders">} status */
-  constructor({ local, members: listed, absent_nodes = [], leaders = [] }) {
+  /**
+   * @param {Pick<Status, "local" | "members" | "absent_nodes" | "leaders">} status
+   * @param {Reaped[]} record
+   */
+  constructor({ local, members: listed, absent_nodes = [], leaders = [] }, record = []) {
     const elections = Map.groupBy(leaders, ({ holder }) => holder);
     const members = [...listed, ...absent_nodes.map(absentMember)].map((member) => {
       const leads = elections.get(member.name)?.map(({ name }) => name);
       return leads ? { ...member, leads } : member;
     });
     this.members = sortNaturally(members, (member) => member.name);
+    const names = new Set(members.map(({ name }) => name));
+    const reaped = record.filter(({ name }) => !names.has(name)).map(reapedMember);
+    this.reaped = sortNaturally(reaped, (member) => member.name);
+    this.#all = this.members.concat(this.reaped);
     this.counts = countStates(members);
     /** Faults first, then planned work. */
     this.notServing = this.members
@@ -42,11 +53,22 @@ export class Fleet {
       .sort((a, b) => Number(isInMaintenance(a)) - Number(isInMaintenance(b)));
     this.hasWorkers = members.some((member) => member.role === "worker");
     this.tagKeys = commonTagKeys(members);
-    this.#searchTexts = this.members.map((member) => {
+    this.#searchTexts = this.#all.map((member) => {
       const { name, address, role, version } = member;
       const notes = [describe(member), leadership(member), name === local ? "this node" : ""];
       return fold([name, address, role, version, ...notes, ...tags(member)].join(" "));
     });
+  }
+
+  /** Also finds a reaped member. @param {string} name */
+  find(name) {
+    return this.#all.find((member) => member.name === name);
+  }
+
+  /** The number of members that a search covers. @param {string} query @param {string} state */
+  searched(query, state) {
+    const hasReaped = state ? state === REAPED : query.trim() !== "";
+    return hasReaped ? this.#all.length : this.members.length;
   }
 
   /**
@@ -56,13 +78,15 @@ export class Fleet {
    */
   search(query, state, reported) {
     const words = fold(query).split(/\s+/);
-    return this.members.filter(
-      (member, index) =>
-        (!state || (state === NOT_SERVING ? member.not_serving : member.state === state)) &&
-        words.every(
-          (word) => this.#searchTexts[index].includes(word) || reported(member).includes(word),
-        ),
-    );
+    return this.#all
+      .slice(0, this.searched(query, state))
+      .filter(
+        (member, index) =>
+          (!state || (state === NOT_SERVING ? member.not_serving : member.state === state)) &&
+          words.every(
+            (word) => this.#searchTexts[index].includes(word) || reported(member).includes(word),
+          ),
+      );
   }
 
   defaultGrouping() {
@@ -81,6 +105,16 @@ export function fold(text) {
 function absentMember(name) {
   const unknown = { address: "", incarnation: 0, since: "", rtt_ms: null, version: "", tags: {} };
   return { name, state: "absent", ...unknown };
+}
+
+/** @param {Reaped} reaped @returns {Member} */
+function reapedMember({ name, at, incarnation, address = "" }) {
+  return { ...absentMember(name), state: REAPED, since: at, incarnation, address };
+}
+
+/** @param {Member} member */
+export function isRunning({ state }) {
+  return state === "alive" || state === "suspect";
 }
 
 /** Empty unless the member leads an election. @param {Member} member */
@@ -115,7 +149,7 @@ function isInMaintenance(member) {
 
 /** @param {Member[]} members */
 function countStates(members) {
-  const counts = { alive: 0, suspect: 0, failed: 0, left: 0, absent: 0 };
+  const counts = { alive: 0, suspect: 0, failed: 0, left: 0, absent: 0, reaped: 0 };
   for (const member of members) counts[member.state] += 1;
   return counts;
 }
@@ -126,7 +160,8 @@ function countStates(members) {
  * @returns {Group[]}
  */
 export function group(members, grouping) {
-  const byTitle = Map.groupBy(members, groupTitle(grouping));
+  const titleOf = groupTitle(grouping);
+  const byTitle = Map.groupBy(members, (it) => (it.state === REAPED ? "Reaped" : titleOf(it)));
   const groups = Array.from(byTitle, ([title, grouped]) => ({ title, members: grouped }));
   const merged = groups.sort((a, b) => b.members.length - a.members.length).splice(GROUPS_MAX);
   const shown = sortNaturally(groups, ({ title }) => title);

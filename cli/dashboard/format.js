@@ -4,6 +4,8 @@ import { html, svg } from "./dom.js";
 
 const CLOCK = new Intl.DateTimeFormat("en", { timeStyle: "medium", hourCycle: "h23" });
 const DAY = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+/** A word or more between backticks. A backtick that the shell's quotes protect does not end it. */
+const CODE = /(?<=^|[\s(])`((?:'[^']*'|\\.|[^`'\\])+)`(?=$|[\s).,:;])/;
 
 export const count = new Intl.NumberFormat("en").format;
 
@@ -34,9 +36,15 @@ export function printable(text) {
   );
 }
 
-/** Turns the commands between backticks into code. @param {string} text */
+/**
+ * Turns the commands between backticks into code. This is only for instructions: text that quotes a
+ * user stays as it is. So does an instruction with a stray backtick, such as one in a path.
+ * @param {string} text
+ */
 export function withCode(text) {
-  const parts = printable(text).split("`");
+  const plain = printable(text);
+  const parts = plain.split(CODE);
+  if (parts.some((part, index) => index % 2 === 0 && part.includes("`"))) return [plain];
   return parts.map((part, index) => (index % 2 ? html("code", {}, part) : part));
 }
 

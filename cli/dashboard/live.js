@@ -6,10 +6,12 @@
 
 import { ApiError, events, explain, get, isDenied } from "./api.js";
 import { Fleet } from "./fleet.js";
+import { ReapedRecord } from "./reaped.js";
 import { token } from "./storage.js";
-import { isKnown } from "./timeline.js";
+import { eventFilter } from "./timeline.js";
 
 /** @import { ClusterEvent, DemoFaults, NodeDetails, Status } from "./api.js" */
+/** @import { Situation } from "./commands.js" */
 /** @typedef {{at: number, rtts: Map<string, number>}} Sample */
 
 /** The size of the node's own event history. */
@@ -21,6 +23,8 @@ const POLL_MS = 2_000;
 const POLL_MS_PER_MEMBER = 1;
 /** Minimum delay between status requests, as a fraction of the poll interval. */
 const THROTTLE = 0.1;
+/** A node whose engine has stalled still has a status, but does not list its reaped members. */
+const REAPED_WAIT_MS = 1_000;
 const REFUSED = "This tab's token is wrong, or has been replaced.";
 
 export class Live {
@@ -42,6 +46,7 @@ export class Live {
   samples = [];
 
   #onChange;
+  #reaped = new ReapedRecord();
   /** Whether the node has refused the tab's token since it last answered. */
   #wasRefused = false;
   #session = new AbortController();
@@ -77,8 +82,14 @@ export class Live {
     if (session === this.#session) this.connect();
   }
 
-  /** Requests the status without waiting for the next poll. */
+  /** @returns {Situation} */
+  get situation() {
+    return { status: this.status, node: this.node, reaped: this.#reaped.members };
+  }
+
+  /** Reads everything again without waiting for the next poll. */
   refresh() {
+    this.#reaped.expire();
     this.#wake.resolve(undefined);
   }
 
@@ -86,10 +97,11 @@ export class Live {
   async #follow(session) {
     /** @type {ClusterEvent[]} */
     let history = [];
+    const isShown = eventFilter();
     for await (const batch of events(token.get(), session)) {
-      history = history.concat(batch.filter(isKnown)).slice(-EVENTS_MAX);
+      history = history.concat(batch.filter(isShown)).slice(-EVENTS_MAX);
       this.events = history;
-      this.refresh();
+      this.#wake.resolve(undefined);
     }
   }
 
@@ -106,6 +118,8 @@ export class Live {
       /** @type {DemoFaults | null} */
       const demo = mayBeDemo && status.cluster.name === "demo" ? await demoFaults() : null;
       mayBeDemo = demo !== null;
+      // In this order, a member that is reaped between the requests is in both lists and not in neither.
+      await Promise.race([this.#reaped.update(), sleep(REAPED_WAIT_MS)]);
       if (signal.aborted) return;
       this.node = node;
       this.demo = demo;
@@ -127,7 +141,7 @@ export class Live {
     }
     this.samples = [...this.samples.filter((sample) => at - sample.at < HISTORY_MS), { at, rtts }];
     this.status = status;
-    this.fleet = new Fleet(status);
+    this.fleet = new Fleet(status, this.#reaped.members);
     this.connection = "live";
     this.#wasRefused = false;
     this.updatedAt = at;

@@ -4,7 +4,7 @@ import { byId, html, onClick, render } from "./dom.js";
 import { printable, withCode } from "./format.js";
 import { notices } from "./storage.js";
 
-/** @typedef {{id: string, title: string, lines: string[], isPending?: boolean}} Notice */
+/** @typedef {{id: string, title: string, lines: string[], ifLost?: string[]}} Notice */
 
 const FLASH_MS = 5_000;
 const RUNNING = "Still running";
@@ -30,15 +30,17 @@ export class Notices {
     this.#flashTimer = setTimeout(() => render("notice"), FLASH_MS);
   }
 
-  /** @param {string} title @param {string[]} lines */
+  /** Returns a function that withdraws the notice. @param {string} title @param {string[]} lines */
   keep(title, lines) {
-    this.#add({ title, lines });
+    return this.#add({ title, lines });
   }
 
-  /** Returns a function that withdraws the notice. @param {string} subject @param {string} text */
-  pending(subject, text) {
-    const id = this.#add({ title: `${RUNNING}: ${subject}`, lines: [text], isPending: true });
-    return () => this.#remove(id);
+  /**
+   * Like `keep`, for a command that is running.
+   * @param {string} subject @param {string} text @param {string[]} ifLost The instructions after a reload.
+   */
+  pending(subject, text, ifLost) {
+    return this.#add({ title: `${RUNNING}: ${subject}`, lines: [text], ifLost });
   }
 
   /** @param {Omit<Notice, "id">} notice */
@@ -47,7 +49,7 @@ export class Notices {
     this.#kept.unshift({ id, ...notice });
     this.#draw();
     byId("results", HTMLElement).scrollTop = 0;
-    return id;
+    return () => this.#remove(id);
   }
 
   /** @param {string} id */
@@ -70,9 +72,9 @@ export class Notices {
 
 /** A command that was running has lost its request. @param {Notice} notice @returns {Notice} */
 function restored(notice) {
-  const { id, title, isPending } = notice;
-  return isPending
-    ? { id, title: title.replace(RUNNING, "No result"), lines: [RESULT_LOST] }
+  const { id, title, ifLost } = notice;
+  return ifLost
+    ? { id, title: title.replace(RUNNING, "No result"), lines: [RESULT_LOST, ...ifLost] }
     : notice;
 }
 

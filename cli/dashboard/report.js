@@ -2,7 +2,7 @@
 
 import { SHORTFALL, conditionCards } from "./conditions.js";
 import { html } from "./dom.js";
-import { clock, icon, printable, withCode } from "./format.js";
+import { clock, icon, printable } from "./format.js";
 import { checkLine } from "./summary.js";
 
 /** @import { Report, Why } from "./api.js" */
@@ -15,7 +15,7 @@ const OF_CLUSTER = [...SHORTFALL, "partition", "members_unready", "still_voting"
 export function memberReport({ report, report_error }) {
   if (report) return reported(report);
   const reason = report_error ?? "";
-  return [html("p", {}, icon("suspect"), html("b", {}, " No report: "), ...withCode(reason))];
+  return [html("p", {}, icon("suspect"), html("b", {}, " No report: "), printable(reason))];
 }
 
 /** @param {Report} report @returns {Child[]} */

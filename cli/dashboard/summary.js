@@ -2,7 +2,7 @@
 
 import { commandButton } from "./commands.js";
 import { html, render } from "./dom.js";
-import { NOT_SERVING, STATES, reasonMark } from "./fleet.js";
+import { NOT_SERVING, REAPED, STATES, reasonMark } from "./fleet.js";
 import { clock, count, icon, memberLink, printable } from "./format.js";
 
 /** @import { Check, Leader, Mark, Member, NodeDetails, Status } from "./api.js" */
@@ -114,6 +114,17 @@ export function renderNotServing(members, filter) {
     entries.length > 0 && html("h2", {}, "Not serving"),
     ...entries,
     more > 0 && html("button", toggle, `and ${count(more)} more`),
+  );
+}
+
+/** The button that puts the reaped members on the map. @param {number} total @param {string} filter */
+export function renderReaped(total, filter) {
+  const isPressed = filter === REAPED;
+  const toggle = { class: "link", "data-state": REAPED, "aria-pressed": String(isPressed) };
+  render(
+    "reaped-filter",
+    (total > 0 || isPressed) &&
+      html("button", toggle, isPressed ? "Show current members" : `Show ${count(total)} reaped`),
   );
 }
 

@@ -15,7 +15,7 @@ const KINDS = {
   member_refuted: () => ["alive", "is no longer suspected"],
   member_failed: ({ refused }) => [
     "failed",
-    `failed: ${refused ? "port unreachable" : "no response"}`,
+    refused ? "failed: it crashed, as its closed port shows" : "failed: no response",
   ],
   member_left: () => ["left", "left"],
   member_removed: () => ["left", "was removed"],
@@ -43,9 +43,23 @@ const KINDS = {
   ],
 };
 
-/** The stream may have further kinds, which the page ignores. @param {ClusterEvent} event */
-export function isKnown({ event }) {
-  return Object.hasOwn(KINDS, event);
+/**
+ * Returns a filter for the events of one stream, in their order. It drops unknown kinds. It also drops a
+ * partition whose members have all crashed, as the node's status does.
+ * @returns {(event: ClusterEvent) => boolean}
+ */
+export function eventFilter() {
+  const crashed = new Set();
+  let isCrash = false;
+  return ({ event, node, refused, unreachable = [] }) => {
+    if (event === "member_failed" && refused) crashed.add(node);
+    else if (event === "missed") crashed.clear();
+    else if (event?.startsWith("member_")) crashed.delete(node);
+    if (event === "partition_detected") {
+      isCrash = unreachable.length > 0 && unreachable.every((name) => crashed.has(name));
+    }
+    return Object.hasOwn(KINDS, event) && !(isCrash && event.startsWith("partition_"));
+  };
 }
 
 /** @param {ClusterEvent[]} events Oldest first, and all of known kinds. */

@@ -8,13 +8,17 @@ import { createInterface } from "node:readline";
 import axe from "axe-core";
 import { generateMembers } from "../../benches/dashboard/server.mjs";
 import { openPage } from "./chromium.js";
+import { hiddenWhenFocused, laidOut, lowerThan } from "./layout.js";
 
 // Each test has a certificate authority of its own, which the browser does not know.
 const { browser, page, problems } = await openPage({ ignoreHTTPSErrors: true });
 let releaseCommands = () => {};
 
 let networkChanged = false;
+/** For the report of a failure. @type {string[]} */
+const failedRequests = [];
 page.on("requestfailed", (request) => {
+  failedRequests.push(`Failed request: ${request.url()} ${request.failure().errorText}`);
   networkChanged ||= request.failure().errorText.includes("ERR_NETWORK_CHANGED");
 });
 
@@ -60,17 +64,41 @@ function stopPolling() {
   });
 }
 
+/** Runs in the page. Whether the URL has caught up with it, which can take a step in the history. */
+function hasCurrentUrl() {
+  if (!document.querySelector("#cluster")?.checkVisibility()) return true;
+  const fragment = new URLSearchParams(location.hash.slice(1));
+  return (
+    fragment.has("member") === document.querySelector("#detail").checkVisibility() &&
+    (fragment.get("search") ?? "") === document.querySelector("#search").value
+  );
+}
+
+/** A navigation that overlaps the page's own would be cancelled. */
+function urlSettled() {
+  return page.waitForFunction(hasCurrentUrl);
+}
+
+/**
+ * Chromium cancels its requests when a new namespace's IPv6 addresses come up, so a load may need repeating.
+ * @param {() => Promise<unknown>} navigate
+ */
+async function load(navigate) {
+  await urlSettled();
+  do {
+    networkChanged = false;
+    await navigate().catch((error) => assert(networkChanged, error));
+  } while (networkChanged);
+}
+
 const actions = {
-  // Chromium cancels its requests when a new namespace's IPv6 addresses come up.
-  async open(url) {
-    do {
-      networkChanged = false;
-      await page.goto("about:blank");
-      await page.goto(url).catch((error) => assert(networkChanged, error));
-    } while (networkChanged);
+  open: (url) => load(() => page.goto("about:blank").then(() => page.goto(url))),
+  reload: () => load(() => page.reload()),
+  back: () => urlSettled().then(() => page.goBack()),
+  async entries(count) {
+    await urlSettled();
+    assert.equal(await page.evaluate(() => navigation.entries().length), Number(count));
   },
-  reload: () => page.reload(),
-  back: () => page.goBack(),
   focus: (selector) => page.locator(selector).first().focus(),
   value: async (selector, text) => assert.equal(await page.locator(selector).inputValue(), text),
   stopPolling: () => page.evaluate(stopPolling),
@@ -79,6 +107,8 @@ const actions = {
     const released = new Promise((resolve) => (releaseCommands = resolve));
     await page.route("**/v1/cluster/*", (route) => released.then(() => route.continue()));
   },
+  loseResponses: () =>
+    page.route("**/v1/cluster/*", (route) => fetchJson(route).then(() => route.abort())),
   releaseCommands: () => releaseCommands(),
   click: (selector) => page.locator(selector).click(),
   fill: (selector, text) => page.locator(selector).fill(text),
@@ -87,7 +117,14 @@ const actions = {
   sees: (selector, hasText) => page.locator(selector, { hasText }).first().waitFor(),
   lacks: (selector) => page.locator(selector).first().waitFor({ state: "hidden" }),
   url: (url) => page.waitForURL((current) => current.href === url),
-  resize: (width) => page.setViewportSize({ width: Number(width), height: 900 }),
+  resize: (width, height) => page.setViewportSize({ width: Number(width), height: Number(height) }),
+  async focusInView() {
+    await page.evaluate(laidOut);
+    assert.deepEqual(await page.evaluate(hiddenWhenFocused), []);
+    const panel = await page.locator("#results").boundingBox();
+    assert(panel.height <= page.viewportSize().height / 3, `the results take ${panel.height} px`);
+  },
+  fingers: async () => assert.deepEqual(await page.evaluate(lowerThan, 44), []),
   async unclipped(selector) {
     await page.locator(selector).first().waitFor();
     await page.waitForFunction(
@@ -141,7 +178,8 @@ for await (const line of createInterface({ input: process.stdin })) {
     console.log("null");
   } catch (error) {
     const text = await page.locator("body").innerText();
-    console.log(JSON.stringify([error.message, ...problems, "The page shows:", text].join("\n")));
+    const causes = [error.message, ...problems, ...failedRequests.slice(-5)];
+    console.log(JSON.stringify([...causes, "The page shows:", text].join("\n")));
   }
 }
 await page.unrouteAll({ behavior: "ignoreErrors" });

@@ -18,6 +18,7 @@ const INDEX: &str = include_str!("../../dashboard/index.html");
 
 /// File names and contents, served under `/dashboard/`.
 const ASSETS: &[(&str, &str)] = &[
+    ("address.js", include_str!("../../dashboard/address.js")),
     ("alerts.js", include_str!("../../dashboard/alerts.js")),
     ("api.js", include_str!("../../dashboard/api.js")),
     ("app.js", include_str!("../../dashboard/app.js")),
@@ -35,16 +36,25 @@ const ASSETS: &[(&str, &str)] = &[
     ("fleet.js", include_str!("../../dashboard/fleet.js")),
     ("format.js", include_str!("../../dashboard/format.js")),
     ("icon.svg", include_str!("../../dashboard/icon.svg")),
+    ("insets.js", include_str!("../../dashboard/insets.js")),
     ("latency.js", include_str!("../../dashboard/latency.js")),
     ("live.js", include_str!("../../dashboard/live.js")),
     ("lookup.js", include_str!("../../dashboard/lookup.js")),
     ("map.js", include_str!("../../dashboard/map.js")),
+    ("moves.js", include_str!("../../dashboard/moves.js")),
     ("notices.js", include_str!("../../dashboard/notices.js")),
     ("panels.css", include_str!("../../dashboard/panels.css")),
+    ("reaped.js", include_str!("../../dashboard/reaped.js")),
+    ("removal.js", include_str!("../../dashboard/removal.js")),
     ("report.js", include_str!("../../dashboard/report.js")),
     ("storage.js", include_str!("../../dashboard/storage.js")),
     ("summary.js", include_str!("../../dashboard/summary.js")),
     ("timeline.js", include_str!("../../dashboard/timeline.js")),
+    ("touch.css", include_str!("../../dashboard/touch.css")),
+    (
+        "unanswered.js",
+        include_str!("../../dashboard/unanswered.js"),
+    ),
 ];
 
 /// The page at `/` and its assets.

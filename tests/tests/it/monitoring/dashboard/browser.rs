@@ -13,6 +13,10 @@ use serde_json::json;
 pub(super) const BANNERS: &str =
     "#alerts .alert:not([data-condition=timers_late], [data-condition=overloaded])";
 
+/// Width and height of a window, in pixels.
+pub(super) const LAPTOP: [u32; 2] = [1280, 800];
+pub(super) const PHONE: [u32; 2] = [390, 844];
+
 pub(super) struct Browser(Child);
 
 /// The command that runs a Node.js script on `host`. The path is relative to this crate.
@@ -112,7 +116,30 @@ impl Browser {
 
     #[track_caller]
     pub(super) fn resize(&mut self, width: u32) {
-        self.step(&["resize", &width.to_string()]);
+        self.resize_to([width, 900]);
+    }
+
+    #[track_caller]
+    pub(super) fn resize_to(&mut self, [width, height]: [u32; 2]) {
+        self.step(&["resize", &width.to_string(), &height.to_string()]);
+    }
+
+    /// Checks that the results leave two thirds of the window, and cover no control that has the focus.
+    #[track_caller]
+    pub(super) fn keeps_the_focus_in_view(&mut self) {
+        self.step(&["focusInView"]);
+    }
+
+    /// Checks that every control is at least 44 px high.
+    #[track_caller]
+    pub(super) fn suits_fingers(&mut self) {
+        self.step(&["fingers"]);
+    }
+
+    /// Checks the number of the page's entries in the browser's history.
+    #[track_caller]
+    pub(super) fn has_history_entries(&mut self, count: u32) {
+        self.step(&["entries", &count.to_string()]);
     }
 
     /// Waits until no text of the elements is cut off.
@@ -173,6 +200,12 @@ impl Browser {
     #[track_caller]
     pub(super) fn release_commands(&mut self) {
         self.step(&["releaseCommands"]);
+    }
+
+    /// Lets further commands reach the node, but drops their responses.
+    #[track_caller]
+    pub(super) fn lose_responses(&mut self) {
+        self.step(&["loseResponses"]);
     }
 
     /// Checks the page against axe-core's WCAG 2 A and AA rules, which include contrast.

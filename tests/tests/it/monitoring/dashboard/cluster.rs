@@ -49,55 +49,18 @@ fn the_page_shows_join_partition_heal_and_kill() {
 }
 
 #[test]
-fn the_page_shows_a_failing_disk_until_it_recovers() {
+fn the_page_of_a_single_node_shows_its_leaders_disk_checks_and_maintenance() {
     let (network, disk) = (Network::new(1), Disk::new());
-    let node = network.launch(1).on_disk(&disk).start();
-    let page = &mut Browser::open(network.host(1), &node.dashboard_link());
-    page.sees("#counts", "alive 1");
-    disk.fail();
-    node.convoke(&["kv", "put", "key", "value"]).expect_code(1);
-    page.sees("#alerts", "cannot write to its disk");
-    disk.heal();
-    page.lacks(BANNERS);
-}
-
-#[test]
-fn the_page_shows_a_leader_while_it_leads_and_ignores_unknown_events() {
-    let network = Network::new(1);
-    let node = network.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1").start();
-    let page = &mut Browser::open(network.host(1), &node.dashboard_link());
-    page.receives_stream_opening(UNKNOWN_EVENTS);
-    page.reload();
-    page.sees("#counts", "alive 1");
-    page.lacks("#leaders");
-    // The command ends when its input is closed.
-    let mut lead = node.command(&["lead", "billing", "--", "cat"]);
-    let mut lead = lead.stdin(std::process::Stdio::piped()).spawn().unwrap();
-    page.sees("#leaders", &format!("billing {} token", node.name));
-    page.sees("#timeline", &format!("{} leads billing", node.name));
-    page.lacks("#timeline li:has-text('novel')");
-    page.audit();
-    assert!(lead.wait().unwrap().success());
-    page.sees("#timeline", "no longer leads billing");
-    page.lacks("#leaders");
-}
-
-#[test]
-fn the_page_shows_a_check_and_a_maintenance_as_text() {
-    let network = Network::new(1);
     let checks = "{web = {command = 'echo <s>fine</s>', timeout = '1m', tags = ['role=web']}}";
-    let node = network.launch(1).env("CONVOKE_NODE_CHECKS", checks).start();
+    let launch = network.launch(1).env("CONVOKE_NODE_CHECKS", checks);
+    let launch = launch.env("CONVOKE_CLUSTER_EXPECT", "1");
+    let node = launch.on_disk(&disk).start();
     // The output of a check needs the operator token, which this link has.
     let link = node.convoke(&["dashboard"]);
     let page = &mut Browser::open(network.host(1), link.expect_code(0).stdout.trim());
-    page.sees("#alerts ~ #checks", "web passing");
-    page.sees("#checks", "[role=web] <s>fine</s>");
-    let enabled = node.convoke(&["maintenance", "enable", "--reason", "<s>disk</s>"]);
-    enabled.expect_code(0);
-    page.sees("#alerts", "This node is in maintenance");
-    page.sees("#alerts", "<s>disk</s>");
-    page.lacks("main s");
-    page.audit();
+    follow_a_leader_among_unknown_events(page, &node);
+    fail_and_heal_the_disk(page, &node, &disk);
+    show_a_check_and_a_maintenance_as_text(page, &node);
 }
 
 #[test]
@@ -119,6 +82,49 @@ fn tiles_show_similar_names_in_full_at_every_width() {
         }
         page.sees_all_of("#map .tile > :first-child");
     }
+}
+
+fn follow_a_leader_among_unknown_events(page: &mut Browser, node: &Node) {
+    page.receives_stream_opening(UNKNOWN_EVENTS);
+    page.reload();
+    page.sees("#counts", "alive 1");
+    page.lacks("#leaders");
+    // The command ends when its input is closed.
+    let mut lead = node.command(&["lead", "billing", "--", "cat"]);
+    let mut lead = lead.stdin(std::process::Stdio::piped()).spawn().unwrap();
+    page.sees("#leaders", &format!("billing {} token", node.name));
+    page.sees("#timeline", &format!("{} leads billing", node.name));
+    page.lacks("#timeline li:has-text('novel')");
+    page.audit();
+    assert!(lead.wait().unwrap().success());
+    page.sees("#timeline", "no longer leads billing");
+    page.lacks("#leaders");
+
+    node.convoke(&["tags", "set", "later=yes"]).expect_code(0);
+    page.reload();
+    let rows = "#timeline li:has-text('changed its tags') ~ li:has-text('no longer leads') ~ li";
+    page.sees(rows, &format!("{} leads billing", node.name));
+    page.lacks("#timeline li:has-text('leads billing') >> nth=2");
+}
+
+fn fail_and_heal_the_disk(page: &mut Browser, node: &Node, disk: &Disk) {
+    disk.fail();
+    node.convoke(&["kv", "put", "key", "value"]).expect_code(1);
+    page.sees("#alerts", "cannot write to its disk");
+    disk.heal();
+    page.lacks(BANNERS);
+}
+
+fn show_a_check_and_a_maintenance_as_text(page: &mut Browser, node: &Node) {
+    page.sees("#alerts ~ #checks", "web passing");
+    page.sees("#checks", "[role=web] <s>fine</s>");
+    let reason = "<s>disk</s> `a` and `convoke stop`";
+    let enabled = node.convoke(&["maintenance", "enable", "--reason", reason]);
+    enabled.expect_code(0);
+    page.sees("#alerts", "This node is in maintenance");
+    page.sees("#alerts", reason);
+    page.lacks("main s");
+    page.audit();
 }
 
 fn use_the_keyboard(page: &mut Browser, url: &str) {
@@ -150,6 +156,12 @@ fn use_the_keyboard(page: &mut Browser, url: &str) {
     page.lacks("#detail");
     page.has_url(&format!("{url}#search=img"));
     page.fill("#search", "");
+    for n in 1..=3 {
+        page.click(&tile(&Network::name(n)));
+        page.has_history_entries(2);
+        page.click_button("Close");
+        page.has_url(url);
+    }
 }
 
 fn partition_and_heal(page: &mut Browser, network: &Network) {

@@ -12,8 +12,9 @@ fn commands_need_the_operator_token_and_confirmation() {
     let node = network
         .launch(1)
         .env("CONVOKE_HTTP_LISTEN", &address)
+        .with_long_probe_timeout()
         .start();
-    let peer = network.launch(2).start();
+    let peer = network.launch(2).with_long_probe_timeout().start();
     let page = &mut Browser::open(network.host(2), &format!("http://{address}/"));
 
     page.sees("#lost", "requires a token");
@@ -115,6 +116,28 @@ fn the_page_works_behind_nginx_under_a_sub_path_and_over_tls() {
     page.lacks("#dialog");
     page.sees("#counts", "alive 2");
     page.sees("#events", "joined");
+    page.click_button("Leave…");
     node.convoke(&["cluster", "leave"]).expect_code(0);
+    page.sees("#dialog-text", "already a single-node cluster");
+    page.sees("#dialog-confirm:disabled", "Leave");
+    page.click_button("Close");
     page.sees("#events", "This node changed cluster");
+
+    lose_the_responses(page, &node, &peer);
+}
+
+fn lose_the_responses(page: &mut Browser, node: &Node, peer: &Node) {
+    page.lose_responses();
+    page.click_button("Join…");
+    page.submit("#dialog-node", &peer.name);
+    page.sees("#results :has-text('Joined')", "response was lost");
+    Node::wait_until_one(&[node, peer]);
+    page.click_button("Dismiss");
+
+    page.click_button("Leave…");
+    page.click_button("Leave");
+    page.sees("#results :has-text('Left')", "response was lost");
+    page.sees("#results code", &format!("cluster join {}", peer.name));
+    page.lacks("#dialog");
+    node.expect_alone();
 }

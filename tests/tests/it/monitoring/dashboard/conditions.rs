@@ -23,13 +23,22 @@ fn every_condition_has_a_banner_with_its_severity_message_and_remedy() {
         page.sees(&format!("{banner} h2"), id);
         let details = condition["details"].as_array().into_iter().flatten();
         for part in details.chain([&condition["title"], &condition["message"]]) {
-            page.sees(&banner, &text(part).replace('`', ""));
+            page.sees(&banner, text(part));
         }
         let remedy = text(&condition["remedy"]).replace('`', "");
         page.sees(&format!("{banner} p"), &remedy);
     }
     page.lacks("main s");
     page.audit();
+
+    // A remedy may name a path that has backticks.
+    let [quoted, stray] = ["ls '/a`b` c'", "Free /a`b, then run `df`"];
+    let [first, second] = [&format!("Run `{quoted}`."), stray].map(|remedy| {
+        json!({"id": "any", "severity": "info", "title": "", "message": "", "remedy": remedy})
+    });
+    page.receives_conditions(&json!([first, second]));
+    page.sees("#alerts code", quoted);
+    page.sees("#alerts", stray);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::process::{Child, Stdio};
 use convoke_tests::server::Authority;
 use convoke_tests::{Network, Node, eventually};
 
-use super::browser::{Browser, operator_link, tile};
+use super::browser::{Browser, LAPTOP, PHONE, operator_link, tile};
 use crate::lifecycle::block_rpc;
 
 #[test]
@@ -91,7 +91,7 @@ fn over_https_a_join_and_a_leave_say_what_they_cost_and_a_token_is_replaced() {
         leader.wait().unwrap();
     }
 
-    keep_the_instructions(page, former);
+    keep_the_instructions(page, node, former, target);
     leave_with_the_only_copy(page, &network, node);
     replace_the_token(page, node);
 }
@@ -126,8 +126,10 @@ fn join_slowly(page: &mut Browser, node: &Node, target: &Node) {
         node.convoke(&[&["kv", "put"], key].concat()).expect_code(0);
     }
     page.sees("#dialog-text", "replace its 2 cluster-wide keys");
-
+    page.sees("#dialog-change", "The situation has changed");
     page.delay_commands();
+    page.submit("#dialog-node", &target.name);
+    page.sees("#dialog-error", "has changed, so nothing was done");
     page.submit("#dialog-node", &target.name);
     page.sees("#dialog-progress", "cannot be cancelled");
     page.click_button("Close");
@@ -137,10 +139,13 @@ fn join_slowly(page: &mut Browser, node: &Node, target: &Node) {
     page.lacks("#results :text('Still running')");
 }
 
-fn keep_the_instructions(page: &mut Browser, former: &Node) {
+fn keep_the_instructions(page: &mut Browser, node: &Node, former: &Node, peer: &Node) {
     let way_back = format!("convoke cluster join {}", former.name);
-    page.reload();
+    page.click_button("Forget token");
+    page.sees("#lost", "requires a token");
     page.sees("#results code", "convoke kv import /");
+    page.click_button("Enter token…");
+    page.submit("#dialog-token", &node.http_token());
     page.lacks("#results:has-text('`')");
     page.click_button(&format!("Copy {way_back}"));
     page.click("#search");
@@ -148,6 +153,14 @@ fn keep_the_instructions(page: &mut Browser, former: &Node) {
     page.has_value("#search", &way_back);
     page.fill("#search", "");
     page.audit();
+
+    page.click(&tile(&peer.name));
+    page.sees("#detail button", "Force leave");
+    for size in [LAPTOP, PHONE] {
+        page.resize_to(size);
+        page.keeps_the_focus_in_view();
+    }
+    page.suits_fingers();
     page.click_button("Dismiss");
     page.lacks("#results .card");
 }

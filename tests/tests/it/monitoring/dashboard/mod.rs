@@ -7,6 +7,7 @@ mod conditions;
 mod demo;
 mod incidents;
 mod not_serving;
+mod removals;
 mod roles;
 
 use std::time::Duration;

@@ -52,6 +52,7 @@ fn among_a_hundred_members_a_peer_shows_a_maintenance_and_a_failing_check_at_eve
         page.lacks("main s");
         page.audit();
     }
+    page.suits_fingers();
     page.click("#counts [data-state=not-serving]");
     page.sees("#matches", "2 of 100");
     // A new page has seen no report.

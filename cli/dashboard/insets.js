@@ -1,0 +1,24 @@
+// Keeps the focused control out from under the panels that stick to the edges of the window.
+
+import { byId } from "./dom.js";
+
+/**
+ * Publishes a panel's height as the CSS property `--ID-height`, for the page's scroll padding.
+ * @param {string} id
+ */
+export function reserveRoomFor(id) {
+  const panel = byId(id, HTMLElement);
+  new ResizeObserver(() => {
+    document.documentElement.style.setProperty(`--${id}-height`, `${panel.offsetHeight}px`);
+    const focused = document.querySelector(":is(main, .masthead) :is(button, input, select):focus");
+    if (focused && !panel.contains(focused) && overlap(focused, panel)) {
+      focused.scrollIntoView({ block: "nearest" });
+    }
+  }).observe(panel);
+}
+
+/** @param {Element} a @param {Element} b */
+function overlap(a, b) {
+  const [first, second] = [a, b].map((element) => element.getBoundingClientRect());
+  return first.top < second.bottom && second.top < first.bottom;
+}
