@@ -1,8 +1,9 @@
 //! Selects members by name, state and tags, for both the API and `convoke members`.
 
+use std::fmt;
 use std::str::FromStr;
 
-use convoke::{MemberState, MemberView};
+use convoke::{MemberState, MemberView, View};
 use convoke_core::NodeName;
 use convoke_core::name::NAME_BYTES_MAX;
 use wildmatch::WildMatch;
@@ -19,7 +20,29 @@ pub(crate) struct Filter {
 }
 
 impl Filter {
-    pub(crate) fn matches(&self, member: &MemberView) -> bool {
+    /// The members that match, sorted by name.
+    pub(crate) fn select<'a>(&self, view: &'a View) -> Vec<&'a MemberView> {
+        let matches = |member: &&MemberView| self.matches(member);
+        if self.names.is_empty() && self.states.is_empty() && self.tags.is_empty() {
+            return view.members().collect();
+        }
+        // The view can find the members with some tags, and the failed ones, without reading the others.
+        let mut members: Vec<_> = if self.states == [MemberState::Failed] {
+            view.troubled_members().filter(matches).collect()
+        } else if self.states.is_empty() && !self.tags.is_empty() {
+            let tags = self
+                .tags
+                .iter()
+                .map(|it| (it.key.clone(), it.value.clone()));
+            view.running_with(&tags.collect()).filter(matches).collect()
+        } else {
+            view.unordered_members().filter(matches).collect()
+        };
+        members.sort_unstable_by_key(|it| &it.name);
+        members
+    }
+
+    fn matches(&self, member: &MemberView) -> bool {
         let has_state = self.states.contains(&member.state);
         let is_eligible = member.is_serving() || (has_state && !member.state.is_running());
         let has = |tag: &Tag| member.tags().get(&tag.key) == Some(&tag.value);
@@ -43,6 +66,12 @@ impl NamePattern {
         name.split('@')
             .chain([name])
             .any(|part| self.0.matches(part))
+    }
+}
+
+impl fmt::Display for NamePattern {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }
 

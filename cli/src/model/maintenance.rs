@@ -69,9 +69,13 @@ impl MaintenanceState {
 /// The node's held tags that no other running member has. Any port of a service stands in for another.
 pub(crate) fn last_tags(node: &Node) -> Vec<String> {
     let view = node.view();
-    let others = (view.members()).filter(|it| it.state.is_running() && it.name != *node.name());
+    let others =
+        (view.unordered_members()).filter(|it| it.state.is_running() && it.name != *node.name());
     let mut tags = node.held_tags();
-    for (key, value) in others.flat_map(|it| it.tags()) {
+    let mut theirs = others.flat_map(|it| it.tags());
+    while !tags.is_empty()
+        && let Some((key, value)) = theirs.next()
+    {
         let service = declared(key, value).map(|it| it.0);
         tags.retain(|own_key, own| match declared(own_key, own) {
             Some((name, _)) => !service.is_some_and(|it| it.eq_ignore_ascii_case(name)),

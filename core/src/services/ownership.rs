@@ -6,45 +6,61 @@
 //! Source: Thaler and Ravishankar, "Using Name-Based Mappings to Increase Hit Rates".
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BinaryHeap, HashMap};
+use std::hash::BuildHasherDefault;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
+use crate::id_map::IdHasher;
 use crate::name::NodeId;
 
 /// The tag that names a member's failure zone.
 pub const ZONE_TAG: &str = "zone";
 
-/// The first `count` owners of a key, primary first. Each candidate is an id, a zone and the value to
-/// return for it.
+/// A candidate's score, its id to break a tie, and its position among the admitted values.
+type Rank = (u64, NodeId, usize);
+
+/// The first `count` owners of a key, primary first. Each candidate is an id, a hash of its zone, and a
+/// handle. `admit` turns a handle into the value to return, or refuses it. It is asked only about the
+/// candidates that beat the best ones so far, which are few unless it refuses most.
 ///
 /// Every zone supplies one owner before any zone supplies a second. A candidate without a zone is a
 /// zone of its own. The result does not depend on the order of the candidates, and a larger `count`
 /// only extends it. The hash is stable across releases.
-pub fn owners<'a, T>(
+pub fn owners<H, T>(
     key: &[u8],
     count: usize,
-    candidates: impl IntoIterator<Item = (NodeId, Option<&'a str>, T)>,
+    candidates: impl IntoIterator<Item = (NodeId, Option<u64>, H)>,
+    mut admit: impl FnMut(H) -> Option<T>,
 ) -> Vec<T> {
     let seed = xxh3_64(key);
-    let score = |id: NodeId| Reverse((xxh3_64_with_seed(&id.0.to_le_bytes(), seed), id));
-    let scored = candidates
-        .into_iter()
-        .map(|(id, zone, value)| (score(id), zone, value));
-    if count == 1 {
-        let best = scored.min_by_key(|(score, ..)| *score);
-        return best.into_iter().map(|(.., value)| value).collect();
+    let mut admitted = Vec::new();
+    // The best `count` of each zone, with the worst of them on top.
+    let mut zones: HashMap<_, BinaryHeap<Reverse<Rank>>, BuildHasherDefault<IdHasher>> =
+        HashMap::default();
+    candidates.into_iter().for_each(|(id, zone, handle)| {
+        let score = xxh3_64_with_seed(&id.0.to_le_bytes(), seed);
+        let rank = (score, id, admitted.len());
+        let best = zones.entry(zone).or_default();
+        let has_room = best.len() < count;
+        if (has_room || best.peek().is_some_and(|worst| worst.0 < rank))
+            && let Some(value) = admit(handle)
+        {
+            if !has_room {
+                best.pop();
+            }
+            best.push(Reverse(rank));
+            admitted.push(Some(value));
+        }
+    });
+    let mut ranked = Vec::new();
+    for (zone, best) in zones {
+        let in_order = best.into_sorted_vec().into_iter().enumerate();
+        ranked.extend(in_order.map(|(round, rank)| (zone.map_or(0, |_| round), rank)));
     }
-    let mut scored: Vec<_> = scored.collect();
-    scored.sort_unstable_by_key(|(score, ..)| *score);
-    let mut taken = BTreeMap::new();
-    let mut round = |zone| *taken.entry(zone).and_modify(|n| *n += 1).or_insert(0_usize);
-    let mut ranked: Vec<_> = scored
-        .into_iter()
-        .map(|(_, zone, value)| (zone.map_or(0, &mut round), value))
-        .collect();
-    // The sort is stable, so scores still order each round.
-    ranked.sort_by_key(|(round, _)| *round);
+    ranked.sort_unstable();
     let first = ranked.into_iter().take(count);
-    first.map(|(_, value)| value).collect()
+    first
+        .filter_map(|(_, Reverse((.., place)))| admitted[place].take())
+        .collect()
 }

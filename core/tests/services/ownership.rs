@@ -5,11 +5,9 @@ use std::collections::BTreeSet;
 use convoke_core::NodeId;
 use convoke_core::services::owners;
 
-const ZONES: [&str; 3] = ["a", "b", "c"];
-
 fn owners_among(members: impl Iterator<Item = u64>, key: u32, count: usize) -> Vec<u64> {
-    let candidates = members.map(|id| (NodeId(id), Some(ZONES[id as usize % 3]), id));
-    owners(key.to_string().as_bytes(), count, candidates)
+    let candidates = members.map(|id| (NodeId(id), Some(id % 3), id));
+    owners(key.to_string().as_bytes(), count, candidates, Some)
 }
 
 #[test]
@@ -44,9 +42,25 @@ fn the_assignment_never_changes_between_releases() {
     let primaries = (0..8).flat_map(|key| owners_among(0..10, key, 1));
     assert_eq!(Vec::from_iter(primaries), [8, 3, 6, 1, 3, 7, 8, 7]);
     let unzoned = (0..10).map(|id| (NodeId(id), None, id));
-    assert_eq!(owners(b"0", 9, unzoned), [8, 1, 3, 6, 5, 4, 0, 7, 2]);
-    let uneven = (0..10).map(|id| (NodeId(id), Some(ZONES[id as usize / 8]), id));
-    assert_eq!(owners(b"0", 9, uneven), [8, 1, 3, 9, 6, 5, 4, 0, 7]);
+    assert_eq!(owners(b"0", 9, unzoned, Some), [8, 1, 3, 6, 5, 4, 0, 7, 2]);
+    let uneven = (0..10).map(|id| (NodeId(id), Some(id / 8), id));
+    assert_eq!(owners(b"0", 9, uneven, Some), [8, 1, 3, 9, 6, 5, 4, 0, 7]);
     assert_eq!(owners_among(0..0, 1, 2), [0; 0]);
     assert_eq!(owners_among(0..3, 1, 0), [0; 0]);
+}
+
+#[test]
+fn few_candidates_are_examined_and_refusing_one_equals_leaving_it_out() {
+    for (zones, count) in [(1, 1), (1, 3), (2, 3), (3, 3), (3, 7)] {
+        let all = || (0..10_000).map(|id| (NodeId(id), Some(id % zones), id));
+        let is_eligible = |id: &u64| id % 5 != 0;
+        let mut examined = 0;
+        let chosen = owners(b"key", count, all(), |id| {
+            examined += 1;
+            Some(id).filter(is_eligible)
+        });
+        let eligible = all().filter(|(.., id)| is_eligible(id));
+        assert_eq!(chosen, owners(b"key", usize::MAX, eligible, Some)[..count]);
+        assert!(examined < 300, "{examined} for {count} in {zones} zones");
+    }
 }

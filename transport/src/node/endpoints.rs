@@ -16,6 +16,7 @@ use tower::discover::Change;
 
 use super::Node;
 use crate::services::ServiceError;
+use crate::view::running::Running;
 use crate::view::{MemberView, View};
 
 /// A [`Discover`](tower::discover::Discover) of services, keyed by member. See [`Node::endpoints`].
@@ -83,12 +84,18 @@ struct Tracker<F> {
     make: F,
     /// The members that `make` was called for, and whether it returned a service.
     known: HashMap<NodeId, (Arc<Profile>, bool)>,
+    /// The running members that `known` reflects.
+    running: Running,
 }
 
 impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
     fn new(tags: BTreeMap<String, String>, make: F) -> Self {
-        let known = HashMap::new();
-        Self { tags, make, known }
+        Self {
+            tags,
+            make,
+            known: HashMap::new(),
+            running: Running::default(),
+        }
     }
 
     fn update(&mut self, view: &View) -> Vec<Change<NodeName, S>> {
@@ -97,22 +104,24 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
         if view.lookup_uncertainty().is_some() {
             return changes;
         }
-        self.known.retain(|_, (profile, has_service)| {
-            let member = view.member(&profile.name).filter(|it| it.is_serving());
-            let stays = member.is_some_and(|it| is_same_endpoint(profile, it.profile()));
-            if !stays && *has_service {
-                changes.push(Change::Remove(profile.name.clone()));
+        let mut inserted = Vec::new();
+        for (id, member) in view.changed_from(&self.running) {
+            let member = member.filter(|it| it.is_serving() && it.has_tags(&self.tags));
+            if let Some((profile, has_service)) = self.known.get(&id) {
+                if member.is_some_and(|it| is_same_endpoint(profile, it.profile())) {
+                    continue;
+                }
+                changes.extend(has_service.then(|| Change::Remove(profile.name.clone())));
+                self.known.remove(&id);
             }
-            stays
-        });
-        for member in view.serving_with(&self.tags) {
-            self.known.entry(member.name.id()).or_insert_with(|| {
+            if let Some(member) = member {
                 let service = (self.make)(member);
-                let has_service = service.is_some();
-                changes.extend(service.map(|it| Change::Insert(member.name.clone(), it)));
-                (member.profile().clone(), has_service)
-            });
+                (self.known).insert(id, (member.profile().clone(), service.is_some()));
+                inserted.extend(service.map(|it| Change::Insert(member.name.clone(), it)));
+            }
         }
+        self.running = view.members.running.clone();
+        changes.append(&mut inserted);
         changes
     }
 }

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use convoke_core::NodeName;
-use convoke_core::release::Announcement;
 use convoke_core::services::{Phase, may_hold_keys};
 use tokio::time::sleep;
 
@@ -32,10 +31,11 @@ impl Task {
         if !self.machine.has_copy() {
             (missing.holders).retain(|name| view.running_member(name).is_none_or(is_holder));
             let others = view.unordered_members().filter(|it| it.name != view.local);
-            for holder in others.filter(|it| is_holder(it)) {
-                if missing.holders.len() == HOLDERS_MAX {
-                    break;
-                }
+            let mut holders = others.filter(|it| is_holder(it));
+            while view.has_holder()
+                && missing.holders.len() < HOLDERS_MAX
+                && let Some(holder) = holders.next()
+            {
                 missing.holders.insert(holder.name.clone());
             }
         }
@@ -55,12 +55,9 @@ impl Task {
 
 /// Another running member that announces that it lacks keys.
 fn witness(view: &View) -> Option<NodeName> {
-    let is_witness = |it: &&MemberView| {
-        Announcement::parse(&it.profile().version).words.lacks_keys
-            && it.state.is_running()
-            && it.name != view.local
-    };
-    let witnesses = view.unordered_members().filter(is_witness);
+    let is_witness =
+        |it: &&MemberView| it.lacks_keys() && it.state.is_running() && it.name != view.local;
+    let witnesses = view.troubled_members().filter(is_witness);
     witnesses.map(|it| &it.name).min().cloned()
 }
 

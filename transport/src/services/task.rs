@@ -34,18 +34,18 @@ use crate::links::shared::command::Command;
 use crate::links::shared::input::Input as DriverInput;
 use crate::storage::kv_backup::Backup;
 use crate::storage::missing_keys::MissingKeys;
+use crate::view::running::Running;
 use crate::view::serving::KeyState;
-use crate::view::{Entries, MemberState, View};
+use crate::view::{Entries, MemberState, MemberView, View};
 
 /// Inputs that are handled between two yields.
 const BATCH_MAX: usize = 64;
 /// Entries above which the task works on a blocking thread.
 const INLINE_ENTRIES_MAX: usize = 8192;
-/// Minimum time between two rebuilds of the peer list, unless an input needs one. A rebuild takes time
-/// in proportion to the number of members. While the services are unused, the interval is therefore at
-/// least `UNUSED_INTERVAL_PER_MEMBER` times that number.
+/// Minimum time between two updates of the peer list, unless an input needs one.
 const MEMBERS_INTERVAL: Duration = Duration::from_millis(50);
-const UNUSED_INTERVAL_PER_MEMBER: Duration = Duration::from_micros(200);
+/// When more members have changed, it is quicker to build the peer list again than to edit it.
+const EDITED_PEERS_MAX: usize = 1024;
 /// Time between two log lines about refused data.
 const OVERFLOW_LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// Bytes charged for a queued item in addition to its payload.
@@ -88,6 +88,8 @@ pub(super) struct Task {
     is_new: bool,
     /// The view that the machine's peer list was built from, and the earliest time for the next rebuild.
     members_of: Weak<View>,
+    /// The running members of that view, or none after a change of cluster.
+    running: Running,
     members_due: Instant,
     /// Whether the node had reached its cluster and had quorum in that view, and whether the view had
     /// other members. If either changes, the peer list is rebuilt at once.
@@ -125,6 +127,7 @@ impl Task {
             entering: None,
             is_new: is_new(&view),
             members_of: Weak::new(),
+            running: Running::default(),
             members_due: Instant::ORIGIN,
             outline: (false, false),
             has_reached: false,
@@ -243,7 +246,8 @@ impl Task {
             is_left_alone: view.size() <= 1
                 && (was_left_alone || view.count(MemberState::Left) > 0),
             has_reached: self.has_reached,
-            may_act: view.quorum() && view.down().is_none(),
+            has_quorum: view.quorum(),
+            is_down: view.down().is_some(),
             are_keys_waived: self.fetch.is_waived(),
             missing: MissingKeys {
                 witness: self.witness.clone(),
@@ -371,7 +375,7 @@ impl Task {
         usage.keys + usage.tombstones + staged > INLINE_ENTRIES_MAX
     }
 
-    /// Follows a change of cluster, and rebuilds the peer list if `is_due` is set or the rebuild is
+    /// Follows a change of cluster, and updates the peer list if `is_due` is set or the update is
     /// urgent. Returns whether the peer list is current.
     fn follow_view(&mut self, is_due: bool) -> bool {
         let view = self.links.view();
@@ -381,6 +385,7 @@ impl Task {
         let has_moved = (self.cluster, self.entries) != (view.cluster_id(), view.entries);
         if has_moved {
             self.change_cluster();
+            self.running = Running::default();
             self.disk.on_moved();
             self.disk.notes.missing.holders.clear();
             let before = std::mem::replace(&mut self.entries, view.entries);
@@ -400,14 +405,17 @@ impl Task {
             return false;
         }
         self.uncertainty = view.lookup_uncertainty();
-        (self.machine).set_peers(self.now(), view.peers(), outline.0);
+        let changes = view.changed_from(&self.running);
+        if changes.len() > EDITED_PEERS_MAX {
+            (self.machine).set_peers(self.now(), view.peers(), outline.0);
+        } else {
+            let peers = changes.map(|(id, member)| (id, member.and_then(MemberView::peer)));
+            self.machine.update_peers(self.now(), peers, outline.0);
+        }
+        self.running = view.members.running.clone();
         self.has_reached = has_reached;
         self.note_holders(&view);
-        let interval = match self.machine.deadline() {
-            Some(_) => Duration::ZERO,
-            None => UNUSED_INTERVAL_PER_MEMBER.mul_f64(view.size() as f64),
-        };
-        self.members_due = self.now().instant + interval.max(MEMBERS_INTERVAL);
+        self.members_due = self.now().instant + MEMBERS_INTERVAL;
         (self.members_of, self.outline) = (Arc::downgrade(&view), outline);
         true
     }

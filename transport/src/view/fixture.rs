@@ -79,7 +79,7 @@ impl History {
             ("http2_port", (rng.u8(..4) == 0).then_some("80")),
         ];
         let tags = tags.into_iter();
-        let words = ["+maintenance", "+unready", "+check-failing"];
+        let words = ["+maintenance", "+unready", "+check-failing", "+nonvoter"];
         let word = words.get(rng.usize(..10)).unwrap_or(&"");
         let tags = tags.filter_map(|(key, value)| Some((key.into(), value?.into())));
         let address = SocketAddr::from(([10, 0, 0, rng.u8(1..3)], 4370));

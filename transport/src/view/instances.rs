@@ -13,13 +13,13 @@ use crate::view::ports::{declared, has_tag, is_scope};
 
 type Tags = BTreeMap<String, String>;
 /// A service's name in lower case, a member and a port.
-type Entry = (Arc<str>, NodeId, u16);
+pub(super) type Entry = (Arc<str>, NodeId, u16);
 
 /// Lets a lookup read only the members that it concerns. Views share it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     /// The instances in the tags of serving members.
-    serving: RedBlackTreeSetSync<Entry>,
+    pub(super) serving: RedBlackTreeSetSync<Entry>,
     /// Those of the other members that have not left.
     pub(super) out: RedBlackTreeSetSync<Entry>,
     /// The members that announce [`Instances::Withheld`], and have not left.
@@ -95,7 +95,7 @@ fn replace_entries(
     }
 }
 
-fn replace_id(set: &mut RedBlackTreeSetSync<NodeId>, members: [Option<&MemberView>; 2]) {
+pub(super) fn replace_id(set: &mut RedBlackTreeSetSync<NodeId>, members: [Option<&MemberView>; 2]) {
     match members {
         [Some(before), None] => _ = set.remove_mut(&before.name.id()),
         [None, Some(after)] => set.insert_mut(after.name.id()),
@@ -117,6 +117,19 @@ impl View {
         instances.filter(|it| it.has_all(tags)).collect()
     }
 
+    /// Each service in order, with the number of its [instances](View::instances). Reads no member.
+    #[doc(hidden)]
+    pub fn instance_counts(&self) -> Vec<(&str, usize)> {
+        let mut counts: Vec<(&str, usize)> = Vec::new();
+        for (service, ..) in &self.members.instances.serving {
+            match counts.last_mut() {
+                Some((last, count)) if **last == **service => *count += 1,
+                _ => counts.push((service, 1)),
+            }
+        }
+        counts
+    }
+
     /// The serving members that have restarted, and whose held tags may not all be back.
     #[doc(hidden)]
     pub fn restoring_members(&self) -> impl Iterator<Item = &MemberView> {
@@ -129,21 +142,31 @@ impl View {
         set: &'a RedBlackTreeSetSync<Entry>,
         service: Option<&str>,
     ) -> impl Iterator<Item = ServiceInstance<'a>> + use<'a> {
-        let wanted = service.map(str::to_ascii_lowercase);
-        let first: Entry = (wanted.as_deref().unwrap_or_default().into(), NodeId(0), 0);
-        let is_wanted = move |it: &&Entry| wanted.as_deref().is_none_or(|name| *it.0 == *name);
-        let entries = set.range(first..).take_while(is_wanted);
-        entries.filter_map(|(service, id, port)| {
-            let member = self.members.by_id(*id)?;
-            Some(ServiceInstance {
-                service,
-                member,
-                port: *port,
-                state: InstanceState::Passing.on(member),
-                member_tags: member.tags(),
-            })
+        of_service(set, service).filter_map(|entry| self.instance(entry))
+    }
+
+    pub(super) fn instance<'a>(&'a self, entry: &'a Entry) -> Option<ServiceInstance<'a>> {
+        let (service, id, port) = entry;
+        let member = self.members.by_id(*id)?;
+        Some(ServiceInstance {
+            service,
+            member,
+            port: *port,
+            state: InstanceState::Passing.on(member),
+            member_tags: member.tags(),
         })
     }
+}
+
+/// The entries of one service, whatever its case, or of all.
+pub(super) fn of_service<'a>(
+    set: &'a RedBlackTreeSetSync<Entry>,
+    service: Option<&str>,
+) -> impl Iterator<Item = &'a Entry> + use<'a> {
+    let wanted = service.map(str::to_ascii_lowercase);
+    let first: Entry = (wanted.as_deref().unwrap_or_default().into(), NodeId(0), 0);
+    let is_wanted = move |it: &&Entry| wanted.as_deref().is_none_or(|name| *it.0 == *name);
+    set.range(first..).take_while(is_wanted)
 }
 
 impl<'a> ServiceInstance<'a> {

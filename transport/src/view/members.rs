@@ -8,9 +8,10 @@ use std::sync::{Arc, OnceLock};
 
 use convoke_core::services::may_hold_keys;
 use convoke_core::{IdHasher, NodeId, NodeName, Profile};
-use rpds::HashTrieMapSync;
+use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
 
-use crate::view::instances::Index;
+use crate::view::instances::{Index, replace_id};
+use crate::view::running::Running;
 use crate::view::{MemberState, MemberView};
 
 /// The branching factor of the trie. A change copies one node per level, and increments a reference
@@ -26,6 +27,11 @@ pub(crate) struct Members {
     counts: [usize; MemberState::ALL.len()],
     /// The number of members that may hold keys.
     holders: usize,
+    /// The number of running workers.
+    workers: usize,
+    /// See [`Members::troubled`].
+    troubled: RedBlackTreeSetSync<NodeId>,
+    pub(crate) running: Running,
     pub(super) instances: Index,
 }
 
@@ -37,6 +43,9 @@ impl Members {
             order: Arc::default(),
             counts: Default::default(),
             holders: 0,
+            workers: 0,
+            troubled: RedBlackTreeSetSync::default(),
+            running: Running::default(),
             instances: Index::default(),
         }
     }
@@ -47,6 +56,15 @@ impl Members {
 
     pub(crate) fn has_holder(&self) -> bool {
         self.holders > 0
+    }
+
+    pub(crate) fn workers(&self) -> usize {
+        self.workers
+    }
+
+    /// The members that have failed, have left although they may vote, or announce a problem.
+    pub(crate) fn troubled(&self) -> impl Iterator<Item = &MemberView> {
+        self.troubled.iter().filter_map(|id| self.by_id.get(id))
     }
 
     pub(crate) fn get(&self, name: &NodeName) -> Option<&MemberView> {
@@ -87,6 +105,11 @@ impl Members {
         let previous = self.by_id.get(&id);
         let profile = previous.and_then(running_profile).cloned();
         self.instances.replace(previous, Some(&member));
+        self.running.replace(previous, Some(&member));
+        let both = [previous, Some(&member)];
+        replace_id(&mut self.troubled, both.map(|it| it.filter(is_troubled)));
+        self.workers -= usize::from(previous.is_some_and(is_running_worker));
+        self.workers += usize::from(is_running_worker(&member));
         match previous {
             Some(previous) => {
                 self.counts[previous.state as usize] -= 1;
@@ -112,11 +135,28 @@ impl Members {
         let profile = running_profile(previous).cloned();
         self.counts[previous.state as usize] -= 1;
         self.holders -= usize::from(is_holder(previous));
+        self.workers -= usize::from(is_running_worker(previous));
         self.instances.replace(Some(previous), None);
+        self.running.replace(Some(previous), None);
+        self.troubled.remove_mut(&id);
         self.by_id.remove_mut(&id);
         self.order = Arc::default();
         profile
     }
+}
+
+fn is_troubled(member: &&MemberView) -> bool {
+    match member.state {
+        MemberState::Failed => true,
+        MemberState::Left => member.may_vote(),
+        MemberState::Alive | MemberState::Suspect => {
+            member.not_serving().is_some() || member.lacks_keys()
+        }
+    }
+}
+
+fn is_running_worker(member: &MemberView) -> bool {
+    member.state.is_running() && !member.may_vote()
 }
 
 fn is_holder(member: &MemberView) -> bool {
@@ -141,6 +181,7 @@ mod tests {
 
     use super::*;
     use crate::view::Announcement;
+    use crate::view::fixture::History;
 
     fn member(n: u32, standing: fn(Life) -> Standing) -> MemberView {
         let life = Life {
@@ -167,6 +208,22 @@ mod tests {
             held: false,
         };
         MemberView::new(&member, SystemTime::UNIX_EPOCH).expect("the member is not removed")
+    }
+
+    #[test]
+    fn the_workers_and_the_troubled_members_follow_every_change() {
+        for seed in 0..40 {
+            let mut history = History::new(seed);
+            for _ in 0..50 {
+                let members = history.step().members;
+                let workers = members.iter().filter(|it| is_running_worker(it));
+                assert_eq!(members.workers(), workers.count(), "seed {seed}");
+                let mut troubled: Vec<_> = members.troubled().collect();
+                troubled.sort_by_key(|it| &it.name);
+                let expected = members.iter().filter(is_troubled);
+                assert!(expected.eq(troubled), "seed {seed}");
+            }
+        }
     }
 
     fn members(count: u32) -> Members {

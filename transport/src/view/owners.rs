@@ -5,14 +5,16 @@ use std::collections::BTreeMap;
 use convoke_core::services::{ZONE_TAG, owners};
 use convoke_core::{NodeId, Uncertainty};
 
+use super::instances::of_service;
+use super::running::digest;
 use super::{MemberView, ServiceInstance, View};
 
 impl View {
     /// The `count` [serving](MemberView::is_serving) members that own a key, primary first; fewer if there are not enough.
     ///
     /// Nodes with equal views get equal answers. When a member joins or stops, only the keys that
-    /// it gains or loses move. Owners are spread over the values of the tag `zone`. Finding one
-    /// owner takes time linear in the number of members. Finding more sorts the members.
+    /// it gains or loses move. Owners are spread over the values of the tag `zone`. A lookup
+    /// hashes the ID of every member, which takes about a millisecond among 100,000.
     ///
     /// This is the node's own answer, even if it has not found the other members or has no quorum. To
     /// divide work, use [`View::try_owners`].
@@ -27,7 +29,7 @@ impl View {
         count: usize,
         tags: &BTreeMap<String, String>,
     ) -> Vec<&MemberView> {
-        rank(key.as_ref(), count, self.serving_with(tags))
+        self.rank(key.as_ref(), count, tags, |_| true)
     }
 
     /// Like [`View::owners_tagged`], but fails if this view might not reflect the whole cluster.
@@ -56,12 +58,12 @@ impl View {
         count: usize,
         tags: &BTreeMap<String, String>,
     ) -> Vec<&MemberView> {
-        let (key, zone) = (key.as_ref(), self.local_zone());
-        let is_local = |member: &&MemberView| zone.is_some() && member.zone() == zone;
-        let mut owners = rank(key, count, self.serving_with(tags).filter(is_local));
+        let key = key.as_ref();
+        let local = self.local_zone().map(digest);
+        let is_local = |zone| local.is_some() && zone == local;
+        let mut owners = self.rank(key, count, tags, is_local);
         if owners.len() < count {
-            let others = self.serving_with(tags).filter(|member| !is_local(member));
-            owners.extend(rank(key, count - owners.len(), others));
+            owners.extend(self.rank(key, count - owners.len(), tags, |zone| !is_local(zone)));
         }
         owners
     }
@@ -93,12 +95,24 @@ impl View {
         prefers_local_zone: bool,
     ) -> Vec<ServiceInstance<'_>> {
         let zone = self.local_zone().filter(|_| prefers_local_zone);
-        let is_local = |it: &ServiceInstance<'_>| zone.is_some() && it.member.zone() == zone;
-        let mut others = self.instances(Some(service), tags);
-        let local: Vec<_> = others.extract_if(.., |it| is_local(it)).collect();
-        let mut owners = rank_instances(key.as_ref(), count, local);
+        let rank = |count, wants_local| {
+            // Like the hash, the id of an instance is the same in every release.
+            let entries = of_service(&self.members.instances.serving, Some(service));
+            let candidates = entries.map(|entry @ &(_, id, port)| {
+                // Zones decide only the owners after the first.
+                let member = (count > 1).then(|| self.members.by_id(id)).flatten();
+                let zone = member.map(|it| digest(it.zone().unwrap_or(it.name.as_str())));
+                (NodeId(id.0 ^ u64::from(port)), zone, entry)
+            });
+            owners(key.as_ref(), count, candidates, |entry| {
+                let instance = self.instance(entry).filter(|it| it.has_all(tags))?;
+                let is_local = zone.is_some() && instance.member.zone() == zone;
+                (is_local == wants_local).then_some(instance)
+            })
+        };
+        let mut owners = zone.map_or_default(|_| rank(count, true));
         if owners.len() < count {
-            owners.extend(rank_instances(key.as_ref(), count - owners.len(), others));
+            owners.extend(rank(count - owners.len(), false));
         }
         owners
     }
@@ -118,22 +132,31 @@ impl View {
         self.uncertainty.or(without_quorum).map_or(Ok(()), Err)
     }
 
-    /// The serving members that have all of these tags, in no particular order.
-    pub(crate) fn serving_with<'a>(
+    /// The running members that have all of these tags, in no particular order.
+    #[doc(hidden)]
+    pub fn running_with<'a>(
         &'a self,
         tags: &BTreeMap<String, String>,
     ) -> impl Iterator<Item = &'a MemberView> {
-        self.running_with(tags).filter(|member| member.is_serving())
+        let likely = self.members.running.likely_with(tags);
+        let members = likely.filter_map(|it| self.members.by_id(it.id));
+        members.filter(|it| it.has_tags(tags))
     }
 
-    /// The running members that have all of these tags, in no particular order.
-    pub(crate) fn running_with<'a>(
-        &'a self,
+    fn rank(
+        &self,
+        key: &[u8],
+        count: usize,
         tags: &BTreeMap<String, String>,
-    ) -> impl Iterator<Item = &'a MemberView> {
-        self.members.unordered().filter(move |member| {
-            let has = |(key, value)| member.tags().get(key) == Some(value);
-            member.state.is_running() && tags.iter().all(has)
+        is_in_zone: impl Fn(Option<u64>) -> bool,
+    ) -> Vec<&MemberView> {
+        let likely = self.members.running.likely_with(tags);
+        let candidates = likely.filter(|it| is_in_zone(it.zone()));
+        // Zones decide only the owners after the first.
+        let candidates = candidates.map(|it| (it.id, it.zone().filter(|_| count > 1), it.id));
+        owners(key, count, candidates, |id| {
+            let member = self.members.by_id(id);
+            member.filter(|it| it.is_serving() && it.has_tags(tags))
         })
     }
 }
@@ -143,32 +166,14 @@ impl MemberView {
     pub fn zone(&self) -> Option<&str> {
         zone_of(self.profile())
     }
+
+    pub(crate) fn has_tags(&self, tags: &BTreeMap<String, String>) -> bool {
+        (tags.iter()).all(|(key, value)| self.tags().get(key) == Some(value))
+    }
 }
 
 pub(crate) fn zone_of(profile: &convoke_core::Profile) -> Option<&str> {
     profile.tags.get(ZONE_TAG).map(String::as_str)
-}
-
-fn rank<'a>(
-    key: &[u8],
-    count: usize,
-    members: impl Iterator<Item = &'a MemberView>,
-) -> Vec<&'a MemberView> {
-    owners(key, count, members.map(|it| (it.name.id(), it.zone(), it)))
-}
-
-/// Like the hash, the id of an instance is the same in every release.
-fn rank_instances<'a>(
-    key: &[u8],
-    count: usize,
-    instances: Vec<ServiceInstance<'a>>,
-) -> Vec<ServiceInstance<'a>> {
-    let candidates = instances.into_iter().map(|it| {
-        let id = NodeId(it.member.name.id().0 ^ u64::from(it.port));
-        let zone = it.member.zone().unwrap_or(it.member.name.as_str());
-        (id, Some(zone), it)
-    });
-    owners(key, count, candidates)
 }
 
 #[cfg(test)]
@@ -187,6 +192,38 @@ mod tests {
                 let expected: Vec<_> = view.members().filter(|it| should_serve(it)).collect();
                 assert_eq!(owners, expected, "seed {seed}");
             }
+        }
+    }
+
+    #[test]
+    fn a_member_is_ranked_by_its_id_and_an_instance_by_that_and_its_port() {
+        let mut history = History::new(7);
+        let view = (0..40).map(|_| history.step()).last().unwrap();
+        let tags = &BTreeMap::new();
+        for key in ["a", "b", "c", "d"] {
+            let by_score = |id: u64, zone: Option<&str>| (NodeId(id), zone.map(digest));
+            let members = view.members().filter(|it| it.is_serving()).map(|it| {
+                let (id, zone) = by_score(it.name.id().0, it.zone());
+                (id, zone, it)
+            });
+            assert_eq!(
+                view.owners(key, 3),
+                owners(key.as_bytes(), 3, members, Some)
+            );
+            let instances = view.instances(Some("http"), tags).into_iter().map(|it| {
+                let zone = it.member.zone().unwrap_or(it.member.name.as_str());
+                let (id, zone) = by_score(it.member.name.id().0 ^ u64::from(it.port), Some(zone));
+                (id, zone, (&it.member.name, it.port))
+            });
+            let expected = owners(key.as_bytes(), 3, instances, Some);
+            let found = view.instance_owners(key, 3, "http", tags, false);
+            assert_eq!(found.len(), 3);
+            assert!(
+                found
+                    .iter()
+                    .map(|it| (&it.member.name, it.port))
+                    .eq(expected)
+            );
         }
     }
 

@@ -309,7 +309,7 @@ impl Publisher {
             // Failed and left members also drop out of the view without an event.
             has_left_members = (before.cluster_id != engine.membership().cluster
                 || before.entries != self.entries)
-                && before.members().nth(1).is_some();
+                && before.unordered_members().nth(1).is_some();
             log_hazards(&before, engine);
             self.published
                 .discovery
@@ -430,7 +430,14 @@ fn log_hazards(before: &View, engine: &Engine) {
     let node = &before.local;
     for hazard in engine.hazards() {
         if !before.hazards.iter().any(|it| it.kind() == hazard.kind()) {
-            tracing::warn!(%node, hazard = hazard.kind(), "{hazard}");
+            let status = engine.quorum_status();
+            let known = convoke_core::remedy::Circumstances {
+                name: Some(node),
+                withdrawal: status.withdrawal(),
+                ..Default::default()
+            };
+            let message = convoke_core::remedy::explain_hazard(hazard, &known);
+            tracing::warn!(%node, hazard = hazard.kind(), "{message}");
         }
     }
 }

@@ -4,6 +4,7 @@
 //! each entry instead of its time, and the local node converts that to its own clock. The order therefore
 //! does not depend on synchronized clocks, but each time is too late by the transit time of the response.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -98,24 +99,20 @@ pub(crate) fn witnesses(
     about: &NodeName,
     findings: &[Arc<Finding>],
 ) -> Vec<MemberView> {
-    let running = || view.members().filter(|member| member.state.is_running());
-    let observers = observers(about.id(), running().map(|member| member.name.id()));
+    let running = || view.members.running.iter().map(|it| it.id);
     let accusers = findings.iter().filter(|held| held.about == *about);
-    let accusers: Vec<NodeId> = accusers.flat_map(|held| accusers_in(&held.what)).collect();
-    let rank = |member: &&MemberView| {
-        let id = member.name.id();
-        (
-            member.name != *about,
-            !observers.contains(&id),
-            !accusers.contains(&id),
-        )
-    };
-    let mut others: Vec<&MemberView> = running()
-        .filter(|member| member.name != *view.local())
-        .collect();
-    others.sort_by_key(rank);
-    others.truncate(WITNESSES_MAX - 1);
-    others.into_iter().cloned().collect()
+    let candidates = [about.id()]
+        .into_iter()
+        .chain(observers(about.id(), running()))
+        .chain(accusers.flat_map(|held| accusers_in(&held.what)))
+        .chain(running());
+    let mut seen = BTreeSet::from([view.local().id()]);
+    let others = candidates.filter(|id| seen.insert(*id));
+    let others = others.filter_map(|id| view.members.by_id(id));
+    (others.filter(|member| member.state.is_running()))
+        .take(WITNESSES_MAX - 1)
+        .cloned()
+        .collect()
 }
 
 fn accusers_in(what: &What) -> Vec<NodeId> {

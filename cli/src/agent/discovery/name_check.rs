@@ -108,7 +108,7 @@ impl NameCheck {
     }
 
     fn is_alone(&self) -> bool {
-        self.node.view().members().nth(1).is_none()
+        self.node.view().unordered_members().nth(1).is_none()
     }
 
     fn own_ip(&self) -> IpAddr {

@@ -15,7 +15,7 @@ mod zone;
 
 use std::sync::Arc;
 
-use convoke::{MemberView, Node, View};
+use convoke::{Node, View};
 use tokio_util::task::AbortOnDropHandle;
 
 use self::message::{Request, Transport};
@@ -43,19 +43,20 @@ impl Server {
 }
 
 /// A zone without a node or sockets, for the benchmark. Not part of the API.
-pub struct LoneZone(Zone);
+pub struct LoneZone(Zone, View);
 
 impl LoneZone {
     /// The zone of this view, with the default settings.
     pub fn new(view: &View) -> Self {
-        let mut zone = Self(Zone::new(&Dns::default(), view.local()));
-        zone.update(view);
-        zone
+        let mut zone = Zone::new(&Dns::default(), view.local());
+        zone.follow(view, None);
+        Self(zone, view.clone())
     }
 
     /// Applies what has changed since the last view.
     pub fn update(&mut self, view: &View) {
-        self.0.update(running(view).map(MemberView::profile));
+        let earlier = std::mem::replace(&mut self.1, view.clone());
+        self.0.follow(view, Some(&earlier));
     }
 
     /// The response to a valid query over TCP.
@@ -64,10 +65,6 @@ impl LoneZone {
         let answer = self.0.answer(request.question().ok()?);
         Some(request.respond(&answer).ok()?.bytes)
     }
-}
-
-fn running(view: &View) -> impl Iterator<Item = &MemberView> {
-    view.members().filter(|member| member.state.is_running())
 }
 
 #[cfg(test)]

@@ -4,22 +4,17 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use convoke::{MemberView, Node, View};
+use convoke::{Node, View};
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::RecordType;
 use tokio::time::timeout;
 
 use super::message::{Answer, Form, Request, Response, Transport};
 use super::metrics::Metrics;
-use super::running;
 use super::zone::Zone;
 
-/// The pause after a zone update, as a multiple of the time that the update took. An update reads the
-/// whole member list, so without a pause a large cluster that keeps changing would occupy the thread.
-const UPDATE_PAUSE_FACTOR: u32 = 4;
-const UPDATE_PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How long a query waits for a voter to name a leader. Resolvers retry after a second or more.
 const LEADER_TIMEOUT: Duration = Duration::from_millis(500);
 /// The most SRV responses that are kept. When there is no room for another, all are discarded.
@@ -36,7 +31,6 @@ struct State {
     zone: Zone,
     /// The view that the zone reflects.
     view: Option<Arc<View>>,
-    next_update: Instant,
     /// Responses with SRV records from this zone. Unlike addresses, those are not rotated.
     responses: HashMap<Form, Response>,
 }
@@ -46,7 +40,6 @@ impl Responder {
         let state = Mutex::new(State {
             zone,
             view: None,
-            next_update: Instant::now(),
             responses: HashMap::new(),
         });
         Self {
@@ -119,17 +112,16 @@ impl Responder {
     /// cut off from its cluster lists only itself as running, and answering with that list would
     /// make a load balancer drop every other server.
     fn current(&self) -> Option<MutexGuard<'_, State>> {
-        let (view, mut state, began) = (self.node.view(), self.state(), Instant::now());
+        let mut state = self.state();
+        let view = self.node.view();
         if view.lookup_uncertainty().is_some() {
             return None;
         }
         let is_same = state.view.as_ref().is_some_and(|it| Arc::ptr_eq(it, &view));
-        if !is_same && began >= state.next_update {
-            state.zone.update(running(&view).map(MemberView::profile));
-            state.zone.set_local_zone(view.local_zone());
+        if !is_same {
+            let earlier = state.view.replace(view.clone());
+            state.zone.follow(&view, earlier.as_deref());
             state.responses.clear();
-            let pause = (began.elapsed() * UPDATE_PAUSE_FACTOR).min(UPDATE_PAUSE_MAX);
-            (state.view, state.next_update) = (Some(view), Instant::now() + pause);
         }
         Some(state)
     }
@@ -170,8 +162,6 @@ mod tests {
     }
 
     async fn ask(responder: &Responder, query: &Message, transport: Transport) -> Vec<u8> {
-        // The pause between updates is in real time.
-        responder.state().next_update = Instant::now();
         let query = query.to_vec().unwrap();
         responder.respond(&query, transport).await.unwrap()
     }

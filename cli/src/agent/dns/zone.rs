@@ -1,6 +1,6 @@
 //! An index of the running members' records, so that a query does not scan the member list.
 //!
-//! A [`Selection`] does need a scan, whose result is kept until a member changes.
+//! A [`Selection`] does need a scan, whose result is kept until one of its members changes.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -8,8 +8,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use convoke::Profile;
 use convoke::services::ZONE_TAG;
+use convoke::{MemberView, Profile, View};
 use convoke_core::{NodeId, NodeName};
 use hickory_proto::op::{Query, ResponseCode};
 use hickory_proto::rr::rdata::{NS, SOA, SRV};
@@ -69,19 +69,43 @@ impl Zone {
         }
     }
 
-    /// Replaces the members with `running`. Only new and changed members are indexed again.
-    pub(super) fn update<'a>(&mut self, running: impl Iterator<Item = &'a Arc<Profile>>) {
-        let room = HashMap::with_capacity(self.members.len());
-        let mut previous = std::mem::replace(&mut self.members, room);
-        for member in running {
-            let known = previous.remove(&member.id());
-            if !known.as_ref().is_some_and(|it| Arc::ptr_eq(it, member)) {
-                known.iter().for_each(|known| self.remove(known));
-                self.insert(member);
-            }
-            self.members.insert(member.id(), member.clone());
+    /// Follows the changes since `earlier`, the view of the last call.
+    pub(super) fn follow(&mut self, view: &View, earlier: Option<&View>) {
+        for (id, member) in view.changed_since(earlier) {
+            self.replace(id, member.map(MemberView::profile));
         }
-        previous.values().for_each(|gone| self.remove(gone));
+        self.set_local_zone(view.local_zone());
+    }
+
+    /// Follows the change of one member. `now` is `None` unless it runs.
+    pub(super) fn replace(&mut self, id: NodeId, now: Option<&Arc<Profile>>) {
+        let known = match now {
+            Some(member) => self.members.insert(id, member.clone()),
+            None => self.members.remove(&id),
+        };
+        if known.as_ref() != now {
+            known.iter().for_each(|known| self.remove(known));
+            now.iter().for_each(|member| self.insert(member));
+        }
+    }
+
+    /// Replaces all members.
+    #[cfg(test)]
+    pub(super) fn update<'a>(&mut self, running: impl Iterator<Item = &'a Arc<Profile>>) {
+        let mut members: HashMap<_, _> = self.members.keys().map(|&id| (id, None)).collect();
+        members.extend(running.map(|it| (it.id(), Some(it))));
+        for (id, member) in members {
+            self.replace(id, member);
+        }
+    }
+
+    /// Discards the scans that select this member.
+    fn outdate_selections(&mut self, member: &Profile) {
+        self.selections.retain(|key, _| {
+            let plain = key.without_preference();
+            let selection = Selection::parse(plain.as_ref().unwrap_or(key));
+            selection.is_some_and(|it| it.records(member).is_none())
+        });
     }
 
     pub(super) fn set_local_zone(&mut self, zone: Option<&str>) {
@@ -92,7 +116,7 @@ impl Zone {
     }
 
     fn insert(&mut self, member: &Profile) {
-        self.selections.clear();
+        self.outdate_selections(member);
         for (key, data) in names::records(member, &self.domain) {
             let set = &mut self.sets.entry(key).or_default()[type_index(&data)];
             *set.entry((self.hasher.hash_one(&data), data)).or_default() += 1;
@@ -100,7 +124,7 @@ impl Zone {
     }
 
     fn remove(&mut self, member: &Profile) {
-        self.selections.clear();
+        self.outdate_selections(member);
         for (key, data) in names::records(member, &self.domain) {
             let sets = self.sets.get_mut(&key).expect("it was inserted");
             let set = &mut sets[type_index(&data)];

@@ -237,7 +237,8 @@ impl Node {
     fn warn_if_founded(&self) {
         let view = self.view();
         let status = view.quorum_status();
-        let is_alone = view.members().nth(1).is_none() && status.voters().nth(1).is_none();
+        let is_alone =
+            view.unordered_members().nth(1).is_none() && status.voters().nth(1).is_none();
         let has_founded = is_alone && view.quorum() && status.awaited().is_none();
         if has_founded && !self.0.started.resumed_discovery {
             tracing::warn!(

@@ -83,6 +83,15 @@ pub(in crate::agent::api) async fn list_services(
     uri: Uri,
 ) -> Answer<Vec<ServiceSummary>> {
     let lookup = Lookup::new(&service.node, &Parameters::parse(&uri)?).await?;
+    if lookup.tags.is_empty() && !lookup.has_all() {
+        let summarize = |(service, instances): (&str, _)| ServiceSummary {
+            service: service.to_owned(),
+            instances,
+            passing: None,
+        };
+        let counts = lookup.view.instance_counts().into_iter();
+        return Ok(Json(counts.map(summarize).collect()));
+    }
     let instances = lookup.instances(None);
     let is_passing = |it: &&ServiceInstance<'_>| it.state == InstanceState::Passing;
     let services = instances.chunk_by(|a, b| a.service == b.service);

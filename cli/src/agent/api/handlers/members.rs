@@ -4,7 +4,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use convoke::{MemberView, Node};
+use convoke::{Hazard, MemberView, Node};
 use convoke_core::NodeName;
 use serde::{Serialize, Serializer};
 use utoipa::ToSchema;
@@ -79,10 +79,7 @@ pub(in crate::agent::api) async fn members(
     } else {
         vouched_view(&service.node, &Parameters::parse(&uri)?)?
     };
-    let mut members: Vec<_> = view
-        .members()
-        .filter(|it| query.filter.matches(it))
-        .collect();
+    let mut members = query.filter.select(&view);
     let headers = query.paginate(&uri, &mut members, |member| &member.name);
     let (node, seats) = (&service.node, Seats::of(&view));
     let members = members.iter().map(|it| Member::of(node, &seats, it));
@@ -173,6 +170,10 @@ pub(super) fn not_removable(node: &Node, name: &NodeName) -> Problem {
 /// because a name given without a host means `name@127.0.0.1`.
 fn unknown_name(node: &Node, name: &NodeName, may_suggest: fn(&&MemberView) -> bool) -> Problem {
     let view = node.view();
+    if view.hazards().contains(&Hazard::ForeignSeed(name.clone())) {
+        let detail = format!("{name} runs in another cluster: see `convoke cluster status`");
+        return Problem::new(StatusCode::NOT_FOUND, "not-in-the-cluster", detail);
+    }
     let members = view
         .members()
         .filter(may_suggest)

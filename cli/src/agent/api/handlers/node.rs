@@ -4,6 +4,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, Uri};
 use axum::{Extension, Json};
 
+use super::Answer;
 use super::parameters::Parameters;
 use crate::agent::api::access::Caller;
 use crate::agent::api::report;
@@ -12,18 +13,26 @@ use crate::model::problem::Problem;
 use crate::model::{Details, Done, Status};
 
 /// Get the cluster as this node sees it
-#[utoipa::path(get, path = "/v1/status", responses(
+#[utoipa::path(get, path = "/v1/status", params(
+    ("members" = Option<bool>, Query, description = "With `false`, `members` has only this node, and `running_nodes` is empty"),
+), responses(
     (status = 200, description = "Members, quorum, partition, health and conditions", body = Status),
 ))]
 pub(in crate::agent::api) async fn status(
     State(service): State<Service>,
     Extension(caller): Extension<Caller>,
-) -> Json<Status> {
-    let mut status = report::status(&service, true).await;
+    uri: Uri,
+) -> Answer<Status> {
+    let with_members = Parameters::parse(&uri)?.one("members", str::parse)? != Some(false);
+    let mut status = report::status(&service, with_members).await;
+    if !with_members {
+        let local = super::members::find(&service.node, &status.local);
+        status.members.extend(local);
+    }
     if !caller.role.is_operator() {
         status.withhold_output();
     }
-    Json(status)
+    Ok(Json(status))
 }
 
 /// Get the details of this node
