@@ -8,11 +8,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use convoke_core::output::Keys;
-use convoke_core::{Engine, Incarnation, Instant, Membership, NodeName};
+use convoke_core::{Acquaintance, Engine, Incarnation, Instant, Membership, NodeName};
 
 use crate::credentials::store::CredentialStore;
 use crate::options::Options;
 use crate::security::Mode;
+use crate::storage::address_book::{self, Place};
 use crate::storage::cadence;
 use crate::storage::file::StoredState;
 use crate::storage::writer::StateWriter;
@@ -51,6 +52,18 @@ pub(crate) struct Checkpointer {
     changes_left: usize,
     /// The number of live members above which the address book is written after the shortest delay.
     outgrown: usize,
+    /// Set while the address book has its own file.
+    beside: Option<Beside>,
+}
+
+/// The last write of an address book to its own file.
+#[derive(Debug)]
+struct Beside {
+    sample: Vec<Acquaintance>,
+    /// The epoch of the voter set that the sample has.
+    epoch: Option<u64>,
+    /// The writer's number for it.
+    number: u64,
 }
 
 impl Checkpointer {
@@ -73,6 +86,7 @@ impl Checkpointer {
             contacts: 0,
             changes_left: 0,
             outgrown: 0,
+            beside: None,
         }
     }
 
@@ -114,8 +128,25 @@ impl Checkpointer {
                 engine.votes_stored(now, revision);
             }
         } else if engine.unstored_votes() > self.votes {
-            self.write(engine);
+            match self.current_sample(engine) {
+                Some(sample) => {
+                    let state = self.state(engine, sample, Place::Unchanged);
+                    self.submit(engine, state);
+                }
+                None => self.write(engine),
+            }
         }
+    }
+
+    /// The sample for a write that leaves the address book alone. There is none until the address book is on
+    /// disk, because the writer drops a waiting state for a newer one.
+    fn current_sample(&self, engine: &Engine) -> Option<Vec<Acquaintance>> {
+        let beside = self.beside.as_ref()?;
+        let is_stored = matches!(self.writer.result(beside.number), Some(Ok(())));
+        let has_same_voters = beside.epoch == engine.quorum_status().epoch();
+        let place = |it: &Membership| (it.cluster, it.admission);
+        let has_stayed = self.written.as_ref().map(place) == Some(place(&engine.membership()));
+        (is_stored && has_same_voters && has_stayed).then(|| beside.sample.clone())
     }
 
     /// Follows the node's secrets.
@@ -189,15 +220,46 @@ impl Checkpointer {
     /// Submits the current state to the writer.
     pub(crate) fn write(&mut self, engine: &Engine) {
         if self.writer.is_kept() {
-            let remembered = self.compose(engine);
-            self.votes = engine.unstored_votes();
-            self.writer.write(remembered, self.votes);
+            let state = self.compose(engine);
+            self.submit(engine, state);
+            if let Some(beside) = &mut self.beside {
+                beside.number = self.writer.submitted();
+            }
         }
     }
 
-    /// Builds the state to store, and records it as written.
+    fn submit(&mut self, engine: &Engine, state: StoredState) {
+        self.votes = engine.unstored_votes();
+        self.writer.write(state, self.votes);
+    }
+
+    /// Builds the whole state to store, and records it as written.
     pub(crate) fn compose(&mut self, engine: &Engine) -> StoredState {
         self.due = None;
+        let contacts = engine.acquaintances();
+        self.contacts = contacts.len();
+        // Without a voter set, quorum after a restart depends on the stored members, so even one new
+        // member is written after the shortest delay.
+        let status = engine.quorum_status();
+        let size = engine.size();
+        let has_voters = status.epoch().is_some();
+        self.outgrown = if has_voters { size + size / 2 } else { size };
+        // Without autoheal, the stored states decide to which side of a partition the node returns.
+        let may_lag = has_voters && engine.config().autoheal;
+        self.changes_left = if may_lag { size / OUTDATED_ONE_IN } else { 0 };
+        // A node that could not do without any of its stored members keeps them all in `state.json`.
+        self.beside = (may_lag && contacts.len() > address_book::INLINE_MAX).then(|| Beside {
+            sample: address_book::sample(&contacts, &status.voters().map(NodeName::id).collect()),
+            epoch: status.epoch(),
+            number: 0,
+        });
+        let place = (self.beside.as_ref()).map_or(Place::Inline, |it| Place::Beside {
+            sample: it.sample.clone(),
+        });
+        self.state(engine, contacts, place)
+    }
+
+    fn state(&mut self, engine: &Engine, contacts: Vec<Acquaintance>, place: Place) -> StoredState {
         let used = engine.membership();
         if self.discovery {
             self.discovery_stopped = !used.discovery;
@@ -208,15 +270,6 @@ impl Checkpointer {
             ..used
         };
         self.written = Some(membership.clone());
-        let contacts = engine.acquaintances();
-        self.contacts = contacts.len();
-        // Without a voter set, quorum after a restart depends on the stored members, so even one new
-        // member is written after the shortest delay.
-        let (size, has_voters) = (engine.size(), engine.quorum_status().epoch().is_some());
-        self.outgrown = if has_voters { size + size / 2 } else { size };
-        // Without autoheal, the stored states decide to which side of a partition the node returns.
-        let may_lag = has_voters && engine.config().autoheal;
-        self.changes_left = if may_lag { size / OUTDATED_ONE_IN } else { 0 };
         StoredState {
             node: self.node.clone(),
             cluster_name: self.cluster_name.clone(),
@@ -224,6 +277,7 @@ impl Checkpointer {
             membership,
             discovery_stopped: self.discovery_stopped,
             contacts,
+            place,
             tombstones: engine.tombstones(),
             votes: engine.vote_record().cloned(),
             secrets: self.secrets.clone(),

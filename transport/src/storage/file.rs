@@ -8,29 +8,27 @@
 
 use std::borrow::Cow;
 use std::fs::File;
-use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use convoke_core::output::Keys;
 use convoke_core::remedy::Step;
 use convoke_core::voting::VoteRecord;
-use convoke_core::{Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName};
-use ring::digest;
+use convoke_core::{
+    Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName, Withdrawal,
+};
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 
-use crate::error::{StoreError, failed};
+use crate::error::StoreError;
 use crate::host::warning::Warning;
+use crate::storage::address_book::{self, Place};
+use crate::storage::damaged;
 use crate::storage::data_dir::{has_lock, lock, make_private, needs_private_mode, require_claimed};
+use crate::storage::frame::{self, FORMAT, Unreadable, checksum};
 use crate::storage::health::DataFile;
 use crate::storage::kv_log::KvLog;
-use crate::storage::{damaged, whole_file};
 
-const FORMAT: u32 = 1;
 const FILE: &str = DataFile::State.name();
-/// Size limit of the file, for reads and writes. A member takes less than 700 bytes.
-const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// The state that survives a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +45,7 @@ pub(crate) struct StoredState {
     pub(crate) discovery_stopped: bool,
     /// The address book.
     pub(crate) contacts: Vec<Acquaintance>,
+    pub(crate) place: Place,
     /// Removed members, oldest first.
     pub(crate) tombstones: Vec<(NodeId, Admission)>,
     /// `None` in a file that version 0.1.0 wrote.
@@ -107,7 +106,7 @@ impl Store {
             _lock: lock(dir)?,
             warning: None,
         };
-        let remembered = match Self::read(dir)? {
+        let mut remembered = match Self::read(dir)? {
             Found::State(remembered) => *remembered,
             Found::Nothing => return Ok((store, None)),
             Found::Damaged { bytes, cause } => {
@@ -120,6 +119,14 @@ impl Store {
             }
         };
         remembered.check_owner(dir, name, cluster_name)?;
+        if std::mem::replace(&mut remembered.place, Place::Inline) != Place::Inline {
+            match address_book::read(dir, &remembered.membership) {
+                Ok(all) => remembered.contacts = all,
+                Err(cause) => {
+                    tracing::warn!(node = %name, "{cause}, so the node contacts only the members in {FILE}, and learns the others from them");
+                }
+            }
+        }
         Ok((store, Some(remembered)))
     }
 
@@ -170,18 +177,19 @@ impl Store {
     /// Replaces the stored state. Blocks until it is on disk.
     pub(crate) fn write(&self, remembered: &StoredState) -> Result<(), StoreError> {
         require_claimed(&self.dir)?;
-        let text = to_text(remembered);
-        if text.len() as u64 > FILE_BYTES_MAX {
-            return Err(failed("write", &self.file())(
-                io::ErrorKind::FileTooLarge.into(),
-            ));
+        if let Place::Beside { .. } = remembered.place {
+            address_book::write(&self.dir, &remembered.membership, &remembered.contacts)?;
         }
-        whole_file::replace(&self.dir, FILE, [text]).map(drop)
+        frame::replace(&self.dir, FILE, to_text(remembered))?;
+        if remembered.place == Place::Inline {
+            address_book::remove(&self.dir);
+        }
+        Ok(())
     }
 
     fn read(dir: &Path) -> Result<Found, StoreError> {
         let file = dir.join(FILE);
-        let Some(bytes) = whole_file::read(&file, FILE_BYTES_MAX)? else {
+        let Some(bytes) = frame::read(&file)? else {
             return Ok(Found::Nothing);
         };
         match from_bytes(&bytes) {
@@ -202,21 +210,6 @@ enum Found {
     Damaged { bytes: Vec<u8>, cause: String },
 }
 
-/// The outer object of the file: a checksum, and the raw JSON text that it covers.
-#[derive(Deserialize)]
-struct Frame<'a> {
-    #[serde(default)]
-    sha256: String,
-    #[serde(borrow)]
-    state: &'a RawValue,
-}
-
-/// The only field that every version of the format has.
-#[derive(Deserialize)]
-struct Format {
-    format: u32,
-}
-
 #[derive(Serialize, Deserialize)]
 struct Content<'a> {
     node: NodeName,
@@ -230,9 +223,14 @@ struct Content<'a> {
     discovery: bool,
     discovery_stopped: bool,
     withdrawn: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    withdrawal: Option<Withdrawal>,
     #[serde(default)]
     down: bool,
     address_book: Cow<'a, [Acquaintance]>,
+    /// Whether that is only a sample. A release that erases this field also writes the whole address book.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_sample: bool,
     tombstones: Vec<(String, Admission)>,
     /// Absent in a file that version 0.1.0 wrote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -247,11 +245,6 @@ struct Content<'a> {
     has_lone_keys: bool,
 }
 
-enum Unreadable {
-    Damaged(String),
-    Newer(u32),
-}
-
 fn to_text(remembered: &StoredState) -> String {
     let StoredState {
         node,
@@ -260,6 +253,7 @@ fn to_text(remembered: &StoredState) -> String {
         membership,
         discovery_stopped,
         contacts,
+        place,
         tombstones,
         votes,
         secrets,
@@ -277,8 +271,13 @@ fn to_text(remembered: &StoredState) -> String {
         discovery: membership.discovery,
         discovery_stopped: *discovery_stopped,
         withdrawn: membership.withdrawn,
+        withdrawal: membership.withdrawal.clone(),
         down: membership.down,
-        address_book: contacts.into(),
+        address_book: match place {
+            Place::Beside { sample } => sample.into(),
+            Place::Inline | Place::Unchanged => contacts.into(),
+        },
+        is_sample: *place != Place::Inline,
         tombstones: tombstones
             .iter()
             .map(|(id, stay)| (id.to_string(), *stay))
@@ -289,31 +288,18 @@ fn to_text(remembered: &StoredState) -> String {
         has_former_keys: *pending_keys == Keys::Replaced,
         has_lone_keys: *pending_keys == Keys::Demoted,
     };
-    let state = serde_json::to_string_pretty(&content).expect("the content is plain data");
-    let sum = checksum(&state);
-    format!("{{\n  \"format\": {FORMAT},\n  \"sha256\": \"{sum}\",\n  \"state\": {state}\n}}\n")
+    frame::to_text(&content)
 }
 
 fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
-    let damaged = |cause: &dyn std::fmt::Display| Unreadable::Damaged(cause.to_string());
-    let text = std::str::from_utf8(bytes).map_err(|error| damaged(&error))?;
-    let Format { format } = serde_json::from_str(text).map_err(|error| damaged(&error))?;
-    if format > FORMAT {
-        return Err(Unreadable::Newer(format));
-    }
-    let frame: Frame<'_> = serde_json::from_str(text).map_err(|error| damaged(&error))?;
-    if checksum(frame.state.get()) != frame.sha256 {
-        return Err(damaged(&"checksum mismatch"));
-    }
-    let content: Content<'_> =
-        serde_json::from_str(frame.state.get()).map_err(|error| damaged(&error))?;
+    let content: Content<'_> = frame::from_bytes(bytes)?;
     let id = |text: &str| u64::from_str_radix(text, 16).map(NodeId);
     let tombstones = content
         .tombstones
         .iter()
         .map(|(text, stay)| Ok((id(text)?, *stay)));
     let tombstones: Result<_, std::num::ParseIntError> = tombstones.collect();
-    let cluster = u128::from_str_radix(&content.cluster_id, 16).map_err(|error| damaged(&error))?;
+    let cluster = u128::from_str_radix(&content.cluster_id, 16).map_err(frame::damaged)?;
     Ok(StoredState {
         node: content.node,
         cluster_name: content.cluster_name,
@@ -325,11 +311,17 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
             incarnation: content.incarnation_ceiling,
             discovery: content.discovery,
             withdrawn: content.withdrawn,
+            withdrawal: content.withdrawal,
             down: content.down,
         },
         discovery_stopped: content.discovery_stopped,
         contacts: content.address_book.into_owned(),
-        tombstones: tombstones.map_err(|error| damaged(&error))?,
+        place: if content.is_sample {
+            Place::Unchanged
+        } else {
+            Place::Inline
+        },
+        tombstones: tombstones.map_err(frame::damaged)?,
         votes: content.votes,
         secrets: content.secret_fingerprints,
         secret_file: content.secret_file,
@@ -339,11 +331,6 @@ fn from_bytes(bytes: &[u8]) -> Result<StoredState, Unreadable> {
             (false, false) => Keys::Kept,
         },
     })
-}
-
-fn checksum(text: &str) -> String {
-    let sum = digest::digest(&digest::SHA256, text.as_bytes());
-    data_encoding::HEXLOWER.encode(sum.as_ref())
 }
 
 /// Checks that any state that is read survives being written. The input is tried both as a whole
@@ -383,6 +370,7 @@ mod tests {
             incarnation: Incarnation(1_782_120_001_024),
             discovery: true,
             withdrawn: false,
+            withdrawal: None,
             down: true,
         };
         let address = "[::1]:4371".parse().unwrap();
@@ -399,6 +387,7 @@ mod tests {
                 forgotten: true,
                 crashed: true,
             }],
+            place: Place::Inline,
             tombstones: vec![(NodeId(u64::MAX - 1), Admission(7))],
             votes: None,
             secrets: Vec::new(),
@@ -438,6 +427,76 @@ mod tests {
             0o600
         );
         assert!(!dir.join("state.json.new").exists());
+    }
+
+    /// A state whose address book has its own file, and its sample.
+    fn large() -> (StoredState, Vec<Acquaintance>) {
+        let mut state = remembered();
+        let contact = |n| Acquaintance {
+            name: name(&format!("n{n}@h")),
+            ..state.contacts[0].clone()
+        };
+        state.contacts = (0..300).map(contact).collect();
+        let voters = [state.contacts[200].name.id()].into();
+        let sample = address_book::sample(&state.contacts, &voters);
+        assert_eq!((sample.len(), &sample[0]), (4, &state.contacts[200]));
+        state.place = Place::Beside {
+            sample: sample.clone(),
+        };
+        (state, sample)
+    }
+
+    #[test]
+    fn a_write_of_the_sample_keeps_a_large_address_book() {
+        let (state, sample) = large();
+        let dir = tempfile::tempdir().unwrap();
+        let (store, _) = open(dir.path()).unwrap();
+        store.write(&state).unwrap();
+        let later = StoredState {
+            contacts: sample,
+            place: Place::Unchanged,
+            discovery_stopped: true,
+            ..state.clone()
+        };
+        store.write(&later).unwrap();
+        drop(store);
+        assert!(fs::metadata(dir.path().join(FILE)).unwrap().len() < 2000);
+        let whole = StoredState {
+            contacts: state.contacts,
+            place: Place::Inline,
+            ..later
+        };
+        assert_eq!(open(dir.path()).unwrap().1, Some(whole));
+    }
+
+    #[test]
+    fn the_sample_stands_in_for_an_address_book_that_is_lost_or_of_another_cluster() {
+        let (state, sample) = large();
+        let mut moved = state.membership.clone();
+        moved.admission.0 += 1;
+        let book = |dir: &Path| dir.join("state.json.members");
+        let faults: [&dyn Fn(&Path); 3] = [
+            &|dir| fs::remove_file(book(dir)).unwrap(),
+            &|dir| fs::write(book(dir), "{").unwrap(),
+            &|dir| address_book::write(dir, &moved, &state.contacts).unwrap(),
+        ];
+        for fault in faults {
+            let dir = tempfile::tempdir().unwrap();
+            open(dir.path()).unwrap().0.write(&state).unwrap();
+            fault(dir.path());
+            assert_eq!(open(dir.path()).unwrap().1.unwrap().contacts, sample);
+        }
+    }
+
+    #[test]
+    fn an_address_book_from_before_a_rollback_is_ignored_and_then_deleted() {
+        let dir = tempfile::tempdir().unwrap();
+        open(dir.path()).unwrap().0.write(&large().0).unwrap();
+        fs::write(dir.path().join(FILE), to_text(&remembered())).unwrap();
+        let (store, state) = open(dir.path()).unwrap();
+        assert_eq!(state, Some(remembered()));
+        store.write(&remembered()).unwrap();
+        assert!(!dir.path().join("state.json.members").exists());
     }
 
     #[test]

@@ -5,11 +5,13 @@
 //! reused after a crash, and a vote is sent only once it is durable.
 
 pub(crate) mod absent_file;
+pub(crate) mod address_book;
 pub(crate) mod cadence;
 pub(crate) mod checkpoint;
 mod damaged;
 pub(crate) mod data_dir;
 pub(crate) mod file;
+mod frame;
 pub(crate) mod health;
 pub(crate) mod kv_backup;
 pub(crate) mod kv_log;

@@ -19,9 +19,10 @@ use crate::host::paths::Places;
 const READ: u32 = 4;
 const WRITE: u32 = 2;
 const SEARCH: u32 = 1;
-const DATA_FILES: [&str; 6] = [
+const DATA_FILES: [&str; 7] = [
     "lock",
     "state.json",
+    "state.json.members",
     "absent.json",
     "kv.log",
     "tags.json",

@@ -1,5 +1,6 @@
 //! What the previous release has promised, comparisons with it, and rolling upgrades from it.
 
+mod address_book;
 pub(crate) mod compatibility;
 mod generated;
 mod joins;

@@ -137,12 +137,18 @@ fn assert_warnings_stay(node: &Node, times: usize) {
 
 /// Fills the tombstones in `state.json`, equally on every node.
 fn add_removals(node: &Node) {
+    let mut rng = fastrand::Rng::with_seed(0);
+    let tombstone = |_| json!([format!("{:016x}", rng.u64(..)), 1]);
+    let tombstones = (0..TOMBSTONES_MAX).map(tombstone).collect();
+    edit_state(node, |state| state["tombstones"] = tombstones);
+}
+
+/// Changes the `state.json` of a stopped node, and corrects its checksum.
+pub(super) fn edit_state(node: &Node, edit: impl FnOnce(&mut Value)) {
     let path = node.data_dir().join("state.json");
     let mut file: Value =
         serde_json::from_slice(&fs::read(&path).expect("the file exists")).expect("it is JSON");
-    let mut rng = fastrand::Rng::with_seed(0);
-    let tombstone = |_| json!([format!("{:016x}", rng.u64(..)), 1]);
-    file["state"]["tombstones"] = (0..TOMBSTONES_MAX).map(tombstone).collect();
+    edit(&mut file["state"]);
     let checksum = digest(&SHA256, file["state"].to_string().as_bytes());
     let digits = checksum.as_ref().iter().map(|byte| format!("{byte:02x}"));
     file["sha256"] = digits.collect::<String>().into();
