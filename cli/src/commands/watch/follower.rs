@@ -7,10 +7,11 @@ use std::time::Duration;
 use anyhow::Context as _;
 use hyper::Method;
 use serde::Deserialize;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::State;
+use super::changes::Changes;
 use super::instances::Instances;
 use crate::client::{Client, Url};
 use crate::commands::monitor::Events;
@@ -126,32 +127,41 @@ impl Follower<'_> {
         if let Subject::Service(instances) = &mut self.subject {
             instances.on_connected();
         }
-        let has_keys = matches!(self.subject, Subject::Keys(_));
-        let changed = Notify::new();
+        let service = match &self.subject {
+            Subject::Service(instances) => Some(instances.service().to_owned()),
+            Subject::Keys(_) => None,
+        };
+        let changes = Changes::default();
         let listen = async {
             loop {
-                if has_keys {
+                if let Some(service) = &service {
+                    let (event, _) = events.expect_next::<EventObject>(&client).await?;
+                    changes.note_event(event.detail, service);
+                } else {
                     let (event, _) = events.expect_next::<KvEvent>(&client).await?;
                     anyhow::ensure!(
-                        event != KvEvent::Missed,
+                        !matches!(event, KvEvent::Missed { .. }),
                         "{} has ended the stream",
                         client.name()
                     );
-                } else {
-                    events.expect_next::<EventObject>(&client).await?;
+                    changes.note();
                 }
-                changed.notify_one();
             }
         };
         tokio::select! {
             ended = listen => ended,
-            failed = self.read_each(&client, &changed) => failed,
+            failed = self.read_each(&client, &changes) => failed,
         }
     }
 
-    async fn read_each(&mut self, client: &Client, changed: &Notify) -> anyhow::Result<Infallible> {
+    async fn read_each(
+        &mut self,
+        client: &Client,
+        changes: &Changes,
+    ) -> anyhow::Result<Infallible> {
         loop {
             let began = Instant::now();
+            changes.clear();
             match self.subject.read(client).await {
                 Ok(Some((json, digest))) => {
                     self.reported = None;
@@ -167,7 +177,10 @@ impl Follower<'_> {
                         Subject::Service(instances) if instances.needs_polling() => {
                             sleep(RETRY_DELAY).await;
                         }
-                        Subject::Service(_) | Subject::Keys(_) => changed.notified().await,
+                        Subject::Service(instances) => {
+                            changes.wait(|node| instances.lists(node)).await;
+                        }
+                        Subject::Keys(_) => changes.wait(|_| false).await,
                     }
                     sleep_until(next).await;
                 }
@@ -220,7 +233,8 @@ impl Subject<'_> {
             }
             Self::Keys(prefix) => {
                 // A node that is out of contact still lists keys, but hides those of other owners.
-                let is_in_contact = || client.channel().text("/v1/services");
+                // The lookup of any service fails then, and that of an unknown one is the cheapest.
+                let is_in_contact = || client.channel().text("/v1/services/-");
                 let url = Url::new("/v1/kv", &[]).with("prefix", [*prefix]);
                 is_in_contact().await?;
                 let listed = kv::print_entries(client, &url, &mut json).await;

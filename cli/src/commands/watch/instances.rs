@@ -18,6 +18,7 @@ use crate::model::instances::{Instance, PendingMembers};
 const FIRST_WAIT: Duration = Duration::from_secs(15);
 
 pub(super) struct Instances {
+    service: String,
     url: Url,
     /// The last list, sorted by node and port.
     last: Option<Vec<Instance>>,
@@ -32,8 +33,9 @@ pub(super) struct Instances {
 }
 
 impl Instances {
-    pub(super) fn new(url: Url) -> Self {
+    pub(super) fn new(service: &str, url: Url) -> Self {
         Self {
+            service: service.to_owned(),
             url,
             last: None,
             answered_at: None,
@@ -41,6 +43,17 @@ impl Instances {
             unseen: BTreeSet::new(),
             returned: BTreeSet::new(),
         }
+    }
+
+    pub(super) fn service(&self) -> &str {
+        &self.service
+    }
+
+    /// Whether the last list has an instance on this member.
+    pub(super) fn lists(&self, node: &NodeName) -> bool {
+        self.last
+            .as_ref()
+            .is_some_and(|last| has_member(last, node))
     }
 
     /// The watch has a new stream, so its agent may have restarted.
@@ -56,47 +69,43 @@ impl Instances {
 
     /// `None` while the first list would be incomplete.
     pub(super) async fn read(&mut self, client: &Client) -> anyhow::Result<Option<&[Instance]>> {
-        let mut listed: Vec<Instance> = client.get(self.url.as_str()).await?;
+        // A member may begin or cease to be pending while the list is read.
+        let before = pending(client).await?;
+        let listed: Vec<Instance> = client.get(self.url.as_str()).await?;
+        let after = pending(client).await?;
         let answered_at = *self.answered_at.get_or_insert_with(Instant::now);
-        let last = self.last.as_ref();
-        self.has_kept = false;
-        if last != Some(&listed) || !self.returned.is_empty() || !self.unseen.is_empty() {
-            // A member may begin or cease to be pending while the list is read.
-            let before = pending(client).await?;
-            listed = client.get(self.url.as_str()).await?;
-            let after = pending(client).await?;
-            let is_restoring = |node: &NodeName| before.restoring.contains(node);
-            self.returned.retain(|(node, _)| is_restoring(node));
-            let back = listed.iter().filter(|it| is_restoring(&it.node));
-            self.returned.extend(back.map(place));
-            let Some(last) = last else {
-                let expects_some = before.expects_some() || after.expects_some();
-                if expects_some && answered_at.elapsed() < FIRST_WAIT {
-                    return Ok(None);
-                }
-                return Ok(Some(self.last.insert(listed)));
+        let is_restoring = |node: &NodeName| before.restoring.contains(node);
+        self.returned.retain(|(node, _)| is_restoring(node));
+        let back = listed.iter().filter(|it| is_restoring(&it.node));
+        self.returned.extend(back.map(place));
+        let Some(last) = &self.last else {
+            let expects_some = before.expects_some() || after.expects_some();
+            if expects_some && answered_at.elapsed() < FIRST_WAIT {
+                return Ok(None);
+            }
+            return Ok(Some(self.last.insert(listed)));
+        };
+        let may_return = |it: &&Instance| {
+            let has_ended = self.returned.contains(&place(it)) && find(&listed, it).is_none();
+            let is_pending = |members: &PendingMembers| {
+                (members.restoring.contains(&it.node) && !has_ended)
+                    || (members.is_unheard(&it.node) && self.unseen.contains(&it.node))
             };
-            let may_return = |it: &&Instance| {
-                let has_ended = self.returned.contains(&place(it)) && find(&listed, it).is_none();
-                let is_pending = |members: &PendingMembers| {
-                    (members.restoring.contains(&it.node) && !has_ended)
-                        || (members.is_unheard(&it.node) && self.unseen.contains(&it.node))
-                };
-                is_pending(&before) || is_pending(&after)
-            };
-            let missing = last.iter().filter(|it| !contains(&listed, it));
-            let kept: Vec<_> = missing.filter(may_return).cloned().collect();
-            let is_listed =
-                |node: &NodeName| listed.binary_search_by_key(&node, |it| &it.node).is_ok();
-            self.unseen
-                .retain(|node| after.is_unheard(node) && !is_listed(node));
-            self.has_kept = !kept.is_empty();
-            let all = listed.into_iter().chain(kept);
-            let all: BTreeMap<_, _> = all.map(|it| (place(&it), it)).collect();
-            listed = all.into_values().collect();
-        }
-        Ok(Some(self.last.insert(listed)))
+            is_pending(&before) || is_pending(&after)
+        };
+        let missing = last.iter().filter(|it| !contains(&listed, it));
+        let kept: Vec<_> = missing.filter(may_return).cloned().collect();
+        self.unseen
+            .retain(|node| after.is_unheard(node) && !has_member(&listed, node));
+        self.has_kept = !kept.is_empty();
+        let all = listed.into_iter().chain(kept);
+        let all: BTreeMap<_, _> = all.map(|it| (place(&it), it)).collect();
+        Ok(Some(self.last.insert(all.into_values().collect())))
     }
+}
+
+fn has_member(sorted: &[Instance], node: &NodeName) -> bool {
+    sorted.binary_search_by_key(&node, |it| &it.node).is_ok()
 }
 
 fn place(instance: &Instance) -> (NodeName, u16) {

@@ -3,6 +3,7 @@
 //! `follower` reads the state whenever a stream says that it may have changed, and keeps the newest.
 //! `runner` gives that to the command. Neither waits for the other.
 
+mod changes;
 mod follower;
 mod instances;
 mod runner;
@@ -37,7 +38,7 @@ pub(super) async fn run(command: &WatchCommand, wanted: &Wanted) -> anyhow::Resu
     let (subject, runs) = match command {
         WatchCommand::Service { name, tags, runs } => {
             let url = Url::new("/v1/services", &[name]).with_tags(tags);
-            (Subject::Service(Instances::new(url)), runs)
+            (Subject::Service(Instances::new(name, url)), runs)
         }
         WatchCommand::Kv { prefix, runs } => (Subject::Keys(prefix), runs),
     };
