@@ -1,11 +1,13 @@
-//! The route table and its middleware. Describe a new route in [`super::openapi`] too.
+//! The route table and its middleware. Describe a new route in [`super::openapi`] and [`super::inputs`] too.
 
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request};
 use axum::http::{HeaderValue, StatusCode, Version, header};
-use axum::middleware::{Next, from_fn, from_fn_with_state, map_request, map_response};
+use axum::middleware::{
+    Next, from_fn, from_fn_with_state, map_request, map_response, map_response_with_state,
+};
 use axum::response::Response;
 use axum::routing::{get, post};
 
@@ -15,7 +17,7 @@ use super::handlers::{
     messaging, monitoring, node, probes, removals, tags,
 };
 use super::service::Service;
-use super::{command_log, limits, openapi, unsupported};
+use super::{command_log, limits, obstacle, openapi, unsupported};
 use crate::model::problem::Problem;
 
 /// The routes of the control socket, which needs no token.
@@ -109,6 +111,7 @@ fn guarded_routes(service: Service, extra: Router) -> Router {
         .route("/v1/cluster/force-leave", post(removals::force_leave))
         .route("/v1/cluster/removals", post(removals::remove_members))
         .route("/v1/cluster/discovery", post(cluster::discovery))
+        .route_layer(map_response_with_state(service.clone(), obstacle::explain))
         .route_layer(from_fn_with_state(service.clone(), command_log::record))
         .with_state(service)
         .merge(extra)

@@ -1,63 +1,17 @@
 //! Refuses the parts of a request that its handler would ignore.
 //!
-//! An ignored filter widens a listing, and an ignored condition overwrites a key. A route takes what
-//! the OpenAPI document says, so the two cannot disagree.
-
-use std::collections::HashMap;
-use std::sync::LazyLock;
+//! An ignored filter widens a listing, and an ignored condition overwrites a key.
 
 use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{MatchedPath, Request};
-use axum::http::{HeaderName, Method, header};
-use utoipa::openapi::RefOr;
-use utoipa::openapi::path::{Operation, ParameterIn};
+use axum::http::{HeaderName, header};
 
 use super::handlers::parameters::Parameters;
-use super::openapi;
+use super::inputs::Inputs;
 use crate::model::problem::Problem;
 
 /// What clients send in place of no body.
 const EMPTY_BODIES: [&[u8]; 3] = [b"", b"{}", b"null"];
-
-/// What each method and route takes. Requests without a query string or a body do not need it.
-static INPUTS: LazyLock<HashMap<(Method, String), Inputs>> = LazyLock::new(|| {
-    let mut inputs = HashMap::new();
-    for (route, item) in openapi::annotations().paths.paths {
-        for (method, operation) in [
-            (Method::HEAD, &item.get),
-            (Method::GET, &item.get),
-            (Method::POST, &item.post),
-            (Method::PUT, &item.put),
-            (Method::DELETE, &item.delete),
-        ] {
-            inputs.extend(
-                operation
-                    .iter()
-                    .map(|it| ((method.clone(), route.clone()), Inputs::of(it))),
-            );
-        }
-    }
-    inputs
-});
-
-struct Inputs {
-    parameters: Vec<String>,
-    has_body: bool,
-}
-
-impl Inputs {
-    fn of(operation: &Operation) -> Self {
-        let parameters = operation.parameters.iter().flatten();
-        let in_query = parameters.filter_map(|it| match it {
-            RefOr::T(it) if it.parameter_in == ParameterIn::Query => Some(it.name.clone()),
-            _ => None,
-        });
-        Self {
-            parameters: in_query.collect(),
-            has_body: operation.request_body.is_some(),
-        }
-    }
-}
 
 /// Middleware for requests whose body, if the route has a use for one, has been buffered.
 pub(super) async fn refuse(route: MatchedPath, mut request: Request) -> Result<Request, Problem> {
@@ -67,15 +21,13 @@ pub(super) async fn refuse(route: MatchedPath, mut request: Request) -> Result<R
     if request.uri().query().is_none() && !has_body {
         return Ok(request);
     }
-    // The document has no wildcards.
-    let route = route.as_str().replace("{*", "{");
-    let inputs = INPUTS.get(&(request.method().clone(), route));
-    let known = inputs.map_or(&[][..], |it| &it.parameters);
+    let inputs = Inputs::of(request.method(), route.as_str());
+    let known = inputs.map_or("", |it| it.parameters);
+    let takes = |name| inputs.is_some_and(|it| it.takes(name));
     let Parameters(given) = Parameters::parse(request.uri())?;
-    if let Some((name, _)) = given.iter().find(|(name, _)| !known.contains(name)) {
+    if let Some((name, _)) = given.iter().find(|(name, _)| !takes(name)) {
         return Err(Problem::malformed(format!(
-            "unknown query parameter {name:?}: this route takes [{}]",
-            known.join(", ")
+            "unknown query parameter {name:?}: this route takes [{known}]"
         )));
     }
     if has_body && inputs.is_some_and(|it| !it.has_body) {
@@ -86,8 +38,7 @@ pub(super) async fn refuse(route: MatchedPath, mut request: Request) -> Result<R
         .await;
         if !body.is_ok_and(|body| EMPTY_BODIES.contains(&body.trim_ascii())) {
             return Err(Problem::malformed(format!(
-                "this route takes no body: remove it. Its query parameters are [{}]",
-                known.join(", ")
+                "this route takes no body: remove it. Its query parameters are [{known}]"
             )));
         }
     }

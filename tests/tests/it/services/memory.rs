@@ -1,4 +1,4 @@
-//! The private memory of agents that hold the largest default state.
+//! The private memory of agents, when idle and when they hold the largest default state.
 
 use convoke_tests::{Fleet, Node, eventually};
 
@@ -47,4 +47,16 @@ fn a_full_state_is_held_once_while_it_is_rewritten_restored_and_fetched() {
         assert!(listed.len() > KEYS * VALUE_BYTES && !listed.contains("bbb"));
         expect_one_copy(node, step);
     }
+}
+
+#[test]
+fn the_first_request_with_a_parameter_adds_little_memory() {
+    let fleet = Fleet::new();
+    let node = fleet.start(1);
+    eventually("the node is ready", || node.ready());
+    node.api().get("/v1/kv").unwrap();
+    let before = node.private_memory();
+    node.api().get("/v1/kv?prefix=a").unwrap();
+    let added = node.private_memory().saturating_sub(before);
+    assert!(added < 1 << 20, "{added} bytes");
 }
