@@ -29,6 +29,8 @@ const INTERVAL: Duration = Duration::from_secs(3600);
 /// together do not fetch together. The wait is shorter than the time needed to replace a node. So if
 /// all nodes are replaced one by one, a new node fetches the record before the last old node is gone.
 const SPREAD_PER_MEMBER: Duration = Duration::from_millis(50);
+/// A cluster grows quickly if it gains more than one member for this many during that wait.
+const GROWTH_ONE_IN: usize = 16;
 const OVERLOAD_POLL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const SOURCES: usize = 2;
@@ -110,8 +112,15 @@ async fn fetch_periodically(shared: &Arc<Shared>, published: &Published) {
             sleep(OVERLOAD_POLL).await;
         }
         let share = f64::from(u16::from_le_bytes(random())) / f64::from(u16::MAX);
-        let members = published.view.load().size() as f64;
-        sleep(SPREAD_PER_MEMBER.mul_f64(share * members)).await;
+        // While a fleet boots, its handshakes are needed for gossip. So the wait is repeated as long as the
+        // cluster grows quickly.
+        let mut members = 0;
+        while let size = published.view.load().size()
+            && size > members + members / GROWTH_ONE_IN + 1
+        {
+            members = size;
+            sleep(SPREAD_PER_MEMBER.mul_f64(share * members as f64)).await;
+        }
         // Only secret rotations need the record, and a node without a secret file takes no part in them.
         let is_needed = matches!(shared.credential_store.settings().secrets, Secrets::File(_));
         let view = published.view.load_full();

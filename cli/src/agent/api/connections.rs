@@ -11,6 +11,7 @@
 use std::convert::Infallible;
 use std::fs::File;
 use std::os::fd::AsFd;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use axum::Router;
@@ -58,7 +59,8 @@ pub(crate) type Server = AbortOnDropHandle<()>;
 
 /// The open connections of one listener. Dropping it closes them.
 pub(super) struct Connections {
-    router: Router,
+    /// Built for the first client, because that takes a large part of an agent's start.
+    router: LazyLock<Router, Box<dyn FnOnce() -> Router + Send>>,
     open: Vec<(Server, watch::Receiver<Activity>)>,
     /// A file descriptor that is held in reserve, and closed when the process runs out of descriptors.
     spare: Option<File>,
@@ -76,9 +78,9 @@ enum Activity {
 }
 
 impl Connections {
-    pub(super) fn new(router: Router) -> Self {
+    pub(super) fn new(router: impl FnOnce() -> Router + Send + 'static) -> Self {
         Self {
-            router,
+            router: LazyLock::new(Box::new(router)),
             open: Vec::new(),
             spare: None,
             has_warned: false,

@@ -88,7 +88,7 @@ impl ControlSocket {
 
     pub(super) fn serve(self, service: Service) -> Server {
         Server::new(tokio::spawn(
-            self.run(Connections::new(routes::control(service))),
+            self.run(Connections::new(|| routes::control(service))),
         ))
     }
 

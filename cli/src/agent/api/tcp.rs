@@ -115,7 +115,7 @@ impl Endpoint {
         let reloading = self
             .tls()
             .map(|tls| AbortOnDropHandle::new(tokio::spawn(tls.follow())));
-        let mut connections = Connections::new(routes::tcp(service, extra, self.policy));
+        let mut connections = Connections::new(|| routes::tcp(service, extra, self.policy));
         Server::new(tokio::spawn(async move {
             let _reloading = reloading;
             loop {

@@ -65,15 +65,26 @@ impl Outgrown {
             if !self.is(stated) {
                 self.set(None, &path).await;
             }
-            let limit = stated.map_or(usize::MAX, |nodes| nodes as usize);
-            // An uncertain view may list only this node.
-            let has_grown = |view: &View| {
-                let running = if workers_add_margin(Some(rule)) {
+            let running = |view: &View| {
+                if workers_add_margin(Some(rule)) {
                     view.size()
                 } else {
                     running_voters(view)
-                };
-                view.uncertainty().is_none() && running > replace(&mut size, running).max(limit)
+                }
+            };
+            // Most clusters have nothing to outgrow, and need not look at each view.
+            let Some(limit) = stated else {
+                tokio::select! {
+                    Ok(()) = expect.changed() => size = running(&node.view()),
+                    () = node.closed() => return,
+                }
+                continue;
+            };
+            // An uncertain view may list only this node.
+            let has_grown = |view: &View| {
+                let running = running(view);
+                view.uncertainty().is_none()
+                    && running > replace(&mut size, running).max(limit as usize)
             };
             tokio::select! {
                 biased;
