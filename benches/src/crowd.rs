@@ -41,6 +41,7 @@ pub fn engine(members: u32) -> Engine {
             incarnation: life().incarnation,
             discovery: false,
             withdrawn: false,
+            withdrawal: None,
             down: false,
         },
         contacts: Vec::new(),

@@ -1,12 +1,16 @@
 //! The synthetic cluster: one engine that holds the member list and answers for every member.
 //!
-//! Its timers stop before it has members, so it neither probes nor gossips. Member 0 is the seed and the only voter.
+//! Its timers stop before it has members, so it neither probes nor gossips. Member 0 is the seed and the only voter,
+//! and the others are workers.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::message::{ClusterId, Message, Messages, Ping, Rumor};
+use convoke_core::release::NONVOTER;
+use convoke_core::services::Peer;
 use convoke_core::voting::Bootstrap;
 use convoke_core::{
     Class, Config, Contact, Engine, Fingerprint, Instant, Membership, NodeName, Output, Packet,
@@ -15,6 +19,7 @@ use convoke_core::{
 
 /// The gossip port of every member.
 pub(super) const PORT: u16 = 4371;
+pub(super) const RPC_PORT: u16 = 5371;
 /// The length of one probe slot (one bit of `Ping::taken`), in the 10 ms units of `Ack::turn`.
 /// `FIRST_SLOT` is the earliest slot that an ack offers.
 const SLOT_TURNS: u16 = 35;
@@ -55,6 +60,7 @@ impl Cluster {
                 incarnation: seed.life.incarnation,
                 discovery: false,
                 withdrawn: false,
+                withdrawal: None,
                 down: false,
             },
             contacts: Vec::new(),
@@ -103,6 +109,12 @@ impl Cluster {
     /// Whether the agent has joined, and its last packet had this engine's fingerprint.
     pub(super) fn is_in_sync(&self) -> bool {
         self.agent_has == Some(self.engine.fingerprint())
+    }
+
+    /// A member as the services see it.
+    pub(super) fn peer(&self, name: &NodeName) -> Option<Peer> {
+        let profile = &self.engine.member(name.id())?.profile;
+        Peer::new(name.id(), profile.instance, &profile.version, false)
     }
 
     pub(super) fn has_departed(&self, ip: Ipv4Addr) -> bool {
@@ -247,10 +259,32 @@ pub(super) fn address(number: u32) -> Ipv4Addr {
 }
 
 fn profile(number: u32) -> Arc<Profile> {
+    let role = if number == 0 { "" } else { NONVOTER };
     Arc::new(Profile {
         name: name_at(address(number)),
         address: SocketAddr::new(address(number).into(), PORT),
-        version: env!("CARGO_PKG_VERSION").into(),
+        rpc_port: RPC_PORT,
+        version: format!("{}{role}", env!("CARGO_PKG_VERSION")).into(),
+        tags: tags(number),
         ..Profile::clone(&crate::profile(number))
     })
+}
+
+/// Seven tags, with two services: `exporter`, and one of 50 applications. The seed, which is never replaced,
+/// also has the tag `tier` and the three instances of `db`.
+fn tags(number: u32) -> BTreeMap<String, String> {
+    let zone = ["a", "b", "c"][number as usize % 3];
+    let role = ["web", "api", "worker", "batch"][number as usize % 4];
+    let mut tags = format!(
+        "zone=eu-west-1{zone} rack=r{} role={role} env=prod release=2.14.{} exporter_port=9100 app{}_port=8080",
+        number % 200,
+        number % 2,
+        number % 50
+    );
+    if number == 0 {
+        tags += " tier=data db_port=5432 db_port.5433=5433 db_port.5434=5434";
+    }
+    let tags = tags.split(' ').filter_map(|tag| tag.split_once('='));
+    tags.map(|(key, value)| (key.into(), value.into()))
+        .collect()
 }

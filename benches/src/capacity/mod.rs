@@ -4,6 +4,7 @@
 //! runs once, in its own namespace and under a watchdog, as in the [`fleet`](crate::fleet) benchmark.
 
 mod cluster;
+mod features;
 mod peers;
 mod steps;
 mod turnover;
@@ -24,7 +25,7 @@ struct Args {
     /// The convoke program
     program: PathBuf,
     /// Cluster sizes
-    #[arg(long, value_delimiter = ',', default_value = "10000,100000", value_parser = clap::value_parser!(u32).range(1000..=120_000))]
+    #[arg(long, value_delimiter = ',', default_value = "10000,100000", value_parser = clap::value_parser!(u32).range(100..=120_000))]
     members: Vec<u32>,
     /// Duration of the idle and churn steps, in seconds
     #[arg(long, default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=240))]
@@ -33,6 +34,9 @@ struct Args {
     /// sped up, and its costs are then measured for this long at the real rate
     #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(60..=86_400))]
     turnover: Option<u64>,
+    /// Instead of the usual steps, time each route, command and kind of watch
+    #[arg(long, conflicts_with = "turnover")]
+    features: bool,
     /// Seconds after which the watchdog ends a run, in addition to the time that --turnover needs
     #[arg(long, default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     deadline: u64,
@@ -47,11 +51,13 @@ pub fn main() -> anyhow::Result<()> {
     let measured = args.turnover.map(Duration::from_secs);
     namespace::serve(|members, namespace| {
         let launcher = Launcher {
-            fleet: measured.is_none(),
+            fleet: measured.is_none() && !args.features,
+            has_dns: args.features,
             ..Launcher::new(Kind::Convoke, &args.program, namespace.folder().into())?
         };
         match measured {
             Some(measured) => turnover::run(&launcher, members, measured),
+            None if args.features => features::run(&launcher, members),
             None => steps::run(&launcher, members, Duration::from_secs(args.seconds)),
         }
     });

@@ -1,21 +1,24 @@
-//! The network side of the synthetic cluster: one QUIC endpoint that accepts connections for every
-//! member, each with that member's certificate.
+//! The network side of the synthetic cluster: on each of the two ports, one QUIC endpoint that accepts
+//! connections for every member, each with that member's certificate.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context as _, bail};
-use convoke::identity::{GOSSIP_ALPN, peer_name};
+use anyhow::{Context as _, bail, ensure};
+use convoke::identity::{GOSSIP_ALPN, RPC_ALPN, peer_name};
 use convoke::{Identity, Secret};
-use convoke_core::{Class, Contact, codec};
-use quinn::{Connection, Endpoint, Incoming};
+use convoke_core::services::{Message, Now, Output, QueryReply, Services, ServicesConfig};
+use convoke_core::{Class, Contact, NodeName, codec};
+use quinn::{Connection, Endpoint, Incoming, RecvStream};
 
-use super::cluster::{self, Cluster, PORT};
+use super::cluster::{self, Cluster, PORT, RPC_PORT};
 
 /// The number of neighbors from which a node receives each update.
 const COPIES: usize = 4;
+/// The first byte of the stream that carries the services' messages.
+const MESSAGE_STREAM: u8 = 0;
 const POLL: Duration = Duration::from_millis(10);
 
 /// All connections share one engine behind a lock, which is never held across an await.
@@ -30,25 +33,38 @@ struct State {
 
 impl Peers {
     /// Starts serving on the current runtime. It binds all addresses, so it needs its own namespace.
+    /// Returns the endpoint of the gossip port.
     pub(super) fn serve(cluster: Cluster, secret: Secret) -> anyhow::Result<(Self, Endpoint)> {
-        let seed = Identity::new(&cluster::name_at(cluster::address(0)), &secret)?;
-        let address = (Ipv4Addr::UNSPECIFIED, PORT).into();
-        let endpoint = Endpoint::server(seed.server_config(GOSSIP_ALPN), address)?;
         let peers = Self(Arc::new(Mutex::new(State {
             cluster,
             connections: Vec::new(),
             first_contact: None,
         })));
-        let (accepting, serving, secret) = (endpoint.clone(), peers.clone(), Arc::new(secret));
+        let secret = Arc::new(secret);
+        peers.listen(RPC_PORT, RPC_ALPN, secret.clone())?;
+        let gossip = peers.listen(PORT, GOSSIP_ALPN, secret)?;
+        Ok((peers, gossip))
+    }
+
+    fn listen(
+        &self,
+        port: u16,
+        protocol: &'static [u8],
+        secret: Arc<Secret>,
+    ) -> anyhow::Result<Endpoint> {
+        let seed = Identity::new(&cluster::name_at(cluster::address(0)), &secret)?;
+        let address = (Ipv4Addr::UNSPECIFIED, port).into();
+        let endpoint = Endpoint::server(seed.server_config(protocol), address)?;
+        let accepting = endpoint.clone();
+        let serving = self.clone();
         tokio::spawn(async move {
             while let Some(incoming) = accepting.accept().await {
-                let (peers, secret) = (serving.clone(), secret.clone());
                 // The result is ignored: every connection ends with an error, and the agent opens
                 // another if it needs one.
-                tokio::spawn(async move { peers.accept(incoming, &secret).await });
+                tokio::spawn(serving.clone().accept(incoming, protocol, secret.clone()));
             }
         });
-        Ok((peers, endpoint))
+        Ok(endpoint)
     }
 
     pub(super) fn wait_until_in_sync(&self) {
@@ -84,7 +100,12 @@ impl Peers {
         sent.take(COPIES).for_each(drop);
     }
 
-    async fn accept(self, incoming: Incoming, secret: &Secret) -> anyhow::Result<()> {
+    async fn accept(
+        self,
+        incoming: Incoming,
+        protocol: &[u8],
+        secret: Arc<Secret>,
+    ) -> anyhow::Result<()> {
         self.state().first_contact.get_or_insert_with(Instant::now);
         let Some(IpAddr::V4(ip)) = incoming.local_ip() else {
             bail!("the socket does not report destination addresses");
@@ -93,13 +114,18 @@ impl Peers {
             incoming.ignore();
             return Ok(());
         }
-        let identity = Identity::new(&cluster::name_at(ip), secret)?;
-        let config = Arc::new(identity.server_config(GOSSIP_ALPN));
+        let identity = Identity::new(&cluster::name_at(ip), &secret)?;
+        let config = Arc::new(identity.server_config(protocol));
         let connection = incoming.accept_with(config)?.await?;
         let agent = Contact {
             name: peer_name(&connection).ok().context("no node name")?,
             address: connection.remote_address(),
         };
+        if protocol == RPC_ALPN {
+            return self
+                .replicate(&connection, cluster::name_at(ip), &agent.name)
+                .await;
+        }
         self.state().connections.push(connection.clone());
         loop {
             let (class, bytes) = tokio::select! {
@@ -115,9 +141,62 @@ impl Peers {
         }
     }
 
+    /// Runs the services of one member, whose only peer is the agent, so that it confirms writes and answers
+    /// queries. An RPC ends the connection.
+    async fn replicate(
+        &self,
+        connection: &Connection,
+        member: NodeName,
+        agent: &NodeName,
+    ) -> anyhow::Result<()> {
+        let began = Instant::now();
+        let now = || Now {
+            instant: convoke_core::Instant::ORIGIN + began.elapsed(),
+            wall_ms: SystemTime::UNIX_EPOCH
+                .elapsed()
+                .unwrap_or_default()
+                .as_millis() as u64,
+        };
+        let (_, mut input) = connection.accept_bi().await?;
+        ensure!(
+            read(&mut input).await? == [MESSAGE_STREAM],
+            "this is an RPC"
+        );
+        let (mut output, _) = connection.open_bi().await?;
+        output.write_all(&[MESSAGE_STREAM]).await?;
+        let peers = [&member, agent].map(|name| self.state().cluster.peer(name));
+        let seed = member.id().0 ^ connection.stable_id() as u64;
+        let mut services = Services::new(ServicesConfig::default(), member, [], seed, now());
+        services.set_peers(now(), peers.into_iter().flatten(), true);
+        loop {
+            let mut body = vec![0; u32::from_le_bytes(read(&mut input).await?) as usize];
+            let cluster_id: [u8; 16] = read(&mut input).await?;
+            input.read_exact(&mut body).await?;
+            services.handle_message(now(), agent, Message::decode(&body)?);
+            services.handle_timeout(now());
+            while let Some(next) = services.poll_output() {
+                if let Output::Send(_, message) = next {
+                    let body = message.encode(Vec::new());
+                    let length = (body.len() as u32).to_le_bytes();
+                    output
+                        .write_all(&[&length[..], &cluster_id, &body].concat())
+                        .await?;
+                } else if let Output::Query(query) = next {
+                    services.reply(now(), &query, QueryReply::None);
+                }
+            }
+        }
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+async fn read<const N: usize>(stream: &mut RecvStream) -> anyhow::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    stream.read_exact(&mut bytes).await?;
+    Ok(bytes)
 }
 
 async fn send(connection: Connection, class: Class, bytes: Vec<u8>) -> anyhow::Result<()> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::Context as _;
 use rustix::process::Signal;
 
-use crate::harness::agent::{Agent, Launcher};
+use crate::harness::agent::{Agent, Kind, Launcher};
 use crate::harness::log::{Log, Status};
 
 /// Multiplied by the number of agents, this gives the interval at which all logs are read. That
@@ -66,6 +66,24 @@ impl Agents {
     /// The numbers of the running agents, in order.
     pub(super) fn numbers(&self) -> Vec<usize> {
         self.members.keys().copied().collect()
+    }
+
+    /// Sends every agent the requests of a probe, a scraper and a script, which may leave it with more memory.
+    pub(super) fn use_all(&self) -> anyhow::Result<()> {
+        for (&number, Member { agent, .. }) in &self.members {
+            match self.launcher.kind {
+                Kind::Convoke => {
+                    self.launcher.ask(number, &["members", "--tag=role=web"])?;
+                    let mut http = agent.http(number)?;
+                    for request in ["GET /livez", "GET /metrics", "GET /v1/members"] {
+                        http.call(request, b"")?;
+                    }
+                }
+                Kind::Serf => _ = self.launcher.ask(number, &["members"])?,
+                Kind::Erlang => {}
+            }
+        }
+        Ok(())
     }
 
     /// All failure events so far, summed over all agents.

@@ -90,6 +90,7 @@ pub(super) fn run(
         match phase {
             Phase::Idle => {
                 Cost::of_waiting(duration)?.report_rate("Idle", nodes);
+                agents.use_all()?;
                 for (figure, field) in [
                     ("Idle: resident memory", "VmRSS"),
                     ("Idle: private memory", "RssAnon"),

@@ -19,10 +19,13 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::UnixStream;
 
 use super::log::Log;
+use super::wire::Http;
 use super::{address, program};
 
 /// The default port of Convoke's HTTP listener.
 pub(crate) const HTTP_PORT: u16 = 18083;
+/// The default port of its DNS interface.
+pub(crate) const DNS_PORT: u16 = 8600;
 /// Above the groups of users, and within the IDs that a container maps.
 const FIRST_GROUP: u32 = 60_001;
 const POLL: Duration = Duration::from_millis(2);
@@ -309,6 +312,12 @@ impl Agent {
 
     pub(crate) fn wait(&mut self) -> io::Result<ExitStatus> {
         self.child.wait()
+    }
+
+    /// A connection to the HTTP listener of Convoke's agent `number`, with its token.
+    pub(crate) fn http(&self, number: usize) -> anyhow::Result<Http> {
+        let token = fs::read_to_string(self.home.join("http.token"))?;
+        Http::connect((address(number), HTTP_PORT).into(), token)
     }
 
     /// Sends a request to Convoke's control socket, and returns the stream of the response.

@@ -12,6 +12,7 @@ pub(crate) mod plot;
 pub(crate) mod program;
 pub(crate) mod record;
 pub(crate) mod report;
+pub(crate) mod wire;
 
 use std::fmt::Display;
 use std::io::{self, Write as _};

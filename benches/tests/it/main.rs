@@ -1,5 +1,6 @@
 //! Small runs of the benchmarks.
 
+mod capacity;
 mod convergence;
 mod costs;
 mod fleet;

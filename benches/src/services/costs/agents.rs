@@ -10,13 +10,12 @@ use std::time::Instant;
 use anyhow::Context as _;
 use serde_json::{Value, json};
 
-use super::wire::{self, Http, read_through};
 use super::{API, Bench, COMMAND, PAGE_KEYS, POLL, Row, SERVERS, SMALL_VALUE, run};
 use crate::harness::address;
-use crate::harness::agent::{Agent, HTTP_PORT, Kind, Launcher};
+use crate::harness::agent::{Agent, DNS_PORT, Kind, Launcher};
 use crate::harness::namespace::report;
+use crate::harness::wire::{self, Http, read_through};
 
-const DNS_PORT: u16 = 8600;
 const CONFIG: &str = r#"
 node.tags = ["role=web", "http_port=8080"]
 handlers.run = ["user:handled=/bin/true"]
@@ -40,8 +39,7 @@ impl Cluster {
     }
 
     fn http(&self, number: usize) -> anyhow::Result<Http> {
-        let token = fs::read_to_string(self.agents[number].home.join("http.token"))?;
-        Http::connect((address(number), HTTP_PORT).into(), token)
+        self.agents[number].http(number)
     }
 
     fn command(&self, line: &str) -> anyhow::Result<Vec<u8>> {

@@ -6,7 +6,6 @@
 mod agents;
 mod library;
 mod peers;
-mod wire;
 
 use std::path::Path;
 use std::process::{Command, ExitCode};

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread::sleep;
 
-use super::wire::{self, Grpc, SerfRpc, field};
 use super::{Bench, PAGE_KEYS, PEER_API, PEER_COMMAND, POLL, Row, SMALL_VALUE, run};
 use crate::elections::etcd::Etcd;
 use crate::harness::address;
 use crate::harness::agent::{Kind, Launcher};
 use crate::harness::program::in_path;
+use crate::harness::wire::{self, Grpc, SerfRpc, field};
 
 const PUT: &str = "/etcdserverpb.KV/Put";
 const RANGE: &str = "/etcdserverpb.KV/Range";

@@ -5,11 +5,11 @@ use std::net::{SocketAddr, TcpStream, UdpSocket};
 
 use anyhow::ensure;
 
-pub(super) const A: u8 = 1;
-pub(super) const SRV: u8 = 33;
+pub(crate) const A: u8 = 1;
+pub(crate) const SRV: u8 = 33;
 /// The names that DNS is asked for.
-pub(super) const TAG_NAME: &str = "web.role.tag.convoke";
-pub(super) const SERVICE_NAME: &str = "_http._tcp.convoke";
+pub(crate) const TAG_NAME: &str = "web.role.tag.convoke";
+pub(crate) const SERVICE_NAME: &str = "_http._tcp.convoke";
 /// The default limit of HTTP/2.
 const FRAME_BYTES_MAX: usize = 16_384;
 
@@ -20,7 +20,7 @@ fn connect(address: SocketAddr) -> anyhow::Result<BufReader<TcpStream>> {
 }
 
 /// Reads up to and including `mark`.
-pub(super) fn read_through(reader: &mut impl BufRead, mark: &[u8]) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn read_through(reader: &mut impl BufRead, mark: &[u8]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     while !bytes.ends_with(mark) {
         let count = reader.read_until(mark[mark.len() - 1], &mut bytes)?;
@@ -30,19 +30,19 @@ pub(super) fn read_through(reader: &mut impl BufRead, mark: &[u8]) -> anyhow::Re
 }
 
 /// A connection to Convoke's HTTP listener.
-pub(super) struct Http {
-    pub(super) stream: BufReader<TcpStream>,
+pub(crate) struct Http {
+    pub(crate) stream: BufReader<TcpStream>,
     token: String,
 }
 
 impl Http {
-    pub(super) fn connect(address: SocketAddr, token: String) -> anyhow::Result<Self> {
+    pub(crate) fn connect(address: SocketAddr, token: String) -> anyhow::Result<Self> {
         let stream = connect(address)?;
         Ok(Self { stream, token })
     }
 
     /// Returns the head of a successful response. `line` is the method and the path.
-    pub(super) fn open(&mut self, line: &str, body: &[u8]) -> anyhow::Result<String> {
+    pub(crate) fn open(&mut self, line: &str, body: &[u8]) -> anyhow::Result<String> {
         let head = format!(
             "{line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {}\r\n\
              Content-Type: application/json\r\nContent-Length: {}\r\n\r\n",
@@ -58,7 +58,7 @@ impl Http {
     }
 
     /// Returns the body, which may be in chunks.
-    pub(super) fn call(&mut self, line: &str, body: &[u8]) -> anyhow::Result<Vec<u8>> {
+    pub(crate) fn call(&mut self, line: &str, body: &[u8]) -> anyhow::Result<Vec<u8>> {
         let head = self.open(line, body)?;
         if head.starts_with("HTTP/1.1 204") {
             return Ok(Vec::new());
@@ -76,7 +76,7 @@ impl Http {
 }
 
 /// One gRPC call at a time, so that etcd is measured on its native interface.
-pub(super) struct Grpc {
+pub(crate) struct Grpc {
     stream: BufReader<TcpStream>,
     call: u32,
 }
@@ -92,7 +92,7 @@ impl Grpc {
     const END_HEADERS: u8 = 4;
 
     /// Opens the windows so far that they need no updates.
-    pub(super) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
+    pub(crate) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
         let mut stream = connect(address)?;
         let preface = [
             b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec(),
@@ -104,7 +104,7 @@ impl Grpc {
     }
 
     /// Begins a call. With `is_last`, no further message follows.
-    pub(super) fn send(&mut self, path: &str, message: &[u8], is_last: bool) -> anyhow::Result<()> {
+    pub(crate) fn send(&mut self, path: &str, message: &[u8], is_last: bool) -> anyhow::Result<()> {
         self.call += 2;
         // In HPACK: POST, http, the path, the authority and the content type.
         let start = [0x83, 0x86, 0x04, path.len() as u8];
@@ -124,7 +124,7 @@ impl Grpc {
     }
 
     /// The next part of the response, or `None` at its end.
-    pub(super) fn data(&mut self) -> anyhow::Result<Option<Vec<u8>>> {
+    pub(crate) fn data(&mut self) -> anyhow::Result<Option<Vec<u8>>> {
         loop {
             let mut head = [0; 9];
             self.stream.read_exact(&mut head)?;
@@ -142,7 +142,7 @@ impl Grpc {
         }
     }
 
-    pub(super) fn call(&mut self, path: &str, message: &[u8]) -> anyhow::Result<()> {
+    pub(crate) fn call(&mut self, path: &str, message: &[u8]) -> anyhow::Result<()> {
         self.send(path, message, true)?;
         ensure!(self.data()?.is_some(), "etcd has refused {path}");
         while self.data()?.is_some() {}
@@ -156,7 +156,7 @@ fn frame(kind: u8, flags: u8, stream: u32, body: &[u8]) -> Vec<u8> {
 }
 
 /// A Protocol Buffers field of bytes, or of a nested message.
-pub(super) fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let mut field = vec![number << 3 | 2];
     let mut length = bytes.len();
     while length >= 0x80 {
@@ -167,30 +167,30 @@ pub(super) fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
 }
 
 /// A connection to Serf's RPC port, whose messages are in MessagePack.
-pub(super) struct SerfRpc(BufReader<TcpStream>);
+pub(crate) struct SerfRpc(BufReader<TcpStream>);
 
 impl SerfRpc {
-    pub(super) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
+    pub(crate) fn connect(address: SocketAddr) -> anyhow::Result<Self> {
         let mut rpc = Self(connect(address)?);
         rpc.call("handshake", b"\x81\xa7Version\x01")?;
         Ok(rpc)
     }
 
     /// Reads until a header without an error. The next call skips the body that follows it.
-    pub(super) fn call(&mut self, command: &str, body: &[u8]) -> anyhow::Result<()> {
+    pub(crate) fn call(&mut self, command: &str, body: &[u8]) -> anyhow::Result<()> {
         let name = [&[0xa0 | command.len() as u8], command.as_bytes()].concat();
         let request = [b"\x82\xa3Seq\x01\xa7Command", &name[..], body];
         self.0.get_mut().write_all(&request.concat())?;
         self.skip(b"\xa5Error\xa0")
     }
 
-    pub(super) fn skip(&mut self, mark: &[u8]) -> anyhow::Result<()> {
+    pub(crate) fn skip(&mut self, mark: &[u8]) -> anyhow::Result<()> {
         read_through(&mut self.0, mark).map(drop)
     }
 }
 
 /// A step that asks a DNS server, and expects `count` records.
-pub(super) fn dns(
+pub(crate) fn dns(
     server: SocketAddr,
     name: &str,
     kind: u8,
