@@ -190,6 +190,7 @@ pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Pr
 #[doc(hidden)]
 pub use members::observers;
 #[doc(inline)]
+pub use membership::Withdrawal;
 pub use message::{ClusterId, Contact, Packet};
 pub use name::{Host, NodeId, NodeName};
 pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};

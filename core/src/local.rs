@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::identity::{Identity, IdentityTag, Side};
 use crate::member::{Admission, Fingerprint, Incarnation, Instance, Life, Profile};
 use crate::membership::Membership;
+use crate::membership::Withdrawal;
 use crate::message::Target;
 use crate::message::{ClusterId, Messages, Packet, Rumor};
 use crate::name::NodeId;
@@ -39,6 +40,8 @@ pub(crate) struct LocalNode {
     admitted: bool,
     discovery: bool,
     withdrawn: bool,
+    /// The last one, even if it has ended.
+    withdrawal: Option<Withdrawal>,
     leaving: bool,
     footing: Footing,
     /// Whether it has taken part in an election.
@@ -71,6 +74,7 @@ impl LocalNode {
             admitted: membership.admitted,
             discovery: membership.discovery,
             withdrawn: membership.withdrawn,
+            withdrawal: membership.withdrawal.clone(),
             leaving: false,
             footing: Footing::Counting,
             has_lease: false,
@@ -114,6 +118,10 @@ impl LocalNode {
     /// See [`Membership::withdrawn`].
     pub(crate) fn is_withdrawn(&self) -> bool {
         self.withdrawn
+    }
+
+    pub(crate) fn withdrawal(&self) -> Option<&Withdrawal> {
+        self.withdrawal.as_ref().filter(|_| self.withdrawn)
     }
 
     /// Whether the leave message was sent. A leaving node neither probes nor refutes.
@@ -259,6 +267,7 @@ impl LocalNode {
             incarnation: self.life().incarnation,
             discovery: self.discovery,
             withdrawn: self.withdrawn,
+            withdrawal: self.withdrawal().cloned(),
             down,
         }
     }
@@ -315,7 +324,8 @@ impl LocalNode {
     }
 
     /// Moves to a new cluster of its own, with discovery off.
-    pub(crate) fn withdraw(&mut self, cluster: ClusterId) {
+    pub(crate) fn withdraw(&mut self, cluster: ClusterId, withdrawal: Withdrawal) {
+        self.withdrawal = Some(withdrawal);
         (self.withdrawn, self.discovery, self.leaving) = (true, false, false);
         self.start_over(cluster);
     }
@@ -375,10 +385,16 @@ mod tests {
     fn a_withdrawal_ends_a_leave_and_lasts_until_discovery_is_enabled() {
         let mut local = local();
         local.mark_leaving();
-        local.withdraw(ClusterId(2));
+        let withdrawal = Withdrawal {
+            cause: crate::membership::WithdrawalCause::Left,
+            member: None,
+        };
+        local.withdraw(ClusterId(2), withdrawal.clone());
+        assert_eq!(local.membership(false).withdrawal, Some(withdrawal));
         assert_eq!(local.life(), life(3, 6));
         assert!(local.is_withdrawn() && !local.is_leaving() && !local.has_discovery());
         assert!(!local.set_discovery(false) && local.is_withdrawn());
         assert!(local.set_discovery(true) && !local.is_withdrawn());
+        assert_eq!(local.membership(false).withdrawal, None);
     }
 }

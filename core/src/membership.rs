@@ -1,7 +1,10 @@
 //! The local node's place in its cluster.
 
+use serde::{Deserialize, Serialize};
+
 use crate::member::{Admission, Incarnation};
 use crate::message::ClusterId;
+use crate::name::NodeName;
 
 /// The local node's membership state, which must survive a restart.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,9 +24,27 @@ pub struct Membership {
     /// Whether the node left its cluster or was removed. Other nodes' discovery then does not bring
     /// it back, until it joins or is joined explicitly, or discovery is enabled on it.
     pub withdrawn: bool,
+    /// How it was withdrawn. Only messages depend on this, so it may be lost.
+    pub withdrawal: Option<Withdrawal>,
     /// Whether [`Config::split_brain`](crate::Config::split_brain) has downed the node. After a
     /// restart it stays down until it reaches its stored members, or learns that its side stays up.
     pub down: bool,
+}
+
+/// How a node came to be outside its cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Withdrawal {
+    pub(crate) cause: WithdrawalCause,
+    /// A member that was running in that cluster at the time.
+    pub(crate) member: Option<NodeName>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum WithdrawalCause {
+    Left,
+    Removed,
+    /// The process at this address has kept the name.
+    NameConflict(std::net::SocketAddr),
 }
 
 impl Membership {
@@ -37,6 +58,7 @@ impl Membership {
             incarnation,
             discovery,
             withdrawn: false,
+            withdrawal: None,
             down: false,
         }
     }

@@ -42,9 +42,9 @@ use crate::time::Instant;
 /// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
 const SEEDS_MAX: usize = 4096;
 /// How many passes in a row must omit a seed, if the source gives full answers.
-const OMISSIONS: u8 = 2;
+pub(crate) const OMISSIONS: u8 = 2;
 /// The same if it gives partial ones.
-const OMISSIONS_MAX: u8 = 12;
+pub(crate) const OMISSIONS_MAX: u8 = 12;
 /// How long a call or a refusal counts, unless it is repeated.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 

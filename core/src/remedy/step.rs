@@ -1,8 +1,8 @@
 //! The steps that can lose data or split a cluster.
 //!
 //! A node cannot tell a dead member from one that is cut off, or the only copy of a key from an outdated
-//! one. The operator can. So a step is never printed without its host, and the caution under which it
-//! is safe.
+//! one. The operator can. So a step is never printed without its host, the caution under which it is
+//! safe, and what it loses.
 
 use std::fmt::{self, Display};
 use std::path::Path;
@@ -25,8 +25,10 @@ pub enum Step<'a> {
     Join {
         /// The node that moves.
         on: &'a str,
-        /// A member of that cluster. A seed is only a guess, because it may have been removed.
+        /// A node that is thought to be in that cluster. The caution asks the operator to confirm that.
         target: Option<&'a str>,
+        /// How many keys the moving node stores, if that is known. It keeps its node-owned ones.
+        keys: Option<u64>,
     },
     /// Merges the sides of a partition with a join.
     Reunite {
@@ -83,6 +85,7 @@ impl Step<'_> {
     pub const JOIN_A_MEMBER: Self = Self::Join {
         on: THIS_NODE,
         target: None,
+        keys: None,
     };
 
     /// The step as a sentence of its own, without the final period: `If CAUTION, ACTION on HOST`.
@@ -100,11 +103,7 @@ impl Step<'_> {
         match *self {
             Self::Join { target, .. } => join(target.unwrap_or("NODE")),
             Self::Reunite { target, .. } => join(target),
-            Self::EnableDiscovery => either(
-                "run `convoke cluster discovery enable`",
-                "call Node::set_discovery",
-            )
-            .into(),
+            Self::EnableDiscovery => enable_discovery().into(),
             Self::Remove {
                 members,
                 has_quorum,
@@ -135,14 +134,10 @@ impl Step<'_> {
 
     fn caution(&self) -> String {
         match *self {
-            Self::Join { on, target } => {
-                let kept =
-                    target.map(|target| format!(", and {target} is in the cluster that you keep"));
-                format!(
-                    "{on} can give up its own keys and peers{}",
-                    kept.unwrap_or_default()
-                )
-            }
+            Self::Join { target, .. } => format!(
+                "{} is in the cluster that you keep",
+                target.unwrap_or(either("NODE", "the target"))
+            ),
             Self::Reunite { .. } => "the network works again".into(),
             Self::EnableDiscovery => {
                 "this node has joined the cluster of its seeds or has no keys".into()
@@ -162,30 +157,29 @@ impl Step<'_> {
     }
 
     /// A further sentence, with the period that precedes it.
-    fn remark(&self) -> &'static str {
-        match self {
-            Self::Join { target: None, .. } => either(
-                ". NODE must be a current member of the cluster",
-                ". The target must be a current member of the cluster",
-            ),
+    fn remark(&self) -> String {
+        match *self {
+            Self::Join { on, keys, .. } => replaced_keys(on, keys),
+            Self::Remove {
+                members: [_],
+                has_quorum: false,
+            } => ". That loses writes that only it had. If it still runs, this splits the cluster, and \
+                  later evicts it"
+                .into(),
             Self::Remove {
                 has_quorum: false, ..
-            } => {
-                ". Do that on one side only: removed nodes that still run leave when the network \
-                 returns, even if they are the majority"
-            }
+            } => ". That loses writes that only they had. If they still run, this splits the cluster, \
+                  and later evicts them"
+                .into(),
             Self::Import { .. } => {
-                ". The copy may be outdated: an import overwrites newer values, and restores deleted keys"
+                ". The copy may be outdated: an import overwrites newer values, and restores deleted keys".into()
             }
             Self::Erase { .. } => {
                 ". Keep the files, which may be the only copy of the keys, and put back any secret, \
-                 token or certificate"
+                 token or certificate".into()
             }
-            Self::LowerQuorum(_) => ". Do that on one side only, and restart its members",
-            Self::Join { .. }
-            | Self::Reunite { .. }
-            | Self::EnableDiscovery
-            | Self::Remove { .. } => "",
+            Self::LowerQuorum(_) => ". Do that on one side only, and restart its members".into(),
+            Self::Reunite { .. } | Self::EnableDiscovery | Self::Remove { .. } => String::new(),
         }
     }
 }
@@ -227,10 +221,25 @@ pub(super) fn operands(words: &[&str]) -> String {
     words.join(" ")
 }
 
+pub(super) fn enable_discovery() -> &'static str {
+    either(
+        "run `convoke cluster discovery enable`",
+        "call Node::set_discovery",
+    )
+}
+
 fn gone(members: &[NodeName]) -> String {
     match members {
         [only] => format!("{only} is permanently gone"),
         _ => "the missing members are permanently gone".into(),
+    }
+}
+
+fn replaced_keys(on: &str, keys: Option<u64>) -> String {
+    match keys {
+        Some(0) => format!(". That loses nothing, because {on} has no keys"),
+        Some(keys) => format!(". That replaces {on}'s keys (up to {keys}), after a backup"),
+        None => format!(". That replaces {on}'s keys, after a backup"),
     }
 }
 

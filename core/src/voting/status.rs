@@ -7,7 +7,9 @@ use std::sync::Arc;
 use super::first_set::bootstrap::{Bootstrap, Seed};
 use super::voters::{Seats, VoterSet};
 use crate::config::Config;
+use crate::hazard::Hazard;
 use crate::members::Roster;
+use crate::membership::Withdrawal;
 use crate::name::{NodeId, NodeName};
 use crate::setting_names::Setting;
 
@@ -29,6 +31,7 @@ pub struct QuorumStatus {
     pub(crate) is_spare: bool,
     pub(crate) reason: Option<NoQuorum>,
     pub(crate) awaited: Option<NoQuorum>,
+    pub(crate) withdrawal: Option<Withdrawal>,
 }
 
 /// Why stopping a node now could cost the other members their quorum. `Display` also gives the remedy.
@@ -111,6 +114,12 @@ impl QuorumStatus {
     #[doc(hidden)]
     pub fn missing(&self) -> Vec<NodeName> {
         self.names(self.missing)
+    }
+
+    /// How the node came to be outside its cluster, if it is and that is known.
+    #[doc(hidden)]
+    pub fn withdrawal(&self) -> Option<&Withdrawal> {
+        self.withdrawal.as_ref()
     }
 
     /// The voters that have reported a failing disk, sorted. They cannot vote.
@@ -233,7 +242,7 @@ impl NoQuorum {
             Self::Seeds(seeds) => write!(f, "waiting for these seeds, which may belong to a running cluster: {}", list(seeds)),
             Self::JoinOnly => write!(f, "waiting to join a member that has quorum: {} or {} does not let this node form a cluster", Setting("cluster.founder"), Setting("cluster.voter")),
             Self::OnlySeed => f.write_str("this node is the only seed, and waits for one discovery interval in case the members of a running cluster dial it"),
-            Self::Removed => f.write_str("this node left its cluster, was removed from it, or lost its name to another host"),
+            Self::Removed => Hazard::Withdrawn.observation(f),
             Self::NoVoterSet => f.write_str("waiting for the voter set from the other members"),
             Self::VotersUnreachable(names) => write!(f, "waiting for unreachable voters: {}", list(names)),
             Self::Unconfirmed(names) if names.is_empty() => f.write_str("waiting for the voters to confirm quorum"),

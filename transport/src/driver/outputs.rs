@@ -198,7 +198,12 @@ impl Driver {
                 self.publisher.on_whole_changed();
             }
             Signal::Removed => {
-                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {}", remedy::rejoin(&Circumstances::default()));
+                let status = self.engine.quorum_status();
+                let known = Circumstances {
+                    withdrawal: status.withdrawal(),
+                    ..Circumstances::default()
+                };
+                tracing::warn!(%node, "this node was removed from its cluster by force-leave. To rejoin, {}", remedy::rejoin(&known));
             }
             Signal::NameConflict { winner } => {
                 tracing::error!(%node, "name conflict: another process at {winner} has this node's name, so this node has left its cluster. Stop or rename it. If it is to replace that host, switch the host off, remove the name from the cluster, and join again");

@@ -56,7 +56,7 @@ impl Ports {
         let choice = policy.choose_from(&interfaces, last.as_slice()).await;
         let choice = choice.map_err(|error| blame_shortage(options, error))?;
         let mut warnings = Vec::from_iter(policy.unused_setting(choice));
-        let gossip = bind_gossip(options, choice.listen)?;
+        let gossip = bind_gossip(options, choice.listen).map_err(|it| blame_name(options, it))?;
         let rpc = bind_rpc(options, gossip.1, &mut warnings)?;
         let advertised = match options.advertise {
             Some(configured) if configured.port() != 0 => configured,
@@ -117,6 +117,23 @@ fn blame_shortage(options: &Options, error: AddressError) -> AddressError {
         }
         _ => error,
     }
+}
+
+/// An address that this machine lacks can only come from `node.listen`, or else from the node's name.
+fn blame_name(options: &Options, mut error: StartError) -> StartError {
+    if let StartError::Bind {
+        address,
+        setting,
+        cause,
+        ..
+    } = &mut error
+        && cause.kind() == io::ErrorKind::AddrNotAvailable
+        && options.listen.is_none()
+        && options.name.host() == Host::Ip(address.ip())
+    {
+        *setting = "node.name";
+    }
+    error
 }
 
 fn bind_gossip(options: &Options, ip: IpAddr) -> Result<Socket, StartError> {

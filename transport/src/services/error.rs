@@ -23,13 +23,18 @@ pub enum ServiceError {
         .0.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ")
     )]
     NotReplicated(Vec<NodeName>),
-    /// For 15 s, the node had no quorum or was [down](crate::View::down). Nothing has changed. To act anyway,
+    /// For 15 s, the node had no quorum. Nothing has changed. To act anyway,
     /// use [`Kv::without_quorum`](super::Kv::without_quorum) or
     /// [`Node::send_event_without_quorum`](crate::Node::send_event_without_quorum).
-    #[error(
-        "nothing has changed, because this node has no quorum or is down: use a member that has quorum"
-    )]
+    #[error("nothing has changed, because this node has no quorum: use a member that has quorum")]
     NoQuorum,
+    /// For 15 s, the node had quorum, but was [down](crate::View::down). Nothing has changed. The overrides of
+    /// [`NoQuorum`](Self::NoQuorum) apply.
+    #[error(
+        "nothing has changed, because {}. Use a member of the side that is up",
+        Uncertainty::Down
+    )]
+    Down,
     /// The node is out of contact, so it cannot tell whether the owner of a node-owned key is running.
     /// [`Kv::stale`](super::Kv::stale) reads the keys of the owners that it lists.
     #[error("cannot tell which node-owned keys exist, because {0}")]

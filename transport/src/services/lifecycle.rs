@@ -41,8 +41,9 @@ pub(super) struct Status {
     pub(super) has_reached: bool,
     /// Whether the node serves even without the keys, because it is a member without quorum.
     pub(super) are_keys_waived: bool,
-    /// Whether the node may act for the cluster: it has quorum, and is not down.
-    pub(super) may_act: bool,
+    /// The node may act for the cluster if it has quorum, and is not down.
+    pub(super) has_quorum: bool,
+    pub(super) is_down: bool,
     pub(super) missing: MissingKeys,
     /// The outstanding work. It is filled in only during a drain or a handoff.
     pub(super) work: Outstanding,

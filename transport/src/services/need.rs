@@ -36,7 +36,8 @@ impl Need {
         match self {
             Self::Nothing => Ok(()),
             Self::Keys => status.knows_keys().ok_or(ServiceError::Synchronizing),
-            Self::Quorum => status.may_act.ok_or(ServiceError::NoQuorum),
+            Self::Quorum if !status.has_quorum => Err(ServiceError::NoQuorum),
+            Self::Quorum => (!status.is_down).ok_or(ServiceError::Down),
             Self::LastKnownKeys if status.are_keys_waived && status.missing.is_empty() => Ok(()),
             Self::LastKnownKeys => Self::Keys.check(status),
             Self::KeysAndQuorum => {

@@ -32,6 +32,7 @@ fn the_released_state_of_a_member_is_read() {
         incarnation: Incarnation(1_798_193_058_837),
         discovery: true,
         withdrawn: false,
+        withdrawal: None,
         down: false,
     };
     let peers = [

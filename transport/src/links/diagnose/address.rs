@@ -15,6 +15,7 @@ use super::diagnoser::Diagnoser;
 use super::findings::Findings;
 use crate::net::peer::{Peer, ResolveError, resolve_host};
 use crate::net::port_map::PortError;
+use crate::view::View;
 
 impl Diagnoser<'_> {
     pub(super) async fn find(&self, peer: &Peer) -> Findings {
@@ -85,13 +86,17 @@ impl Diagnoser<'_> {
     }
 
     async fn check_member(&self, name: &NodeName, known: SocketAddr) -> Findings {
+        let is_alive = |view: &View| view.running_member(name).is_some();
+        if self.advertised == Some(known) && self.view.is_some_and(is_alive) {
+            return shared_address(name, known);
+        }
         let (mut findings, named) =
             tokio::join!(self.check_address(known, Some(name)), self.addresses(name));
         if findings.is_wrong_address() {
             let others = named.iter().flatten().filter(|at| **at != known);
             let other = best(name, others.map(|at| self.check_address(*at, Some(name)))).await;
             if let Some(actual) = other.address.filter(|_| other.reached(name)) {
-                return misadvertised(name, known, actual);
+                return misadvertised(name, self.identity.name(), known, actual);
             }
         }
         let (ip, listed) = (known.ip(), "from the member list");
@@ -158,7 +163,12 @@ async fn best(
     furthest.unwrap_or_default().1
 }
 
-fn misadvertised(name: &NodeName, known: SocketAddr, actual: SocketAddr) -> Findings {
+fn misadvertised(
+    name: &NodeName,
+    local: &NodeName,
+    known: SocketAddr,
+    actual: SocketAddr,
+) -> Findings {
     let kind = if known.ip().is_loopback() && !actual.ip().is_loopback() {
         "a loopback address"
     } else if known.is_ipv4() != actual.is_ipv4() {
@@ -175,9 +185,22 @@ fn misadvertised(name: &NodeName, known: SocketAddr, actual: SocketAddr) -> Find
                 "set node.advertise to {actual} on {name} and restart it; if it already advertises that address, {}",
                 Step::Join {
                     on: name.as_str(),
-                    target: None
+                    target: Some(local.as_str()),
+                    keys: None
                 }
             ),
+        )
+    }
+}
+
+/// A dial of that address would reach the local node.
+fn shared_address(name: &NodeName, address: SocketAddr) -> Findings {
+    Findings {
+        address: Some(address),
+        ..Findings::failed(
+            Check::Name,
+            format!("{name} advertises {address}, which is this node's address too"),
+            "on each of these hosts, set node.advertise or node.interface to the network that they share, and restart the node",
         )
     }
 }

@@ -1,6 +1,7 @@
 //! Checks whether two nodes that trust each other can form a cluster, using the peer's hello.
 
 use convoke_core::release::Announcement;
+use convoke_core::remedy::{Circumstances, choose_a_cluster};
 
 use super::Check;
 use super::diagnoser::Diagnoser;
@@ -31,9 +32,12 @@ impl Diagnoser<'_> {
         let ours = self.cluster_name;
         let theirs = printable(&heard.cluster_name);
         if heard.cluster_name == ours {
+            let identity = findings.identity.as_deref();
+            let identity =
+                identity.map_or_else(String::new, |it| format!("identity {}, ", printable(it)));
             let found = format!(
-                "{ours:?} on both sides (peer's cluster: {}, {} running)",
-                heard.cluster, heard.size
+                "{ours:?} on both sides (peer's cluster: {identity}{} running)",
+                heard.size
             );
             findings.good(Check::Cluster, found);
         } else {
@@ -49,6 +53,37 @@ impl Diagnoser<'_> {
         self.admits(&heard, findings);
         self.is_reached(&heard, findings);
         self.check_advertised(heard.seen_at, findings).await;
+    }
+
+    /// Runs last, because any other failure would also stop the join that this one advises.
+    pub(super) fn compare_identities(&self, findings: &mut Findings) {
+        let (Some(view), Some(peer), None) =
+            (self.view, &findings.answered, findings.first_failure())
+        else {
+            return;
+        };
+        let Some(ours) = view.identity().map(|it| it.to_string()) else {
+            return;
+        };
+        let known = Circumstances {
+            name: Some(view.local()),
+            hazards: view.hazards(),
+            ..Circumstances::default()
+        };
+        let theirs = match &findings.identity {
+            Some(theirs) if *theirs != ours => printable(theirs),
+            // A peer that states no identity may have shown its cluster to discovery.
+            None if known.foreign_seed() == Some(peer) => "not stated".to_owned(),
+            Some(_) | None => return,
+        };
+        let found = format!(
+            "{peer} runs in another cluster with the same name (its identity is {theirs}, and this node's is {ours})"
+        );
+        let fix = format!(
+            "choose one cluster. {}",
+            choose_a_cluster(peer.as_str(), &known)
+        );
+        findings.bad(Check::Cluster, found, fix);
     }
 
     fn is_reached(&self, heard: &Hello, findings: &mut Findings) {

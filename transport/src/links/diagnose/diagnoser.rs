@@ -59,7 +59,9 @@ impl Diagnoser<'_> {
                 .extend(rpc.map(|outcome| (Check::Rpc, outcome)));
             findings.add(Check::Udp, &hints);
         }
-        if self.is_running_member(peer) {
+        if !self.is_running_member(peer) {
+            self.compare_identities(&mut findings);
+        } else if findings.address != self.advertised {
             findings.add_to_fixes(PACKET_LOSS);
         }
         let steps = Check::steps().map(|check| {
@@ -184,8 +186,11 @@ impl Diagnoser<'_> {
     ) {
         match result {
             Handshake::Connected(connection) => {
-                let (heard, rpc) = hello::receive(&connection).await.unzip();
-                findings.rpc = rpc.flatten();
+                let heard = hello::receive(&connection).await.map(|it| {
+                    findings.rpc = it.rpc;
+                    findings.identity = it.identity;
+                    it.hello
+                });
                 // The peer checks this node's certificate after the handshake has ended here.
                 if let Some(error) = connection.close_reason().filter(errors::is_refusal) {
                     return self.refused(to, errors::kind(&error), &error, findings);

@@ -14,6 +14,8 @@ pub(super) struct Findings {
     pub(super) address: Option<SocketAddr>,
     pub(super) answered: Option<NodeName>,
     pub(super) rpc: Option<RpcHello>,
+    /// The identity of the peer's cluster.
+    pub(super) identity: Option<String>,
     pub(super) steps: Vec<(Check, Outcome)>,
 }
 

@@ -44,7 +44,8 @@ pub enum Check {
     Secret,
     /// The node that responds has the expected name.
     Identity,
-    /// Both nodes have the same cluster name.
+    /// Both nodes have the same cluster name. If every other check passes, this one also fails for two
+    /// clusters with different identities, although an explicit join would work.
     Cluster,
     /// Both nodes use the same protocol version.
     Version,

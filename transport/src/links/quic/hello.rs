@@ -54,6 +54,14 @@ pub(crate) struct RpcHello {
     pub(crate) unreached: Option<SocketAddr>,
 }
 
+/// Everything that a server sends, in this order. An earlier release ends sooner.
+pub(crate) struct Introduction {
+    pub(crate) hello: Hello,
+    pub(crate) rpc: Option<RpcHello>,
+    /// The identity of its cluster, as it is displayed. `None` before the first vote, and from 0.2.0.
+    pub(crate) identity: Option<String>,
+}
+
 /// Whether a connection negotiated the hello protocol.
 pub(crate) fn is_requested(connection: &Connection) -> bool {
     protocol(connection).is_some_and(|protocol| protocol == HELLO_ALPN)
@@ -98,7 +106,8 @@ pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &A
         seen_at,
         reached_back,
     };
-    let bytes = postcard::to_vec(&(hello, rpc)).expect("a hello is plain data");
+    let identity = view.identity().map(|it| it.to_string());
+    let bytes = postcard::to_vec(&(hello, rpc, identity)).expect("a hello is plain data");
     let sending = async {
         let mut stream = connection.open_uni().await.ok()?;
         stream.write_all(&bytes).await.ok()?;
@@ -126,12 +135,17 @@ async fn is_reached(shared: &Shared, probe: ResetProbe, at: SocketAddr) -> bool 
 }
 
 /// Reads the server's hello. `None` if it is late or malformed.
-pub(crate) async fn receive(connection: &Connection) -> Option<(Hello, Option<RpcHello>)> {
+pub(crate) async fn receive(connection: &Connection) -> Option<Introduction> {
     let receiving = async {
         let mut stream = connection.accept_uni().await.ok()?;
         stream.read_to_end(BYTES_MAX).await.ok()
     };
     let bytes = timeout(TIMEOUT, receiving).await.ok()??;
     let (hello, rest) = postcard::take_from_bytes(&bytes).ok()?;
-    Some((hello, postcard::from_bytes(rest).ok().flatten()))
+    let (rpc, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+    Some(Introduction {
+        hello,
+        rpc,
+        identity: postcard::from_bytes(rest).ok().flatten(),
+    })
 }

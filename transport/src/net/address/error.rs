@@ -11,6 +11,7 @@ use crate::setting_names::Setting;
 const ADVERTISE: Setting = Setting("node.advertise");
 const INTERFACE: Setting = Setting("node.interface");
 const LISTEN: Setting = Setting("node.listen");
+const NAME: Setting = Setting("node.name");
 
 /// Why no address could be chosen.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -26,7 +27,7 @@ pub enum AddressError {
     },
     /// The host in the node name resolves only to other machines.
     #[error(
-        "{host} resolves to {address}, which is not an address of this machine: correct the record, or set {INTERFACE}. Behind NAT, set {LISTEN}"
+        "{host} resolves to {address}, which is not an address of this machine: if the configuration was copied from another host, give this node its own {NAME}. Otherwise correct the record, or set {INTERFACE}. Behind NAT, set {LISTEN}"
     )]
     NotAssigned {
         /// The host name.
