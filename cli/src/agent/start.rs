@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use convoke::{Node, Options, StartError, Subscription};
 use tracing::warn;
 
-use crate::agent::borrowed_port;
+use crate::agent::{borrowed_port, systemd};
 use crate::exit::{Code, Exit};
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -45,7 +45,7 @@ async fn with_address(
             StartError::Host(_) | StartError::Address(_) | StartError::Predecessor
         );
         let waits = is_of_address && error.is_temporary();
-        let message = error.to_string();
+        let message = systemd::sandbox::blame(&error, options).unwrap_or_else(|| error.to_string());
         if !waits || began.elapsed() >= timeout {
             return Err(Exit::error(code(&error), message));
         }

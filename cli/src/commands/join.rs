@@ -76,11 +76,18 @@ async fn attempt(client: &Client, targets: &[Target]) -> anyhow::Result<Done> {
     }
     let _ = timeout(DIAGNOSIS_TIMEOUT, diagnosis.as_mut()).await;
     match diagnosis.take_output() {
-        Some(Ok(diagnosis)) if diagnosis.failed().is_some() => {
+        Some(Ok(diagnosis)) if is_relevant(&diagnosis, exit) => {
             Err(explain(exit, &diagnosis).into())
         }
         _ => Err(error),
     }
+}
+
+/// The `cluster` check also fails for another identity, which does not keep a join from working.
+fn is_relevant(diagnosis: &Diagnosis, exit: &Exit) -> bool {
+    let is_of_cluster = diagnosis.verdict == Check::Cluster.as_str();
+    let has_other_name = exit.cause.as_deref() == Some("other_cluster_name");
+    diagnosis.failed().is_some() && (!is_of_cluster || has_other_name)
 }
 
 /// Adds a diagnosis with a failed check to the error of a join.

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+const COMMANDS_PER_LINE_MAX: usize = 3;
+
 /// A problem or an unusual state of the node or its cluster. It is listed while its cause lasts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Condition {
@@ -28,9 +30,16 @@ impl Condition {
         [first].into_iter().chain(self.details.clone())
     }
 
-    /// The observations, then the remedy.
+    /// The observations, then the remedy. In a procedure of many commands, each begins a line.
     pub(crate) fn lines(&self) -> impl Iterator<Item = String> {
         let remedy = format!("Remedy: {}", self.remedy);
-        self.observations().chain([remedy])
+        let steps: Vec<_> = remedy.split(" `").collect();
+        let lines = if steps.len() > COMMANDS_PER_LINE_MAX + 1 {
+            let commands = steps[1..].iter().map(|step| format!("  `{step}"));
+            [steps[0].to_owned()].into_iter().chain(commands).collect()
+        } else {
+            vec![remedy]
+        };
+        self.observations().chain(lines)
     }
 }

@@ -57,7 +57,7 @@ fn reason(lifecycle: &convoke::Lifecycle) -> Option<String> {
             "the node needs quorum to learn whether the cluster has keys".into()
         }
         (Phase::Synchronizing, None) if keys == 0 => {
-            "waiting for members that may hold keys: if this lasts, test their RPC port with \
+            "no member that may hold keys has answered on its RPC port: test the ports with \
              `convoke diagnose --all`"
                 .into()
         }

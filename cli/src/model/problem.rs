@@ -42,6 +42,13 @@ impl Problem {
         }
     }
 
+    pub(crate) fn with_detail(self, detail: &str) -> Self {
+        Self {
+            detail: escape::message(detail),
+            ..self
+        }
+    }
+
     /// The last part of the problem type.
     pub(crate) fn slug(&self) -> &str {
         self.kind.rsplit(':').next().unwrap_or_default()
@@ -69,7 +76,9 @@ impl From<Uncertainty> for Problem {
 impl IntoResponse for Problem {
     fn into_response(self) -> Response {
         let status = StatusCode::from_u16(self.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-        let mut response = (status, axum::Json(self)).into_response();
+        let mut response = (status, axum::Json(&self)).into_response();
+        // Middleware can then tell the type without parsing the body.
+        response.extensions_mut().insert(self);
         let json = HeaderValue::from_static(CONTENT_TYPE);
         response.headers_mut().insert(header::CONTENT_TYPE, json);
         if status == StatusCode::UNAUTHORIZED {

@@ -186,7 +186,11 @@ pub(crate) enum KvEvent {
     Delete(KvEntry),
     Conflict(Box<KvConflict>),
     CaughtUp,
-    Missed,
+    Missed {
+        /// Why the stream ends.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
+    },
 }
 
 impl KvEvent {

@@ -100,24 +100,37 @@ impl Voting {
         }
     }
 
-    /// One line per failed seed, safe to print on a terminal.
-    pub(crate) fn seed_lines(&self) -> impl Iterator<Item = String> {
-        let more = self.seed_failures.len().saturating_sub(SEEDS_SHOWN_MAX);
-        let shown = self.seed_failures.iter().take(SEEDS_SHOWN_MAX);
+    /// The failed seeds, safe to print on a terminal. Silent ones need at most two lines, and get none
+    /// unless `with_silent`.
+    pub(crate) fn seed_lines(&self, with_silent: bool) -> Vec<String> {
+        let has = |failure: &SeedFailure, cause| failure.cause == word(cause);
+        let (silent, others): (Vec<_>, Vec<_>) =
+            (self.seed_failures.iter()).partition(|it| has(it, &Cause::Unreachable));
+        let in_full = |it: &SeedFailure| format!("cannot join seed: {}", Escaped(&it.reason));
+        let mut lines = Vec::new();
         let mut is_secret_explained = false;
-        let line = move |failure: &SeedFailure| {
-            let is_secret = failure.cause == word(&Cause::OtherSecret);
-            if is_secret && std::mem::replace(&mut is_secret_explained, true) {
-                return format!(
+        for failure in others.iter().take(SEEDS_SHOWN_MAX) {
+            let is_secret = has(failure, &Cause::OtherSecret);
+            lines.push(if is_secret && is_secret_explained {
+                format!(
                     "cannot join seed: {} has another secret too",
                     Escaped(&failure.seed)
-                );
-            }
-            format!("cannot join seed: {}", Escaped(&failure.reason))
-        };
-        shown
-            .map(line)
-            .chain((more > 0).then(|| format!("and {more} more")))
+                )
+            } else {
+                in_full(failure)
+            });
+            is_secret_explained |= is_secret;
+        }
+        let mut more = others.len().saturating_sub(SEEDS_SHOWN_MAX);
+        if with_silent && let Some((first, rest)) = silent.split_first() {
+            lines.push(in_full(first));
+            let named = rest.iter().take(SEEDS_SHOWN_MAX);
+            let named: Vec<_> = named.map(|it| Escaped(&it.seed).to_string()).collect();
+            lines.extend((!named.is_empty()).then(|| format!("also silent: {}", named.join(", "))));
+            more += rest.len() - named.len();
+        }
+        lines.extend((more > 0).then(|| format!("and {more} more")));
+        lines
     }
 }
 
@@ -158,7 +171,7 @@ mod tests {
             seed_failures: vec![failure; SEEDS_SHOWN_MAX + 2],
             ..Voting::default()
         };
-        let lines: Vec<_> = voting.seed_lines().collect();
+        let lines = voting.seed_lines(true);
         assert_eq!(lines[0], r#"cannot join seed: "zürich"\u{1b}[2J\n\u{202e}"#);
         assert_eq!(lines[SEEDS_SHOWN_MAX..], ["and 2 more"]);
     }
@@ -178,8 +191,27 @@ mod tests {
             ..Voting::default()
         };
         let is_short = voting
-            .seed_lines()
+            .seed_lines(true)
+            .into_iter()
             .map(|it| it.ends_with("has another secret too"));
         assert_eq!(is_short.collect::<Vec<_>>(), [false, false, true]);
+    }
+
+    #[test]
+    fn a_silence_is_explained_once() {
+        let silent = |seed: &str| {
+            SeedFailure::new(
+                seed.into(),
+                format!("{seed} is silent"),
+                Some(&Cause::Unreachable),
+            )
+        };
+        let voting = Voting {
+            seed_failures: ["a", "b", "c"].map(silent).into(),
+            ..Voting::default()
+        };
+        let expected = ["cannot join seed: a is silent", "also silent: b, c"];
+        assert_eq!(voting.seed_lines(true), expected);
+        assert!(voting.seed_lines(false).is_empty());
     }
 }

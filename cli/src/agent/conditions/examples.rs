@@ -185,6 +185,7 @@ pub(crate) fn cause(kind: Kind) -> (Status, Facts) {
         }
         Kind::Synchronizing => {
             status.lifecycle = phase("synchronizing", "fetching the cluster's keys");
+            status.lifecycle.keys_received = 1;
         }
         Kind::Stopping => status.lifecycle = phase("draining", "the node is stopping"),
         Kind::PemBlockUnused => concern(
@@ -222,8 +223,9 @@ pub(crate) fn all_causes() -> Vec<(Status, Facts)> {
         (status, facts)
     });
     let causes = || Kind::all().map(cause).chain(waiting.clone());
-    let changes: [Change<'_>; 8] = [
+    let changes: [Change<'_>; 9] = [
         &|_, _| {},
+        &|_, facts| facts.hazards.push(Hazard::ForeignSeed(names[0].clone())),
         &|_, facts| facts.unresolved_seeds.push("node3".into()),
         &|_, facts| {
             let failing = json!({"reason": "no response", "since": "2027-01-01T00:00:00Z"});

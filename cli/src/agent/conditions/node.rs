@@ -69,12 +69,18 @@ fn panics(places: &[String]) -> Option<Condition> {
 
 /// The wait of a starting node is [`Kind::NoQuorum`] or [`Kind::NotReached`].
 fn phase(lifecycle: &Lifecycle) -> Option<Condition> {
-    let kind = match lifecycle.phase.as_str() {
-        "synchronizing" => Kind::Synchronizing,
-        "draining" => Kind::Stopping,
-        _ => return None,
-    };
-    Some(kind.with(lifecycle.reason.as_ref()?))
+    let reason = lifecycle.reason.as_ref()?;
+    let has_answer = lifecycle.keys_received > 0 || lifecycle.keys_expected.is_some();
+    match lifecycle.phase.as_str() {
+        "synchronizing" if has_answer => Some(Kind::Synchronizing.with(reason)),
+        // This lasts only a moment, unless a port is blocked.
+        "synchronizing" => Some(Kind::Synchronizing.advising(
+            "no member that may hold keys has answered on its RPC port",
+            "Test the RPC ports with `convoke diagnose --all`, and open those that are blocked",
+        )),
+        "draining" => Some(Kind::Stopping.with(reason)),
+        _ => None,
+    }
 }
 
 fn checks(checks: &[CheckStatus]) -> Option<Condition> {

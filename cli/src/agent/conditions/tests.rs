@@ -159,6 +159,28 @@ fn a_remedy_fits_its_cause() {
 }
 
 #[test]
+fn no_remedy_starts_or_removes_a_member_that_runs_in_another_cluster() {
+    convoke::setting_names::use_agent_keys();
+    for has_quorum in [true, false] {
+        let (mut status, mut facts) = cut_off(0, &["c@h", "d@h"]);
+        facts.hazards = cause(Kind::ForeignSeed).1.hazards;
+        if !has_quorum {
+            status.cluster.quorum = false;
+            status.cluster.down = cause(Kind::Downed).0.cluster.down;
+            facts.wait = cause(Kind::NoQuorum).1.wait;
+        }
+        for condition in list(&status, &facts) {
+            let remedy = &condition.remedy;
+            let has_join = remedy.contains("`convoke cluster join c@h`");
+            assert!(
+                has_join || remedy.starts_with("See foreign_seed"),
+                "{condition:?}"
+            );
+        }
+    }
+}
+
+#[test]
 fn under_a_static_quorum_of_all_members_the_margin_needs_a_lower_one() {
     convoke::setting_names::use_agent_keys();
     let (mut status, mut facts) = cause(Kind::NoMargin);

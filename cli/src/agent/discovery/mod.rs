@@ -12,14 +12,16 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use convoke::discovery::SeedList;
+use convoke::seeds::Target;
 use convoke::{Bootstrap, Node};
 use convoke_core::remedy::Step;
 use convoke_discovery::{Seed, Strategy, WatchOptions};
+use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::config::{self, Settings, pitfalls};
 use crate::model::voting::SeedFailure;
-use crate::model::{DiscoveryState, SeedState, Trouble};
+use crate::model::{DiscoveryState, SeedStanding, SeedState, Trouble};
 use name_check::NameCheck;
 pub(crate) use strategy::etcd_tls;
 
@@ -35,6 +37,8 @@ pub(crate) struct Discovery {
     implementation: Arc<dyn Strategy>,
     /// The seeds of the static strategy. `None` with any other strategy.
     list: Option<Arc<SeedList>>,
+    /// The first of them that is not this node.
+    other_seed: watch::Sender<Option<String>>,
     /// Whether `cluster.founder` lets every node form a cluster.
     may_any_found: AtomicBool,
     attached: convoke::discovery::Discovery,
@@ -78,6 +82,7 @@ impl Discovery {
             strategy: settings.cluster.discovery,
             implementation,
             list,
+            other_seed: watch::Sender::new(other_seed(node, settings)),
             may_any_found: settings.may_any_found().into(),
             attached,
             name_check,
@@ -155,6 +160,14 @@ impl Discovery {
              cluster if they are replaced together"
                 .to_owned()
         })
+    }
+
+    /// A static seed other than this node.
+    pub(crate) fn other_seed(&self) -> Option<String> {
+        self.other_seed
+            .borrow()
+            .clone()
+            .filter(|_| self.is_static())
     }
 
     /// The number of distinct nodes among the static seeds. `None` with any other strategy.
@@ -249,10 +262,15 @@ impl Discovery {
             notes.extend(self.implementation.remark());
         }
         notes.extend(self.name_check.warning());
-        Ok((
-            notes,
-            seed_states::of(&self.node, &self.attached, &found.seeds).await,
-        ))
+        let mut states = seed_states::of(&self.node, &self.attached, &found.seeds).await;
+        // A host that does not resolve yields no seed.
+        let unresolved = self.list.iter().flat_map(|list| list.unresolved());
+        states.extend(unresolved.map(|(seed, reason)| SeedState {
+            seed,
+            state: SeedStanding::Unresolvable,
+            reason: Some(reason),
+        }));
+        Ok((notes, states))
     }
 
     /// Stops polling after a leave. Returns a message for the operator, if a strategy is
@@ -267,6 +285,8 @@ impl Discovery {
     /// Applies the static seeds and the founder of a reloaded configuration.
     pub(crate) fn reload(&self, settings: &Settings) {
         self.may_any_found.store(settings.may_any_found(), Relaxed);
+        self.other_seed
+            .send_replace(other_seed(&self.node, settings));
         if let Some(list) = &self.list {
             list.replace(settings.cluster.seeds.clone(), counts_seeds(settings));
         }
@@ -293,6 +313,17 @@ impl Discovery {
             Err(hint.into())
         }
     }
+}
+
+fn other_seed(node: &Node, settings: &Settings) -> Option<String> {
+    let name = node.name();
+    let address = node.view().member(name)?.address;
+    let is_own = |seed: &Target| match seed {
+        Target::Peer(peer) => peer.is(name, address),
+        _ => seed.host() == name.host(),
+    };
+    let mut seeds = settings.cluster.seeds.iter();
+    seeds.find(|seed| !is_own(seed)).map(Target::to_string)
 }
 
 /// Whether the first quorum needs a majority of the static seeds.

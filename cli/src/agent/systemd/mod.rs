@@ -4,6 +4,7 @@
 //! so a hang of either one restarts the service. The watchdog ignores quorum, because a restart
 //! cannot restore quorum.
 
+pub(super) mod sandbox;
 mod socket;
 
 use std::env;

@@ -60,6 +60,13 @@ pub(super) async fn run(
     }
     match diagnosis.failed() {
         None => Ok(()),
+        Some(step) if step.step == Check::Cluster.as_str() => Err(Exit::error(
+            Code::Refused,
+            format!(
+                "{} is in another cluster: cluster check failed",
+                diagnosis.node
+            ),
+        )),
         Some(step) => Err(Exit::error(
             Code::Refused,
             format!(

@@ -214,8 +214,8 @@ fn a_node_that_leaves_is_seen_as_left_and_continues_alone() {
             "This node stays out of the cluster after a restart. To stop or restart a member, \
              use `convoke stop` instead.",
             &format!(
-                "To return, run `convoke cluster join {seed}` on this node, but only if this node can \
-                 give up its own keys and peers, and {seed} is in the cluster that you keep. Then run \
+                "To return, run `convoke cluster join {seed}` on this node, but only if {seed} is in the \
+                 cluster that you keep. That loses nothing, because this node has no keys. Then run \
                  `convoke cluster discovery enable` on this node, but only if this node has joined the \
                  cluster of its seeds or has no keys."
             ),

@@ -155,7 +155,7 @@ fn a_command_for_a_remote_node_says_where_to_run_its_remedies() {
         (&["cluster", "status"][..], Some(&node.name)),
         (&["diagnose", &stranger.name], Some(&node.name)),
         (&["cluster", "discovery", "run"], Some(&url)),
-        (&["health"], None),
+        (&["health"], Some(&url)),
         (&["cluster", "leave"], None),
         (&["cluster", "force-leave", &stranger.name], None),
     ] {

@@ -127,11 +127,7 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
             (nodes, value)
         });
         let mut node = with_seeds(short_timers(fleet.launch(5)), &fleet, &[1, 3]).start();
-        wait_for_hazard(
-            &node,
-            "foreign_seed",
-            "If this node is in the right cluster",
-        );
+        wait_for_hazard(&node, "foreign_seed", "is in the cluster that you keep");
         let (own, value) = eventually("the node is in one of the clusters", || {
             let is_with = |nodes: &[Node]| Node::check_one(&[&nodes[0], &nodes[1], &node]).is_ok();
             let found = clusters.iter().find(|(nodes, _)| is_with(nodes));

@@ -237,6 +237,29 @@ fn the_service_starts_after_the_remedy_for_an_unreadable_file() {
 
 /// `dpkg` needs more of a system than these machines have, so the test runs the package's script.
 #[test]
+fn the_service_starts_after_the_remedy_for_a_data_directory_outside_its_sandbox() {
+    let site = site();
+    let host = site.host(1);
+    host.expect(&format!(
+        r#"{COPY}
+        install -d -o convoke -g convoke -m 700 /var/lib/elsewhere
+        echo 'node.data_dir = "/var/lib/elsewhere"' >>/etc/convoke/convoke.toml"#
+    ));
+    host.shell("systemctl start convoke");
+    let setting = eventually("the journal names the sandbox", || {
+        let log = host.expect("journalctl -u convoke -o cat");
+        let setting = log.split('`').find(|it| it.starts_with("ReadWritePaths="));
+        setting.map(str::to_owned).ok_or(log.clone())
+    });
+    host.expect(&format!(
+        "mkdir -p /etc/systemd/system/convoke.service.d
+        printf '[Service]\\n{setting}\\n' >/etc/systemd/system/convoke.service.d/override.conf
+        systemctl daemon-reload
+        {START}"
+    ));
+}
+
+#[test]
 fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
     let site = site();
     let host = site.host(1);

@@ -13,7 +13,7 @@ use crate::services::{output, wait_for_output};
 
 pub(super) const RULE: &str = "CONVOKE_CLUSTER_QUORUM";
 /// The conditions that may outlast an incident: the cluster has shrunk, or the machine is busy.
-const HARMLESS: [&str; 5] = [
+pub(super) const HARMLESS: [&str; 5] = [
     "no_margin",
     "members_missing",
     "static_quorum",

@@ -4,19 +4,8 @@ use convoke_tests::{Cut, Node, run};
 
 use super::Incident;
 use super::incident::with_seeds;
-use super::operator::{DISPENSABLE, GONE, JOINED, NETWORK_WORKS, ONLY_COPY, SAME_ID};
+use super::operator::{GONE, JOINED, NETWORK_WORKS, ONLY_COPY, kept};
 use crate::services::output;
-
-pub(super) fn one_removed_host(rule: &'static str) -> Incident {
-    let mut incident = Incident::seeded(&[1, 2, 3], rule);
-    incident.remove(1, 3);
-    incident[2].wait_for_status_line(&["removed seeds:", &incident[3].name]);
-    incident.write_new_keys(1);
-    incident.follow_status(2, &["members_missing"], &[GONE]);
-    incident.follow_status(3, &["withdrawn"], &[]);
-    expect_discovery(&incident[3]);
-    incident
-}
 
 /// Each has the other as its first seed.
 pub(super) fn two_removed_hosts() -> Incident {
@@ -28,7 +17,7 @@ pub(super) fn two_removed_hosts() -> Incident {
     incident.write_new_keys(1);
     incident[2].wait_for_status_line(&["withdrawn:"]);
     let diagnosis = output(&incident[2], &["diagnose", &incident[3].name]);
-    assert!(diagnosis.contains("join NODE`"), "{diagnosis}");
+    assert!(diagnosis.contains(&kept(1)), "{diagnosis}");
     for n in [2, 3] {
         incident.follow_status(n, &["withdrawn"], &[]);
     }
@@ -61,7 +50,7 @@ pub(super) fn diagnosis_of_a_member_that_left() -> Incident {
     output(&incident[3], &["cluster", "leave"]);
     incident[1].wait_for_state(&incident[3].name, "left");
     let advice = output(&incident[1], &["diagnose", &incident[3].name]);
-    incident.follow(1, &advice, &[SAME_ID]);
+    incident.follow(1, &advice, &[]);
     incident
 }
 
@@ -72,24 +61,26 @@ pub(super) fn diagnosis_on_a_stale_host() -> Incident {
     incident[4].join(&incident[3].name);
     incident.wait_for_voters(3, 2);
     incident.kill(&[4]);
-    let advice = diagnose_without_quorum(&incident, 3, 1);
-    incident.follow(3, &advice, &[SAME_ID, "only lacks quorum for now"]);
+    let advice = diagnose_without_quorum(&incident, 3, 1, 1);
+    incident.follow(3, &advice, &[&kept(3)]);
     incident
 }
 
 pub(super) fn diagnosis_on_a_member_without_quorum() -> Incident {
     let mut incident = pair_and_new_host();
     incident.kill(&[2]);
-    let advice = diagnose_without_quorum(&incident, 1, 3);
-    incident.follow(1, &advice, &[SAME_ID, "its cluster is gone"]);
+    let advice = diagnose_without_quorum(&incident, 1, 3, 0);
+    incident.follow(1, &advice, &[&kept(3)]);
     incident[2].restart();
     incident
 }
 
-fn diagnose_without_quorum(incident: &Incident, on: u8, target: u8) -> String {
+/// The exit code is 1 if the target is in a cluster with another identity.
+fn diagnose_without_quorum(incident: &Incident, on: u8, target: u8, code: i32) -> String {
     incident.remedies(on, &["no_quorum"]);
     let target = &incident[target].name;
-    let advice = output(&incident[on], &["diagnose", target]);
+    let diagnosis = incident[on].convoke(&["diagnose", target]);
+    let advice = diagnosis.expect_code(code).stdout.clone();
     let first = advice
         .split("`convoke cluster join ")
         .nth(1)
@@ -106,8 +97,8 @@ fn diagnose(on: u8, target: u8) -> Incident {
     incident.campaign(1);
     incident.campaign(2);
     let advice = output(&incident[on], &["diagnose", &incident[target].name]);
-    assert!(advice.contains(DISPENSABLE), "{advice}");
-    incident.follow(on, &advice, &[SAME_ID]);
+    assert!(advice.contains("That replaces"), "{advice}");
+    incident.follow(on, &advice, &[]);
     incident
 }
 
@@ -167,7 +158,7 @@ fn follow_refused_lookup(incident: &mut Incident, untrue: &[&str]) {
     incident.follow(2, &refused.expect_code(1).stderr, untrue);
 }
 
-fn expect_discovery(node: &Node) {
+pub(super) fn expect_discovery(node: &Node) {
     let details = node.api().json("/v1/node").expect("the node answers");
     assert_eq!(details["discovery"]["enabled"], true);
 }

@@ -35,8 +35,8 @@ fn cut_off_first(members: &[u8], rule: &'static str) -> Incident {
     incident
 }
 
-pub(super) fn dead_majority(rule: &'static str) -> Incident {
-    let mut incident = Incident::seeded(&[1, 2, 3], rule);
+pub(super) fn dead_majority_of_a_static_quorum() -> Incident {
+    let mut incident = Incident::seeded(&[1, 2, 3], "static:2");
     incident.write_new_keys(1);
     incident.kill(&[2, 3]);
     for n in [2, 3] {
@@ -110,14 +110,22 @@ fn removal_of_the_majority() -> (Incident, String) {
     let remedies = incident.remedies(1, &["no_quorum"]);
     let notes = run_printed(&incident[1], &remedies, "convoke cluster force-leave");
     for text in [&remedies, &notes] {
-        assert!(text.contains("even if they are the majority"), "{text}");
+        assert!(
+            text.contains("splits the cluster, and later evicts"),
+            "{text}"
+        );
     }
     (incident, notes)
 }
 
 pub(super) fn removal_undone_before_the_repair() -> Incident {
     let (mut incident, notes) = removal_of_the_majority();
-    incident.follow(1, &notes, &[]);
+    // The notes name the manual's procedure.
+    let title = notes.split('"').nth(1).expect("a title");
+    let page = include_str!("../../../../../cli/docs/quorum.md");
+    assert!(page.contains(&format!("## {title}\n")), "{notes}");
+    incident[1].terminate();
+    move_aside(&incident[1].data_dir());
     incident.network.mend();
     incident[1].restart();
     incident

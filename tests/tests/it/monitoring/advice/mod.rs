@@ -3,7 +3,9 @@
 //! A situation causes an [`Incident`], and says which cautions are untrue in it. The [`operator`] takes
 //! every other printed step, so advice that lacks its caution does its harm here. The situation then
 //! repairs what remains of the fault, and all must end alike: see [`Incident::expect_resolved`].
+//! The situations in [`causes`] also check that every command names the same cause.
 
+mod causes;
 mod data;
 mod incident;
 mod joins;
@@ -22,17 +24,7 @@ type Situations = &'static [fn() -> Incident];
 /// The situations that a step is meant for, and those that look alike.
 fn table(step: Step<'_>) -> (Situations, Situations) {
     match step {
-        Step::Join { target: None, .. } => (
-            &[
-                || joins::one_removed_host("majority"),
-                || joins::one_removed_host("static:2"),
-                || joins::one_removed_host("none"),
-            ],
-            &[joins::two_removed_hosts],
-        ),
-        Step::Join {
-            target: Some(_), ..
-        } => (
+        Step::Join { .. } => (
             &[
                 joins::diagnosis_on_the_new_host,
                 joins::diagnosis_of_a_member_that_left,
@@ -60,7 +52,7 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
         Step::Remove {
             has_quorum: false, ..
         } => (
-            &[|| losses::dead_majority("majority"), losses::unheard_leave],
+            &[losses::unheard_leave],
             &[
                 || losses::cut_pair("majority"),
                 || losses::successors_elsewhere("majority"),
@@ -69,7 +61,7 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
             ],
         ),
         Step::LowerQuorum(_) => (
-            &[|| losses::dead_majority("static:2")],
+            &[losses::dead_majority_of_a_static_quorum],
             &[
                 || losses::cut_pair("static:2"),
                 || losses::successors_elsewhere("static:2"),
@@ -92,27 +84,39 @@ fn table(step: Step<'_>) -> (Situations, Situations) {
     }
 }
 
-/// The situations mostly wait, so they run side by side.
 fn follow(step: Step<'_>) {
     let (intended, alike) = table(step);
+    resolve(&[intended, alike].concat());
+}
+
+/// The situations mostly wait, so they run side by side.
+fn resolve(situations: &[fn() -> Incident]) {
     thread::scope(|scope| {
-        for situation in intended.iter().chain(alike) {
+        for situation in situations {
             scope.spawn(|| situation().expect_resolved());
         }
     });
 }
 
 #[test]
-fn a_rejoin_is_safe_to_follow() {
-    follow(Step::JOIN_A_MEMBER);
+fn each_incident_has_one_cause_and_its_first_remedy_works() {
+    resolve(&[
+        causes::lost_quorum,
+        causes::old_host_beside_the_cluster_to_keep,
+        causes::old_host_with_the_only_keys,
+        || causes::removed_host("majority"),
+        || causes::removed_host("static:2"),
+        || causes::removed_host("none"),
+        joins::two_removed_hosts,
+        causes::copied_name,
+        causes::shared_nat_address,
+        causes::blocked_rpc_port,
+    ]);
 }
 
 #[test]
-fn a_join_of_a_named_node_is_safe_to_follow() {
-    follow(Step::Join {
-        on: "",
-        target: Some(""),
-    });
+fn a_join_is_safe_to_follow() {
+    follow(Step::JOIN_A_MEMBER);
 }
 
 #[test]

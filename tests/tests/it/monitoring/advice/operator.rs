@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use convoke_tests::{Node, eventually, run};
+use convoke_tests::{Network, Node, eventually, run};
 
 use super::incident::{Incident, RULE};
 use crate::services::elections::{Process, wrapped};
@@ -15,8 +15,12 @@ pub(super) const NOWHERE_ELSE: &str = "the cluster runs nowhere else";
 pub(super) const ONLY_COPY: &str = "the cluster has never had these keys";
 pub(super) const DISPENSABLE: &str = "can be given up";
 pub(super) const NETWORK_WORKS: &str = "the network works again";
-pub(super) const SAME_ID: &str = "With the same cluster ID";
 pub(super) const JOINED: &str = "has joined the cluster of its seeds";
+
+/// The caution of a join to the node of this host.
+pub(super) fn kept(n: u8) -> String {
+    format!("{} is in the cluster that you keep", Network::name(n))
+}
 
 const RISKY_COMMANDS: [&str; 4] = [
     "convoke cluster join",
@@ -26,13 +30,11 @@ const RISKY_COMMANDS: [&str; 4] = [
 ];
 
 impl Incident {
-    /// Follows the advice that was read on a host, and returns what its commands print. Host 1 is the
-    /// current member that `NODE` stands for.
+    /// Follows the advice that was read on a host, and returns what its commands print.
     #[track_caller]
     pub(super) fn follow(&mut self, read_on: u8, advice: &str, untrue: &[&str]) -> String {
-        let advice = advice.replace("join NODE", &format!("join {}", self[1].name));
         let this_node = self
-            .named_after("The remedies are for", &advice)
+            .named_after("The remedies are for", advice)
             .unwrap_or(read_on);
         let sentences = advice.lines().flat_map(|line| line.split(". "));
         // Several conditions may advise the same step.
