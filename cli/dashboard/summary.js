@@ -120,7 +120,7 @@ export function renderNotServing(members, filter) {
 /** The button that puts the reaped members on the map. @param {number} total @param {string} filter */
 export function renderReaped(total, filter) {
   const isPressed = filter === REAPED;
-  const toggle = { class: "link", "data-state": REAPED, "aria-pressed": String(isPressed) };
+  const toggle = { class: "link", "data-state": REAPED };
   render(
     "reaped-filter",
     (total > 0 || isPressed) &&
