@@ -10,6 +10,7 @@ use crate::harness::record::NEVER;
 pub(super) const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/growth.md");
 
 const SEEDS: u64 = 3;
+const ZONE: &str = "mass-crash --set share=33%";
 const RACK: &str = "partition --set split=49:1 --set duration=45s";
 
 struct Event {
@@ -46,7 +47,7 @@ const fn cheap(name: &'static str, scenario: &'static str, time: Reading) -> Eve
     }
 }
 
-const EVENTS: [Event; 9] = [
+const EVENTS: [Event; 10] = [
     event(
         "Join",
         "join-storm --set share=0.01%",
@@ -62,10 +63,11 @@ const EVENTS: [Event; 9] = [
         Some(1.0),
     ),
     event("Scale-in by a tenth", "scale-in", Reading::Known, Some(0.1)),
+    event("A third crashes, median crash", ZONE, Reading::Failed, None),
     event(
-        "Loss of one zone of three",
-        "mass-crash --set share=33%",
-        Reading::Failed,
+        "A third crashes, last crash",
+        ZONE,
+        Reading::LastFailed,
         Some(0.33),
     ),
     event(

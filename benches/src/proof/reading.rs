@@ -11,6 +11,8 @@ pub(super) enum Reading {
     KnownP99,
     Failed,
     FailedMax,
+    /// When all nodes knew of the last failure in a run.
+    LastFailed,
     Healed,
     /// When the last side of a partition had lost quorum, and had stopped answering.
     RackLostQuorum,
@@ -41,7 +43,7 @@ impl Reading {
         match self {
             Self::Known | Self::Failed | Self::Healed if p50 == NEVER => vec![NEVER],
             Self::Known | Self::Failed | Self::Healed => vec![p50, max],
-            Self::RackLostQuorum | Self::RackStopped => vec![p50, max],
+            Self::LastFailed | Self::RackLostQuorum | Self::RackStopped => vec![p50, max],
             Self::KnownP99 => vec![p99],
             Self::FailedMax => vec![max],
             Self::Messages | Self::MessageRate | Self::ByteRate | Self::BusiestBytes
@@ -88,7 +90,7 @@ impl Reading {
     /// What is known of a time that was not measured.
     pub(super) fn timeout(self, of: &Outcome) -> String {
         let limit = match self {
-            Self::Failed | Self::FailedMax => of.never_failed_within_ms,
+            Self::Failed | Self::FailedMax | Self::LastFailed => of.never_failed_within_ms,
             Self::Healed => of.never_healed_within_ms,
             _ => of.never_known_within_ms,
         };
@@ -133,6 +135,7 @@ impl Reading {
         let times = &of.including_timeouts;
         match (self, of.sides.last()) {
             (Self::Failed | Self::FailedMax, _) => (&times.failed_everywhere_ms, of.never_failed),
+            (Self::LastFailed, _) => (&times.last_failure_known_ms, of.never_failed),
             (Self::Healed, _) => (&times.healed_ms, of.never_healed),
             (Self::RackLostQuorum, Some(rack)) => (&rack.lost_quorum_ms, 0),
             (Self::RackStopped, Some(rack)) => (&rack.stopped_answering_ms, 0),

@@ -71,6 +71,7 @@ pub(super) struct Side {
 pub(super) struct Times {
     pub(super) known_by_all_ms: Percentiles,
     pub(super) failed_everywhere_ms: Percentiles,
+    pub(super) last_failure_known_ms: Percentiles,
     pub(super) healed_ms: Percentiles,
 }
 

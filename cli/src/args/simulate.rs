@@ -98,6 +98,11 @@ Scenario parameters for --set (defaults in brackets):
   run=TIME         interval between pauses [anomalies: 1ms, 64ms and 16384ms]
   anomaly=MODE     type of pause, io-block or freeze [anomalies: io-block]
   refused=on|off   hosts of crashed processes reply with port unreachable [crash, mass-crash: off]
+  zones=N          number of failure zones. mass-crash and partition then hit one whole zone,
+                   unless share or split is set [one zone]
+  round_trip=TIME  round-trip time between zones, added to that of --net [2ms]
+  voters=N         number of permanent voters, spread over the zones; all other nodes are
+                   workers [every node may vote]
   cpu=on|off       model the CPU cost of packets and handshakes [on]
   checks=on|off    check invariants at every step; uses more memory [on up to 256 nodes]
 

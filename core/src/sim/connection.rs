@@ -87,9 +87,9 @@ pub(super) enum Arrival {
     Reset,
 }
 
-/// A deterministic hasher for pairs of node indices.
+/// A deterministic hasher for pairs of node indices, and for addresses.
 #[derive(Default)]
-struct PairHasher(u64);
+pub(super) struct PairHasher(u64);
 
 impl Hasher for PairHasher {
     fn finish(&self) -> u64 {

@@ -121,10 +121,10 @@ impl<P: Protocol> World<P> {
 
     /// When a packet that is sent now leaves the host, after the queued CPU work and the link's
     /// backlog. Returns `None` if the link's queue is full.
-    fn departure(&mut self, from: usize, bytes: u64) -> Option<Instant> {
+    fn departure(&mut self, from: usize, to: usize, bytes: u64) -> Option<Instant> {
         let process = self.nodes[from].process.as_ref();
         let ready = process.map_or(self.now, |process| process.busy_until.max(self.now));
-        self.through_uplink(from, ready, bytes)
+        self.through_uplink(from, Some(to), ready, bytes)
     }
 
     /// When `bytes` that are queued at `ready` have passed the host's outgoing link. Returns `None`
@@ -132,6 +132,7 @@ impl<P: Protocol> World<P> {
     pub(super) fn through_uplink(
         &mut self,
         from: usize,
+        to: Option<usize>,
         ready: Instant,
         bytes: u64,
     ) -> Option<Instant> {
@@ -145,7 +146,7 @@ impl<P: Protocol> World<P> {
             }
         };
         match through {
-            Some(_) => node.sent.bytes += bytes,
+            Some(_) => self.count_sent(from, to, bytes),
             None => node.dropped.uplink += 1,
         }
         through
@@ -177,7 +178,7 @@ impl<P: Protocol> World<P> {
             Class::Datagram => datagram_bytes(quic, flight.bytes),
             Class::Reliable => stream_bytes(quic, opens, flight.bytes),
         };
-        let departure = self.departure(from, bytes + acks);
+        let departure = self.departure(from, to, bytes + acks);
         let mut delay = self.network.delay(from, to, &mut self.rng);
         if flight.class == Class::Reliable {
             let opening = if opens && !quic { 2 } else { 0 };
@@ -273,7 +274,7 @@ impl<P: Protocol> World<P> {
         let ends = (from, (to, life));
         match self.connections.arrive(ends.0, ends.1, told, self.now) {
             Arrival::Known { acks } => {
-                self.nodes[to].sent.bytes += ack_bytes(acks);
+                self.count_sent(to, Some(flight.from), ack_bytes(acks));
                 true
             }
             Arrival::Reset => false,
@@ -297,7 +298,7 @@ impl<P: Protocol> World<P> {
             let Some(hears) = self.connections.close(from, life, to, told) else {
                 continue;
             };
-            let sent = self.through_uplink(from, self.now, CLOSE_BYTES);
+            let sent = self.through_uplink(from, Some(to), self.now, CLOSE_BYTES);
             if told && sent.is_some() {
                 let delay = self.network.delay(from, to, &mut self.rng);
                 let heard = Scheduled::PeerClosed {
@@ -399,7 +400,7 @@ impl<P: Protocol> World<P> {
         flight.tries += 1;
         let bytes = packets * datagram_bytes(true, flight.bytes.min(SEGMENT_BYTES));
         // A full queue is ignored here, because the next attempt is scheduled in any case.
-        self.through_uplink(flight.from, self.now, bytes);
+        self.through_uplink(flight.from, host, self.now, bytes);
         self.queue
             .schedule(self.now + wait, Scheduled::Stream(flight));
     }
@@ -456,7 +457,7 @@ impl<P: Protocol> World<P> {
             Class::Datagram => datagram_bytes(true, flight.bytes),
             Class::Reliable => stream_bytes(true, false, flight.bytes),
         };
-        let through = self.through_uplink(from, done, bytes);
+        let through = self.through_uplink(from, Some(to), done, bytes);
         match flight.class {
             Class::Datagram => {
                 let Some(at) = through else { return };

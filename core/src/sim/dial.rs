@@ -126,7 +126,7 @@ impl<P: Protocol> World<P> {
                 self.note_last_try(from, false);
             }
             // Abandoning a handshake sends one more padded packet.
-            self.through_uplink(from, self.now, INITIAL_BYTES);
+            self.through_uplink(from, self.host_at(to), self.now, INITIAL_BYTES);
             self.end_dial(from, to, "timed out");
         } else if self.now >= dial.next {
             self.try_dial(from, to);
@@ -156,9 +156,10 @@ impl<P: Protocol> World<P> {
         }
         // The first attempt is one padded packet, and each retransmission is two.
         let packets = if tries == 0 { 1 } else { 2 };
-        let leaves = self.through_uplink(from, now, INITIAL_BYTES * packets);
+        let host = self.host_at(to);
+        let leaves = self.through_uplink(from, host, now, INITIAL_BYTES * packets);
         self.nodes[from].sent.dials += 1;
-        let host = self.host_at(to).filter(|_| leaves.is_some());
+        let host = host.filter(|_| leaves.is_some());
         let reached = host.filter(|&host| {
             let lost = |world: &mut Self, a, b| world.network.loses(a, b, &mut world.rng);
             self.network.is_open(from, host)
@@ -186,8 +187,8 @@ impl<P: Protocol> World<P> {
         to: SocketAddr,
     ) {
         let mut dial = self.dials.remove(&(from, to)).expect("found by the caller");
-        let rest = self.through_uplink(from, self.now, DIAL_BYTES - INITIAL_BYTES);
-        let answer = self.through_uplink(host, self.now, ANSWER_BYTES);
+        let rest = self.through_uplink(from, Some(host), self.now, DIAL_BYTES - INITIAL_BYTES);
+        let answer = self.through_uplink(host, Some(from), self.now, ANSWER_BYTES);
         self.nodes[host].sent.handshakes += 1;
         self.nodes[from].sent.handshakes += 1;
         self.spend(host, self.machine.handshake);

@@ -42,8 +42,9 @@ impl<P: Protocol> World<P> {
 
     /// Sends one connection request. Returns its round-trip time if it is accepted.
     fn connect(&mut self, from: usize, at: &Contact) -> Option<Duration> {
-        self.nodes[from].sent.bytes += SEGMENT_BYTES;
-        let to = self.host_at(at.address)?;
+        let to = self.host_at(at.address);
+        self.count_sent(from, to, SEGMENT_BYTES);
+        let to = to?;
         let (network, rng) = (&self.network, &mut self.host_checks);
         let kernel_runs = matches!(
             self.nodes[to].process.as_ref()?.stopped,
@@ -54,10 +55,11 @@ impl<P: Protocol> World<P> {
         if !kernel_runs || !passes || network.loses(from, to, rng) || network.loses(to, from, rng) {
             return None;
         }
+        let round_trip = network.delay(from, to, rng) + network.delay(to, from, rng);
         // The reply, its acknowledgement, and the reset that ends the connection.
-        self.nodes[to].sent.bytes += SEGMENT_BYTES;
-        self.nodes[from].sent.bytes += 2 * SEGMENT_BYTES;
-        Some(network.delay(from, to, rng) + network.delay(to, from, rng))
+        self.count_sent(to, Some(from), SEGMENT_BYTES);
+        self.count_sent(from, Some(to), 2 * SEGMENT_BYTES);
+        Some(round_trip)
     }
 
     pub(super) fn end_host_check(&mut self, check: &HostCheck) {

@@ -44,6 +44,8 @@ pub struct Ledger {
     watches: BTreeMap<usize, Watch>,
     /// For each node, the number of failure events about it while its process existed, even if paused.
     pub(super) running_failed: BTreeMap<usize, u64>,
+    /// The same without the events across a partition of the standard scenario, which are correct.
+    pub(super) wrong_verdicts: BTreeMap<usize, u64>,
 }
 
 /// A failure event about a node that was running.
@@ -207,6 +209,9 @@ impl<P: Protocol> World<P> {
             return;
         }
         *self.ledger.running_failed.entry(about).or_default() += 1;
+        if !self.sides.separate(by, about) || self.network.is_open(by, about) {
+            *self.ledger.wrong_verdicts.entry(about).or_default() += 1;
+        }
         if !self.nodes[about].is_running() {
             return;
         }

@@ -49,10 +49,12 @@ mod queue;
 pub mod report;
 mod reset_probe;
 mod scenario;
+mod sides;
 mod trace;
 mod voting;
 mod watch;
 mod world;
+mod zones;
 
 pub use burden::Burden;
 pub use check::{Checks, Invariant, Violation};

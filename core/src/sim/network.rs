@@ -9,6 +9,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::report::Net;
+use super::zones::Zones;
 
 /// The simulated network: delay, loss, duplication, bandwidth and partitions.
 ///
@@ -47,6 +48,7 @@ pub struct Network {
     /// The queue size of a link with limited bandwidth, in bytes. Further packets are dropped.
     /// Default 1 MiB.
     pub backlog_bytes_max: u64,
+    pub(super) zones: Zones,
     seed: u64,
     cut: BTreeSet<(usize, usize)>,
     datagrams_cut: BTreeSet<(usize, usize)>,
@@ -121,6 +123,7 @@ impl Network {
             bandwidth: None,
             host_bandwidth: Vec::new(),
             backlog_bytes_max: 1 << 20,
+            zones: Zones::default(),
             seed,
             cut: BTreeSet::new(),
             datagrams_cut: BTreeSet::new(),
@@ -271,6 +274,7 @@ impl Network {
                 far.mul_f64(1.0 + rng.f64() / 5.0) + drawn(within, rng)
             }
         };
+        let usual = usual + self.zones.delay(from, to);
         if self.held_up > 0.0 && rng.f64() < self.held_up {
             let (min, max) = HELD_UP;
             return usual + min + (max - min).mul_f64(rng.f64());

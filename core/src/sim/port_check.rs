@@ -33,10 +33,10 @@ impl<P: Protocol> World<P> {
     pub(super) fn send_port_check(&mut self, from: usize, at: Contact) {
         self.note_unanswered(from);
         self.spend(from, self.machine.packet);
-        self.nodes[from].sent.bytes += PORT_CHECK_WIRE_BYTES;
         let life = self.nodes[from].process_mut().life();
         let check = PortCheck { from, life, at };
         let to = self.host_at(check.at.address);
+        self.count_sent(from, to, PORT_CHECK_WIRE_BYTES);
         let is_filtered = |to| self.network.is_cut(from, to) && self.network.is_wired(from, to);
         let rejected = self.network.cuts_reject && to.is_some_and(is_filtered);
         if self.network.refusals_forged || rejected {
@@ -58,7 +58,7 @@ impl<P: Protocol> World<P> {
         let Some(host) = host.filter(refuses) else {
             return;
         };
-        self.nodes[host].sent.bytes += REFUSAL_BYTES;
+        self.count_sent(host, Some(check.from), REFUSAL_BYTES);
         if !self.network.icmp_blocked && self.passes(host, check.from) {
             let delay = self.network.delay(host, check.from, &mut self.port_checks);
             self.queue

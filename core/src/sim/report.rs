@@ -29,6 +29,16 @@ pub struct Setup {
 }
 
 impl Setup {
+    /// Whether the fault hits exactly one of the [zones](Params::zones), rather than random members.
+    pub fn loses_zone(&self) -> bool {
+        let params = &self.params;
+        let is_unsized = (self.scenario == Scenario::MassCrash && params.share.is_none())
+            || (self.scenario == Scenario::Partition
+                && params.split.is_none()
+                && params.cut != Some(Cut::Pairs));
+        params.zones.is_some() && is_unsized
+    }
+
     /// The default settings of the protocol's model on this network. `None` for Convoke.
     pub fn model(&self) -> Option<baseline::Config> {
         let config = match self.protocol {
@@ -71,6 +81,22 @@ pub struct Outcome {
     pub running_failed_events: u64,
     /// Number of distinct members that those events were about.
     pub running_failed_members: u64,
+    /// [`Outcome::running_failed_events`] without those across a partition, which are correct.
+    pub wrong_verdicts: u64,
+    /// Number of distinct members that those events were about.
+    pub wrong_verdict_members: u64,
+    /// In a mass crash or a partition, the time until one of the lost members was failed at all nodes
+    /// that had lost it.
+    pub first_failure_known: Option<Duration>,
+    /// The time until that held for every lost member.
+    pub last_failure_known: Option<Duration>,
+    /// The time without quorum of each side of a partition, or of the survivors of a mass crash. Empty for
+    /// the models, which have no quorum.
+    pub outages: Vec<Outage>,
+    /// The part of [`Run::bytes`] that was sent to another zone.
+    pub bytes_between_zones: u64,
+    /// The bytes that were sent to another zone from the end of a partition until it had healed.
+    pub heal_bytes_between_zones: Option<u64>,
     /// How long the scenario waited for the measurements in [`Run::missed`], at least.
     pub gave_up_after: Option<Duration>,
     /// The longest freeze after which no node declared the member failed, rounded down to 10 ms. `None`
@@ -181,11 +207,25 @@ pub struct Params {
     /// Whether a crash kills only the process, so that its host reports the port as closed. By
     /// default the host stops responding too.
     pub refused: bool,
+    /// Number of failure zones, to which the nodes are assigned in turn. Default one. See also
+    /// [`Setup::loses_zone`].
+    pub zones: Option<usize>,
+    /// What a round trip between two zones takes longer than one within a zone. Default
+    /// [`Params::ROUND_TRIP`].
+    pub round_trip: Option<Duration>,
+    /// Number of permanent voters. They are the first nodes, and all others are workers. By default every
+    /// node may vote. The models ignore it.
+    pub voters: Option<usize>,
     /// Whether packets and handshakes take CPU time. Default `true`.
     pub cpu: Option<bool>,
     /// Whether to check invariants after every step. That takes memory quadratic in the number of
     /// nodes. Default `false`.
     pub checks: bool,
+}
+
+impl Params {
+    /// The default round trip between zones, which is typical within a cloud's region.
+    pub const ROUND_TRIP: Duration = Duration::from_millis(2);
 }
 
 /// How links fail.
@@ -263,8 +303,12 @@ pub struct Run {
     pub violations: Vec<String>,
     /// The total traffic of all nodes over time, from the start of measurement.
     pub load: Load,
-    /// The first [`Run::NOTES_MAX`] member state changes, at all nodes.
+    /// The state changes of members at all nodes, from each member's first suspicion or failure on.
     pub notes: Vec<Note>,
+    /// How often the notes reached [`Run::NOTES_MAX`], and dropped every second member.
+    pub notes_halved: u32,
+    /// When the notes end, if the changes of a single member have filled them.
+    pub notes_end: Option<Instant>,
     /// The times and labels of the scenario's actions, for plots.
     pub marks: Vec<(Instant, String)>,
     /// When measurement began.
@@ -336,4 +380,16 @@ pub struct SideTimes {
     pub reported: Option<Duration>,
     /// Every node listed only this side.
     pub listed_itself: Option<Duration>,
+}
+
+/// How long a group of nodes was without quorum.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Outage {
+    /// Number of nodes.
+    pub nodes: usize,
+    /// The total time in which at least one of them had no quorum.
+    pub length: Duration,
+    /// Whether one of them had no quorum when the run ended.
+    pub is_open: bool,
 }

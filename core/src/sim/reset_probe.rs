@@ -114,8 +114,9 @@ impl<P: Protocol> World<P> {
     fn send_reset_probe(&mut self, from: usize, to: SocketAddr) -> Option<Instant> {
         self.spend(from, self.machine.packet);
         self.nodes[from].sent.hails += 1;
-        self.through_uplink(from, self.now, PROBE_WIRE_BYTES)?;
-        let host = self.host_at(to)?;
+        let host = self.host_at(to);
+        self.through_uplink(from, host, self.now, PROBE_WIRE_BYTES)?;
+        let host = host?;
         let carried = self.network.is_open(from, host)
             && !self.network.loses(from, host, &mut self.rng)
             && !self.network.loses(host, from, &mut self.rng);
@@ -124,7 +125,7 @@ impl<P: Protocol> World<P> {
             return None;
         }
         self.spend(host, self.machine.packet);
-        self.through_uplink(host, self.now, RESET_WIRE_BYTES)?;
+        self.through_uplink(host, Some(from), self.now, RESET_WIRE_BYTES)?;
         let there = self.network.delay(from, host, &mut self.rng);
         let back = self.network.delay(host, from, &mut self.rng);
         Some(self.now + there + back)

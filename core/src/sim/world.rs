@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::arp::{ArpTimeout, Resolution};
 use super::burden::Burden;
 use super::check::Checks;
-use super::connection::Connections;
+use super::connection::{Connections, PairHasher};
 use super::cpu::{Cores, Machine, SharedHost};
 use super::delivery::Flight;
 use super::dial::Dial;
@@ -27,6 +27,7 @@ use super::node::{Life, Node, Process, Received, SOCKET_PACKETS_MAX, Stopped, ho
 use super::port_check::PortCheck;
 use super::protocol::{Action, Protocol};
 use super::queue::Queue;
+use super::sides::Sides;
 use super::voting::{Payload, Write};
 use super::watch::word;
 use crate::id_map::IdHasher;
@@ -80,6 +81,9 @@ pub struct World<P: Protocol> {
     pub checked: Checks,
     /// Whether small clusters retract too: see [`super::chaos`].
     pub(super) retracts_eagerly: bool,
+    /// Nodes from this index on are workers, whatever [`World::voters`] says.
+    pub(super) first_worker: usize,
+    pub(super) sides: Sides,
     pub(super) rng: fastrand::Rng,
     /// Decides whether a resumed process handles its timers or its packets first.
     wakes: fastrand::Rng,
@@ -94,7 +98,7 @@ pub struct World<P: Protocol> {
     pub(super) connections: Connections,
     pub(super) dials: BTreeMap<(usize, SocketAddr), Dial<P>>,
     pub(super) resolutions: BTreeMap<(usize, usize), Resolution<P>>,
-    pub(super) addresses: BTreeMap<SocketAddr, usize>,
+    pub(super) addresses: HashMap<SocketAddr, usize, BuildHasherDefault<PairHasher>>,
     numbers: HashMap<NodeId, Vec<usize>, BuildHasherDefault<IdHasher>>,
     pub(super) trace: u64,
 }
@@ -152,6 +156,8 @@ impl<P: Protocol> World<P> {
             voting: true,
             voters: |_| true,
             retracts_eagerly: false,
+            first_worker: usize::MAX,
+            sides: Sides::default(),
             terms: Vec::new(),
             network: Network::new(rng.u64(..)),
             machine: Machine::default(),
@@ -170,7 +176,7 @@ impl<P: Protocol> World<P> {
             connections: Connections::default(),
             dials: BTreeMap::new(),
             resolutions: BTreeMap::new(),
-            addresses: BTreeMap::new(),
+            addresses: HashMap::default(),
             numbers: HashMap::default(),
             rng,
             wakes: fastrand::Rng::with_seed(!seed),
@@ -219,7 +225,7 @@ impl<P: Protocol> World<P> {
         let number = self.nodes.len();
         self.numbers.entry(name.id()).or_default().push(number);
         self.nodes.push(Node::new(name, address, self.rng.u128(..)));
-        self.nodes[number].voter = (self.voters)(number);
+        self.nodes[number].voter = number < self.first_worker && (self.voters)(number);
         number
     }
 
@@ -725,6 +731,7 @@ impl<P: Protocol> World<P> {
         let word = word.bytes().fold(0, |sum, byte| sum << 7 ^ u64::from(byte));
         self.fold(&[number as u64, 1, word, about]);
         self.record_event(number, &event);
+        self.sides.on_event(self.now, number, &event);
         self.spend_on_host(number, |host| host.event);
         if self.keeps_events {
             self.nodes[number].events.push((self.now, event));

@@ -5,6 +5,7 @@ use std::time::Duration;
 use convoke_core::Instant;
 use convoke_core::sim::report::{Contender, Outcome, Run, Scenario, Setup};
 
+use super::outages::Outages;
 use super::row::{Row, Traffic, has_sides};
 use super::sides::Sides;
 use super::words::{count, counted, human_duration};
@@ -26,8 +27,14 @@ pub(super) struct Figures {
     pub(super) first_suspected: Distribution,
     pub(super) first_failed: Distribution,
     pub(super) failed_everywhere: Distribution,
+    /// One sample for each run of a mass crash or a partition.
+    pub(super) first_failure_known: Distribution,
+    pub(super) last_failure_known: Distribution,
+    /// Number of those runs that reached their time limit before the last failure was known.
+    pub(super) last_failure_missed: u64,
     pub(super) healed: Distribution,
     pub(super) sides: Sides,
+    pub(super) outages: Outages,
     /// The number of timeouts: by the scenario's time limit, some node had not observed a change,
     /// or the cluster had not healed. The distributions exclude them.
     pub(super) missed: u64,
@@ -42,9 +49,11 @@ pub(super) struct Figures {
     pub(super) refutations: u64,
     pub(super) running_failed_events: u64,
     pub(super) running_failed_members: u64,
+    pub(super) wrong_verdicts: u64,
+    pub(super) wrong_verdict_members: u64,
     /// The most in one run. The sums count a member again in each run.
     pub(super) false_failed_members_max: u64,
-    pub(super) running_failed_members_max: u64,
+    pub(super) wrong_verdict_members_max: u64,
     pub(super) rows: Vec<Row>,
     /// Total simulated time.
     pub(super) simulated: Duration,
@@ -94,10 +103,17 @@ pub(super) enum Time {
     FirstSuspected,
     FirstFailed,
     FailedEverywhere,
+    FirstFailureKnown,
+    LastFailureKnown,
     Healed,
 }
 
 impl Time {
+    /// Whether a run has one sample, however many members it loses.
+    pub(super) const fn is_per_run(self) -> bool {
+        matches!(self, Self::FirstFailureKnown | Self::LastFailureKnown)
+    }
+
     pub(super) const fn label(self) -> &'static str {
         match self {
             Self::KnownByAll => "known by all",
@@ -105,6 +121,8 @@ impl Time {
             Self::FirstSuspected => "first suspected",
             Self::FirstFailed => "first failed",
             Self::FailedEverywhere => "failed everywhere",
+            Self::FirstFailureKnown => "first known by all",
+            Self::LastFailureKnown => "last known by all",
             Self::Healed => "healed",
         }
     }
@@ -144,6 +162,13 @@ impl Figures {
         self.first_suspected.extend(&run.first_suspected);
         self.first_failed.extend(&run.first_failed);
         self.failed_everywhere.extend(&run.failed_everywhere);
+        self.first_failure_known
+            .extend(outcome.first_failure_known.as_slice());
+        self.last_failure_known
+            .extend(outcome.last_failure_known.as_slice());
+        if setup.scenario == Scenario::MassCrash || has_sides(setup) {
+            self.last_failure_missed += u64::from(outcome.last_failure_known.is_none());
+        }
         self.healed.extend(&run.healed);
         self.missed += run.missed;
         self.false_failed_events += run.false_failed_events;
@@ -154,9 +179,11 @@ impl Figures {
         self.running_failed_events += outcome.running_failed_events;
         self.running_failed_members += outcome.running_failed_members;
         self.false_failed_members_max = self.false_failed_members_max.max(run.false_failed_members);
-        self.running_failed_members_max = self
-            .running_failed_members_max
-            .max(outcome.running_failed_members);
+        self.wrong_verdicts += outcome.wrong_verdicts;
+        self.wrong_verdict_members += outcome.wrong_verdict_members;
+        self.wrong_verdict_members_max = self
+            .wrong_verdict_members_max
+            .max(outcome.wrong_verdict_members);
         self.gave_up_after = self
             .gave_up_after
             .into_iter()
@@ -164,6 +191,7 @@ impl Figures {
             .min();
         self.measured = run.measured;
         self.sides.add(&outcome.sides);
+        self.outages.add(&outcome.outages);
         self.rows.push(Row::new(setup, outcome));
         // A parameter grid runs several simulations in turn, so the measured time can exceed the
         // end time of the last simulation.
@@ -274,6 +302,18 @@ impl Figures {
                 Time::FailedEverywhere,
                 &self.failed_everywhere,
                 never.failed,
+                detection,
+            ),
+            (
+                Time::FirstFailureKnown,
+                &self.first_failure_known,
+                0,
+                detection,
+            ),
+            (
+                Time::LastFailureKnown,
+                &self.last_failure_known,
+                self.last_failure_missed,
                 detection,
             ),
             (Time::Healed, &self.healed, never.healed, heal),

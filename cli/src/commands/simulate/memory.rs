@@ -54,7 +54,9 @@ fn unreachable_pairs(setup: &Setup) -> u64 {
     if matches!(setup.params.cut, Some(Cut::Pairs | Cut::Lossy)) {
         return 0;
     }
-    let parts = setup.params.split.as_deref().unwrap_or(&[1, 1]);
+    let others = setup.params.zones.map_or(1, |zones| zones as u32 - 1);
+    let default = [others, 1];
+    let parts = setup.params.split.as_deref().unwrap_or(&default);
     let all = f64::from(parts.iter().sum::<u32>().max(1));
     let together = parts.iter().map(|&part| (f64::from(part) / all).powi(2));
     ((setup.nodes as f64).powi(2) * (1.0 - together.sum::<f64>())) as u64

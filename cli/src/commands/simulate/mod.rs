@@ -4,8 +4,10 @@
 //! reported before the first run, and failed runs only after the results have been printed.
 
 mod figures;
+mod layout;
 mod memory;
 mod model;
+mod outages;
 mod plan;
 pub(super) mod plot;
 pub(super) mod progress;

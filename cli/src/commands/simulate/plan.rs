@@ -94,7 +94,7 @@ impl Plan {
                 ),
             )
         })?;
-        let (scenario, meaning) = word(&args.scenario);
+        let (scenario, mut meaning) = word(&args.scenario);
         let (protocol, _) = word(&args.protocol[0]);
         let (net, travel) = word(&args.net);
         let setup = Setup {
@@ -110,6 +110,14 @@ impl Plan {
             config: overrides.config,
             params: overrides.params,
         };
+        if setup.loses_zone() {
+            let fate = if setup.scenario == Scenario::Partition {
+                "is partitioned from the others, then the network heals"
+            } else {
+                "crashes"
+            };
+            meaning = format!("One whole zone {fate}");
+        }
         Ok(Self {
             model: setup.model().map(|default| overrides.model.apply(&default)),
             setup,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::figures::{Figures, Never};
+use super::outages::Outages;
 use super::plan::{Plan, VERSION};
 use super::row::{Row, Traffic, millis};
 use super::sides::SideReport;
@@ -42,9 +43,14 @@ struct Outcome {
     first_suspected_ms: Percentiles,
     first_failed_ms: Percentiles,
     failed_everywhere_ms: Percentiles,
+    /// One sample for each run of a mass crash or a partition.
+    first_failure_known_ms: Percentiles,
+    last_failure_known_ms: Percentiles,
     healed_ms: Percentiles,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     sides: Vec<SideReport>,
+    #[serde(skip_serializing_if = "Outages::is_empty")]
+    quorum: Outages,
     /// Timeouts, which the distributions above exclude.
     never_known: u64,
     never_failed: u64,
@@ -69,6 +75,9 @@ struct Outcome {
     /// The same for all running members, including those that were paused, cut off or losing packets.
     running_failed_events: u64,
     running_failed_members: u64,
+    /// Those two without the verdicts across a partition, which are correct.
+    wrong_verdicts: u64,
+    wrong_verdict_members: u64,
     suspicions: u64,
     refutations: u64,
     /// Includes the unfinished runs.
@@ -82,6 +91,7 @@ struct Outcome {
 struct IncludingTimeouts {
     known_by_all_ms: Percentiles,
     failed_everywhere_ms: Percentiles,
+    last_failure_known_ms: Percentiles,
     healed_ms: Percentiles,
 }
 
@@ -132,8 +142,11 @@ impl Outcome {
             first_suspected_ms: figures.first_suspected.percentiles(),
             first_failed_ms: figures.first_failed.percentiles(),
             failed_everywhere_ms: figures.failed_everywhere.percentiles(),
+            first_failure_known_ms: figures.first_failure_known.percentiles(),
+            last_failure_known_ms: figures.last_failure_known.percentiles(),
             healed_ms: figures.healed.percentiles(),
             sides: figures.sides.reports(),
+            quorum: figures.outages.clone(),
             never_known: never.known,
             never_failed: never.failed,
             never_healed: never.healed,
@@ -143,6 +156,9 @@ impl Outcome {
             including_timeouts: IncludingTimeouts {
                 known_by_all_ms: figures.known_by_all.percentiles_with(never.known),
                 failed_everywhere_ms: figures.failed_everywhere.percentiles_with(never.failed),
+                last_failure_known_ms: figures
+                    .last_failure_known
+                    .percentiles_with(figures.last_failure_missed),
                 healed_ms: figures.healed.percentiles_with(never.healed),
             },
             longest_pause_ms: figures
@@ -156,6 +172,8 @@ impl Outcome {
             false_failed_members: figures.false_failed_members,
             running_failed_events: figures.running_failed_events,
             running_failed_members: figures.running_failed_members,
+            wrong_verdicts: figures.wrong_verdicts,
+            wrong_verdict_members: figures.wrong_verdict_members,
             suspicions: figures.suspicions,
             refutations: figures.refutations,
             traffic: Traffic::mean(figures.rows.iter()),

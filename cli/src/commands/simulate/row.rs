@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke_core::sim::report::{Cut, Outcome, Run, Scenario, Setup};
+use convoke_core::sim::report::{Cut, Outcome, Scenario, Setup};
 use serde::{Serialize, Serializer};
 
 /// A row of the JSON report. Each time is the run's longest sample, and `None` without one or after a timeout.
@@ -14,6 +14,10 @@ pub(super) struct Row {
     pub(super) known_by_all: Option<Duration>,
     #[serde(rename = "failed_everywhere_ms", serialize_with = "millis")]
     pub(super) failed_everywhere: Option<Duration>,
+    #[serde(rename = "first_failure_known_ms", serialize_with = "millis")]
+    first_failure_known: Option<Duration>,
+    #[serde(rename = "last_failure_known_ms", serialize_with = "millis")]
+    last_failure_known: Option<Duration>,
     #[serde(rename = "healed_ms", serialize_with = "millis")]
     pub(super) healed: Option<Duration>,
     #[serde(rename = "longest_pause_ms", serialize_with = "millis")]
@@ -22,8 +26,10 @@ pub(super) struct Row {
     #[serde(rename = "unfinished_after_ms", serialize_with = "millis")]
     pub(super) unfinished_after: Option<Duration>,
     false_failed_events: u64,
-    pub(super) running_failed_events: u64,
-    pub(super) running_failed_members: u64,
+    running_failed_events: u64,
+    running_failed_members: u64,
+    pub(super) wrong_verdicts: u64,
+    pub(super) wrong_verdict_members: u64,
     #[serde(flatten)]
     pub(super) traffic: Traffic,
 }
@@ -40,6 +46,17 @@ pub(super) struct Traffic {
     #[serde(serialize_with = "rounded")]
     pub(super) bytes_per_node_per_s: f64,
     pub(super) bytes_of_busiest_node: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) between_zones: Option<ZoneTraffic>,
+}
+
+/// What all nodes together sent to other zones.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(super) struct ZoneTraffic {
+    pub(super) bytes: u64,
+    pub(super) bytes_per_s: u64,
+    /// From the end of a partition until it had healed.
+    pub(super) heal_bytes: Option<u64>,
 }
 
 impl Row {
@@ -60,13 +77,17 @@ impl Row {
             converged: run.converged,
             known_by_all: longest(&run.known_by_all),
             failed_everywhere: longest(&run.failed_everywhere),
+            first_failure_known: outcome.first_failure_known,
+            last_failure_known: outcome.last_failure_known,
             healed: longest(&run.healed),
             longest_pause: outcome.longest_pause,
             unfinished_after,
             false_failed_events: run.false_failed_events,
             running_failed_events: outcome.running_failed_events,
             running_failed_members: outcome.running_failed_members,
-            traffic: Traffic::of(run),
+            wrong_verdicts: outcome.wrong_verdicts,
+            wrong_verdict_members: outcome.wrong_verdict_members,
+            traffic: Traffic::of(setup, outcome),
         }
     }
 
@@ -76,16 +97,22 @@ impl Row {
 }
 
 impl Traffic {
-    fn of(run: &Run) -> Self {
+    fn of(setup: &Setup, outcome: &Outcome) -> Self {
+        let run = &outcome.run;
         let (living, seconds) = (run.living.max(1) as f64, run.measured.as_secs_f64());
         let (messages, bytes) = (run.messages as f64 / living, run.bytes as f64 / living);
-        let rate = |total| if seconds > 0.0 { total / seconds } else { 0.0 };
+        let rate = |total: f64| if seconds > 0.0 { total / seconds } else { 0.0 };
         Self {
             messages_per_node: messages,
             messages_per_node_per_s: rate(messages),
             bytes_per_node: bytes,
             bytes_per_node_per_s: rate(bytes),
             bytes_of_busiest_node: run.bytes_of_busiest,
+            between_zones: setup.params.zones.map(|_| ZoneTraffic {
+                bytes: outcome.bytes_between_zones,
+                bytes_per_s: rate(outcome.bytes_between_zones as f64).round() as u64,
+                heal_bytes: outcome.heal_bytes_between_zones,
+            }),
         }
     }
 
@@ -99,6 +126,25 @@ impl Traffic {
             messages_per_node_per_s: mean(|it| it.messages_per_node_per_s),
             bytes_per_node: mean(|it| it.bytes_per_node),
             bytes_per_node_per_s: mean(|it| it.bytes_per_node_per_s),
+            between_zones: ZoneTraffic::mean(&all),
+        })
+    }
+}
+
+impl ZoneTraffic {
+    /// The mean of each figure, over the runs that have it.
+    fn mean(runs: &[Traffic]) -> Option<Self> {
+        let mean = |of: fn(Self) -> Option<u64>| {
+            let values = runs.iter().filter_map(|run| of(run.between_zones?));
+            values
+                .clone()
+                .sum::<u64>()
+                .checked_div(values.count() as u64)
+        };
+        Some(Self {
+            bytes: mean(|it| Some(it.bytes))?,
+            bytes_per_s: mean(|it| Some(it.bytes_per_s))?,
+            heal_bytes: mean(|it| it.heal_bytes),
         })
     }
 }

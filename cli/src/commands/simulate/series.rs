@@ -6,11 +6,12 @@ use convoke_core::sim::report::{Contender, Operation, Scenario, Script};
 use serde::Serialize;
 
 use super::figures::{FalseFailures, Fault, Figures, Never};
+use super::outages::Outages;
 use super::plan::{Plan, VERSION};
 use super::report::Report;
 use super::row::{Row, has_sides};
 use super::table::{
-    LEAVE_TRAFFIC, LOWER_BOUNDS, SILENT_CRASH, is_crash_silent, lower_first, name, percent,
+    LEAVE_TRAFFIC, LOWER_BOUNDS, OUTAGE, SILENT_CRASH, is_crash_silent, lower_first, name, percent,
 };
 use super::words::{bytes, count, counted, human_duration};
 
@@ -24,6 +25,7 @@ pub(super) struct Point {
     pub(super) faulty: u64,
     never: Never,
     false_failures: FalseFailures,
+    outages: Outages,
 }
 
 /// The time and the traffic by which a scenario is compared.
@@ -114,6 +116,7 @@ impl Point {
             report: Report::new(&plan, figures),
             never: figures.never(&plan.setup),
             false_failures: figures.false_failures(),
+            outages: figures.outages.clone(),
             plan,
             faults: figures.faults.clone(),
             faulty: figures.faulty,
@@ -164,9 +167,9 @@ impl Point {
         })
     }
 
-    /// The running members that were declared failed in a run.
-    pub(super) fn running_failed(&self) -> Option<Spread> {
-        self.spread(|row| Some(row.running_failed_members as f64))
+    /// The members with a wrong verdict in a run.
+    pub(super) fn wrongly_failed(&self) -> Option<Spread> {
+        self.spread(|row| Some(row.wrong_verdict_members as f64))
     }
 
     /// The longest pause that was survived in a run, in seconds.
@@ -227,6 +230,16 @@ impl Point {
         if self.is_partition() {
             cells.push(("HEAL", median(self.heal(), self.heal_timeouts())));
         }
+        if has_outages(series) {
+            cells.push(("NO QUORUM", self.outages.cell()));
+        }
+        if plan.setup.params.zones.is_some() {
+            let rate = self.spread(|row| {
+                let traffic = row.traffic.between_zones.filter(|_| row.is_finished());
+                Some(traffic?.bytes_per_s as f64)
+            });
+            cells.push(("BETWEEN ZONES", rate.map(|it| bytes(it.median) + "/s")));
+        }
         if plan.script == Script::PauseTolerance {
             cells.extend([
                 ("PAUSE", self.pause().map(|it| seconds(it.least))),
@@ -241,10 +254,10 @@ impl Point {
                 cells.push(("AT IMPAIRED", Some(count(self.false_failures.at_impaired))));
             }
             cells.extend([
-                ("WRONG VERDICTS", sum(|row| row.running_failed_events)),
+                ("WRONG VERDICTS", sum(|row| row.wrong_verdicts)),
                 (
                     "MEMBERS",
-                    self.running_failed().map(|it| it.median.to_string()),
+                    self.wrongly_failed().map(|it| it.median.to_string()),
                 ),
             ]);
         }
@@ -280,6 +293,10 @@ pub(super) fn lines(points: &[Point]) -> impl Iterator<Item = (Contender, Vec<&P
 /// Whether the runs had anything to time. A steady cluster has not.
 pub(super) fn has_time(points: &[Point]) -> bool {
     points.iter().any(|it| it.time().is_some())
+}
+
+fn has_outages(points: &[Point]) -> bool {
+    points.iter().any(|point| !point.outages.is_empty())
 }
 
 fn has_impaired_verdicts(points: &[Point]) -> bool {
@@ -384,8 +401,20 @@ fn notes(points: &[Point]) -> Vec<String> {
         );
     }
     notes.extend(unhealed(points));
+    if has_outages(points) {
+        notes.push(format!(
+            "NO QUORUM is each side's longest time without quorum. {OUTAGE}"
+        ));
+    }
+    if plan.setup.params.zones.is_some() {
+        notes.push("BETWEEN ZONES is what all nodes together sent to other zones.".to_owned());
+    }
     notes.push(String::from(if plan.script == Script::PauseTolerance {
         "PAUSE is the longest that was survived in every run, and MEDIAN PAUSE in half of them."
+    } else if has_sides(&plan.setup) {
+        "FALSE FAILURES counts events about healthy members, at nodes that could reach them and in all runs.\n\
+         WRONG VERDICTS counts those about any running member, except across the partition.\n\
+         MEMBERS is the median number of members with a wrong verdict in a run."
     } else {
         "FALSE FAILURES counts events about healthy members, at healthy nodes and in all runs.\n\
          WRONG VERDICTS counts those about any running member, even if it was paused, cut off or losing packets.\n\

@@ -9,7 +9,7 @@ use std::time::Duration;
 use convoke_core::Config;
 use convoke_core::sim::report::{Anomaly, Cut, Net, Params, Scenario, Script};
 
-use super::model;
+use super::{layout, model};
 use crate::args::{ProtocolArg, SimulateArgs, share};
 use crate::config::{self, Choice, Flag, Parse, Raw, nearest, show_duration};
 use crate::exit::{Code, Exit};
@@ -32,7 +32,7 @@ const ENGINE_KEYS: [&str; 4] = [
 ];
 
 /// The scenario parameters, each with the scenarios that use it. An empty list means all scenarios.
-const PARAMETERS: [(&str, &[Scenario]); 11] = {
+const PARAMETERS: [(&str, &[Scenario]); 14] = {
     use Scenario::*;
     [
         (
@@ -52,6 +52,9 @@ const PARAMETERS: [(&str, &[Scenario]); 11] = {
         ("run", &[Anomalies]),
         ("anomaly", &[Anomalies]),
         ("refused", &[Crash, MassCrash]),
+        ("zones", &[]),
+        ("round_trip", &[]),
+        ("voters", &[]),
         ("cpu", &[]),
         ("checks", &[]),
     ]
@@ -97,6 +100,9 @@ pub(super) fn overrides(args: &SimulateArgs) -> Result<Overrides, Exit> {
         if !applies(key, args.protocol[0]) {
             return Err(refused(key, &inapplicable(args.protocol[0])));
         }
+    }
+    if let Some((key, wrong)) = layout::conflict(&params, args.net.net()) {
+        return Err(refused(key, wrong));
     }
     warnings.extend(capped(&params, args));
     warnings.extend(unsplit(&params));
@@ -291,6 +297,9 @@ fn parameter(params: &mut Params, key: &str, value: &str, nodes: usize) -> Resul
         "run" => params.run = Some(duration(value)?),
         "anomaly" => params.anomaly = Some(choice(value)?),
         "refused" => params.refused = switch(value)?,
+        "zones" => params.zones = Some(layout::zones(value, nodes)?),
+        "round_trip" => params.round_trip = Some(layout::round_trip(value)?),
+        "voters" => params.voters = Some(layout::voters(value, nodes)?),
         "cpu" => params.cpu = Some(switch(value)?),
         _ => params.checks = switch(value)?,
     }
@@ -435,6 +444,9 @@ mod tests {
             ("run", "64ms"),
             ("anomaly", "freeze"),
             ("refused", "on"),
+            ("zones", "3"),
+            ("round_trip", "40ms"),
+            ("voters", "5"),
             ("cpu", "off"),
             ("checks", "off"),
         ];
@@ -449,6 +461,9 @@ mod tests {
             run: Some(Duration::from_millis(64)),
             anomaly: Some(Anomaly::Freeze),
             refused: true,
+            zones: Some(3),
+            round_trip: Some(Duration::from_millis(40)),
+            voters: Some(5),
             cpu: Some(false),
             checks: false,
         };
@@ -512,6 +527,12 @@ mod tests {
             ("cut", "onee-way", "did you mean \"one-way\"?"),
             ("anomalous", "100", "1 to 99"),
             ("anomaly", "stop", "\"io-block\" or \"freeze\""),
+            ("zones", "1", "a number of zones, 2 to 64"),
+            ("zones", "65", "a number of zones, 2 to 64"),
+            ("voters", "0", "a number of voters, 1 to 100"),
+            ("voters", "101", "a number of voters, 1 to 100"),
+            ("round_trip", "3s", "at most 2s"),
+            ("round_trip", "5ms", "such as --set zones=3"),
             ("cpu", "yes", "\"on\" or \"off\""),
         ] {
             let message = wrong(key, value);
@@ -575,8 +596,8 @@ mod tests {
                 "cut" => "both",
                 "anomaly" => "freeze",
                 "refused" | "cpu" | "checks" => "on",
-                "share" => "1",
-                "anomalous" => "1",
+                "share" | "anomalous" | "voters" => "1",
+                "zones" => "2",
                 _ => "1s",
             };
             parameter(&mut params, key, value, 2).expect(key);

@@ -6,8 +6,9 @@ use std::time::Duration;
 use convoke_core::sim::report::{Contender, Scenario, Script};
 
 use super::figures::{Fault, Figures, Time};
+use super::layout;
 use super::plan::{Plan, VERSION};
-use super::row::Traffic;
+use super::row::{Traffic, has_sides};
 use super::words::{bytes, count, counted, human_duration, number, round};
 
 /// A note for every report that has times.
@@ -17,6 +18,9 @@ pub(super) const LOWER_BOUNDS: &str =
 pub(super) const LEAVE_TRAFFIC: &str = "Traffic includes idle traffic, and counts for 10 s or, if that is later, until all nodes know.";
 /// A note for the reports of a crash, whose times would otherwise be taken for those of `kill -9`.
 pub(super) const SILENT_CRASH: &str = "The crash is silent, as when a host loses power. To simulate a killed process, add --set refused=on";
+
+/// A note for the times without quorum.
+pub(super) const OUTAGE: &str = "A side lacks quorum while at least one of its nodes does.";
 
 const BOLD: &str = "\x1b[1m";
 const DIM: &str = "\x1b[2m";
@@ -42,7 +46,9 @@ pub(super) fn table(plan: &Plan, figures: &Figures, effort: Effort, colour: bool
     page.header(plan);
     page.times(plan, figures);
     page.sides(figures);
+    page.quorum(figures);
     page.load(plan, figures);
+    page.zones(figures);
     page.alarms(plan, figures);
     page.footer(plan, figures, effort);
     page.text
@@ -84,9 +90,10 @@ impl Page {
             ),
         };
         let cluster = format!(
-            "{} nodes running {}, {loss}, {seeds}",
+            "{} nodes running {}{}, {loss}, {seeds}",
             count(setup.nodes as u64),
             name(setup.protocol),
+            layout::describe(setup),
         );
         self.line(&cluster);
         let network = format!("{} network: {}", plan.net, lower_first(&plan.travel));
@@ -120,7 +127,7 @@ impl Page {
                 .map(|time| time.map_or_else(String::new, human_duration));
             let samples = count(times.len());
             let meaning = meaning(row.time, plan.setup.scenario);
-            let meaning = match plan.sampled_per() {
+            let meaning = match plan.sampled_per().filter(|_| !row.time.is_per_run()) {
                 Some(per) => self.paint(DIM, &format!("{per}, {meaning}")),
                 None => self.paint(DIM, meaning),
             };
@@ -142,6 +149,42 @@ impl Page {
         }
     }
 
+    fn quorum(&mut self, figures: &Figures) {
+        if figures.outages.is_empty() {
+            return;
+        }
+        self.line(&self.paint(DIM, "QUORUM"));
+        for line in figures.outages.lines(figures.runs) {
+            self.line(&line);
+        }
+        self.line(&self.paint(DIM, OUTAGE));
+        self.line("");
+    }
+
+    fn zones(&mut self, figures: &Figures) {
+        let Some(traffic) = figures.traffic().and_then(|it| it.between_zones) else {
+            return;
+        };
+        let head = format!("{:<18} {:>9} {:>9}", "BETWEEN ZONES", "PER SEC", "TOTAL");
+        self.line(&self.paint(DIM, &head));
+        self.load_row(
+            "bytes",
+            &bytes(traffic.bytes_per_s as f64),
+            &bytes(traffic.bytes as f64),
+            "sent to other zones by all nodes, even if lost on the way",
+        );
+        if let Some(heal) = traffic.heal_bytes {
+            let meaning = "the same from the end of the fault to reconvergence";
+            self.load_row("bytes to heal", "", &bytes(heal as f64), meaning);
+        }
+        self.line("");
+    }
+
+    fn load_row(&mut self, label: &str, rate: &str, whole: &str, meaning: &str) {
+        let meaning = self.paint(DIM, meaning);
+        self.line(&format!("{label:<18} {rate:>9} {whole:>9}  {meaning}"));
+    }
+
     fn load(&mut self, plan: &Plan, figures: &Figures) {
         let head = format!("{:<18} {:>9} {:>9}", "LOAD PER NODE", "PER SEC", "TOTAL");
         self.line(&self.paint(DIM, &head));
@@ -151,8 +194,7 @@ impl Page {
         let traffic = figures.traffic();
         let cell = |of: fn(Traffic) -> String| traffic.map_or("-".to_owned(), of);
         let mut row = |label: &str, rate: String, whole: String, meaning: &str| {
-            let meaning = self.paint(DIM, meaning);
-            self.line(&format!("{label:<18} {rate:>9} {whole:>9}  {meaning}"));
+            self.load_row(label, &rate, &whole, meaning);
         };
         row(
             "messages",
@@ -208,15 +250,16 @@ impl Page {
             figures.false_failed_members_max,
             &format!("distinct healthy members declared failed{scope}"),
         );
-        row(
-            "wrong verdicts",
-            figures.running_failed_events,
-            "like false failures, but for all running members, even if paused or cut off",
-        );
+        let wrong = if has_sides(&plan.setup) {
+            "verdicts on running members, except those across the partition"
+        } else {
+            "like false failures, but for all running members, even if paused or cut off"
+        };
+        row("wrong verdicts", figures.wrong_verdicts, wrong);
         row(
             "members concerned",
-            figures.running_failed_members_max,
-            &format!("distinct running members declared failed{scope}"),
+            figures.wrong_verdict_members_max,
+            &format!("distinct members with a wrong verdict{scope}"),
         );
         row(
             "suspicions",
@@ -290,6 +333,8 @@ const fn meaning(time: Time, scenario: Scenario) -> &'static str {
         (Time::FailedEverywhere, Anomalies) => "until all others declared it failed",
         (Time::FailedEverywhere, Partition) => "until every node listed only its side",
         (Time::FailedEverywhere, _) => "until all live nodes declared it failed",
+        (Time::FirstFailureKnown, _) => "until all knew of the first failure",
+        (Time::LastFailureKnown, _) => "until all knew of every failure",
         (Time::Healed, RestartAll) => "from the first shutdown to reconvergence",
         (Time::Healed, Steady) => "from the end of starvation to quorum and idle traffic",
         (Time::Healed, Churn) => "only the final settling, after the churn ended",

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::expect;
 
-fn report(code: i32, line: &str) -> Value {
+pub(super) fn report(code: i32, line: &str) -> Value {
     serde_json::from_str(&expect(code, &format!("{line} --json")).0).expect("one object")
 }
 
@@ -18,7 +18,7 @@ fn column(report: &Value, pointer: &str) -> Value {
 }
 
 /// The output and the plot.
-fn plotted(code: i32, line: &str) -> (String, String) {
+pub(super) fn plotted(code: i32, line: &str) -> (String, String) {
     let folder = tempfile::tempdir().expect("a folder for the test");
     let file = folder.path().join("plot.svg");
     let (out, _) = expect(code, &format!("{line} --plot {}", file.display()));
@@ -30,7 +30,7 @@ fn page(path: &str) -> String {
 }
 
 /// The commands of a page, with a small cluster and few seeds, and without their plot.
-fn examples(path: &str) -> Vec<String> {
+pub(super) fn examples(path: &str) -> Vec<String> {
     let text = page(path).replace("\\\n", "");
     let shrink = |line: &str| {
         let mut words = line

@@ -1,6 +1,7 @@
 //! `convoke simulate` as scripts see it.
 
 mod comparisons;
+mod planning;
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -118,6 +119,10 @@ fn invalid_arguments_are_refused_with_the_valid_form() {
         ),
         ("partition --nodes 8 --set split=9", "9:1"),
         (
+            "crash --nodes 8 --net wan --set zones=3",
+            "--set profile=wan",
+        ),
+        (
             "crash --nodes 8 --plot none/a.svg",
             "directory none does not exist",
         ),
@@ -182,14 +187,15 @@ fn a_silent_crash_names_the_option_for_a_killed_process() {
 }
 
 #[test]
-fn several_runs_have_no_more_distinct_members_than_the_cluster() {
-    let (out, _) = expect(0, "partition --nodes 8 --seeds 3");
+fn distinct_members_are_not_summed_over_the_runs() {
+    let pause = "--set anomalous=1 --set stop=10s --set run=10s --set duration=20s";
+    let (out, _) = expect(0, &format!("anomalies --nodes 8 --seeds 3 {pause}"));
     let row = out
         .lines()
         .find_map(|line| line.strip_prefix("members concerned"));
     assert_eq!(
         row.expect(&out).split_whitespace().next(),
-        Some("8"),
+        Some("1"),
         "{out}"
     );
 }

@@ -11,13 +11,24 @@ const SOLE_SURVIVOR_LIMIT: Duration = Duration::from_secs(300);
 const ONE_IN: f64 = 0.1;
 
 pub(super) fn one<P: Protocol>(stage: &mut Stage<'_, P>) {
-    die(stage, 1, LIMIT);
+    die(stage, LIMIT);
 }
 
 pub(super) fn many<P: Protocol>(stage: &mut Stage<'_, P>) {
     let share = stage.params.share.unwrap_or(ONE_IN);
     let count = (stage.nodes as f64 * share).round() as usize;
-    die(stage, count.clamp(1, stage.nodes - 1), LIMIT);
+    let mut dead = begin(stage, count.clamp(1, stage.nodes - 1));
+    let mut living = stage.world.running();
+    if stage.setup.loses_zone() {
+        (dead, _) = stage.world.network.zones.first_and_others(&living);
+    }
+    living.retain(|node| dead.binary_search(node).is_err());
+    stage.watch_sides(&[living]);
+    crash(stage, &dead, LIMIT);
+    let times = stage.run.failed_everywhere.iter().copied();
+    let first = times.clone().min();
+    let last = times.max().filter(|_| stage.run.missed == 0);
+    stage.record_failures(first, last);
 }
 
 /// Runs a settled cluster until the moment of the crash, and selects the victims.
@@ -31,14 +42,19 @@ pub(super) fn begin<P: Protocol>(stage: &mut Stage<'_, P>, count: usize) -> Vec<
     stage.draw(count)
 }
 
-pub(super) fn die<P: Protocol>(stage: &mut Stage<'_, P>, count: usize, limit: Duration) {
-    let dead = begin(stage, count);
+/// Crashes one random member, and waits up to `limit` for all others to know.
+pub(super) fn die<P: Protocol>(stage: &mut Stage<'_, P>, limit: Duration) {
+    let dead = begin(stage, 1);
+    crash(stage, &dead, limit);
+}
+
+fn crash<P: Protocol>(stage: &mut Stage<'_, P>, dead: &[usize], limit: Duration) {
     stage.mark(match dead.len() {
         1 => "crash".to_owned(),
         count => format!("{count} of {} crash", stage.nodes),
     });
     let now = stage.world.now;
-    for &number in &dead {
+    for &number in dead {
         if stage.params.refused {
             stage.world.kill(number);
         } else {

@@ -17,6 +17,7 @@ mod partition;
 mod pause_tolerance;
 mod restart_all;
 mod stage;
+mod timeline;
 
 use stage::Stage;
 

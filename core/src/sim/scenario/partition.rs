@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::super::protocol::Protocol;
+use super::super::protocol::{Health, Protocol};
 use super::super::report::{Cut, SideTimes};
 use super::super::world::World;
 use super::stage::Stage;
@@ -20,12 +20,16 @@ pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.settle();
     stage.measure();
     let sides = cut(stage);
+    stage.watch_sides(&sides);
     time_detection(stage, &sides, time);
     stage.stop_measuring();
     stage.world.network.mend();
     stage.world.network.host_loss.clear();
     stage.mark("network restored");
+    stage.world.network.zones.bytes_between = 0;
     let healed = stage.time(LIMIT, World::is_converged);
+    stage.outcome.heal_bytes_between_zones =
+        healed.map(|_| stage.world.network.zones.bytes_between);
     stage.run.healed.extend(healed);
     stage.pass(Duration::from_secs(20));
     stage.conclude(&stage.world.running(), healed.is_some());
@@ -36,9 +40,15 @@ fn time_detection<P: Protocol>(stage: &mut Stage<'_, P>, sides: &[Vec<usize>], t
     let (began, all) = (stage.world.now, stage.nodes);
     let (mut listed, mut reported) = (None, None);
     let mut times = vec![(SideTimes::default(), false); sides.len()];
+    let mut first_failure = None;
+    let mut informed = vec![0; all];
     while stage.world.now < began + time {
         stage.pass(DETECTION_POLL.min((began + time).since(stage.world.now)));
-        let (took, nodes) = (stage.world.now.since(began), &mut stage.world.nodes);
+        let took = stage.world.now.since(began);
+        if first_failure.is_none() && is_a_failure_known(&stage.world, sides, &mut informed) {
+            first_failure = Some(took);
+        }
+        let nodes = &mut stage.world.nodes;
         let mut holds = |side: &[usize], has: fn(&mut P, usize, usize) -> bool| {
             let has = |&n: &usize| {
                 let process = nodes[n].process.as_mut();
@@ -64,6 +74,7 @@ fn time_detection<P: Protocol>(stage: &mut Stage<'_, P>, sides: &[Vec<usize>], t
         listed = listed.or_else(|| everywhere(lists_only_its_side));
         reported = reported.or_else(|| everywhere(reports_partition));
     }
+    stage.record_failures(first_failure, listed);
     stage.run.failed_everywhere.extend(listed);
     stage.run.known_by_all.extend(reported);
     let each = sides.iter().zip(times);
@@ -72,6 +83,23 @@ fn time_detection<P: Protocol>(stage: &mut Stage<'_, P>, sides: &[Vec<usize>], t
         stopped_answering: times.stopped_answering.filter(|_| was_uncertain),
         ..times
     }));
+}
+
+/// Whether some member is failed at all nodes of the other sides. For each member, `informed` has the
+/// number of nodes that earlier calls have passed, so that no node is asked again after it knew.
+fn is_a_failure_known<P: Protocol>(
+    world: &World<P>,
+    sides: &[Vec<usize>],
+    informed: &mut [usize],
+) -> bool {
+    sides.iter().flatten().any(|&member| {
+        let is_unaware = |&node: &usize| {
+            world.sides.separate(node, member) && world.health(node, member) < Health::Failed
+        };
+        let unaware = (informed[member]..informed.len()).find(is_unaware);
+        informed[member] = unaware.unwrap_or(informed.len());
+        unaware.is_none()
+    })
 }
 
 fn lacks_quorum<P: Protocol>(node: &mut P, _: usize, _: usize) -> bool {
@@ -112,8 +140,12 @@ fn cut<P: Protocol>(stage: &mut Stage<'_, P>) -> Vec<Vec<usize>> {
         stage.mark(format!("{pairs} links down"));
         return Vec::new();
     }
-    let parts = stage.params.split.clone().unwrap_or_else(|| vec![1, 1]);
-    let sides = sides(&nodes, &parts);
+    let sides = if stage.setup.loses_zone() {
+        let (zone, others) = stage.world.network.zones.first_and_others(&nodes);
+        vec![others, zone]
+    } else {
+        sides(&nodes, stage.params.split.as_deref().unwrap_or(&[1, 1]))
+    };
     let sizes: Vec<_> = sides.iter().map(|side| side.len().to_string()).collect();
     let network = &mut stage.world.network;
     match stage.params.cut {

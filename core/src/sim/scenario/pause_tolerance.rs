@@ -19,7 +19,7 @@ const STEP: Duration = Duration::from_millis(10);
 
 pub(super) fn play<P: Protocol>(stage: &mut Stage<'_, P>) {
     stage.params.duration.get_or_insert(LOAD_PERIOD);
-    crash::die(stage, 1, LIMIT);
+    crash::die(stage, LIMIT);
     stage.outcome.longest_pause = longest_pause(stage);
 }
 

@@ -5,8 +5,12 @@ use std::time::Duration;
 use super::super::cpu::Machine;
 use super::super::node::Sent;
 use super::super::protocol::{Health, Protocol};
-use super::super::report::{Load, Outcome, Params, Progress, Run, Setup};
+use super::super::report::{Contender, Load, Outcome, Params, Progress, Run, Setup};
+use super::super::sides::Sides;
 use super::super::world::World;
+use super::super::zones::Zones;
+use super::timeline::Timeline;
+use crate::output::Event;
 use crate::time::Instant;
 
 /// How long a settled cluster runs before measurement. By then all observers have probed their
@@ -35,8 +39,9 @@ pub(super) struct Stage<'a, P: Protocol> {
     world_number: usize,
     worlds: usize,
     config: P::Config,
-    setup: &'a Setup,
+    pub(super) setup: &'a Setup,
     progress: &'a mut dyn FnMut(Progress),
+    timeline: Timeline,
     /// The bin width of the traffic series.
     pub(super) bin: Duration,
     next_bin: Instant,
@@ -71,6 +76,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
             config,
             setup,
             progress,
+            timeline: Timeline::default(),
             bin: BIN,
             next_bin: Instant::ORIGIN,
             binned: (0, 0),
@@ -104,6 +110,9 @@ impl<'a, P: Protocol> Stage<'a, P> {
     pub(super) fn next_world(&mut self) {
         self.world_number += 1;
         self.run.notes.clear();
+        self.run.notes_halved = 0;
+        self.run.notes_end = None;
+        self.timeline = Timeline::default();
         self.run.marks.clear();
         let trace = self.world.trace();
         self.run.trace = self.run.trace.rotate_left(7) ^ trace;
@@ -134,7 +143,9 @@ impl<'a, P: Protocol> Stage<'a, P> {
             .nodes
             .iter_mut()
             .for_each(|n| n.sent = Sent::default());
-        self.world.ledger.notes_max = Run::NOTES_MAX;
+        self.world.network.zones.bytes_between = 0;
+        // The timeline has the limit, and takes the notes whenever time has passed.
+        self.world.ledger.notes_max = usize::MAX;
         self.world.ledger.reset();
         self.run.began = self.world.now;
         self.run.load = Load {
@@ -149,6 +160,29 @@ impl<'a, P: Protocol> Stage<'a, P> {
     /// Labels the current time, for plots.
     pub(super) fn mark(&mut self, what: impl Into<String>) {
         self.run.marks.push((self.world.now, what.into()));
+    }
+
+    /// Starts to time how long each of these groups is without quorum.
+    pub(super) fn watch_sides(&mut self, groups: &[Vec<usize>]) {
+        let world = &mut self.world;
+        world.sides = Sides::new(groups);
+        for &node in groups.iter().flatten() {
+            let engine = world.nodes[node].process_mut().engine.as_engine();
+            if engine.is_some_and(|engine| !engine.has_quorum()) {
+                world.sides.on_event(world.now, node, &Event::QuorumLost);
+            }
+        }
+    }
+
+    /// Records how long after the start of measurement all nodes knew of the first and the last failure.
+    pub(super) fn record_failures(&mut self, first: Option<Duration>, last: Option<Duration>) {
+        self.outcome.first_failure_known = first;
+        self.outcome.last_failure_known = last;
+        for (which, time) in [("first", first), ("last", last)] {
+            let label = format!("{which} failure known by all");
+            let mark = time.map(|time| (self.run.began + time, label));
+            self.run.marks.extend(mark);
+        }
     }
 
     /// Advances virtual time.
@@ -199,8 +233,9 @@ impl<'a, P: Protocol> Stage<'a, P> {
         *shortest = after.min(*shortest);
     }
 
-    /// Closes the current traffic bin if it is due, and reports progress.
+    /// Closes the current traffic bin if it is due, takes the new notes, and reports progress.
     fn look(&mut self) {
+        self.take_notes();
         if self.measuring && self.world.now >= self.next_bin {
             let total = self.sent();
             let bin = (total.0 - self.binned.0, total.1 - self.binned.1);
@@ -274,6 +309,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
         let busiest = self.world.nodes.iter().map(|node| node.sent.bytes).max();
         self.run.messages += messages;
         self.run.bytes += bytes;
+        self.outcome.bytes_between_zones += self.world.network.zones.bytes_between;
         self.run.bytes_of_busiest = self.run.bytes_of_busiest.max(busiest.unwrap_or(0));
         self.run.measured += self.world.now - self.run.began;
     }
@@ -318,15 +354,17 @@ impl<'a, P: Protocol> Stage<'a, P> {
         self.run.false_failed_members += ledger.false_failed.len() as u64;
         self.outcome.running_failed_events += ledger.running_failed.values().sum::<u64>();
         self.outcome.running_failed_members += ledger.running_failed.len() as u64;
+        self.outcome.wrong_verdicts += ledger.wrong_verdicts.values().sum::<u64>();
+        self.outcome.wrong_verdict_members += ledger.wrong_verdicts.len() as u64;
         self.run.suspicions += ledger.suspicions;
         self.run.refutations += ledger.refutations;
         ledger.reset();
     }
 
     fn take_notes(&mut self) {
-        let room = Run::NOTES_MAX.saturating_sub(self.run.notes.len());
-        let notes = std::mem::take(&mut self.world.ledger.notes);
-        self.run.notes.extend(notes.into_iter().take(room));
+        for note in std::mem::take(&mut self.world.ledger.notes) {
+            self.timeline.add(&mut self.run, note);
+        }
     }
 
     pub(super) fn finish(mut self) -> Outcome {
@@ -335,6 +373,9 @@ impl<'a, P: Protocol> Stage<'a, P> {
         let trace = self.world.trace();
         self.run.trace = self.run.trace.rotate_left(7) ^ trace;
         self.run.ended = self.world.now;
+        if self.setup.protocol == Contender::Convoke {
+            self.outcome.outages = self.world.sides.outages(self.world.now);
+        }
         let violations = std::mem::take(&mut self.world.checked.violations);
         self.run
             .violations
@@ -351,6 +392,15 @@ fn world<P: Protocol>(setup: &Setup, config: P::Config, seed: u64) -> World<P> {
     let mut world = World::empty(seed, config);
     world.network.travel(setup.net);
     world.network.loss = setup.loss;
+    if let Some(count) = setup.params.zones {
+        let round_trip = setup.params.round_trip.unwrap_or(Params::ROUND_TRIP);
+        world.network.zones = Zones::new(count, round_trip);
+    }
+    if let Some(voters) = setup.params.voters
+        && setup.protocol == Contender::Convoke
+    {
+        world.first_worker = voters;
+    }
     world.through_codec = setup.nodes <= CODEC_NODES_MAX;
     world.keeps_events = false;
     world.checks = setup.params.checks;

@@ -65,8 +65,8 @@ pub(super) fn draw(area: &Area<'_>, run: &Run, clock: &Clock, marks: &Marks) -> 
     marks.draw_lines(&chart, clock, top)
 }
 
-/// Shades the period that was not measured, so that it does not look like zero traffic.
-fn unmeasured(
+/// Shades the period that was not measured, so that it does not look like an idle one.
+pub(super) fn unmeasured(
     chart: &ChartContext<'_, SVGBackend<'_>, Plane>,
     clock: &Clock,
     from: f64,

@@ -23,6 +23,7 @@ use convoke_core::sim::report::Run;
 use plotters::prelude::*;
 
 use super::figures::Figures;
+use super::layout;
 use super::plan::{Plan, VERSION};
 use super::table::{name, percent, timers};
 use super::words::{count, counted};
@@ -56,6 +57,7 @@ pub(super) fn svg(plan: &Plan, figures: &Figures, first: &Run) -> anyhow::Result
     let states = states::height(rows.len());
     let subject = Subject::of(figures, plan.setup.scenario);
     let above = if subject.is_some() { ABOVE } else { ABOVE_BARE };
+    let above = above.max(summary::height(plan, figures));
     let height = HEADER + above + BETWEEN + load + BETWEEN + states + FOOTER;
     let mut text = String::new();
     {
@@ -117,9 +119,10 @@ fn header(area: &Area<'_>, plan: &Plan) -> anyhow::Result<()> {
         ),
     };
     let words = format!(
-        "{} nodes running {}, {} network, {loss}, {seeds}",
+        "{} nodes running {}{}, {} network, {loss}, {seeds}",
         count(setup.nodes as u64),
         name(setup.protocol),
+        layout::describe(setup),
         plan.net
     );
     area.draw_text(&words, &regular(theme::HEADING, FAINT), (0, 56))?;

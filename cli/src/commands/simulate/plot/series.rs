@@ -163,7 +163,7 @@ fn charts(area: &Area<'_>, across: &Across<'_>, points: &[Point]) -> anyhow::Res
         // Makes every tick a whole number.
         reach: &[0.0, 4.0],
         floor: None,
-        lines: dots(Point::running_failed, |_| None),
+        lines: dots(Point::wrongly_failed, |_| None),
     };
     let heal = points[0].is_partition().then(|| Chart {
         title: "Heal",
@@ -173,7 +173,7 @@ fn charts(area: &Area<'_>, across: &Across<'_>, points: &[Point]) -> anyhow::Res
         floor: None,
         lines: dots(Point::heal, Point::heal_timeouts),
     });
-    // The trade-off has its wrong verdicts on the horizontal axis. In a partition, every member gets one.
+    // The trade-off has its wrong verdicts on the horizontal axis. A partition shows its heal instead.
     let has_verdicts = time.floor.is_none() && !(heal.is_some() && has_time(points));
     let charts = [
         has_time(points).then_some(time),

@@ -6,6 +6,7 @@ use plotters::prelude::*;
 use super::super::words::count;
 use super::clock::{Clock, tick};
 use super::grid::{COLUMNS, Held, Row};
+use super::load::unmeasured;
 use super::marks::Marks;
 use super::theme::{
     AXIS, Area, BODY, FAILED, FAINT, FORGOTTEN, GRID, LEFT, RIGHT, SMALL, SUSPECT, TEXT, between,
@@ -37,11 +38,11 @@ pub(super) fn draw(
     clock: &Clock,
     marks: &Marks,
 ) -> anyhow::Result<()> {
-    let all = run.notes.len() >= Run::NOTES_MAX;
-    let words = match (all, rows.iter().any(|row| row.subjects.0 != row.subjects.1)) {
-        (true, _) => format!("first {} state changes", count(Run::NOTES_MAX as u64)),
-        (false, true) => "several affected members per row".to_owned(),
-        (false, false) => "one row per affected member".to_owned(),
+    let are_merged = rows.iter().any(|row| row.subjects.0 != row.subjects.1);
+    let words = match (run.notes_halved, are_merged) {
+        (0, true) => "several affected members per row".to_owned(),
+        (0, false) => "one row per affected member".to_owned(),
+        (halved, _) => format!("a sample of 1 in {} affected members", count(1 << halved)),
     };
     let title = "Suspected, failed and forgotten members";
     heading(area, LEFT, title, &words)?;
@@ -65,6 +66,7 @@ pub(super) fn draw(
         .x_desc(format!("time since measurement start ({})", clock.unit()))
         .draw()?;
     let plane = chart.plotting_area();
+    let recorded = run.notes_end.map_or(clock.end(), |end| clock.at(end));
     for (index, row) in rows.iter().enumerate() {
         let (top, bottom) = ((rows.len() - index) as f64, (rows.len() - index - 1) as f64);
         if rows.len() <= LINED_ROWS_MAX {
@@ -73,11 +75,17 @@ pub(super) fn draw(
         }
         for (from, to, colour) in stretches(row, nodes) {
             let x = |column: usize| clock.end() * column as f64 / COLUMNS as f64;
+            if x(from) >= recorded {
+                break;
+            }
             plane.draw(&Rectangle::new(
-                [(x(from), top), (x(to), bottom)],
+                [(x(from), top), (x(to).min(recorded), bottom)],
                 colour.filled(),
             ))?;
         }
+    }
+    if run.notes_end.is_some() {
+        unmeasured(&chart, clock, recorded, rows.len().max(1) as f64)?;
     }
     marks.draw_lines(&chart, clock, rows.len().max(1) as f64)?;
     if rows.is_empty() {

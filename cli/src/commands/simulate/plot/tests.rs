@@ -144,6 +144,21 @@ fn a_plot_of_100_000_state_changes_stays_small() {
 }
 
 #[test]
+fn the_chart_of_states_says_what_its_record_lacks() {
+    let unmeasured = |run: &Run| drawn(LINE, run).matches("not measured").count();
+    let cut_short = Run {
+        notes_end: Some(at(4100)),
+        ..seen()
+    };
+    assert_eq!(unmeasured(&cut_short), unmeasured(&seen()) + 1);
+    let sampled = Run {
+        notes_halved: 3,
+        ..seen()
+    };
+    assert!(drawn(LINE, &sampled).contains("1 in 8 affected members"));
+}
+
+#[test]
 fn the_plot_of_a_failed_run_says_that_it_failed() {
     let run = Run {
         missed: 1,
