@@ -47,16 +47,18 @@ pub(super) async fn run(
             let targets = &MemberArg::names(targets)?;
             let client = wanted.client().await?;
             warn_that_it_continues("removal")?;
-            let force_leave::Results { done, failures } =
-                force_leave::run(&client, targets, *without_quorum).await?;
+            let before: Status = client.get("/v1/status").await?;
+            let force_leave::Results {
+                done,
+                removed,
+                failures,
+            } = force_leave::run(&client, targets, *without_quorum).await?;
             if let Some(done) = &done {
-                report(
-                    &client,
-                    out,
-                    done,
-                    "Remove the node from cluster successfully.",
-                )
-                .await?;
+                let line = format!("Removed {}.", listing::join(&removed));
+                report(&client, out, done, &line).await?;
+            }
+            if let Some(way_back) = force_leave::way_back(&removed, &before.running_nodes) {
+                writeln!(out, "{way_back}")?;
             }
             ensure!(
                 failures.is_empty(),

@@ -59,7 +59,7 @@ fn conclude(rotation: &Rotation, json: bool, out: &mut dyn Write) -> anyhow::Res
     match &rotation.error {
         Some(error) if rotation.blocked.is_empty() => bail!("{}", escape::line(error)),
         Some(error) => bail!(
-            "{}\nFix these members and {RESUME}. --force continues without members that cannot take part, and locks them out. In a fleet whose members keep changing, rotate by editing the files: see cli/docs/rotation.md.",
+            "{}\nFix these members and {RESUME}. --force continues without members that cannot take part, and locks them out. In a fleet whose members keep changing, rotate by editing the files: see \"Rotating the secret\" in the manual.",
             escape::lines(error)
         ),
         None if json => return Ok(()),
@@ -72,16 +72,15 @@ fn conclude(rotation: &Rotation, json: bool, out: &mut dyn Write) -> anyhow::Res
         )?;
     }
     listing::lines(out, &rotation.skipped, |member| {
-        format!(
-            "Locked out: {} {}",
-            member.name,
-            escape::line(&member.reason)
-        )
+        // The reason is that of a member that blocks a rotation. One that is locked out would be refused.
+        let copy_first = ": copy the new secret file to it, and then start it";
+        let reason = member.reason.replacen(": start it", copy_first, 1);
+        format!("Locked out: {} {}", member.name, escape::line(&reason))
     })?;
     if !rotation.skipped.is_empty() {
         writeln!(
             out,
-            "A member that is locked out can return only with a copy of the new secret file."
+            "A member that is locked out can return only with a copy of the new secret file. If it is running, it needs no restart."
         )?;
     }
     for warning in &rotation.warnings {

@@ -144,6 +144,14 @@ pub(crate) fn wait(view: &View) -> Option<&NoQuorum> {
         .or(status.awaited().filter(|_| is_unreached))
 }
 
+/// The engine lists its hazards only every few seconds, but a node that has members again is no longer
+/// withdrawn.
+pub(crate) fn hazards(view: &View) -> impl Iterator<Item = &convoke::Hazard> {
+    let is_outside = view.size() == 1 || view.quorum_status().withdrawal().is_some();
+    let all = view.hazards().iter();
+    all.filter(move |it| is_outside || **it != convoke::Hazard::Withdrawn)
+}
+
 /// Displays control and other unprintable characters as escape sequences.
 pub(crate) struct Escaped<'a>(pub(crate) &'a str);
 

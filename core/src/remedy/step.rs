@@ -17,6 +17,7 @@ pub const THIS_NODE: &str = "this node";
 const REMOVAL_BYTES_MAX: usize = 640;
 /// Members that are gone may have successors, which this node has never met.
 const NOWHERE_ELSE: &str = "and the cluster runs nowhere else";
+const SAVES_THEM: &str = "and saves the old ones to a file";
 
 /// A risky step. It displays as the end of a sentence: `ACTION on HOST, but only if CAUTION`.
 #[derive(Clone, Copy, Debug)]
@@ -163,13 +164,13 @@ impl Step<'_> {
             Self::Remove {
                 members: [_],
                 has_quorum: false,
-            } => ". That loses writes that only it had. If it still runs, this splits the cluster, and \
-                  later evicts it"
+            } => ". That loses writes that only it had. If it carried on without this node, that \
+                  splits the cluster, and later evicts it"
                 .into(),
             Self::Remove {
                 has_quorum: false, ..
-            } => ". That loses writes that only they had. If they still run, this splits the cluster, \
-                  and later evicts them"
+            } => ". That loses writes that only they had. If they carried on without this node, \
+                  that splits the cluster, and later evicts them"
                 .into(),
             Self::Import { .. } => {
                 ". The copy may be outdated: an import overwrites newer values, and restores deleted keys".into()
@@ -238,8 +239,8 @@ fn gone(members: &[NodeName]) -> String {
 fn replaced_keys(on: &str, keys: Option<u64>) -> String {
     match keys {
         Some(0) => format!(". That loses nothing, because {on} has no keys"),
-        Some(keys) => format!(". That replaces {on}'s keys (up to {keys}), after a backup"),
-        None => format!(". That replaces {on}'s keys, after a backup"),
+        Some(keys) => format!(". That replaces {on}'s keys (up to {keys}), {SAVES_THEM}"),
+        None => format!(". That replaces {on}'s keys, {SAVES_THEM}"),
     }
 }
 

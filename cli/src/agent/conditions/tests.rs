@@ -75,6 +75,16 @@ fn no_remedy_removes_the_members_beyond_a_partition() {
 }
 
 #[test]
+fn a_node_that_its_seeds_refuse_is_promised_no_merge() {
+    let (mut status, mut facts) = cause(Kind::Partition);
+    status.cluster.quorum = false;
+    assert!(remedy::of_partition(&status, &facts).contains("merge by themselves"));
+    (facts.mismatched_seeds).push("192.0.2.1:4370".parse().unwrap());
+    let text = remedy::of_partition(&status, &facts);
+    assert!(text.starts_with("See no_quorum first"), "{text}");
+}
+
+#[test]
 fn the_size_is_judged_against_what_the_cluster_is_meant_to_be() {
     use Expected::{Seeds, Stated, Unknown};
     let (none, margin, missing): (&[&str], &[&str], &[&str]) =

@@ -282,6 +282,14 @@ impl Discovery {
             .then(|| format!("Discovery ({strategy}) is stopped."))
     }
 
+    /// A note if discovery is still off after a join, as it is on a node that had left or was removed.
+    pub(crate) fn left_off_by_join(&self) -> Option<String> {
+        let strategy = self.strategy;
+        let enable = convoke_core::remedy::Step::EnableDiscovery.sentence();
+        (self.is_configured() && !self.node.discovery_enabled())
+            .then(|| format!("Discovery ({strategy}) is still disabled. {enable}."))
+    }
+
     /// Applies the static seeds and the founder of a reloaded configuration.
     pub(crate) fn reload(&self, settings: &Settings) {
         self.may_any_found.store(settings.may_any_found(), Relaxed);

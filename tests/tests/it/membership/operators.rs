@@ -271,12 +271,13 @@ fn a_running_node_that_is_removed_is_told_and_stays_out() {
 
     let removed = members[0].convoke(&["cluster", "force-leave", &members[3].name]);
     let rest: Vec<&str> = members[..3].iter().map(|node| node.name.as_str()).collect();
-    expect_lines(
-        &removed,
-        "Remove the node from cluster successfully.",
-        &rest,
-        &[],
+    let name = &members[3].name;
+    let way_back = format!(
+        "{name} was still running. If the removal was a mistake, `convoke cluster status` on its host \
+         shows the way back."
     );
+    let first = format!("Removed {name}.");
+    expect_lines_and_notes(&removed, &first, &rest, &[], &[&way_back]);
     let others: Vec<&Node> = members[..3].iter().collect();
     wait_until_forgotten(&others, &members[3].name);
 
@@ -318,12 +319,7 @@ fn a_failed_node_that_is_removed_learns_it_when_it_comes_back() {
 
     let removed = members[1].convoke(&["cluster", "force-leave", &dead.name]);
     let rest: Vec<&str> = members.iter().map(|node| node.name.as_str()).collect();
-    expect_lines(
-        &removed,
-        "Remove the node from cluster successfully.",
-        &rest,
-        &[],
-    );
+    expect_lines(&removed, &format!("Removed {}.", dead.name), &rest, &[]);
     let others: Vec<&Node> = members.iter().collect();
     wait_until_forgotten(&others, &dead.name);
     let cluster = members[0].view().cluster.id;

@@ -89,9 +89,12 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
         .iter()
         .for_each(|node| node.wait_for_state(&nodes[2].name, "failed"));
     let blocked = nodes[0].convoke(&["secret", "rotate"]);
-    blocked
-        .expect_code(1)
-        .expect_complaint(&[&nodes[2].name, "nothing was changed", "--force"]);
+    blocked.expect_code(1).expect_complaint(&[
+        &nodes[2].name,
+        "nothing was changed",
+        "--force",
+        "in the manual",
+    ]);
     assert!(files.iter().all(|file| read(file) == old));
 
     let forced = nodes[0].convoke(&["secret", "rotate", "--force"]);
@@ -101,7 +104,13 @@ fn a_failed_member_blocks_the_rotation_and_force_locks_it_out() {
             .stdout
             .contains(&format!("Locked out: {}", nodes[2].name))
     );
-    assert!(forced.stdout.contains("copy of the new secret file"));
+    for words in [
+        "copy the new secret file to it, and then start it",
+        "copy of the new secret file",
+        "needs no restart",
+    ] {
+        assert!(forced.stdout.contains(words), "{forced:?}");
+    }
     nodes[2].restart();
     let diagnosis = nodes[0].convoke(&["diagnose", &nodes[2].name]);
     assert!(

@@ -115,6 +115,11 @@ fn removal_of_the_majority() -> (Incident, String) {
             "{text}"
         );
     }
+    assert!(
+        remedies.contains("carried on without this node"),
+        "{remedies}"
+    );
+    assert!(notes.contains("Only in that case, stop"), "{notes}");
     (incident, notes)
 }
 
@@ -136,6 +141,16 @@ pub(super) fn removal_undone_after_the_repair() -> Incident {
     incident.network.mend();
     for (n, remedies) in [2, 3].map(|n| (n, incident.remedies(n, &["withdrawn"]))) {
         let notes = incident.follow(n, &remedies, &[]);
+        assert!(
+            remedies.contains("saves the old ones to a file"),
+            "{remedies}"
+        );
+        assert!(
+            notes.contains("Discovery (static) is still disabled"),
+            "{notes}"
+        );
+        let status = output(&incident[n], &["cluster", "status"]);
+        assert!(!status.contains("withdrawn:"), "{status}");
         run_printed(&incident[n], &notes, "convoke kv import");
     }
     incident

@@ -51,7 +51,7 @@ fn a_removal_is_confirmed_for_what_it_does_now_and_reaches_members_that_are_not_
         page.lacks(&tile(&node.name));
         page.sees("#quorum", voters);
     }
-    page.sees("#results", "You have asserted");
+    page.sees("#results", "Only in that case");
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn recover(fleet: &Fleet, survivors: &[Node]) {
     let before = epoch();
     for name in &lost[..2] {
         let run = survivors[0].convoke(&["cluster", "force-leave", "--without-quorum", name]);
-        assert!(run.stdout.contains("You have asserted"), "{}", run.stdout);
+        assert!(run.stdout.contains("Only in that case"), "{}", run.stdout);
         run.expect_code(0);
     }
     // Two of the remaining three are a quorum, and autoclean removes the third.
