@@ -177,7 +177,8 @@ fn an_upgrade_stops_no_agent_whose_environment_is_refused() {
     ));
 
     let [typed] = page.code(section, "console").try_into().expect("one block");
-    let typed = typed.replace("$ ", "");
+    // A reader's shell goes on after a command has failed.
+    let typed = format!("set +e\n{}", typed.replace("$ ", ""));
     let pid = || manual.expect("pgrep -f '^convoke start'");
     let first = pid();
     let refused = manual.shell(&format!("{shell} {REFUSED_VARIABLE}\n{typed}"));
