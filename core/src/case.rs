@@ -220,22 +220,28 @@ pub enum Way {
 #[derive(Debug, Default)]
 pub(crate) struct DecisionLog {
     findings: VecDeque<Arc<Finding>>,
+    /// The low bits of each finding's member id. A search reads these instead of every finding.
+    tags: VecDeque<u16>,
     recorded: u64,
 }
 
 impl DecisionLog {
     pub(crate) fn record(&mut self, finding: Finding) {
-        let about = |held: &Arc<Finding>| held.about == finding.about;
-        let known = self.findings.iter().filter(|held| about(held)).count();
-        if known >= FINDINGS_A_MEMBER_MAX
-            && let Some(oldest) = self.findings.iter().position(about)
-        {
+        let tag = tag(&finding.about);
+        let similar = self.tags.iter().filter(|&&held| held == tag).count();
+        let is_full = similar >= FINDINGS_A_MEMBER_MAX
+            && self.positions(&finding.about).count() >= FINDINGS_A_MEMBER_MAX;
+        let oldest = is_full.then(|| self.positions(&finding.about).next());
+        if let Some(oldest) = oldest.flatten() {
             self.findings.remove(oldest);
+            self.tags.remove(oldest);
         }
         if self.findings.len() >= FINDINGS_MAX {
             self.findings.pop_front();
+            self.tags.pop_front();
         }
         self.findings.push_back(Arc::new(finding));
+        self.tags.push_back(tag);
         self.recorded += 1;
     }
 
@@ -244,7 +250,15 @@ impl DecisionLog {
     }
 
     pub(crate) fn is_about(&self, name: &NodeName) -> bool {
-        self.findings.iter().any(|held| held.about == *name)
+        self.positions(name).next().is_some()
+    }
+
+    /// The positions of the findings about a member, oldest first.
+    fn positions(&self, name: &NodeName) -> impl Iterator<Item = usize> {
+        let wanted = tag(name);
+        let tags = self.tags.iter().enumerate();
+        tags.filter(move |&(at, &held)| held == wanted && self.findings[at].about == *name)
+            .map(|(at, _)| at)
     }
 
     /// Number of findings ever recorded. It changes exactly when the findings do.
@@ -256,6 +270,10 @@ impl DecisionLog {
     pub(crate) fn len(&self) -> usize {
         self.findings.len()
     }
+}
+
+fn tag(name: &NodeName) -> u16 {
+    name.id().0 as u16
 }
 
 #[cfg(test)]

@@ -140,6 +140,7 @@ pub mod engine;
 mod formation;
 pub mod hazard;
 mod id_map;
+mod id_table;
 pub mod identity;
 mod lifecycle;
 #[cfg(feature = "sim")]

@@ -38,7 +38,7 @@ use std::time::Duration;
 use crate::codec::{HEADER_BYTES, IDENTITY_BYTES_MAX};
 use crate::context::{Context, Timer};
 use crate::members::distinct;
-use crate::message::Rumor;
+use crate::message::{IdPrefix, Rumor};
 use crate::name::NodeId;
 use crate::output::Class;
 use crate::time::Instant;
@@ -221,6 +221,11 @@ impl Dissemination {
         self.backlog.queue_mut().count_duplicate(rumor);
     }
 
+    /// Brings the queued rumors about these members into the processor's cache.
+    pub(crate) fn preload(&self, prefixes: &[IdPrefix]) {
+        self.backlog.queue().preload(prefixes);
+    }
+
     /// Records that the local fingerprint now reflects a queued rumor.
     pub(crate) fn mark_covered(&mut self, rumor: &Rumor) {
         self.backlog.queue_mut().cover(rumor);
@@ -342,7 +347,7 @@ impl Dissemination {
         let mut peers = self.bootstrap_peers(cx).unwrap_or_else(|| cx.neighbors());
         cx.rng.shuffle(&mut peers);
         // Rule: silent-predecessor-first
-        if self.backlog.queue().has_routine_due() {
+        if self.backlog.queue_mut().has_routine_due() {
             // Predecessors go first: a routine rumor is due only if an expected copy did not
             // arrive, so a predecessor may lack the rumor.
             let predecessors = cx.rings().predecessors();

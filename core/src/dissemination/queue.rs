@@ -3,17 +3,18 @@
 //! A storm queues thousands of rumors, so each operation on one rumor takes logarithmic time. A
 //! pass over all of them is needed only at the end of a gossip round, and when enough peers show
 //! the local fingerprint.
+//!
+//! Most rumors that arrive are duplicates. They are only counted, and change a rumor's priority when
+//! that is next needed. By then, many such rumors are finished.
 
 use std::collections::BTreeMap;
 
-use crate::id_map::IdMap;
-use crate::message::Rumor;
+use crate::id_table::IdTable;
+use crate::message::{IdPrefix, Rumor};
 use crate::name::NodeId;
 
 /// Maximum number of gossip rounds that a rumor stays, even if it was never retransmitted.
 pub(super) const TICKS_MAX: u8 = 15;
-/// Capacity that an empty queue keeps.
-const CAPACITY_IDLE: usize = 16;
 
 #[derive(Debug)]
 struct Queued {
@@ -33,15 +34,19 @@ struct Queued {
     routine: bool,
     /// Whether it replaced a queued rumor with a new profile, which peers may lack.
     replaces_new: bool,
-    /// Retransmissions plus duplicates received.
+    /// Retransmissions plus the duplicates that its rank reflects.
     sent: u8,
+    /// Duplicates that have yet to be added to `sent`.
+    duplicates: u8,
     ticks: u8,
 }
 
 #[derive(Debug)]
 pub(super) struct Queue {
-    rumors: IdMap<Queued>,
+    rumors: IdTable<Queued>,
     order: Order,
+    /// The members whose rumors may have `duplicates`. No longer than `rumors` has been.
+    duplicated: Vec<NodeId>,
     arrivals: u64,
     retransmits_max: u8,
 }
@@ -49,7 +54,8 @@ pub(super) struct Queue {
 impl Queue {
     pub(super) fn new(retransmits_max: u8) -> Self {
         Self {
-            rumors: IdMap::default(),
+            rumors: IdTable::default(),
+            duplicated: Vec::new(),
             order: Order::default(),
             arrivals: 0,
             retransmits_max,
@@ -60,6 +66,10 @@ impl Queue {
         self.rumors.len()
     }
 
+    pub(super) fn preload(&self, prefixes: &[IdPrefix]) {
+        self.rumors.preload(prefixes);
+    }
+
     pub(super) fn has_fresh(&self) -> bool {
         let first = self.order.ranks.first_key_value();
         first.is_some_and(|(rank, _)| *rank < Rank::FIRST_DUE)
@@ -68,7 +78,7 @@ impl Queue {
     /// The urgencies of the fresh rumors, most urgent first.
     pub(super) fn fresh_urgencies(&self) -> impl Iterator<Item = u8> {
         let fresh = self.order.ranks.range(..Rank::FIRST_DUE);
-        fresh.filter_map(|(_, id)| Some(self.rumors.get(id)?.urgency))
+        fresh.filter_map(|(_, id)| Some(self.rumors.get(*id)?.urgency))
     }
 
     /// Appends a rumor, replacing any older one about the same member.
@@ -86,18 +96,23 @@ impl Queue {
             routine: false,
             replaces_new: false,
             sent: 0,
+            duplicates: 0,
             ticks: 0,
         };
         self.order.enter(id, queued.position(self.retransmits_max));
-        if let (index, Some(older)) = self.rumors.insert_full(id, queued) {
+        if let Some(held) = self.rumors.get_mut(id) {
+            let older = std::mem::replace(held, queued);
             self.order.leave(older.position(self.retransmits_max));
-            self.rumors[index].replaces_new = older.replaces_new || older.has_new_profile();
+            held.replaces_new = older.replaces_new || older.has_new_profile();
+        } else {
+            self.rumors.push(id, queued);
         }
     }
 
     /// Drops a finished rumor if there is one. Otherwise drops the least urgent rumor, and among
     /// those the most sent and then the newest.
     pub(super) fn drop_least(&mut self) {
+        self.add_duplicates();
         let ranks = &self.order.ranks;
         let last = ranks.last_key_value();
         let sent = last.filter(|(rank, _)| **rank >= Rank::FIRST_DUE);
@@ -112,24 +127,37 @@ impl Queue {
     }
 
     pub(super) fn remove(&mut self, id: NodeId) {
-        if let Some(queued) = self.rumors.swap_remove(&id) {
+        if let Some((_, queued)) = self.rumors.swap_remove(id) {
             self.order.leave(queued.position(self.retransmits_max));
         }
     }
 
     /// Counts a duplicate in place of one retransmission.
     pub(super) fn count_duplicate(&mut self, rumor: &Rumor) {
-        self.change_fact(rumor, |queued| queued.sent = queued.sent.saturating_add(1));
+        let queued = self.rumors.get_mut(rumor.id());
+        let Some(queued) = queued.filter(|queued| queued.is(rumor)) else {
+            return;
+        };
+        if queued.duplicates == 0 {
+            self.duplicated.push(rumor.id());
+        }
+        queued.duplicates = queued.duplicates.saturating_add(1);
+        if self.duplicated.len() > self.rumors.len() {
+            self.add_duplicates();
+        }
     }
 
     /// Records that the local fingerprint now reflects this rumor.
     pub(super) fn cover(&mut self, rumor: &Rumor) {
-        self.change_fact(rumor, |queued| queued.covered = true);
+        let id = rumor.id();
+        if self.rumors.get(id).is_some_and(|queued| queued.is(rumor)) {
+            self.change(id, |queued| queued.covered = true);
+        }
     }
 
     /// Records that only the version in this rumor's profile is new.
     pub(super) fn restate(&mut self, rumor: &Rumor) {
-        let queued = self.rumors.get_mut(&rumor.id());
+        let queued = self.rumors.get_mut(rumor.id());
         if let Some(queued) = queued.filter(|queued| queued.is(rumor)) {
             queued.restated = true;
         }
@@ -137,25 +165,27 @@ impl Queue {
 
     /// Lets the rumor about this member go to fewer recipients.
     pub(super) fn mark_routine(&mut self, id: NodeId) {
-        if let Some(queued) = self.rumors.get_mut(&id) {
+        if let Some(queued) = self.rumors.get_mut(id) {
             queued.routine = true;
         }
     }
 
     pub(super) fn is_routine(&self, rumor: &Rumor) -> bool {
-        let queued = self.rumors.get(&rumor.id());
+        let queued = self.rumors.get(rumor.id());
         queued.is_some_and(|queued| queued.routine)
     }
 
     /// Whether the next rumor to retransmit is a routine one.
-    pub(super) fn has_routine_due(&self) -> bool {
+    pub(super) fn has_routine_due(&mut self) -> bool {
+        self.add_duplicates();
         let mut due = self.order.ranks.range(Rank::FIRST_DUE..Rank::FIRST_DONE);
-        due.next().is_some_and(|(_, id)| self.rumors[id].routine)
+        let next = due.next().and_then(|(_, &id)| self.rumors.get(id));
+        next.is_some_and(|queued| queued.routine)
     }
 
     /// Whether the rumor may be sent in compact form.
     pub(super) fn is_restated(&self, rumor: &Rumor) -> bool {
-        let queued = self.rumors.get(&rumor.id());
+        let queued = self.rumors.get(rumor.id());
         queued.is_some_and(|queued| queued.is(rumor) && queued.is_restated())
     }
 
@@ -174,6 +204,7 @@ impl Queue {
     /// false. The order is most urgent, then least sent, then oldest. If `uncovered` is true,
     /// rumors that the fingerprint reflects are skipped.
     pub(super) fn take_due(&mut self, uncovered: bool, mut take: impl FnMut(&Rumor, bool) -> bool) {
+        self.add_duplicates();
         let order = &self.order;
         let index = if uncovered {
             &order.uncovered
@@ -183,7 +214,7 @@ impl Queue {
         let due = index.range(Rank::FIRST_DUE..Rank::FIRST_DONE);
         let due = due.map(|(_, &id)| id);
         let taken = due.take_while(|id| {
-            let queued = &self.rumors[id];
+            let queued = self.rumors.get(*id).expect("a ranked rumor is queued");
             take(&queued.rumor, queued.is_restated())
         });
         for id in taken.collect::<Vec<_>>() {
@@ -196,7 +227,7 @@ impl Queue {
         let retransmits_max = self.retransmits_max;
         self.retain(|queued| {
             queued.ticks = queued.ticks.saturating_add(u8::from(!queued.fresh));
-            queued.fresh || (queued.sent < retransmits_max && queued.ticks < TICKS_MAX)
+            queued.fresh || (queued.copies() < retransmits_max && queued.ticks < TICKS_MAX)
         });
     }
 
@@ -206,19 +237,23 @@ impl Queue {
     }
 
     pub(super) fn clear(&mut self) {
-        self.rumors = IdMap::default();
+        self.rumors = IdTable::default();
+        self.duplicated = Vec::new();
         self.order = Order::default();
     }
 
-    fn change_fact(&mut self, rumor: &Rumor, change: impl FnOnce(&mut Queued)) {
-        let id = rumor.id();
-        if self.rumors.get(&id).is_some_and(|queued| queued.is(rumor)) {
-            self.change(id, change);
+    /// Brings the order of the sent rumors up to date.
+    fn add_duplicates(&mut self) {
+        for id in std::mem::take(&mut self.duplicated) {
+            self.change(id, |queued| {
+                queued.sent = queued.copies();
+                queued.duplicates = 0;
+            });
         }
     }
 
     fn change(&mut self, id: NodeId, change: impl FnOnce(&mut Queued)) -> Option<&Queued> {
-        let queued = self.rumors.get_mut(&id)?;
+        let queued = self.rumors.get_mut(id)?;
         let was = queued.position(self.retransmits_max);
         change(queued);
         self.order
@@ -228,15 +263,15 @@ impl Queue {
 
     fn retain(&mut self, mut keep: impl FnMut(&mut Queued) -> bool) {
         let (order, retransmits_max) = (&mut self.order, self.retransmits_max);
-        self.rumors.retain(|_, queued| {
+        self.rumors.retain(|queued| {
             let kept = keep(queued);
             if !kept {
                 order.leave(queued.position(retransmits_max));
             }
             kept
         });
-        if self.rumors.is_empty() {
-            self.rumors.shrink_to(CAPACITY_IDLE);
+        if self.rumors.entries().is_empty() {
+            self.duplicated = Vec::new();
         }
     }
 }
@@ -283,6 +318,11 @@ impl Queued {
     /// Whether the queued rumor reports the same state as `rumor`, which must be about the same member.
     fn is(&self, rumor: &Rumor) -> bool {
         self.rumor.standing() == rumor.standing()
+    }
+
+    /// Retransmissions plus all duplicates.
+    fn copies(&self) -> u8 {
+        self.sent.saturating_add(self.duplicates)
     }
 
     fn is_restated(&self) -> bool {

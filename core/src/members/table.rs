@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::id_map::IdMap;
+use crate::id_table::IdTable;
 use crate::member::{Fingerprint, Member, Profile, Standing, State};
+use crate::message::IdPrefix;
 use crate::name::NodeId;
 use crate::release::Announcement;
 use crate::time::Instant;
@@ -15,7 +16,7 @@ const GROWTH_MIN: usize = 4;
 /// Live, failed and left members by id.
 #[derive(Clone, Debug, Default)]
 pub(super) struct MemberTable {
-    members: IdMap<Member>,
+    members: IdTable<Member>,
     /// The parsed versions, in the order of `members`.
     announcements: Vec<Announcement>,
     present: usize,
@@ -27,28 +28,40 @@ pub(super) struct MemberTable {
 
 impl MemberTable {
     pub(super) fn get(&self, id: NodeId) -> Option<&Member> {
-        self.members.get(&id)
+        self.members.get(id)
     }
 
     pub(super) fn get_mut(&mut self, id: NodeId) -> Option<&mut Member> {
-        self.members.get_mut(&id)
+        self.members.get_mut(id)
+    }
+
+    /// The members whose ids start with `prefix`, in no particular order.
+    pub(super) fn with_prefix(&self, prefix: IdPrefix) -> impl Iterator<Item = (NodeId, &Member)> {
+        self.members.with_prefix(prefix)
+    }
+
+    pub(super) fn preload(&self, prefixes: &[IdPrefix]) {
+        self.members.preload(prefixes);
     }
 
     pub(super) fn contains(&self, id: NodeId) -> bool {
-        self.members.contains_key(&id)
+        self.members.position(id).is_some()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Member)> + Clone {
-        self.members.iter().map(|(&id, member)| (id, member))
+        self.members
+            .entries()
+            .iter()
+            .map(|(id, member)| (*id, member))
     }
 
     pub(super) fn announcement(&self, id: NodeId) -> Option<Announcement> {
-        Some(self.announcements[self.members.get_index_of(&id)?])
+        Some(self.announcements[self.members.position(id)?])
     }
 
     pub(super) fn announcements(&self) -> impl Iterator<Item = (&Member, Announcement)> {
-        self.members
-            .values()
+        self.iter()
+            .map(|(_, member)| member)
             .zip(self.announcements.iter().copied())
     }
 
@@ -78,15 +91,12 @@ impl MemberTable {
         rng: &mut fastrand::Rng,
         mut accept: impl FnMut(NodeId, &Member) -> bool,
     ) -> Option<NodeId> {
-        if self.members.is_empty() {
+        if self.members.entries().is_empty() {
             return None;
         }
         let mut fits = |index: usize| {
-            let (&id, member) = self
-                .members
-                .get_index(index)
-                .expect("index is below the length");
-            (member.is_present() && accept(id, member)).then_some(id)
+            let (id, member) = &self.members.entries()[index];
+            (member.is_present() && accept(*id, member)).then_some(*id)
         };
         for _ in 0..8 {
             if let Some(id) = fits(rng.usize(..self.members.len())) {
@@ -100,21 +110,20 @@ impl MemberTable {
     /// Adds a member that is not listed.
     pub(super) fn insert(&mut self, id: NodeId, member: Member) {
         let standing = member.standing;
-        if self.members.len() == self.members.capacity() {
+        if self.len() == self.announcements.capacity() {
             let growth = GROWTH_MIN.max(self.members.len() / GROWTH_DIVISOR);
-            self.members.reserve_exact(growth);
             self.announcements.reserve_exact(growth);
         }
         let announcement = member.profile.announcement();
         self.workers += counts_as_worker(&member, announcement);
         self.announcements.push(announcement);
-        self.members.insert(id, member);
+        self.members.push(id, member);
         self.count_in(id, standing);
     }
 
     /// Stores a profile if it supersedes the member's. Returns the member as it was before.
     pub(super) fn offer_profile(&mut self, id: NodeId, profile: &Arc<Profile>) -> Option<Member> {
-        let (index, _, member) = self.members.get_full_mut(&id)?;
+        let (index, member) = self.members.find_mut(id)?;
         let before = member.clone();
         if profile.supersedes(&member.profile) {
             let announcement = &mut self.announcements[index];
@@ -126,9 +135,9 @@ impl MemberTable {
     }
 
     pub(super) fn set_standing(&mut self, now: Instant, id: NodeId, standing: Standing) {
-        let (index, _, member) = self
+        let (index, member) = self
             .members
-            .get_full_mut(&id)
+            .find_mut(id)
             .expect("member is known: looked up by the caller");
         let (was, was_suspected) = (member.standing, member.suspected);
         if was.is_present() != standing.is_present() && self.announcements[index].words.is_worker {
@@ -147,7 +156,7 @@ impl MemberTable {
 
     /// Records that a new process took over a live member's name.
     pub(super) fn mark_restarted(&mut self, now: Instant, id: NodeId) {
-        if let Some(member) = self.members.get_mut(&id) {
+        if let Some(member) = self.members.get_mut(id) {
             member.since = now;
         }
     }
@@ -156,7 +165,7 @@ impl MemberTable {
     pub(super) fn set_suspected(&mut self, now: Instant, id: NodeId, suspected: bool) -> bool {
         let Some(member) = self
             .members
-            .get_mut(&id)
+            .get_mut(id)
             .filter(|m| m.is_present() && m.suspected != suspected)
         else {
             return false;
@@ -167,7 +176,7 @@ impl MemberTable {
     }
 
     pub(super) fn take(&mut self, id: NodeId) -> Option<Member> {
-        let (index, _, member) = self.members.swap_remove_full(&id)?;
+        let (index, member) = self.members.swap_remove(id)?;
         self.workers -= counts_as_worker(&member, self.announcements.swap_remove(index));
         self.count_out(id, member.standing);
         Some(member)

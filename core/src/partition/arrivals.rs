@@ -16,16 +16,20 @@ use crate::time::Instant;
 const ARRIVALS_MAX: usize = 1024;
 
 #[derive(Debug, Default)]
-pub(crate) struct Arrivals(BTreeMap<SocketAddr, (NodeId, Instant)>);
+pub(crate) struct Arrivals {
+    by_address: BTreeMap<SocketAddr, (NodeId, Instant)>,
+    /// No arrival is older, so most sweeps need no pass.
+    oldest: Instant,
+}
 
 impl Arrivals {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.by_address.is_empty()
     }
 
     pub(crate) fn insert(&mut self, now: Instant, id: NodeId, address: SocketAddr) {
-        if self.0.len() < ARRIVALS_MAX {
-            self.0.insert(address, (id, now));
+        if self.by_address.len() < ARRIVALS_MAX {
+            self.by_address.insert(address, (id, now));
         }
     }
 
@@ -35,7 +39,7 @@ impl Arrivals {
             return false;
         };
         let candidates = self
-            .0
+            .by_address
             .get(&address)
             .map(|&(id, _)| id)
             .into_iter()
@@ -46,6 +50,16 @@ impl Arrivals {
     }
 
     pub(crate) fn sweep(&mut self, now: Instant, age_max: Duration) {
-        self.0.retain(|_, (_, at)| now.since(*at) < age_max);
+        if now.since(self.oldest) < age_max {
+            return;
+        }
+        self.by_address
+            .retain(|_, (_, at)| now.since(*at) < age_max);
+        self.oldest = self
+            .by_address
+            .values()
+            .map(|&(_, at)| at)
+            .min()
+            .unwrap_or(now);
     }
 }

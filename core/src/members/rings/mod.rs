@@ -262,7 +262,11 @@ impl Nearest {
 }
 
 fn positions(id: NodeId) -> [u64; RINGS] {
-    std::array::from_fn(|ring| xxh3_64_with_seed(&id.0.to_le_bytes(), ring as u64 + 1))
+    std::array::from_fn(|ring| position(id, ring))
+}
+
+fn position(id: NodeId, ring: usize) -> u64 {
+    xxh3_64_with_seed(&id.0.to_le_bytes(), ring as u64 + 1)
 }
 
 /// Removes duplicates, keeping each id's first position.

@@ -1,6 +1,6 @@
 //! The members sorted by their position on each ring.
 
-use super::{REACH, RINGS, distinct, interleave, positions};
+use super::{REACH, RINGS, distinct, interleave, position};
 use crate::name::NodeId;
 
 /// Every node that has been a member since the order was built. Callers filter out absent members.
@@ -30,9 +30,11 @@ impl Order {
         for (ring, ids) in self.rings.iter_mut().enumerate() {
             let own = position(id, ring);
             let at = ids.partition_point(|&other| position(other, ring) < own);
-            if ids.get(at) != Some(&id) {
-                ids.insert(at, id);
+            if ids.get(at) == Some(&id) {
+                // A member is on all rings or on none.
+                return;
             }
+            ids.insert(at, id);
         }
     }
 
@@ -50,8 +52,4 @@ impl Order {
             interleave(ahead.take(REACH[ring]), behind.take(REACH[ring])).collect::<Vec<_>>()
         }))
     }
-}
-
-fn position(id: NodeId, ring: usize) -> u64 {
-    positions(id)[ring]
 }

@@ -70,18 +70,18 @@ impl Refutation {
         } = held.life;
         let ahead = self.incarnation.wrapping_sub(incarnation.0 as u16);
         let ahead = u64::try_from(ahead.cast_signed()).ok()?;
-        let said = match ahead {
+        if ahead == 0 {
             // The common case: a duplicate from another neighbor.
-            0 => held.clone(),
-            _ => Arc::new(Profile {
-                life: Life {
-                    admission,
-                    incarnation: Incarnation(incarnation.0.checked_add(ahead)?),
-                },
-                side,
-                ..(**held).clone()
-            }),
-        };
+            return (digest(held) == self.digest).then(|| held.clone());
+        }
+        let said = Arc::new(Profile {
+            life: Life {
+                admission,
+                incarnation: Incarnation(incarnation.0.checked_add(ahead)?),
+            },
+            side,
+            ..(**held).clone()
+        });
         let said = (digest(&said) == self.digest).then_some(said);
         #[cfg(feature = "sim")]
         let said = said.map(super::intern::share);

@@ -57,7 +57,12 @@ const CRATES: &[(&str, &[&[&str]])] = &[
             &["hazard", "id_map", "member", "overload", "uncertainty"],
             &["absentees", "identity"],
             &["case", "dial_budget", "message"],
-            &["marker", "membership", "anti_entropy::reconcile"],
+            &[
+                "id_table",
+                "marker",
+                "membership",
+                "anti_entropy::reconcile",
+            ],
             &["local", "members"],
             &["voting"],
             &["output"],
