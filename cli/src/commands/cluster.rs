@@ -54,8 +54,8 @@ pub(super) async fn run(
                 failures,
             } = force_leave::run(&client, targets, *without_quorum).await?;
             if let Some(done) = &done {
-                let line = format!("Removed {}.", listing::join(&removed));
-                report(&client, out, done, &line).await?;
+                let line = "Remove the node from cluster successfully.";
+                report(&client, out, done, line).await?;
             }
             if let Some(way_back) = force_leave::way_back(&removed, &before.running_nodes) {
                 writeln!(out, "{way_back}")?;

@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use convoke_tests::{Fleet, Node, Run, eventually, throughout};
 
+const REMOVED: &str = "Remove the node from cluster successfully.";
+
 #[track_caller]
 fn expect_lines(run: &Run, first: &str, running: &[&str], stopped: &[&str]) {
     expect_lines_and_notes(run, first, running, stopped, &[]);
@@ -276,8 +278,7 @@ fn a_running_node_that_is_removed_is_told_and_stays_out() {
         "{name} was still running. If the removal was a mistake, `convoke cluster status` on its host \
          shows the way back."
     );
-    let first = format!("Removed {name}.");
-    expect_lines_and_notes(&removed, &first, &rest, &[], &[&way_back]);
+    expect_lines_and_notes(&removed, REMOVED, &rest, &[], &[&way_back]);
     let others: Vec<&Node> = members[..3].iter().collect();
     wait_until_forgotten(&others, &members[3].name);
 
@@ -319,7 +320,7 @@ fn a_failed_node_that_is_removed_learns_it_when_it_comes_back() {
 
     let removed = members[1].convoke(&["cluster", "force-leave", &dead.name]);
     let rest: Vec<&str> = members.iter().map(|node| node.name.as_str()).collect();
-    expect_lines(&removed, &format!("Removed {}.", dead.name), &rest, &[]);
+    expect_lines(&removed, REMOVED, &rest, &[]);
     let others: Vec<&Node> = members.iter().collect();
     wait_until_forgotten(&others, &dead.name);
     let cluster = members[0].view().cluster.id;

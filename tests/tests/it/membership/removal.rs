@@ -206,7 +206,9 @@ fn a_removal_on_an_isolated_node_says_so_and_reaches_returning_peers() {
     let removed = members[0].convoke(&["cluster", "force-leave", "--without-quorum", &missing]);
     removed.expect_code(0);
     assert!(
-        removed.stdout.contains(&format!("Removed {missing}."))
+        removed
+            .stdout
+            .contains("Remove the node from cluster successfully.")
             && removed.stdout.contains("no other member is reachable"),
         "{removed:#?}"
     );
