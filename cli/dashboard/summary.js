@@ -28,7 +28,8 @@ export function renderIdentity({ cluster, local, lifecycle }, { version, discove
   render(
     "node",
     html("span", {}, `Convoke ${version}`),
-    lifecycle && html("span", {}, `Phase: ${lifecycle.phase}`),
+    // A node in the phase "ready" may still be unready, as its conditions say.
+    lifecycle && lifecycle.phase !== "ready" && html("span", {}, `Phase: ${lifecycle.phase}`),
     html("span", {}, `Cluster ID ${cluster.id}`),
     html("span", {}, `Identity ${cluster.identity ?? "none yet"}`),
     html("span", {}, `Discovery: ${discovery.strategy}`, disabled && " (disabled)"),

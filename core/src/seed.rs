@@ -6,6 +6,11 @@ use std::str::FromStr;
 
 use crate::name::{NAME_BYTES_MAX, NameError, NodeName};
 
+/// How many passes of discovery in a row must omit a seed to unlist it, if the source gives full answers.
+pub(crate) const OMISSIONS: u8 = 2;
+/// The same if it gives partial ones.
+pub(crate) const OMISSIONS_MAX: u8 = 12;
+
 /// A possible member of the cluster: a seed, or the target of a join or a diagnosis.
 ///
 /// Parses from a node name, such as `app2@10.0.0.7`, or from an IP address with a port, such as

@@ -3,6 +3,7 @@
 use super::Engine;
 use crate::config::QuorumRule;
 use crate::hazard::Hazard;
+use crate::name::NodeName;
 use crate::time::Instant;
 
 impl Engine {
@@ -24,8 +25,22 @@ impl Engine {
         }
     }
 
+    /// A voter that this node lacks for quorum since its start, and that has answered from another cluster.
+    /// That cluster has probably replaced this one, whether or not the voter is a seed.
+    fn replaced_voter(&self) -> Option<NodeName> {
+        if self.has_quorum() {
+            return None;
+        }
+        let mut missing = self.quorum_status().missing().into_iter();
+        missing.find(|name| self.shared.roster.is_only_seen_elsewhere(name.id()))
+    }
+
     fn find_hazards(&mut self, now: Instant) -> Vec<Hazard> {
         let mut hazards: Vec<_> = self.formation.hazards().collect();
+        if let Some(voter) = self.replaced_voter() {
+            hazards.retain(|it| !matches!(it, Hazard::ForeignSeed(_)));
+            hazards.insert(0, Hazard::ForeignSeed(voter));
+        }
         let (quorum, cx, evidence) = self.quorum_at(now);
         if let Some(voting) = quorum.voting() {
             hazards.extend(voting.hazards(evidence.fleet(&cx)));

@@ -64,7 +64,6 @@ use requests::Requests;
 pub use requests::SeedFault;
 pub(crate) use requests::{Cause, Proposal, is_joinable, is_member};
 use restarts::Restarts;
-pub(crate) use seeds::{OMISSIONS, OMISSIONS_MAX};
 
 /// How long a node waits for its first seeds if the driver reports no [`DiscoveryStep`].
 const SEEDS_WAIT: Duration = Duration::from_secs(1);

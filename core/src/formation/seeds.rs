@@ -37,14 +37,11 @@ use super::requests::{PROPOSALS_MAX, is_joinable};
 use crate::context::Context;
 use crate::message::{Contact, Refusal};
 use crate::output::Target;
+use crate::seed::{OMISSIONS, OMISSIONS_MAX};
 use crate::time::Instant;
 
 /// Maximum number of seeds that are tracked. Further ones are asked but not awaited.
 const SEEDS_MAX: usize = 4096;
-/// How many passes in a row must omit a seed, if the source gives full answers.
-pub(crate) const OMISSIONS: u8 = 2;
-/// The same if it gives partial ones.
-pub(crate) const OMISSIONS_MAX: u8 = 12;
 /// How long a call or a refusal counts, unless it is repeated.
 const REMEMBERED_FOR: Duration = Duration::from_secs(60);
 

@@ -28,8 +28,8 @@ impl Obstacle {
         let causes = [Kind::NoQuorum, Kind::NotReached, Kind::Downed];
         let condition = causes.into_iter().find_map(find)?.clone();
         let hazards = [Kind::Withdrawn, Kind::ForeignSeed];
-        let is_outside =
-            (hazards.into_iter().filter_map(find)).any(|it| it.remedy == condition.remedy);
+        let is_outside = (hazards.into_iter().filter_map(find))
+            .any(|it| condition.remedy.starts_with(&it.remedy));
         Some(Self {
             condition,
             is_outside,

@@ -11,7 +11,7 @@ use convoke::{Options, StartError, StoreError};
 const HOMES: [&str; 3] = ["/home", "/root", "/run/user"];
 
 /// The message for an error that the sandbox explains.
-pub(in crate::agent) fn blame(error: &StartError, options: &Options) -> Option<String> {
+pub(crate) fn blame(error: &StartError, options: &Options) -> Option<String> {
     let StartError::Store(StoreError::Io { cause, .. }) = error else {
         return None;
     };

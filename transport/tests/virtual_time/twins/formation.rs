@@ -174,7 +174,7 @@ async fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
         let (seeds, with_new) = (testbed.names([0, 2]), |hosts: &[usize]| {
             [hosts, &[4]].concat()
         });
-        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "from its seeds");
+        let warns = |_, view: &View| has_hazard(view, "foreign_seed", "from this node's seeds");
         testbed[4].configure(short_timers);
         testbed.start_seeded(4..5, &seeds, SHORT_INTERVAL).await;
         testbed.wait(secs(8), [4], warns).await;

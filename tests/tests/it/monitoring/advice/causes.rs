@@ -70,12 +70,25 @@ pub(super) fn lost_quorum() -> Incident {
 
 /// Hosts 1 and 2 have formed a new cluster on empty disks, and host 3 returns with its own. Returns the
 /// advice on host 3. There is no job, because the loss of the disks itself makes two clusters.
-fn old_host(has_keys_to_keep: bool) -> (Incident, String) {
+fn old_host(has_seeds: bool, has_keys_to_keep: bool) -> (Incident, String) {
     let launch = |launch: Launch| {
         with_seeds(launch, &[1, 2, 3]).env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "1s")
     };
+    let form = |incident: &mut Incident, hosts: &[u8]| {
+        if has_seeds {
+            return incident.form(hosts, launch);
+        }
+        let first = incident.start(1).name.clone();
+        for &n in &hosts[1..] {
+            incident.start(n).join(&first);
+        }
+        let voters = format!("{} (epoch", hosts.len());
+        for &n in hosts {
+            incident[n].wait_for_status_line(&["Voters:", &voters]);
+        }
+    };
     let mut incident = Incident::new(3, "majority");
-    incident.form(&[1, 2, 3], launch);
+    form(&mut incident, &[1, 2, 3]);
     let [on_old, on_rebuilt] = if has_keys_to_keep {
         ["new", "foreign"]
     } else {
@@ -86,7 +99,7 @@ fn old_host(has_keys_to_keep: bool) -> (Incident, String) {
     for n in [1, 2] {
         move_aside(&incident[n].data_dir());
     }
-    incident.form(&[1, 2], launch);
+    form(&mut incident, &[1, 2]);
     output(&incident[1], &["kv", "put", "db", on_rebuilt]);
     wait_for_output(&incident[2], &["kv", "get", "db"], on_rebuilt);
     incident[3].restart();
@@ -114,14 +127,14 @@ fn old_host(has_keys_to_keep: bool) -> (Incident, String) {
     (incident, advice)
 }
 
-pub(super) fn old_host_beside_the_cluster_to_keep() -> Incident {
-    let (mut incident, advice) = old_host(false);
+pub(super) fn old_host_beside_the_cluster_to_keep(has_seeds: bool) -> Incident {
+    let (mut incident, advice) = old_host(has_seeds, false);
     incident.follow(3, &advice, &[&kept(3)]);
     incident
 }
 
 pub(super) fn old_host_with_the_only_keys() -> Incident {
-    let (mut incident, advice) = old_host(true);
+    let (mut incident, advice) = old_host(true, true);
     incident.follow(3, &advice, &[&kept(1)]);
     // The advice is to repeat the join on every other node of that cluster.
     incident[2].join(&incident[3].name);

@@ -102,7 +102,8 @@ fn resolve(situations: &[fn() -> Incident]) {
 fn each_incident_has_one_cause_and_its_first_remedy_works() {
     resolve(&[
         causes::lost_quorum,
-        causes::old_host_beside_the_cluster_to_keep,
+        || causes::old_host_beside_the_cluster_to_keep(true),
+        || causes::old_host_beside_the_cluster_to_keep(false),
         causes::old_host_with_the_only_keys,
         || causes::removed_host("majority"),
         || causes::removed_host("static:2"),

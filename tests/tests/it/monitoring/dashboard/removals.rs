@@ -59,6 +59,9 @@ fn lose_both_peers(page: &mut Browser, nodes: &mut [Node]) {
         found.then_some(()).ok_or(format!("{events:?}"))
     });
     assert!(nodes[0].view().cluster.partition.is_none());
+    let status = nodes[0].api().get("/v1/status").unwrap();
+    assert!(status.contains("their agents have crashed"), "{status}");
+    assert!(!status.contains("may be running"), "{status}");
     page.reload();
     page.sees(&format!("{BANNERS}[data-condition~=no_quorum]"), "");
     page.lacks("#alerts [data-condition~=partition]");
