@@ -53,7 +53,7 @@ fn the_assignment_never_changes_between_releases() {
 fn few_candidates_are_examined_and_refusing_one_equals_leaving_it_out() {
     for (zones, count) in [(1, 1), (1, 3), (2, 3), (3, 3), (3, 7)] {
         let all = || (0..10_000).map(|id| (NodeId(id), Some(id % zones), id));
-        let is_eligible = |id: &u64| id % 5 != 0;
+        let is_eligible = |id: &u64| !id.is_multiple_of(5);
         let mut examined = 0;
         let chosen = owners(b"key", count, all(), |id| {
             examined += 1;

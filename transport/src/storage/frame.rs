@@ -2,6 +2,7 @@
 //!
 //! The checksum covers the raw text of `state`.
 
+use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
@@ -39,7 +40,7 @@ pub(super) enum Unreadable {
     Newer(u32),
 }
 
-pub(super) fn damaged(cause: impl ToString) -> Unreadable {
+pub(super) fn damaged(cause: impl Display) -> Unreadable {
     Unreadable::Damaged(cause.to_string())
 }
 
