@@ -16,7 +16,8 @@ const FILES: [&str; 4] = [
 ];
 
 /// The modules of other packages whose tests a filter names.
-const OTHER_MODULES: [(&str, &str); 10] = [
+const OTHER_MODULES: [(&str, &str); 11] = [
+    ("benches/tests/it", "capacity"),
     ("benches/tests/it", "convergence"),
     ("benches/tests/it", "costs"),
     ("benches/tests/it", "fleet"),

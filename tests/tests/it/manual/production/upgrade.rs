@@ -164,8 +164,9 @@ fn an_upgrade_stops_no_agent_whose_environment_is_refused() {
     for section in ["Install", "Secret", "Seeds"] {
         site.follow(section);
     }
-    let (page, section) = (Page::open("upgrades.md"), "Rolling upgrade");
-    let (service, manual) = (site.host(1), site.host(3));
+    let page = Page::open("upgrades.md");
+    let section = "Rolling upgrade";
+    let [service, manual] = [1, 3].map(|n| site.host(n));
     for n in [1, 2] {
         site.host(n).expect("systemctl start convoke");
     }
