@@ -93,7 +93,8 @@ pub(super) fn run(launcher: &Launcher, members: u32, duration: Duration) -> anyh
         Ok(())
     })?;
     report("Saving the state and exiting: CPU", "ms", stop.cpu * 1e3);
-    let stored = fs::metadata(agent.home.join("state.json"))?.len();
+    let size = |name| fs::metadata(agent.home.join(name)).map(|it| it.len());
+    let stored = size("state.json")? + size("state.json.members").unwrap_or(0);
     report("State file", "MB", stored as f64 / 1e6);
     endpoint.close(0_u8.into(), b"");
     let meter = Meter::start(Scope::Others)?;
