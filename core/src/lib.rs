@@ -122,83 +122,54 @@
 //! | *Nonvoter*, in the wire format | Worker: a member with `cluster.voter = false` |
 //! | *Verdict*, as in [`Config::verdict_quorum`] | Failure declaration. That quorum is unrelated to the cluster's |
 
-#[doc(hidden)]
-pub mod absentees;
-mod anti_entropy;
-pub mod case;
-pub mod codec;
-#[cfg(test)]
-mod compatibility;
-pub mod config;
 mod context;
 mod detector;
-mod dial_budget;
-#[doc(hidden)]
-pub mod dial_policy;
-mod dissemination;
 pub mod engine;
-mod formation;
-pub mod hazard;
-mod id_map;
-mod id_table;
-pub mod identity;
-mod lifecycle;
-#[cfg(feature = "sim")]
-mod limit;
-mod local;
-#[doc(hidden)]
-pub mod marker;
-mod meeting;
-pub mod member;
+mod gossip;
+mod joining;
 mod members;
-mod membership;
-#[doc(hidden)]
-pub mod message;
-pub mod name;
-pub mod output;
-mod overload;
+mod model;
 mod partition;
 mod quorum;
-mod reconnect;
-#[doc(hidden)]
-pub mod release;
-#[doc(hidden)]
-pub mod remedy;
-mod retraction;
-mod roll_call;
-mod seed;
 #[doc(hidden)]
 pub mod services;
-#[doc(hidden)]
-pub mod setting_names;
 #[cfg(feature = "sim")]
 pub mod sim;
-mod sizes;
-pub mod stats;
-pub mod time;
-mod uncertainty;
 pub mod voting;
+mod wire;
 
-#[doc(hidden)]
-pub use anti_entropy::reconcile;
-pub use config::Config;
+/// Encodes and decodes the packets of gossip, voting and measurements.
+///
+/// A decoder rejects the whole packet if it exceeds a limit. An encoder checks none.
+pub mod codec {
+    pub use crate::voting::codec::{decode_vote, encode_vote};
+    pub use crate::wire::codec::*;
+}
+
+pub use context::output::{Class, Event, Membership, Output, Signal, Target, Transmit};
+pub use context::stats::Stats;
+pub use context::{case, output, stats};
 pub use engine::{Acquaintance, Departure, DiscoveryStep, Engine, SeedFault, Start};
-pub use hazard::Hazard;
+pub use members::membership::Withdrawal;
 #[doc(hidden)]
-pub use id_map::IdHasher;
-pub use identity::Identity;
-pub use member::{Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State};
+pub use members::{absentees, observers, reconcile};
+pub use model::config::Config;
+pub use model::hazard::Hazard;
+pub use model::identity::Identity;
+pub use model::member::{
+    Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State,
+};
+pub use model::name::{Host, NodeId, NodeName};
+pub use model::seed::{Seed, SeedError};
+pub use model::time::Instant;
+pub use model::uncertainty::Uncertainty;
+pub use model::{config, hazard, identity, member, name, time};
 #[doc(hidden)]
-pub use members::observers;
+pub use model::{dial_policy, id_map::IdHasher, release, setting_names, sizes::ALL_TO_ALL_MAX};
+pub use partition::reconnect::Redial;
+#[doc(hidden)]
+pub use quorum::remedy;
 #[doc(inline)]
-pub use membership::Withdrawal;
-pub use message::{ClusterId, Contact, Packet};
-pub use name::{Host, NodeId, NodeName};
-pub use output::{Class, Event, Membership, Output, Signal, Target, Transmit};
-pub use reconnect::Redial;
-pub use seed::{Seed, SeedError};
+pub use wire::message::{ClusterId, Contact, Packet};
 #[doc(hidden)]
-pub use sizes::ALL_TO_ALL_MAX;
-pub use stats::Stats;
-pub use time::Instant;
-pub use uncertainty::Uncertainty;
+pub use wire::{marker, message};

@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Context, Shared, Timer};
-use crate::config::Config;
-use crate::local::LocalNode;
-use crate::member::{Incarnation, Life, Profile};
+use crate::context::output::{Event, Membership, Output, Signal, Target};
 use crate::members::fixtures;
-use crate::message::{ClusterId, Contact, Failed, Message, Rumor};
-use crate::name::NodeId;
-use crate::output::{Event, Membership, Output, Signal, Target};
-use crate::time::Instant;
+use crate::members::local::LocalNode;
+use crate::model::config::Config;
+use crate::model::member::{Incarnation, Life, Profile};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::{Fleet, Founding};
+use crate::wire::message::{ClusterId, Contact, Failed, Message, Rumor};
 
 pub(crate) const CLUSTER: ClusterId = ClusterId(7);
 

@@ -7,24 +7,29 @@
 //! 2. There is one random generator and one sequence counter, so a seed determines a whole run.
 //! 3. A packet carries the fingerprint that the roster has when the packet is queued.
 
+pub mod case;
+pub(crate) mod dial_budget;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod outbox;
+pub mod output;
+pub(crate) mod overload;
 mod requests;
 pub(crate) mod side;
+pub mod stats;
 mod timers;
 
-use crate::case::{DecisionLog, Finding, What};
-use crate::config::Config;
-use crate::local::LocalNode;
-use crate::member::{Life, Member};
+use crate::context::case::{DecisionLog, Finding, What};
+use crate::context::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
+use crate::context::overload::Overload;
+use crate::context::stats::Stats;
+use crate::members::local::LocalNode;
 use crate::members::{Rings, Roster, distinct};
-use crate::message::{Claim, Contact, Intent, JoinRequest, Message, Messages, Ping, SeqNo};
-use crate::name::{NodeId, NodeName};
-use crate::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
-use crate::overload::Overload;
-use crate::stats::Stats;
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::member::{Life, Member};
+use crate::model::name::{NodeId, NodeName};
+use crate::model::time::Instant;
+use crate::wire::message::{Claim, Contact, Intent, JoinRequest, Message, Messages, Ping, SeqNo};
 use outbox::Outbox;
 use requests::Requests;
 pub(crate) use requests::{Purpose, REQUEST_AGE_MAX, Request};

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::message::Contact;
-use crate::name::NodeId;
-use crate::output::Output;
-use crate::time::Instant;
+use crate::context::output::Output;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 /// Minimum time between two corrections to one peer.
 const NOTICE_INTERVAL: Duration = Duration::from_secs(1);
@@ -79,7 +79,7 @@ impl Outbox {
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn limit(&self) -> crate::limit::Limit {
+    pub(crate) fn limit(&self) -> crate::model::limit::Limit {
         ("rate-limited peers", self.notices.len(), NOTICES_MAX)
     }
 }

@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::message::SeqNo;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::SeqNo;
 
 /// Number of consecutive unanswered pings that points to a local fault.
 const STREAK_MIN: u32 = 6;
@@ -177,7 +177,7 @@ impl Requests {
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn limit(&self) -> crate::limit::Limit {
+    pub(crate) fn limit(&self) -> crate::model::limit::Limit {
         ("pending requests", self.pending.len(), REQUESTS_MAX)
     }
 }

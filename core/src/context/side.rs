@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use crate::config::QuorumRule;
 use crate::context::Context;
-use crate::identity::{Identity, Rank, Side};
-use crate::local::Footing;
-use crate::message::{Claim, ClusterId};
-use crate::name::NodeId;
+use crate::members::local::Footing;
+use crate::model::config::QuorumRule;
+use crate::model::identity::{Identity, Rank, Side};
+use crate::model::name::NodeId;
+use crate::wire::message::{Claim, ClusterId};
 
 /// What the node says about its side.
 pub(crate) fn own(cx: &Context<'_>) -> Side {

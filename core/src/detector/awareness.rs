@@ -19,9 +19,9 @@
 
 use std::time::Duration;
 
-use crate::config::{Config, SplitBrain};
-use crate::sizes::GATE_PRESENT_MIN;
-use crate::time::Instant;
+use crate::model::config::{Config, SplitBrain};
+use crate::model::sizes::GATE_PRESENT_MIN;
+use crate::model::time::Instant;
 
 /// Age, in multiples of `silence_min`, at which a reply no longer proves connectivity.
 const REPLY_AGE_SILENCES: u32 = 3;

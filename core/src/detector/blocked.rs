@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::config::Config;
 use crate::context::Context;
-use crate::member::{Instance, Life};
-use crate::name::NodeId;
-use crate::sizes::OBSERVERS_MAX;
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::member::{Instance, Life};
+use crate::model::name::NodeId;
+use crate::model::sizes::OBSERVERS_MAX;
+use crate::model::time::Instant;
 
 /// Maximum number of members with a count. Further ones are not counted.
 const PEERS_MAX: usize = 1024;
@@ -101,7 +101,7 @@ impl BlockedLinks {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limit(&self) -> crate::limit::Limit {
+    pub(super) fn limit(&self) -> crate::model::limit::Limit {
         ("silent links", self.0.len(), PEERS_MAX)
     }
 }

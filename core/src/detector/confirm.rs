@@ -9,13 +9,13 @@ use super::merging::MergePace;
 use super::observations::Observations;
 use super::peers;
 use super::suspects::Suspects;
-use crate::case::What;
+use crate::context::case::What;
+use crate::context::output::Class;
 use crate::context::{Context, Purpose, Timer};
-use crate::member::Life;
-use crate::message::{Message, Ping, SeqNo};
-use crate::name::NodeId;
-use crate::output::Class;
-use crate::time::Instant;
+use crate::model::member::Life;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::{Message, Ping, SeqNo};
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
@@ -217,7 +217,7 @@ impl Confirmations {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limits(&self, members_max: usize) -> [crate::limit::Limit; 2] {
+    pub(super) fn limits(&self, members_max: usize) -> [crate::model::limit::Limit; 2] {
         [
             ("confirmation probes", self.running.len(), members_max),
             ("queued confirmation probes", self.queued.len(), members_max),

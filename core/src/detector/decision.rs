@@ -1,8 +1,8 @@
 //! What the detector asks the engine to do.
 
 use super::report::Report;
-use crate::message::Failed;
-use crate::name::NodeId;
+use crate::model::name::NodeId;
+use crate::wire::message::Failed;
 
 #[derive(Debug)]
 #[must_use]

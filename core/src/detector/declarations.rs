@@ -27,12 +27,12 @@ use super::decision::Decision;
 use super::observations::Observations;
 use super::peers::{failure_quorum, is_distrusted};
 use super::suspects::Suspects;
-use crate::case::What;
+use crate::context::case::What;
 use crate::context::{Context, Timer};
-use crate::member::Life;
-use crate::message::{Contact, Failed, Rumor, Suspect};
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::member::Life;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::{Contact, Failed, Rumor, Suspect};
 
 /// The grace period is the gossip interval divided by this: 0.1 s on a LAN, twice the time that a
 /// declaration and its refutation take.
@@ -314,7 +314,7 @@ impl Declarations {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limits(&self, members_max: usize) -> [crate::limit::Limit; 2] {
+    pub(super) fn limits(&self, members_max: usize) -> [crate::model::limit::Limit; 2] {
         [
             ("pending declarations", self.pending.len(), members_max),
             ("returned members", self.returned.len(), RETURNED_MAX),

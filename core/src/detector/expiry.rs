@@ -22,8 +22,8 @@
 use std::time::Duration;
 
 use super::observations::unconfirmed_wait;
-use crate::config::Config;
-use crate::sizes::{ALL_TO_ALL_MAX, FEW_REPORTERS_MAX};
+use crate::model::config::Config;
+use crate::model::sizes::{ALL_TO_ALL_MAX, FEW_REPORTERS_MAX};
 
 /// Maximum age of the failed probe behind a well-confirmed declaration, in multiples of
 /// `suspicion_min`. A poorly confirmed declaration needs a failed probe within one `suspicion_min`.

@@ -10,9 +10,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 #[cfg(feature = "sim")]
-use crate::limit::Limit;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::limit::Limit;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// Maximum number of members tracked. Further ones are not damped.
 const FLAPS_MEMBERS_MAX: usize = 4096;

@@ -16,13 +16,13 @@ use std::time::Duration;
 use super::observations::Observations;
 use super::peers;
 use super::report::{Report, Source};
-use crate::case::What;
+use crate::context::case::What;
+use crate::context::output::Class;
 use crate::context::{Context, Purpose, Request, Timer};
-use crate::member::Life;
-use crate::message::{Message, Ping};
-use crate::name::NodeId;
-use crate::output::Class;
-use crate::time::Instant;
+use crate::model::member::Life;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::{Message, Ping};
 
 /// With a refused port check, the member has this long plus two round trips to ack.
 pub(super) const REFUSED_WAIT: Duration = Duration::from_millis(2);
@@ -127,7 +127,7 @@ impl Hints {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limit(&self, members_max: usize) -> crate::limit::Limit {
+    pub(super) fn limit(&self, members_max: usize) -> crate::model::limit::Limit {
         ("crash hints", self.open.len(), members_max)
     }
 }

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// Number of members whose last probe outcome is kept.
 const OUTCOMES_MAX: usize = 32;
@@ -110,7 +110,7 @@ impl History {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limits(&self, members_max: usize) -> [crate::limit::Limit; 3] {
+    pub(super) fn limits(&self, members_max: usize) -> [crate::model::limit::Limit; 3] {
         [
             ("recent reports", self.reported.len(), members_max),
             ("refuted reports", self.refuted.len(), REFUTED_MAX),

@@ -11,12 +11,12 @@ use super::observations::Observations;
 use super::report::{Report, Source};
 use super::suspects::{Expiry, Suspects};
 use super::{escalation, peers};
-use crate::case::{Way, What};
 use crate::context::Context;
-use crate::member::Life;
-use crate::message::{Failed, SeqNo, Suspect};
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::context::case::{Way, What};
+use crate::model::member::Life;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::{Failed, SeqNo, Suspect};
 
 #[derive(Debug, Default)]
 pub(super) struct Investigations {
@@ -326,7 +326,10 @@ impl Investigations {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limits(&self, members_max: usize) -> impl Iterator<Item = crate::limit::Limit> {
+    pub(super) fn limits(
+        &self,
+        members_max: usize,
+    ) -> impl Iterator<Item = crate::model::limit::Limit> {
         let suspects = self.suspects.limits(members_max);
         suspects.chain(self.confirmations.limits(members_max))
     }

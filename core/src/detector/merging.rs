@@ -8,8 +8,8 @@
 //! starts at eight, and each true declaration in a row adds seven.
 
 use crate::context::Context;
-use crate::sizes::ALL_TO_ALL_MAX;
-use crate::time::Instant;
+use crate::model::sizes::ALL_TO_ALL_MAX;
+use crate::model::time::Instant;
 
 const AT_ONCE_MIN: usize = 8;
 /// Each true declaration makes room for this many more verifications, so that a mass failure needs few rounds.

@@ -58,15 +58,15 @@ mod tests;
 
 use std::time::Duration;
 
-use crate::case::{Way, What};
-use crate::config::Config;
+use crate::context::case::{Way, What};
+use crate::context::output::Class;
+use crate::context::overload::Overload;
 use crate::context::{Context, Purpose, Request, Timer};
-use crate::member::{Life, Member};
-use crate::message::{Ack, Contact, Failed, Ping, PingRequest, Rumor, SeqNo, Suspect};
-use crate::name::NodeId;
-use crate::output::Class;
-use crate::overload::Overload;
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::member::{Life, Member};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::{Ack, Contact, Failed, Ping, PingRequest, Rumor, SeqNo, Suspect};
 pub(crate) use decision::Decision;
 use declarations::{Declarations, Received, Released};
 use hints::Hints;
@@ -663,7 +663,10 @@ impl Detector {
     }
 
     #[cfg(feature = "sim")]
-    pub(crate) fn limits(&self, members_max: usize) -> impl Iterator<Item = crate::limit::Limit> {
+    pub(crate) fn limits(
+        &self,
+        members_max: usize,
+    ) -> impl Iterator<Item = crate::model::limit::Limit> {
         self.investigations
             .limits(members_max)
             .chain(self.prober.limits(members_max))

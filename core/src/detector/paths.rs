@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::config::Config;
-use crate::name::NodeId;
+use crate::model::config::Config;
+use crate::model::name::NodeId;
 
 /// Maximum number of peers in each table.
 const PEERS_MAX: usize = 1024;
@@ -118,7 +118,7 @@ impl Paths {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limits(&self) -> [crate::limit::Limit; 2] {
+    pub(super) fn limits(&self) -> [crate::model::limit::Limit; 2] {
         [
             ("round-trip estimates", self.round_trips.len(), PEERS_MAX),
             ("known relays", self.relays.len(), PEERS_MAX),

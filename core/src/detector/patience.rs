@@ -28,7 +28,7 @@ use std::time::Duration;
 use super::observations::Observations;
 use super::suspects::Suspects;
 use crate::context::Context;
-use crate::sizes::FIRST_HAND_MAX;
+use crate::model::sizes::FIRST_HAND_MAX;
 
 /// Number of long-silent suspects that suggests a partition.
 const SEVERAL: usize = 3;

@@ -3,9 +3,9 @@
 
 use super::observations::Observations;
 use crate::context::{Context, Purpose};
-use crate::member::Member;
 use crate::members::PRIMARY_OBSERVERS;
-use crate::name::NodeId;
+use crate::model::member::Member;
+use crate::model::name::NodeId;
 
 /// Number of a suspect's primary observers to contact when the local node is not one of them.
 const CONTACTED_FROM_OUTSIDE: usize = 2;

@@ -15,9 +15,9 @@ use std::time::Duration;
 
 use crate::context::Context;
 #[cfg(feature = "sim")]
-use crate::limit::Limit;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::limit::Limit;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// The rate limit. It allows a scan of 50 members per second and as many confirmation probes.
 /// Further members are judged by timeout.

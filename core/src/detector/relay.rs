@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use super::port_check::PortChecks;
+use crate::context::output::Class;
 use crate::context::{Context, Purpose, Timer};
-use crate::message::{Ack, Message, Nack, PingRequest, SeqNo};
-use crate::name::NodeId;
-use crate::output::Class;
+use crate::model::name::NodeId;
+use crate::wire::message::{Ack, Message, Nack, PingRequest, SeqNo};
 
 pub(super) fn on_ping_request(
     cx: &mut Context<'_>,

@@ -1,8 +1,8 @@
 //! A report that a member is unresponsive.
 
-use crate::case::Way;
-use crate::member::Life;
-use crate::name::NodeId;
+use crate::context::case::Way;
+use crate::model::member::Life;
+use crate::model::name::NodeId;
 
 #[derive(Debug)]
 pub(crate) struct Report {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::history::History;
 use crate::context::{Context, Timer};
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 
 /// Members probed per [`STEP_INTERVAL`]: 50 per second.
 const STEP_SIZE: usize = 5;

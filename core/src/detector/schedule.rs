@@ -14,9 +14,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::name::NodeId;
-use crate::sizes::OBSERVERS_MAX;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::sizes::OBSERVERS_MAX;
+use crate::model::time::Instant;
 
 /// The unit of [`Ack::turn`](crate::message::Ack::turn).
 pub(super) const DELAY_UNIT: Duration = Duration::from_millis(10);

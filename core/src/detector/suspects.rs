@@ -14,12 +14,12 @@ use super::patience;
 use super::peers::{failure_quorum, send_control_ping};
 use super::report::{Report, Source};
 use super::suspicion::Suspicion;
-use crate::case::What;
+use crate::context::case::What;
 use crate::context::{Context, Timer};
-use crate::member::{Life, Member};
-use crate::message::Failed;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::member::{Life, Member};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::Failed;
 
 /// Interval at which a postponed declaration is reconsidered.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -253,7 +253,10 @@ impl Suspects {
     }
 
     #[cfg(feature = "sim")]
-    pub(super) fn limits(&self, members_max: usize) -> impl Iterator<Item = crate::limit::Limit> {
+    pub(super) fn limits(
+        &self,
+        members_max: usize,
+    ) -> impl Iterator<Item = crate::model::limit::Limit> {
         let each = self.suspicions.values().flat_map(Suspicion::limits);
         each.chain([("suspicions", self.len(), members_max), self.flaps.limit()])
     }

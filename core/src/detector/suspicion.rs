@@ -7,14 +7,14 @@
 
 use std::time::Duration;
 
-use crate::config::Config;
+use crate::model::config::Config;
 #[cfg(feature = "sim")]
-use crate::limit::Limit;
-use crate::member::Life;
-use crate::name::NodeId;
+use crate::model::limit::Limit;
+use crate::model::member::Life;
+use crate::model::name::NodeId;
 #[cfg(feature = "sim")]
-use crate::sizes::OBSERVERS_MAX;
-use crate::time::Instant;
+use crate::model::sizes::OBSERVERS_MAX;
+use crate::model::time::Instant;
 
 /// Maximum number of reporters recorded. More would change nothing.
 pub(super) const REPORTERS_MAX: usize = 16;

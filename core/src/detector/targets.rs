@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use super::schedule::{Schedule, SlotMask};
-use crate::config::ProbeTargets;
 use crate::context::{Context, Timer};
-use crate::name::NodeId;
-use crate::sizes::OBSERVERS_MAX;
-use crate::time::Instant;
+use crate::model::config::ProbeTargets;
+use crate::model::name::NodeId;
+use crate::model::sizes::OBSERVERS_MAX;
+use crate::model::time::Instant;
 
 /// The silence after which a node pings random members, in multiples of the longer of `silence_min`
 /// and `probe_interval`. At three multiples, the node considers itself isolated.

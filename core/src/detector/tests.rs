@@ -1,6 +1,6 @@
 use super::*;
 use crate::context::fixture::{Fixture, contact, failed, id, life};
-use crate::message::Message;
+use crate::wire::message::Message;
 
 fn detector(size: u8) -> (Fixture, Detector) {
     let mut node = Fixture::new(size);

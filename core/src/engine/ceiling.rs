@@ -8,9 +8,9 @@
 use std::time::Duration;
 
 use super::Start;
-use crate::member::{Admission, Incarnation, Life, Standing, State};
-use crate::message::{Message, Packet, Refusal, Rumor};
-use crate::time::Instant;
+use crate::model::member::{Admission, Incarnation, Life, Standing, State};
+use crate::model::time::Instant;
+use crate::wire::message::{Message, Packet, Refusal, Rumor};
 
 /// The initial ceiling. It allows a million joins of one name, and a start time 140,000 years from now.
 const INITIAL: Life = life(1 << 20, 1 << 52);
@@ -140,11 +140,11 @@ const fn life(admission: u32, incarnation: u64) -> Life {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::context::output::Membership;
     use crate::engine::Acquaintance;
-    use crate::member::Instance;
-    use crate::message::ClusterId;
-    use crate::name::NodeId;
-    use crate::output::Membership;
+    use crate::model::member::Instance;
+    use crate::model::name::NodeId;
+    use crate::wire::message::ClusterId;
 
     #[test]
     fn implausible_stored_state_is_discarded_and_the_rest_is_kept() {

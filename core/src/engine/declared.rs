@@ -6,9 +6,9 @@
 
 use std::collections::VecDeque;
 
-use crate::member::Life;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::member::Life;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// Older declarations are dropped. This limits the messages of a node when many members return.
 const DECLARED_MAX: usize = 8;

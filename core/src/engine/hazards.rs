@@ -1,10 +1,10 @@
 //! Collects the conditions that need an operator.
 
 use super::Engine;
-use crate::config::QuorumRule;
-use crate::hazard::Hazard;
-use crate::name::NodeName;
-use crate::time::Instant;
+use crate::model::config::QuorumRule;
+use crate::model::hazard::Hazard;
+use crate::model::name::NodeName;
+use crate::model::time::Instant;
 
 impl Engine {
     /// The conditions that need an operator. They are updated every one to three seconds, and a change

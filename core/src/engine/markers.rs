@@ -2,9 +2,9 @@
 
 use super::Engine;
 use crate::context::side;
-use crate::marker::{Marker, MarkerPacket};
-use crate::message::Contact;
-use crate::time::Instant;
+use crate::model::time::Instant;
+use crate::wire::marker::{Marker, MarkerPacket};
+use crate::wire::message::Contact;
 
 impl Engine {
     /// Starts to gossip a marker, by [`Output::Marker`](crate::Output::Marker).

@@ -34,35 +34,35 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::anti_entropy::AntiEntropy;
-use crate::case::Finding;
-use crate::config::Config;
 use crate::context::Shared;
+use crate::context::case::Finding;
+use crate::context::dial_budget::DialBudget;
+use crate::context::output::{Downed, Membership, Output, Partition, Signal, TagsError};
+use crate::context::stats::Stats;
 use crate::detector::Detector;
-use crate::dial_budget::DialBudget;
-use crate::dissemination::Dissemination;
-use crate::formation::Formation;
-pub use crate::formation::{DiscoveryStep, SeedFault};
-use crate::hazard::Hazard;
-pub use crate::lifecycle::Departure;
-use crate::lifecycle::Lifecycle;
-use crate::local::LocalNode;
-use crate::meeting::Meetings;
-use crate::member::{
+use crate::gossip::anti_entropy::AntiEntropy;
+use crate::gossip::dissemination::Dissemination;
+use crate::joining::formation::Formation;
+pub use crate::joining::formation::{DiscoveryStep, SeedFault};
+pub use crate::joining::lifecycle::Departure;
+use crate::joining::lifecycle::Lifecycle;
+use crate::joining::meeting::Meetings;
+pub use crate::members::Acquaintance;
+use crate::members::local::LocalNode;
+use crate::model::config::Config;
+use crate::model::hazard::Hazard;
+use crate::model::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State, tags_fit,
 };
-pub use crate::members::Acquaintance;
-use crate::message::Rumor;
-use crate::name::{NodeId, NodeName};
-use crate::output::{Downed, Membership, Output, Partition, Signal, TagsError};
-use crate::partition::Partitions;
+use crate::model::name::{NodeId, NodeName};
+use crate::model::time::Instant;
+use crate::partition::diagnosis::Partitions;
+use crate::partition::reconnect::Reconnect;
+use crate::partition::retraction::Retraction;
+use crate::partition::roll_call::RollCall;
 use crate::quorum::Quorum;
-use crate::reconnect::Reconnect;
-use crate::retraction::Retraction;
-use crate::roll_call::RollCall;
-use crate::stats::Stats;
-use crate::time::Instant;
 use crate::voting::QuorumStatus;
+use crate::wire::message::Rumor;
 
 /// A node's identity and stored state at startup.
 #[derive(Clone, Debug)]
@@ -421,9 +421,9 @@ impl Engine {
 #[cfg(feature = "sim")]
 mod tests {
     use super::*;
-    use crate::message::{Ack, Message};
-    use crate::output::PartitionKind;
+    use crate::context::output::PartitionKind;
     use crate::sim::{Health, World};
+    use crate::wire::message::{Ack, Message};
 
     #[test]
     fn a_leaving_node_with_no_live_member_survives_an_ack_from_a_failed_one() {

@@ -3,12 +3,12 @@
 use super::Engine;
 use super::merge::{Coverage, Gossip};
 use crate::context::Timer;
-use crate::dissemination::Cause;
-use crate::message::{Packet, Rumor};
-use crate::name::NodeId;
-use crate::output::PartitionKind;
-use crate::partition::Connectivity;
-use crate::time::Instant;
+use crate::context::output::PartitionKind;
+use crate::gossip::dissemination::Cause;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::partition::diagnosis::Connectivity;
+use crate::wire::message::{Packet, Rumor};
 
 impl Engine {
     pub(super) fn assess_partition(&mut self, now: Instant) {

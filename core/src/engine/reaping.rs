@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use super::merge::Gossip;
 use super::{Acquaintance, Engine};
-use crate::absentees::Absentees;
-use crate::case::What;
-use crate::member::Member;
-use crate::name::NodeId;
-use crate::output::{Event, MemberEvent};
-use crate::reconnect::{self, Redial, UnseenStep};
-use crate::time::Instant;
+use crate::context::case::What;
+use crate::context::output::{Event, MemberEvent};
+use crate::members::absentees::Absentees;
+use crate::model::member::Member;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::partition::reconnect::{self, Redial, UnseenStep};
 
 impl Engine {
     /// Reaps the members whose autoclean time is over, on a side that has quorum and stays up.

@@ -2,13 +2,13 @@
 
 use super::Engine;
 use super::merge::Gossip;
-use crate::case::What;
-use crate::member::{Admission, Life};
-use crate::message::{Message, Rumor};
-use crate::name::{NodeId, NodeName};
-use crate::output::{Class, ForceLeaveError};
-use crate::time::Instant;
+use crate::context::case::What;
+use crate::context::output::{Class, ForceLeaveError};
+use crate::model::member::{Admission, Life};
+use crate::model::name::{NodeId, NodeName};
+use crate::model::time::Instant;
 use crate::voting::{Removal, VotingState};
+use crate::wire::message::{Message, Rumor};
 
 /// With more absent members than this, one that is removed gets a datagram instead of a stream. The dials
 /// of streams have priority, and those to a dead rack would hold up the node's probes.

@@ -1,14 +1,14 @@
-//! Connects [retraction](crate::retraction) to the roster, partitions and quorum.
+//! Connects [retraction](crate::partition::retraction) to the roster, partitions and quorum.
 
 use std::sync::Arc;
 
 use super::Engine;
-use crate::case::What;
-use crate::member::{Profile, State};
-use crate::message::{Contact, Rumor};
-use crate::name::NodeId;
-use crate::retraction::Answer;
-use crate::time::Instant;
+use crate::context::case::What;
+use crate::model::member::{Profile, State};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::partition::retraction::Answer;
+use crate::wire::message::{Contact, Rumor};
 
 impl Engine {
     pub(super) fn on_sign_of_heal(&mut self, now: Instant, stranger: Option<&Contact>) {

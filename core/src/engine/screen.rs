@@ -17,16 +17,16 @@
 //! | Is unknown | Everything | A request for its profile |
 //!
 //! Two kinds of message are taken out of a packet that counts: those above the [ceiling](super::ceiling),
-//! and a failed member's suspicions of this node during a [retraction](crate::retraction). The detector
+//! and a failed member's suspicions of this node during a [retraction](crate::partition::retraction). The detector
 //! also ignores what a member that is listed as failed or left reports about others.
 //! [`Engine::handle_vote`] screens the packets of voting.
 
 use super::Engine;
-use crate::identity::IdentityTag;
-use crate::member::{Admission, Life, Standing, State};
-use crate::message::{ClusterTag, Contact, Failed, Message, Packet, Rumor};
-use crate::output::Class;
-use crate::time::Instant;
+use crate::context::output::Class;
+use crate::model::identity::IdentityTag;
+use crate::model::member::{Admission, Life, Standing, State};
+use crate::model::time::Instant;
+use crate::wire::message::{ClusterTag, Contact, Failed, Message, Packet, Rumor};
 
 /// Which messages of a packet are handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

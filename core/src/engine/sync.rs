@@ -1,11 +1,11 @@
 //! Compares fingerprints, and prepares the roster for anti-entropy.
 
 use super::Engine;
-use crate::anti_entropy::exchange;
-use crate::member::Fingerprint;
-use crate::message::ClusterId;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::gossip::anti_entropy::exchange;
+use crate::model::member::Fingerprint;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::ClusterId;
 
 impl Engine {
     pub(super) fn on_fingerprint(&mut self, now: Instant, peer: NodeId, theirs: Fingerprint) {

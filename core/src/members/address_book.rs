@@ -6,10 +6,10 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use crate::id_map::IdMap;
-use crate::member::{Admission, Standing};
-use crate::message::Contact;
-use crate::name::{NodeId, NodeName};
+use crate::model::id_map::IdMap;
+use crate::model::member::{Admission, Standing};
+use crate::model::name::{NodeId, NodeName};
+use crate::wire::message::Contact;
 
 /// An entry of the address book: a previously known peer, which the node can contact after a
 /// restart or a long partition. See [`Engine::acquaintances`](crate::Engine::acquaintances).

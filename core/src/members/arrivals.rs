@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// About twice the largest voter set, whose successors these may be. Beyond it, the earliest is dropped.
 const ARRIVALS_MAX: usize = 256;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::member::{Admission, Incarnation, Instance, Life, Member, Profile, Standing};
-use crate::time::Instant;
+use crate::model::member::{Admission, Incarnation, Instance, Life, Member, Profile, Standing};
+use crate::model::time::Instant;
 
 pub(crate) fn life(admission: u32, incarnation: u64) -> Life {
     Life {

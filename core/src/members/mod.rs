@@ -1,7 +1,7 @@
 //! Members: what the local node knows about the cluster, and who its neighbors are.
 //!
 //! The [`Roster`] holds the accepted state of every node. The [`Rings`] derive from it whom the
-//! local node probes and gossips with.
+//! local node probes and gossips with. [`local`] is the node's own entry, and [`reconcile`] compares two lists.
 //!
 //! Invariants:
 //!
@@ -10,11 +10,15 @@
 //! 3. A stale rumor never brings back a removed or reaped member.
 //! 4. Only the engine changes the roster. Components read it.
 
+pub mod absentees;
 mod address_book;
 mod arrivals;
 #[cfg(test)]
 pub(crate) mod fixtures;
+pub(crate) mod local;
+pub(crate) mod membership;
 mod range_index;
+pub mod reconcile;
 mod rings;
 mod roster;
 mod table;

@@ -4,9 +4,9 @@
 //! 256 buckets are therefore maintained on every change, so that no range needs a pass over all
 //! members. The index takes about ten bytes per member.
 
-use crate::member::Standing;
-use crate::message::Range;
-use crate::name::NodeId;
+use crate::model::member::Standing;
+use crate::model::name::NodeId;
+use crate::wire::message::Range;
 
 /// Number of leading id bits that select a bucket.
 const BUCKET_BITS: u8 = 8;

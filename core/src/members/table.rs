@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::id_table::IdTable;
-use crate::member::{Fingerprint, Member, Profile, Standing, State};
-use crate::message::IdPrefix;
-use crate::name::NodeId;
-use crate::release::Announcement;
-use crate::time::Instant;
+use crate::model::id_table::IdTable;
+use crate::model::member::{Fingerprint, Member, Profile, Standing, State};
+use crate::model::name::NodeId;
+use crate::model::release::Announcement;
+use crate::model::time::Instant;
+use crate::wire::message::IdPrefix;
 
 /// A full table grows by an eighth, which wastes less memory than doubling.
 const GROWTH_DIVISOR: usize = 8;

@@ -4,7 +4,7 @@
 //! four members of `static:4`, but are the majority that `keep-majority` keeps up.
 
 use crate::context::Context;
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 use crate::voting::VotingState;
 
 #[derive(Clone, Copy, Debug)]

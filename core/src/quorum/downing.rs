@@ -1,8 +1,8 @@
 //! Takes the local node down once its side has been losing for `stable_after`, and up when it wins.
 
 use crate::context::Context;
-use crate::output::{Downed, Event, Signal};
-use crate::time::Instant;
+use crate::context::output::{Downed, Event, Signal};
+use crate::model::time::Instant;
 
 #[derive(Debug, Default)]
 pub(super) struct Downing {

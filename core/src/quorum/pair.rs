@@ -4,9 +4,9 @@
 //! does not apply if the other could have quorum by itself, and so may be serving.
 
 use super::Quorum;
-use crate::config::{Config, QuorumTie};
 use crate::members::Roster;
-use crate::name::NodeId;
+use crate::model::config::{Config, QuorumTie};
+use crate::model::name::NodeId;
 
 impl Quorum {
     /// Whether the cluster has two members, and the other cannot have quorum without this node.

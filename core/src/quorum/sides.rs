@@ -3,7 +3,7 @@
 //! Failed members count towards the total, because a side cannot tell a crash from a partition. An even
 //! split has no majority, unless the tie goes to the side with the oldest member.
 
-use crate::config::{QuorumRule, QuorumTie};
+use crate::model::config::{QuorumRule, QuorumTie};
 
 /// The cluster as counted from the local side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@
 //! losing side goes down and membership is unchanged, so that the partition can heal.
 
 use super::sides::Sides;
-use crate::config::{QuorumRule, QuorumTie, SplitBrain};
+use crate::model::config::{QuorumRule, QuorumTie, SplitBrain};
 
 impl SplitBrain {
     /// Whether a side stays up. `parted` means that more than one member is still behind the

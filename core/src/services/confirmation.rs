@@ -20,8 +20,8 @@ use super::kv::{Dot, Replica};
 use super::output::Output;
 use super::peers::Peer;
 use super::wire::Body;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// How long a write waits without any progress, and how long at most.
 const TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::uncertainty::Uncertainty;
+use crate::model::uncertainty::Uncertainty;
 
 /// A node's phase. A node returns from `Ready` to an earlier phase when it moves to another
 /// cluster, or learns of keys that it cannot fetch within 10 s.

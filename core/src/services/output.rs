@@ -10,7 +10,7 @@ use super::kv::{KvChange, Record};
 use super::query::{Query, QueryId, QueryUpdate};
 use super::user_event::{Gap, UserEvent};
 use super::wire::Message;
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 
 /// One result of an input to [`Services`](super::Services).
 #[derive(Clone, Debug)]

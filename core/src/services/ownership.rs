@@ -11,8 +11,8 @@ use std::hash::BuildHasherDefault;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::id_map::IdHasher;
-use crate::name::NodeId;
+use crate::model::id_map::IdHasher;
+use crate::model::name::NodeId;
 
 /// The tag that names a member's failure zone.
 pub const ZONE_TAG: &str = "zone";

@@ -10,8 +10,8 @@ use std::time::Duration;
 use super::delivery::Flight;
 use super::protocol::Protocol;
 use super::world::{Scheduled, World};
-use crate::output::Class;
-use crate::time::Instant;
+use crate::context::output::Class;
+use crate::model::time::Instant;
 
 /// Time between two requests (`retrans_time_ms`).
 const REQUEST_INTERVAL: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::protocol::Protocol;
 use super::world::World;
-use crate::time::Instant;
+use crate::model::time::Instant;
 
 /// What delays the process on one host, whatever its own load. See [`World::burdens`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -9,10 +9,10 @@ use std::fmt;
 
 use super::protocol::Protocol;
 use super::world::World;
-use crate::member::{Admission, Life, Standing, State};
-use crate::name::NodeId;
-use crate::output::{Change, JoinError, Signal};
-use crate::time::Instant;
+use crate::context::output::{Change, JoinError, Signal};
+use crate::model::member::{Admission, Life, Standing, State};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// A property that the simulator checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -249,9 +249,9 @@ mod tests {
 
     use super::*;
     use crate::engine::{Departure, Engine};
-    use crate::member::{Incarnation, Profile};
-    use crate::message::{Message, Rumor};
+    use crate::model::member::{Incarnation, Profile};
     use crate::sim::protocol::Health;
+    use crate::wire::message::{Message, Rumor};
 
     fn s(seconds: u64) -> Duration {
         Duration::from_secs(seconds)

@@ -17,8 +17,8 @@ use std::hash::{BuildHasherDefault, Hasher};
 use std::time::Duration;
 
 use super::node::Life;
-use crate::dial_policy::IDLE_MAX;
-use crate::time::Instant;
+use crate::model::dial_policy::IDLE_MAX;
+use crate::model::time::Instant;
 
 /// How long an acknowledgement waits for an outgoing packet to carry it.
 const ACK_DELAY: Duration = Duration::from_millis(25);

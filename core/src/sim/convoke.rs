@@ -9,16 +9,16 @@ use super::protocol::{Action, Carrier, EPOCH_MS, Health, Identity, Protocol};
 use super::trace::hash_debug;
 use super::voting::Payload;
 use super::world::World;
-use crate::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
-use crate::config::Config;
+use crate::context::output::{Class, JoinError, Membership, Output, Signal, Target, Transmit};
 use crate::engine::{Acquaintance, Departure, Engine, Start};
-use crate::member::{Admission, Incarnation, Life, Profile, Standing, State};
 use crate::members::Roster;
-use crate::message::{ClusterId, Contact, Message, Packet, Rumor};
-use crate::name::NodeId;
-use crate::output::{Class, JoinError, Membership, Output, Signal, Target, Transmit};
-use crate::release::Words;
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::member::{Admission, Incarnation, Life, Profile, Standing, State};
+use crate::model::name::NodeId;
+use crate::model::release::Words;
+use crate::model::time::Instant;
+use crate::wire::codec::{self, HEADER_BYTES, PACKET_BYTES_MAX, message_bytes};
+use crate::wire::message::{ClusterId, Contact, Message, Packet, Rumor};
 
 /// A simulated engine's stored state: the contents of its data directory.
 #[derive(Clone, Debug)]

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use super::protocol::Protocol;
 use super::world::World;
-use crate::dial_policy::{STARTING_MAX, STARTING_TIME};
-use crate::time::Instant;
+use crate::model::dial_policy::{STARTING_MAX, STARTING_TIME};
+use crate::model::time::Instant;
 
 /// Maximum number of shared cores.
 const CORES_MAX: usize = 64;

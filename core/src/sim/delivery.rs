@@ -18,11 +18,11 @@ use super::node::{Life, Process, Received};
 use super::protocol::{Carrier, Protocol, STREAM_TIMEOUT};
 use super::voting::Payload;
 use super::world::{Scheduled, World};
-use crate::dial_policy::DIAL_TIMEOUT;
-use crate::message::Contact;
-use crate::name::NodeName;
-use crate::output::{Class, Event, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Event, Target};
+use crate::model::dial_policy::DIAL_TIMEOUT;
+use crate::model::name::NodeName;
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 /// The first retransmission waits this long plus a round trip. The delay then doubles, up to
 /// [`RETRY_MAX`] (RFC 9002 §6.2).

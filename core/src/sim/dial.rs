@@ -10,9 +10,9 @@ use super::delivery::{Flight, RETRY_MIN, address, retransmit_delay};
 use super::node::Life;
 use super::protocol::Protocol;
 use super::world::{Scheduled, World};
-use crate::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX, RETRANSMIT_AFTER};
-use crate::output::{Class, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Target};
+use crate::model::dial_policy::{DIAL_TIMEOUT, PACKETS_MAX, RETRANSMIT_AFTER};
+use crate::model::time::Instant;
 
 /// Number of packets that carry a handshake's certificates and signatures.
 const CERTIFICATE_PACKETS: usize = 3;

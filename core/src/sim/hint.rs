@@ -12,8 +12,8 @@ use std::time::Duration;
 use super::node::Life;
 use super::protocol::Protocol;
 use super::world::{Scheduled, World};
-use crate::message::Contact;
-use crate::name::NodeId;
+use crate::model::name::NodeId;
+use crate::wire::message::Contact;
 
 /// A hint on its way to an observer.
 #[derive(Clone, Debug)]

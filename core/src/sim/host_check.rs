@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::node::{Life, Stopped};
 use super::protocol::Protocol;
 use super::world::{Scheduled, World};
-use crate::message::Contact;
+use crate::wire::message::Contact;
 
 /// When the first packet is sent, and sent again if it gets no reply.
 const ATTEMPTS: [Duration; 2] = [Duration::ZERO, Duration::from_secs(1)];

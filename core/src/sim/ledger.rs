@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::protocol::{Health, Protocol};
 use super::report::Note;
 use super::world::World;
-use crate::member::Life;
-use crate::name::NodeName;
-use crate::output::Event;
-use crate::time::Instant;
+use crate::context::output::Event;
+use crate::model::member::Life;
+use crate::model::name::NodeName;
+use crate::model::time::Instant;
 
 /// Counts the events of all nodes since the world was created, or since [`Ledger::reset`].
 #[derive(Clone, Debug, Default)]

@@ -10,8 +10,8 @@ use super::connection::UDP_BYTES;
 use super::node::Life;
 use super::protocol::Protocol;
 use super::world::{Scheduled, World};
-use crate::dial_policy::port_check::PACKET_BYTES;
-use crate::message::Contact;
+use crate::model::dial_policy::port_check::PACKET_BYTES;
+use crate::wire::message::Contact;
 
 /// The payload, plus the IP and UDP headers.
 const PORT_CHECK_WIRE_BYTES: u64 = UDP_BYTES + PACKET_BYTES as u64;

@@ -8,11 +8,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::member::{Instance, Profile, Standing};
-use crate::message::Contact;
-use crate::name::NodeId;
-use crate::output::{Class, Event, Output, Signal, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Event, Output, Signal, Target};
+use crate::model::member::{Instance, Profile, Standing};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 /// A membership protocol as a state machine without I/O. After each input, the simulator calls
 /// [`Protocol::poll`] until it returns [`Action::Wake`].

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::time::Instant;
+use crate::model::time::Instant;
 
 /// Events in order of time. Those with equal times keep the order in which they were scheduled.
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::config::Config;
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::time::Instant;
 
 use super::baseline;
 use super::protocol::Health;

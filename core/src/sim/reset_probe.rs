@@ -13,10 +13,10 @@ use super::delivery::Flight;
 use super::node::Process;
 use super::protocol::{Carrier, Protocol};
 use super::world::{Scheduled, World};
-use crate::dial_policy::LAST_TRY_DIVISOR;
-use crate::dial_policy::reset_probe::{ACTIVE_FOR, PROBE_BYTES, TIMES, TRIED_EVERY_MAX};
-use crate::output::{Class, Event};
-use crate::time::Instant;
+use crate::context::output::{Class, Event};
+use crate::model::dial_policy::LAST_TRY_DIVISOR;
+use crate::model::dial_policy::reset_probe::{ACTIVE_FOR, PROBE_BYTES, TIMES, TRIED_EVERY_MAX};
+use crate::model::time::Instant;
 
 /// A reset probe looks like a packet of an unknown connection. The answer is a stateless reset.
 const PROBE_WIRE_BYTES: u64 = UDP_BYTES + PROBE_BYTES as u64;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::report::Outage;
-use crate::output::Event;
-use crate::time::Instant;
+use crate::context::output::Event;
+use crate::model::time::Instant;
 
 /// The sides of a partition, or the survivors of a crash. Empty in other scenarios.
 #[derive(Debug, Default)]

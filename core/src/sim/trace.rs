@@ -11,8 +11,8 @@ use super::protocol::{Action, Protocol};
 use super::voting::Payload;
 use super::world::World;
 use crate::codec;
-use crate::output::{Class, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Target};
+use crate::model::time::Instant;
 
 impl<P: Protocol> World<P> {
     /// A hash of everything that has happened. Equal runs have equal traces, on every 64-bit machine.

@@ -6,10 +6,10 @@ use super::node::Life;
 use super::protocol::Protocol;
 use super::world::{Scheduled, World};
 use crate::codec;
-use crate::message::Contact;
-use crate::output::Class;
-use crate::time::Instant;
+use crate::context::output::Class;
+use crate::model::time::Instant;
 use crate::voting::{VotePacket, VoteRecord};
+use crate::wire::message::Contact;
 
 /// How long a write to a fast disk takes. A process that ends sooner loses the write.
 const WRITE_TIME: Duration = Duration::from_millis(2);

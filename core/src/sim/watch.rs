@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::ledger::WrongFailure;
 use super::protocol::{Health, Protocol};
 use super::world::World;
-use crate::name::NodeName;
-use crate::output::Event;
-use crate::time::Instant;
+use crate::context::output::Event;
+use crate::model::name::NodeName;
+use crate::model::time::Instant;
 
 impl<P: Protocol> World<P> {
     /// Whether the running nodes [agree](World::agree).

@@ -30,11 +30,11 @@ use super::queue::Queue;
 use super::sides::Sides;
 use super::voting::{Payload, Write};
 use super::watch::word;
-use crate::id_map::IdHasher;
-use crate::message::compact::intern;
-use crate::name::{NodeId, NodeName};
-use crate::output::{Class, Event, Output, Signal, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Event, Output, Signal, Target};
+use crate::model::id_map::IdHasher;
+use crate::model::name::{NodeId, NodeName};
+use crate::model::time::Instant;
+use crate::wire::message::compact::intern;
 
 /// A simulated network of nodes, in virtual time.
 ///

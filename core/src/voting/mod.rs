@@ -25,6 +25,7 @@
 //! A driver opts in with [`Engine::with_voting`](crate::Engine::with_voting). The same voters grant
 //! the leases of leader elections: see [`Engine::campaign`](crate::Engine::campaign).
 
+pub(crate) mod codec;
 mod counting;
 mod first_set;
 mod fleet;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use super::first_set::bootstrap::{Bootstrap, Seed};
 use super::voters::{Seats, VoterSet};
-use crate::config::Config;
-use crate::hazard::Hazard;
 use crate::members::Roster;
-use crate::membership::Withdrawal;
-use crate::name::{NodeId, NodeName};
-use crate::setting_names::Setting;
+use crate::members::membership::Withdrawal;
+use crate::model::config::Config;
+use crate::model::hazard::Hazard;
+use crate::model::name::{NodeId, NodeName};
+use crate::model::setting_names::Setting;
 
 /// The most names that one message lists.
 const NAMES_SHOWN_MAX: usize = 8;

@@ -6,12 +6,12 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::config::{Config, QuorumRule, QuorumTie, SplitBrain};
-use crate::identity::Identity;
-use crate::member::{Instance, Life, Profile};
-use crate::name::{NodeId, NodeName};
-pub use crate::sizes::VOTERS_MAX;
-use crate::time::Instant;
+use crate::model::config::{Config, QuorumRule, QuorumTie, SplitBrain};
+use crate::model::identity::Identity;
+use crate::model::member::{Instance, Life, Profile};
+use crate::model::name::{NodeId, NodeName};
+pub use crate::model::sizes::VOTERS_MAX;
+use crate::model::time::Instant;
 
 /// The number of fencing tokens that one voter set can give for a name.
 pub(super) const TOKENS_PER_SET: u64 = 1_000_000;

@@ -14,7 +14,7 @@ const BEACONS: &str = "\
 pub fn of(target: &str) -> Vec<Vec<u8>> {
     match target {
         "packets" => {
-            let golden = recorded(include_str!("../../../core/src/compatibility/golden.txt"));
+            let golden = recorded(include_str!("../../../core/src/wire/compatibility/golden.txt"));
             [golden, super::packets::seeds()].concat()
         }
         "rpc" => {

@@ -1,12 +1,12 @@
 //! Queues rumors for dissemination.
 
 use super::Coverage;
-use crate::dissemination::Traits;
 use crate::engine::Engine;
-use crate::member::Profile;
-use crate::message::Rumor;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::gossip::dissemination::Traits;
+use crate::model::member::Profile;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::Rumor;
 
 impl Engine {
     /// Replaces the local profile and gossips it.

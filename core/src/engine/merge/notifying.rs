@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::context::Timer;
-use crate::dissemination::Cause;
+use crate::context::output::{Event, MemberEvent};
 use crate::engine::Engine;
-use crate::member::{Instance, State};
-use crate::name::NodeId;
-use crate::output::{Event, MemberEvent};
-use crate::time::Instant;
+use crate::gossip::dissemination::Cause;
+use crate::model::member::{Instance, State};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 impl Engine {
     pub(in crate::engine) fn on_joined(

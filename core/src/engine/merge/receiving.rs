@@ -1,15 +1,15 @@
 //! Screens the rumors and records of peers. The detector decides on failures, and the rest is merged.
 
 use super::Gossip;
-use crate::anti_entropy::exchange;
+use crate::context::output::Class;
 use crate::detector::Decision;
 use crate::engine::Engine;
-use crate::member::{Instance, Life, Member, Standing, State};
-use crate::message::{Contact, Failed, Message, Rumor};
-use crate::name::NodeId;
-use crate::output::Class;
-use crate::retraction::Answer;
-use crate::time::Instant;
+use crate::gossip::anti_entropy::exchange;
+use crate::model::member::{Instance, Life, Member, Standing, State};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::partition::retraction::Answer;
+use crate::wire::message::{Contact, Failed, Message, Rumor};
 
 impl Engine {
     /// Handles a gossiped rumor. `None` is a compact one that matches no member.

@@ -19,9 +19,9 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use self::order::Order;
 use super::Roster;
-use crate::member::Member;
-use crate::name::NodeId;
-use crate::sizes::OBSERVERS_MAX;
+use crate::model::member::Member;
+use crate::model::name::NodeId;
+use crate::model::sizes::OBSERVERS_MAX;
 
 mod order;
 

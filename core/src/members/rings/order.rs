@@ -1,7 +1,7 @@
 //! The members sorted by their position on each ring.
 
 use super::{REACH, RINGS, distinct, interleave, position};
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 
 /// Every node that has been a member since the order was built. Callers filter out absent members.
 #[derive(Debug)]

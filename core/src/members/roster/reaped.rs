@@ -10,10 +10,10 @@
 use std::time::Duration;
 
 use super::Roster;
-use crate::absentees::{Absentee, Absentees, RECORDED_MAX};
-use crate::member::{Member, State};
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::members::absentees::{Absentee, Absentees, RECORDED_MAX};
+use crate::model::member::{Member, State};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// A member that was reaped this long ago is more likely gone for good than behind a partition.
 const LONG_GONE_AFTER: Duration = Duration::from_secs(2 * 24 * 3600);

@@ -3,9 +3,9 @@
 //! They count as missing from the start, so a node that restarts alone is not a majority.
 
 use super::Roster;
-use crate::member::{Life, State};
-use crate::message::Contact;
-use crate::name::NodeId;
+use crate::model::member::{Life, State};
+use crate::model::name::NodeId;
+use crate::wire::message::Contact;
 
 impl Roster {
     /// Starts waiting for a stored member.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::clock::Stamp;
 use super::names;
-use crate::name::NodeName;
+use crate::model::name::NodeName;
 use crate::services::context::RunId;
 use crate::services::output::Rejected;
 use crate::services::payload::{KEY_BYTES_MAX, Payload, VALUE_BYTES_MAX, check_text};

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Deserializer};
 
-use crate::name::NodeName;
+use crate::model::name::NodeName;
 
 /// Names that a thread keeps for sharing. The earliest is dropped first.
 const NAMES_MAX: usize = 64;

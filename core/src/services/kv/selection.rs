@@ -1,7 +1,7 @@
 //! The keys that a listing covers.
 
 use super::entry::Key;
-use crate::name::NodeName;
+use crate::model::name::NodeName;
 
 /// The keys that a listing covers. The default is all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

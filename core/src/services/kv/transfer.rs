@@ -11,10 +11,10 @@ use super::clock::Stamp;
 use super::entry::Entry;
 use super::store::Store;
 use super::sync::{Cursor, Page, Part, Request, Step, Summary, send};
-use crate::name::NodeId;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::services::context::{Context, Seen, covers};
 use crate::services::wire::BATCH_BYTES;
-use crate::time::Instant;
 
 /// Target time for sending one page. It is well below the time that a requester waits for a page.
 const PAGE_TIME: Duration = Duration::from_millis(750);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::time::Instant;
+use crate::model::time::Instant;
 
 /// One byte per microsecond: 1 MB/s.
 const BYTE_COST: Duration = Duration::from_micros(1);

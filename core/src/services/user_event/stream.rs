@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::{AgedEvent, Gap, UserEvent};
-use crate::name::NodeName;
+use crate::model::name::NodeName;
+use crate::model::time::Instant;
 use crate::services::context::Context;
 use crate::services::output::Output;
-use crate::time::Instant;
 
 #[derive(Debug)]
 struct Held {

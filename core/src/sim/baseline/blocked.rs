@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use crate::time::Instant;
+use crate::model::time::Instant;
 
 use super::Baseline;
 use super::probing::Probe;

@@ -9,7 +9,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 
 use super::members::ById;
 use super::message::{COMPOUND_PART_BYTES, Message};
@@ -83,7 +83,7 @@ impl Broadcasts {
 mod tests {
     use super::super::message::Claim;
     use super::*;
-    use crate::name::NodeName;
+    use crate::model::name::NodeName;
 
     const ROOM: usize = 1400;
 

@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use crate::message::Contact;
-use crate::name::NodeId;
-use crate::output::{Class, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Target};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 use super::Baseline;
 use super::members::State;

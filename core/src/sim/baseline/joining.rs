@@ -7,9 +7,9 @@
 
 use std::collections::VecDeque;
 
-use crate::message::Contact;
-use crate::output::{JoinError, Keys, Signal, Target};
-use crate::time::Instant;
+use crate::context::output::{JoinError, Keys, Signal, Target};
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 use super::Baseline;
 use super::timers::Timer;
@@ -160,7 +160,7 @@ impl Baseline {
 
     /// Whether this member is a candidate for reconnection.
     #[cfg(test)]
-    pub(super) fn is_lost(&self, id: crate::name::NodeId) -> bool {
+    pub(super) fn is_lost(&self, id: crate::model::name::NodeId) -> bool {
         self.lost.contains_key(&id)
     }
 }

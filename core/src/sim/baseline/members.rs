@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasherDefault;
 use std::sync::Arc;
 
-use crate::id_map::IdHasher;
-use crate::member::{Admission, Incarnation, Life, Profile, Standing};
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::id_map::IdHasher;
+use crate::model::member::{Admission, Incarnation, Life, Profile, Standing};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// Maximum number of members, including dead ones. Further members are ignored.
 pub(super) const MEMBERS_MAX: usize = 1 << 17;

@@ -12,10 +12,10 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::member::Profile;
-use crate::message::Contact;
-use crate::name::{NodeId, NodeName};
-use crate::output::Class;
+use crate::context::output::Class;
+use crate::model::member::Profile;
+use crate::model::name::{NodeId, NodeName};
+use crate::wire::message::Contact;
 
 use super::members::State;
 

@@ -47,11 +47,11 @@ use std::sync::Arc;
 
 use indexmap::IndexMap;
 
-use crate::member::Profile;
-use crate::message::Contact;
-use crate::name::NodeId;
-use crate::output::{Class, Event, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Event, Target};
+use crate::model::member::Profile;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 use super::protocol::{Action, Carrier, Health, Identity, Protocol};
 use awareness::Awareness;

@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use crate::message::Contact;
-use crate::name::{NodeId, NodeName};
-use crate::output::{Class, Event, MemberEvent, Target};
-use crate::time::Instant;
+use crate::context::output::{Class, Event, MemberEvent, Target};
+use crate::model::name::{NodeId, NodeName};
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 use super::Baseline;
 use super::members::{Slot, State, life};

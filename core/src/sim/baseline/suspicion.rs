@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 use super::config::Config;
 

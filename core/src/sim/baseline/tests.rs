@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::message::{Claim, Record};
 use super::*;
-use crate::member::Instance;
-use crate::name::NodeName;
-use crate::output::{JoinError, Signal};
+use crate::context::output::{JoinError, Signal};
+use crate::model::member::Instance;
+use crate::model::name::NodeName;
 use crate::sim::cpu::Machine;
 use crate::sim::report::Net;
 use crate::sim::world::World;
@@ -490,8 +490,9 @@ fn a_join_is_a_full_exchange_with_the_seed_and_a_broadcast_to_the_others() {
             .iter()
             .all(|n| n.size() == 5 && n.digest() == digest)
     );
-    let joined =
-        |(_, _, signal): &&(_, _, _)| *signal == Signal::JoinEnded(Ok(crate::output::Keys::Kept));
+    let joined = |(_, _, signal): &&(_, _, _)| {
+        *signal == Signal::JoinEnded(Ok(crate::context::output::Keys::Kept))
+    };
     assert_eq!(table.signals.iter().filter(joined).count(), 4);
     assert_eq!(table.count(|e| matches!(e, Event::MemberJoined(_))), 20);
 }

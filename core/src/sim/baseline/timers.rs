@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// Identifies a timer. Each has at most one deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

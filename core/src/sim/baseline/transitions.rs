@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use crate::member::Profile;
-use crate::name::NodeId;
-use crate::output::{Event, MemberEvent};
-use crate::time::Instant;
+use crate::context::output::{Event, MemberEvent};
+use crate::model::member::Profile;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 use super::Baseline;
 use super::joining::Departure;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::runner::Runner;
 use super::schedule::may_move;
+use crate::context::output::Target;
 use crate::engine::Departure;
-use crate::member::Admission;
-use crate::output::Target;
-use crate::sizes::ISOLATING_PEERS_MIN;
+use crate::model::member::Admission;
+use crate::model::sizes::ISOLATING_PEERS_MIN;
 use crate::voting::Removal;
 
 /// The pause after a removal, so that the rumor spreads before a fault can stop its only holder.

@@ -3,7 +3,7 @@
 use super::super::network::Network;
 use super::runner::Runner;
 use super::schedule::{Clock, Place, Step, may_move, new_address};
-use crate::message::ClusterId;
+use crate::wire::message::ClusterId;
 
 /// The longest time that a link takes to drain its queue, in seconds.
 const BACKLOG_SECONDS_MAX: u64 = 2;

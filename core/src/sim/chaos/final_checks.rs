@@ -8,8 +8,8 @@ use super::super::network::Network;
 use super::super::node::SOCKET_PACKETS_MAX;
 use super::runner::Runner;
 use super::schedule::new_address;
-use crate::output::Signal;
-use crate::time::Instant;
+use crate::context::output::Signal;
+use crate::model::time::Instant;
 
 /// The time limit for convergence after all faults are repaired.
 const CONVERGENCE_MAX: Duration = Duration::from_secs(120);

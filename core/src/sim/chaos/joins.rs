@@ -2,9 +2,9 @@
 
 use super::super::check::Invariant;
 use super::runner::{COMMAND_MAX, Runner};
-use crate::message::ClusterId;
-use crate::output::{JoinError, Signal};
-use crate::time::Instant;
+use crate::context::output::{JoinError, Signal};
+use crate::model::time::Instant;
+use crate::wire::message::ClusterId;
 
 /// A join in progress.
 #[derive(Clone, Copy, Debug)]

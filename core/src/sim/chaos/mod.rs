@@ -31,8 +31,8 @@ pub use schedule::{Clock, Place, Schedule, Step};
 
 use super::check::{Invariant, Violation};
 use super::world::World;
-use crate::config::Config;
 use crate::engine::Engine;
+use crate::model::config::Config;
 use runner::Runner;
 
 const EAGER_SEED_MIN: u64 = 1_000_000_000_000;

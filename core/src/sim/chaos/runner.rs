@@ -11,13 +11,13 @@ use super::super::world::World;
 use super::Outcome;
 use super::joins::Joining;
 use super::schedule::{NODES_MAX, Schedule, may_move};
-use crate::config::Config;
+use crate::context::output::{Event, Signal};
 use crate::engine::{Departure, Engine};
-use crate::member::{Admission, State};
-use crate::message::ClusterId;
-use crate::name::NodeId;
-use crate::output::{Event, Signal};
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::member::{Admission, State};
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::ClusterId;
 
 /// The interval between cluster-wide checks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

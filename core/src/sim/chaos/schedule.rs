@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::super::report::Net;
-use crate::config::Config;
+use crate::model::config::Config;
 
 /// One in this many nodes may change its address. The others keep theirs, so that a restarted node
 /// can always find a peer.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::minimise::minimise_by;
 use super::runner::Runner;
 use super::*;
-use crate::output::Signal;
+use crate::context::output::Signal;
 
 fn s(seconds: u64) -> Duration {
     Duration::from_secs(seconds)
@@ -248,7 +248,7 @@ fn a_command_whose_result_does_not_match_its_effect_is_detected() {
     let mut runner = calm();
     runner.apply(&Step::Leave(3));
     runner.note_joining(3, 0);
-    let ended = Signal::JoinEnded(Ok(crate::output::Keys::Replaced));
+    let ended = Signal::JoinEnded(Ok(crate::context::output::Keys::Replaced));
     runner.world.nodes[3]
         .signals
         .push((runner.world.now, ended));

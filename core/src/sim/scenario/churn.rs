@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::super::protocol::Protocol;
 use super::super::world::World;
 use super::stage::Stage;
-use crate::time::Instant;
+use crate::model::time::Instant;
 
 const LENGTH: Duration = Duration::from_secs(60);
 const RECOVERY: Duration = Duration::from_secs(60);

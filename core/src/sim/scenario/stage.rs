@@ -10,8 +10,8 @@ use super::super::sides::Sides;
 use super::super::world::World;
 use super::super::zones::Zones;
 use super::timeline::Timeline;
-use crate::output::Event;
-use crate::time::Instant;
+use crate::context::output::Event;
+use crate::model::time::Instant;
 
 /// How long a settled cluster runs before measurement. By then all observers have probed their
 /// members, and their connections are established.

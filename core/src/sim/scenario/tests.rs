@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use super::super::report::{Anomaly, Contender, Cut, Net, Params};
 use super::*;
-use crate::config::Config;
+use crate::model::config::Config;
 
 fn setup(scenario: Scenario, nodes: usize, params: Params) -> Setup {
     Setup {

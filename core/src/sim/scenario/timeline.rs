@@ -59,7 +59,7 @@ fn is_kept(rank: u32, halved: u32) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::time::Instant;
+    use crate::model::time::Instant;
 
     /// The record after every observer has seen every member fail, and later return.
     fn recorded(members: u32, observers: u32) -> Run {

@@ -4,8 +4,8 @@
 //! node queries its ring neighbours, and becomes confirmed if any of them is confirmed and has
 //! no overdue vote. The first-ranked voters also query all voters, in case no node is confirmed yet.
 
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::message::Sender;
 use crate::voting::message::nonce::Nonce;

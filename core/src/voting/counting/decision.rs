@@ -6,7 +6,7 @@
 //!
 //! [`crate::quorum`] turns this decision into [`Engine::has_quorum`](crate::Engine::has_quorum).
 
-use crate::config::QuorumTie;
+use crate::model::config::QuorumTie;
 use crate::voting::voters::{Seats, VoterSet};
 
 #[derive(Clone, Copy, Debug)]
@@ -17,7 +17,7 @@ pub(in crate::voting) struct Facts<'a> {
     pub(in crate::voting) base: Seats,
     /// The voters that are on this side according to the [tally](super::tally).
     pub(in crate::voting) listed: Seats,
-    /// Those of them that have answered, if a [roll call](crate::roll_call) has found the node
+    /// Those of them that have answered, if a [roll call](crate::partition::roll_call) has found the node
     /// outnumbered. Otherwise the same as `listed`.
     pub(in crate::voting) side: Seats,
     /// A vote to [renew](crate::voting::reconfiguration::renewal) the set has missed its deadline.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 use crate::voting::fleet::Fleet;
 
 /// Maximum number of members in the reports, so that a message fits a datagram. Those with the

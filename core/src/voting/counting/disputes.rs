@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::config::{Config, QuorumRule, SplitBrain};
-use crate::hazard::Hazard;
-use crate::member::Instance;
-use crate::name::NodeId;
+use crate::model::config::{Config, QuorumRule, SplitBrain};
+use crate::model::hazard::Hazard;
+use crate::model::member::Instance;
+use crate::model::name::NodeId;
 use crate::voting::fleet::Fleet;
 
 /// Maximum number of members with other rules that are remembered.

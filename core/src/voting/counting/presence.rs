@@ -4,8 +4,8 @@
 //! counted for too long, two sides could both have quorum. A voter in doubt therefore counts for a grace
 //! period, which ends without any further message.
 
-use crate::config::Config;
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::time::Instant;
 
 /// What the member list says about a voter, and since when.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,9 +12,9 @@
 use std::time::Duration;
 
 use super::presence::{self, Facts, Listing, Presence};
-use crate::config::Config;
-use crate::member::State;
-use crate::time::Instant;
+use crate::model::config::Config;
+use crate::model::member::State;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::voters::{Seats, Voter, VoterSet};
 

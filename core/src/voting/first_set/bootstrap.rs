@@ -1,8 +1,8 @@
 //! When new nodes may form their first voter set.
 
-use crate::config::{Config, QuorumRule};
-use crate::member::Profile;
-pub use crate::seed::Seed;
+use crate::model::config::{Config, QuorumRule};
+use crate::model::member::Profile;
+pub use crate::model::seed::Seed;
 
 /// What a node that has never been in a cluster waits for before it has quorum. Joining a member
 /// that has quorum always ends the wait.

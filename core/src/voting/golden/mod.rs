@@ -14,9 +14,9 @@ use super::paxos::amendment::Amendment;
 use super::paxos::record::{Ballot, Proposal};
 use super::voters::{VOTERS_MAX, Version, Voter, VoterSet};
 use crate::codec::{DecodeError, HEADER_BYTES, decode, decode_vote, encode_vote};
-use crate::member::{Admission, Incarnation, Instance, Life};
-use crate::message::ClusterTag;
-use crate::time::Instant;
+use crate::model::member::{Admission, Incarnation, Instance, Life};
+use crate::model::time::Instant;
+use crate::wire::message::ClusterTag;
 
 const MESSAGES: &str = include_str!("messages.txt");
 

@@ -1,6 +1,6 @@
 //! Pins the nonces to which release 0.1.6 gives a meaning.
 
-use crate::time::Instant;
+use crate::model::time::Instant;
 use crate::voting::message::Body;
 use crate::voting::message::nonce::Nonce;
 use crate::voting::reconfiguration::leaving::Leaving;

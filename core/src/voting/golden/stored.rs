@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::{HIGHER_BALLOT, STARTED_MS, ill_formed_sets, proposal, set_of};
-use crate::member::Incarnation;
+use crate::model::member::Incarnation;
 use crate::voting::lease::{Lease, Ledger};
 use crate::voting::message::Body;
 use crate::voting::paxos::record::{Basis, Origin, VoteRecord};

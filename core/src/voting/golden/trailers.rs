@@ -2,7 +2,7 @@
 
 use super::{BALLOT, body_of, confirmed, fixture, fixture_name, packet, voter};
 use crate::codec::{decode_vote, encode_vote};
-use crate::config::{Config, QuorumRule, SplitBrain};
+use crate::model::config::{Config, QuorumRule, SplitBrain};
 use crate::voting::counting::disputes::Rules;
 use crate::voting::lease::{Earlier, Handover};
 use crate::voting::message::{Body, Sender, VotePacket};

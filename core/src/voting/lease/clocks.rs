@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::SKEW_MAX;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 
 /// Maximum number of members whose clocks are remembered. A further one replaces another.

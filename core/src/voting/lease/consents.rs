@@ -9,9 +9,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::config::QuorumTie;
-use crate::member::Incarnation;
-use crate::name::NodeId;
+use crate::model::config::QuorumTie;
+use crate::model::member::Incarnation;
+use crate::model::name::NodeId;
 use crate::voting::paxos::round::Answers;
 use crate::voting::voters::{Version, VoterSet};
 

@@ -20,8 +20,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::paxos::record::VoteRecord;
 use crate::voting::voters::{CLOCK_SECONDS_MAX, TOKENS_PER_SET};
 

@@ -10,10 +10,10 @@ use super::message::{from_millis, to_millis};
 use super::{
     ELECTIONS_MAX, ElectionName, Handover, LEASE_MAX, Lease, LeaseMessage, Ledger, Refusal, Request,
 };
-use crate::message::Contact;
-use crate::time::Instant;
+use crate::model::time::Instant;
 use crate::voting::message::outbox::Outbox;
 use crate::voting::paxos::record::VoteRecord;
+use crate::wire::message::Contact;
 
 /// Maximum number of releases that are remembered. Forgetting one can only delay the next grant.
 const RELEASES_MAX: usize = 4 * ELECTIONS_MAX;

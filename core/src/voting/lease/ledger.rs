@@ -6,7 +6,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use super::{DERIVED_FLOOR_MAX, ELECTIONS_MAX, Earlier, ElectionName, Lease, Refusal};
-use crate::name::NodeName;
+use crate::model::name::NodeName;
 
 /// Maximum number of names whose tokens are remembered. A new voter set starts with none.
 const NAMES_MAX: usize = 4 * ELECTIONS_MAX;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{Circumstances, Consents, Demands, recipients};
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 
 /// One request to all voters.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use std::time::Duration;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::ElectionName;
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 use crate::voting::fleet::Fleet;
 
 /// A step is the time that other candidates need to learn of a claim: the gossip interval divided by

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Handover, Lease};
-use crate::message::Contact;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::Contact;
 
 /// Time between two requests to a voter that answers.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -14,10 +14,10 @@ use super::message::nonce::Nonce;
 use super::paxos::amendment::Amendment;
 use super::paxos::record::{Ballot, Proposal};
 use super::voters::{Version, VoterSet};
-use crate::identity::Identity;
-use crate::message::Class;
-use crate::message::ClusterTag;
-use crate::name::NodeId;
+use crate::model::identity::Identity;
+use crate::model::name::NodeId;
+use crate::wire::message::Class;
+use crate::wire::message::ClusterTag;
 
 /// A voting message. [`codec::encode_vote`](crate::codec::encode_vote) and
 /// [`codec::decode_vote`](crate::codec::decode_vote) convert it to bytes and back.
@@ -110,7 +110,7 @@ impl Vote {
     }
 
     /// The versions of the voters that the message lists.
-    pub(crate) fn lives(&self) -> impl Iterator<Item = crate::member::Life> {
+    pub(crate) fn lives(&self) -> impl Iterator<Item = crate::model::member::Life> {
         let voters = match &self.body {
             Body::Chosen(set) => &set.voters[..],
             Body::Accept(proposal) | Body::Promise(_, Some(proposal)) => &proposal.set.voters[..],

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{Body, VotePacket};
-use crate::message::Contact;
-use crate::name::NodeId;
+use crate::model::name::NodeId;
+use crate::wire::message::Contact;
 
 #[derive(Debug, Default)]
 pub(in crate::voting) struct Outbox {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::scope::{Defect, Nodes, Scope, each, voter};
-use crate::name::NodeId;
+use crate::model::name::NodeId;
 use crate::voting::message::Body;
 use crate::voting::paxos::record::{Ballot, Basis, VoteRecord};
 use crate::voting::paxos::round::{Answers, Progress, Round};

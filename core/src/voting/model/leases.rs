@@ -26,8 +26,8 @@ use std::sync::Arc;
 
 use super::scope::{Nodes, Rule, Scope, each, voter};
 use super::table::{Id, Table};
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::lease::{Consent, Consents, ElectionName, Lease, Ledger, clock_floor};
 use crate::voting::message::Body;
 use crate::voting::paxos::record::{Ballot, Basis, Proposal, VoteRecord};

@@ -1,8 +1,8 @@
 //! The bounds of one exploration, and the voter sets within them.
 
-use crate::config::QuorumTie;
-use crate::member::{Admission, Incarnation, Instance, Life};
-use crate::time::Instant;
+use crate::model::config::QuorumTie;
+use crate::model::member::{Admission, Incarnation, Instance, Life};
+use crate::model::time::Instant;
 use crate::voting::voters::{Version, Voter, VoterSet};
 
 pub(super) const NODES_MAX: usize = 5;

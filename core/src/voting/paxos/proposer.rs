@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use super::record::Ballot;
 use super::round::Round;
-use crate::name::NodeId;
-use crate::sizes::GROWTH_VOTERS_MIN;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::sizes::GROWTH_VOTERS_MIN;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::message::Body;
 use crate::voting::voters::VOTERS_MAX;

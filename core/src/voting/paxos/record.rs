@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::member::Incarnation;
-use crate::name::{NodeId, NodeName};
+use crate::model::member::Incarnation;
+use crate::model::name::{NodeId, NodeName};
 use crate::voting::lease::{Earlier, Lease, Ledger, Refusal};
 use crate::voting::message::Body;
 use crate::voting::voters::{Version, VoterSet};

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::record::{Ballot, Proposal};
-use crate::config::QuorumTie;
-use crate::name::NodeId;
+use crate::model::config::QuorumTie;
+use crate::model::name::NodeId;
 use crate::voting::message::Body;
 use crate::voting::voters::{Seats, VoterSet};
 

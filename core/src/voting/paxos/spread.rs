@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 
 /// Number of neighbors that are queried even though the proposer has sent them the new set. Each

@@ -14,7 +14,7 @@
 
 use std::time::Duration;
 
-use crate::config::Config;
+use crate::model::config::Config;
 
 /// If more voters than this are leaving at once, each that notices stays for a possible vote. It
 /// hears of concurrent leaves mainly from its neighbors, so the limit must be less than half the

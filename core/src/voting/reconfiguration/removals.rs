@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::member::Life;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::member::Life;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::paxos::record::VoteRecord;
 use crate::voting::voters::Version;
 

@@ -6,7 +6,7 @@
 //! milliseconds. A side that cannot complete a vote within `suspicion_max` gives up quorum. A node
 //! also asks for such a vote if nearly all of its probes go unanswered.
 
-use crate::time::Instant;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 //! answer. Every voter usually sees the same need, so they take turns by rank. A node takes an
 //! earlier turn if those before it may not see the need.
 
-use crate::sizes::FOUNDERS_AT_ONCE_MAX;
+use crate::model::sizes::FOUNDERS_AT_ONCE_MAX;
 
 /// What a node knows when it compares its voter set with the member list.
 #[derive(Clone, Copy, Debug, Default)]

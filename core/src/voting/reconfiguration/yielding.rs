@@ -23,11 +23,11 @@
 //! nobody. Yielding is also off with `autoclean = "never"`, and under `keep-oldest` and `down-all`,
 //! which count missing voters.
 
-use crate::config::{QuorumRule, SplitBrain};
-use crate::member::Member;
-use crate::name::NodeId;
-use crate::sizes::SEATS_MIN;
-use crate::time::Instant;
+use crate::model::config::{QuorumRule, SplitBrain};
+use crate::model::member::Member;
+use crate::model::name::NodeId;
+use crate::model::sizes::SEATS_MIN;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::voters::{VOTERS_MAX, Voter, VoterSet};
 

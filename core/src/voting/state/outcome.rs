@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::VotingState;
-use crate::config::Config;
 use crate::members::Roster;
-use crate::name::NodeId;
+use crate::model::config::Config;
+use crate::model::name::NodeId;
 use crate::voting::counting::confirm::Inquiry;
 use crate::voting::counting::decision::{self, Decision, Facts};
 use crate::voting::fleet::Fleet;

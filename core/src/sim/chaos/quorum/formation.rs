@@ -14,15 +14,15 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
-use crate::config::{QuorumRule, SplitBrain};
+use crate::context::output::Target;
 use crate::engine::{DiscoveryStep, SeedFault};
-use crate::hazard::Hazard;
-use crate::member::Instance;
-use crate::message::ClusterId;
-use crate::output::Target;
+use crate::model::config::{QuorumRule, SplitBrain};
+use crate::model::hazard::Hazard;
+use crate::model::member::Instance;
+use crate::model::time::Instant;
 use crate::sim::report::Net;
-use crate::time::Instant;
 use crate::voting::{Bootstrap, Seed};
+use crate::wire::message::ClusterId;
 
 const EPISODES: u32 = 2;
 /// The number of regions of [`Net::Wan`]. Hosts are assigned to them in turn.

@@ -26,9 +26,9 @@ mod workers;
 use std::fmt::{Display, Write};
 use std::time::Duration;
 
-use crate::config::{Config, QuorumRule, QuorumTie, SplitBrain};
+use crate::context::output::Target;
 use crate::engine::Engine;
-use crate::output::Target;
+use crate::model::config::{Config, QuorumRule, QuorumTie, SplitBrain};
 use crate::sim::{Burden, World};
 
 pub use elections::{Weakness, elections};

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use super::overlap::Overlap;
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
-use crate::config::{QuorumRule, SplitBrain};
+use crate::context::output::{Event, Signal};
 use crate::engine::Departure;
-use crate::message::ClusterId;
-use crate::output::{Event, Signal};
+use crate::model::config::{QuorumRule, SplitBrain};
+use crate::model::time::Instant;
 use crate::sim::Disk;
-use crate::time::Instant;
 use crate::voting::Bootstrap;
+use crate::wire::message::ClusterId;
 
 const EPISODES: u32 = 4;
 /// The possible durations of a slow write. The longest stands for two flushes of half a second each.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::engine::Engine;
+use crate::model::time::Instant;
 use crate::sim::World;
-use crate::time::Instant;
 
 /// Since when each disconnected pair has made the claim without interruption.
 #[derive(Default)]

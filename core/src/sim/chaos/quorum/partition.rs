@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use super::overlap::Overlap;
 use super::{Report, Rule, SAMPLE_INTERVAL, Trial};
-use crate::config::{QuorumRule, QuorumTie, SplitBrain, Tuning};
 use crate::engine::{Departure, Engine};
-use crate::message::ClusterId;
-use crate::name::{NodeId, NodeName};
+use crate::model::config::{QuorumRule, QuorumTie, SplitBrain, Tuning};
+use crate::model::name::{NodeId, NodeName};
+use crate::model::sizes::OBSERVERS_MAX;
+use crate::model::time::Instant;
 use crate::sim::{Delay, Node};
-use crate::sizes::OBSERVERS_MAX;
-use crate::time::Instant;
+use crate::wire::message::ClusterId;
 
 const SIDES: usize = 3;
 /// Time for the healed cluster to regain quorum, in rounds of [`RECOVERY_ROUND`].

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Report, Rule, Trial, workers};
-use crate::config::{Config, SplitBrain};
-use crate::output::Event;
+use crate::context::output::Event;
+use crate::model::config::{Config, SplitBrain};
 use crate::sim::Burden;
 use crate::voting::NoQuorum;
 

@@ -18,8 +18,8 @@ use super::{
     CandidacyState, Consent, Consents, Demands, ElectionName, Lease, LeaseMessage, Refusal,
     Request, WaitReason,
 };
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::voters::VoterSet;
 

@@ -7,7 +7,7 @@
 //! ```
 
 use super::{Campaign, Circumstances, Phase};
-use crate::time::Instant;
+use crate::model::time::Instant;
 use crate::voting::lease::{Lease, WaitReason};
 
 #[derive(Debug)]

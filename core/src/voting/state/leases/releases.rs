@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::VotingState;
-use crate::name::NodeId;
-use crate::time::Instant;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
 use crate::voting::fleet::Fleet;
 use crate::voting::lease::{
     ELECTIONS_MAX, ElectionName, LEASE_MAX, Lease, LeaseMessage, recipients,

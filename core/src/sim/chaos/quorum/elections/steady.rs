@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Run, SAMPLE_INTERVAL};
-use crate::config::SplitBrain;
+use crate::model::config::SplitBrain;
+use crate::model::time::Instant;
 use crate::sim::report::Net;
 use crate::sim::{Disk, Term};
-use crate::time::Instant;
 use crate::voting::{ElectionName, Elections};
 
 const STEPS: u32 = 10;

@@ -1,0 +1,71 @@
+//! Keeps two nodes that join each other from both waiting.
+//!
+//! A joining node that admits its own target gives up its request, and waits for that target to come. If the
+//! target then decides to stay, it has to say so. It answers the abandoned request with [`Refusal::Busy`],
+//! after which nodes of every release ask again. One that has already moved on ignores that answer.
+//!
+//! The request may arrive before the decision or after it, so both are remembered.
+
+use std::collections::VecDeque;
+
+use super::Applicant;
+use crate::context::Context;
+use crate::context::output::Class;
+use crate::model::name::NodeId;
+use crate::model::time::Instant;
+use crate::wire::message::{Contact, JoinRefused, Message, Refusal, SeqNo};
+
+/// Maximum number of remembered requests. The oldest is dropped first.
+const REQUESTS_MAX: usize = 64;
+
+#[derive(Debug, Default)]
+pub(super) struct Crossings {
+    /// The latest explicit request of each node that has not arrived yet, and when it was answered.
+    requests: VecDeque<(NodeId, SeqNo, Instant)>,
+    /// The last node whose grant was left unused before any request of its own was seen.
+    unused_grant: Option<NodeId>,
+}
+
+impl Crossings {
+    /// A request was granted or refused.
+    pub(super) fn on_answered(&mut self, cx: &mut Context<'_>, applicant: &Applicant) {
+        let (contact, request) = (&applicant.contact, &applicant.request);
+        if !applicant.is_moving_by_command(cx) {
+            return;
+        }
+        if self.unused_grant == Some(contact.id()) {
+            prompt(cx, contact, request.seq);
+        }
+        self.forget(contact.id());
+        if self.requests.len() == REQUESTS_MAX {
+            self.requests.pop_front();
+        }
+        self.requests.push_back((contact.id(), request.seq, cx.now));
+    }
+
+    /// The local node stays, although `target` has admitted it. Returns whether the target is joining it.
+    pub(super) fn on_staying(&mut self, cx: &mut Context<'_>, target: &Contact) -> bool {
+        let crossed = self.requests.iter().find(|&&(id, _, answered)| {
+            id == target.id() && cx.now.since(answered) < cx.config.join_timeout
+        });
+        let Some(&(id, seq, _)) = crossed else {
+            self.unused_grant = Some(target.id());
+            return false;
+        };
+        prompt(cx, target, seq);
+        self.forget(id);
+        true
+    }
+
+    pub(super) fn forget(&mut self, id: NodeId) {
+        self.requests.retain(|&(from, ..)| from != id);
+        self.unused_grant.take_if(|from| *from == id);
+    }
+}
+
+/// Makes a node repeat its request.
+fn prompt(cx: &mut Context<'_>, to: &Contact, seq: SeqNo) {
+    let refusal = Refusal::Busy;
+    let refused = Message::JoinRefused(JoinRefused { seq, refusal });
+    cx.reply(to, Class::Reliable, [refused]);
+}

@@ -1,0 +1,30 @@
+//! An explicit join whose grant the node does not follow: the target comes instead, or the join fails.
+
+use crate::context::Context;
+use crate::context::output::JoinError;
+use crate::joining::lifecycle::{Lifecycle, Phase};
+use crate::wire::message::{Contact, Refusal};
+
+impl Lifecycle {
+    /// Reverses the join, which the arrival of `target` then completes. Fails it if `target` has declined, or
+    /// `has_keys` to lose.
+    pub(crate) fn add(&mut self, cx: &mut Context<'_>, target: &Contact, has_keys: bool) {
+        if cx.roster.is_present(target.id()) {
+            return self.end_join(cx, Ok(()));
+        }
+        let Phase::Joining(joining) = &mut self.phase else {
+            return;
+        };
+        if self.crossings.on_staying(cx, target) {
+            joining.on_crossed(cx, target.id());
+        } else if has_keys || joining.is_declined() {
+            let refused = JoinError::Refused {
+                by: target.name.clone(),
+                refusal: Refusal::SmallerCluster,
+            };
+            self.end_join(cx, Err(refused));
+        } else {
+            joining.invite(cx, target.id());
+        }
+    }
+}
