@@ -149,7 +149,7 @@ pub mod codec {
 pub use context::output::{Class, Event, Membership, Output, Signal, Target, Transmit};
 pub use context::stats::Stats;
 pub use context::{case, output, stats};
-pub use engine::{Acquaintance, Departure, DiscoveryStep, Engine, SeedFault, Start};
+pub use engine::{Departure, DiscoveryStep, Engine, KnownPeer, SeedFault, Start};
 pub use members::membership::Withdrawal;
 #[doc(hidden)]
 pub use members::{absentees, observers, reconcile};

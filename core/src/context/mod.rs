@@ -293,7 +293,7 @@ impl Context<'_> {
             return Some(self.local.profile().name.clone());
         }
         let member = self.roster.member(id).map(|member| &member.profile.name);
-        let stored = || self.roster.acquaintance(id).map(|entry| &entry.name);
+        let stored = || self.roster.known_peer(id).map(|entry| &entry.name);
         member.or_else(stored).cloned()
     }
 

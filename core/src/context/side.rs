@@ -83,7 +83,7 @@ pub(crate) fn is_known(cx: &Context<'_>, id: NodeId) -> bool {
     let roster = cx.roster;
     id != cx.me
         && (roster.member(id).is_some()
-            || roster.acquaintance(id).is_some()
+            || roster.known_peer(id).is_some()
             || roster.tombstone(id).is_some())
 }
 

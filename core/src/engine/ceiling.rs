@@ -141,14 +141,14 @@ const fn life(admission: u32, incarnation: u64) -> Life {
 mod tests {
     use super::*;
     use crate::context::output::Membership;
-    use crate::engine::Acquaintance;
+    use crate::engine::KnownPeer;
     use crate::model::member::Instance;
     use crate::model::name::NodeId;
     use crate::wire::message::ClusterId;
 
     #[test]
     fn implausible_stored_state_is_discarded_and_the_rest_is_kept() {
-        let contact = |life| Acquaintance {
+        let contact = |life| KnownPeer {
             name: "b@h".parse().unwrap(),
             address: ([10, 0, 0, 2], 4370).into(),
             standing: Standing::left(life),

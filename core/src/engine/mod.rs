@@ -47,7 +47,7 @@ pub use crate::joining::formation::{DiscoveryStep, SeedFault};
 pub use crate::joining::lifecycle::Departure;
 use crate::joining::lifecycle::Lifecycle;
 use crate::joining::meeting::Meetings;
-pub use crate::members::Acquaintance;
+pub use crate::members::KnownPeer;
 use crate::members::local::LocalNode;
 use crate::model::config::Config;
 use crate::model::hazard::Hazard;
@@ -85,8 +85,8 @@ pub struct Start {
     /// The stored membership, or [`Membership::founding`] at the first start. The incarnation must
     /// be above every stored one, and at least the Unix time in milliseconds.
     pub membership: Membership,
-    /// The stored [`Engine::acquaintances`].
-    pub contacts: Vec<Acquaintance>,
+    /// The stored [`Engine::known_peers`].
+    pub contacts: Vec<KnownPeer>,
     /// The stored [`Engine::tombstones`], oldest first.
     pub tombstones: Vec<(NodeId, Admission)>,
 }
@@ -189,7 +189,7 @@ impl Engine {
         &mut self,
         now: Instant,
         tombstones: Vec<(NodeId, Admission)>,
-        contacts: Vec<Acquaintance>,
+        contacts: Vec<KnownPeer>,
     ) {
         let Shared { roster, local, .. } = &mut self.shared;
         for (id, admission) in tombstones {
@@ -364,10 +364,10 @@ impl Engine {
 
     /// The address book and the other members. Store them periodically, and pass them in
     /// [`Start::contacts`] at the next start.
-    #[doc(alias("known peers", "address book"))]
-    pub fn acquaintances(&self) -> Vec<Acquaintance> {
+    #[doc(alias = "address book")]
+    pub fn known_peers(&self) -> Vec<KnownPeer> {
         let lost = self.partitions.reachability().lost;
-        let mut all = self.shared.roster.acquaintances(self.shared.local.id());
+        let mut all = self.shared.roster.known_peers(self.shared.local.id());
         for entry in &mut all {
             let id = entry.name.id();
             if let Some(member) = self.member(id) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::merge::Gossip;
-use super::{Acquaintance, Engine};
+use super::{Engine, KnownPeer};
 use crate::context::case::What;
 use crate::context::output::{Event, MemberEvent};
 use crate::members::absentees::Absentees;
@@ -53,7 +53,7 @@ impl Engine {
     }
 
     /// The reaped members that the node still knows, each with how often it is dialed.
-    pub fn reaped(&self, now: Instant) -> impl Iterator<Item = (&Acquaintance, Redial)> {
+    pub fn reaped(&self, now: Instant) -> impl Iterator<Item = (&KnownPeer, Redial)> {
         let roster = &self.shared.roster;
         let live = roster.members().filter(|(_, member)| member.is_present());
         let holders: BTreeMap<_, _> = live

@@ -82,7 +82,7 @@ impl Engine {
             return Err(ForceLeaveError::Myself);
         }
         let member = roster.member(id).map(|member| member.standing.life);
-        let unseen = roster.acquaintance(id).filter(|_| roster.is_unseen(id));
+        let unseen = roster.known_peer(id).filter(|_| roster.is_unseen(id));
         let voting = self.quorum.voting();
         let voter = voting.and_then(|voting| voting.removable(roster, id));
         let life = member

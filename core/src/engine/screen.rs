@@ -118,7 +118,7 @@ impl Engine {
         if self.meetings.left_behind.contains(&id) {
             return Sender::KeptApart;
         }
-        match roster.acquaintance(id) {
+        match roster.known_peer(id) {
             Some(stored) if !stored.standing.is_present() => Sender::Absent(stored.standing.life),
             _ => Sender::Unknown,
         }

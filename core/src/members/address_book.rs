@@ -12,10 +12,9 @@ use crate::model::name::{NodeId, NodeName};
 use crate::wire::message::Contact;
 
 /// An entry of the address book: a previously known peer, which the node can contact after a
-/// restart or a long partition. See [`Engine::acquaintances`](crate::Engine::acquaintances).
+/// restart or a long partition. See [`Engine::known_peers`](crate::Engine::known_peers).
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[doc(alias = "known peer")]
-pub struct Acquaintance {
+pub struct KnownPeer {
     /// The node's name.
     pub name: NodeName,
     /// Its last known gossip address.
@@ -31,7 +30,7 @@ pub struct Acquaintance {
     pub crashed: bool,
 }
 
-impl Acquaintance {
+impl KnownPeer {
     pub(crate) fn contact(&self) -> Contact {
         Contact {
             name: self.name.clone(),
@@ -43,7 +42,7 @@ impl Acquaintance {
 /// Holds at most `max` entries and evicts the oldest.
 #[derive(Clone, Debug)]
 pub(super) struct AddressBook {
-    entries: IdMap<Acquaintance>,
+    entries: IdMap<KnownPeer>,
     /// Nodes that reported being in another cluster. They are not contacted again.
     elsewhere: BTreeSet<NodeId>,
     max: usize,
@@ -71,11 +70,11 @@ impl AddressBook {
         self.entries.len()
     }
 
-    pub(super) fn get(&self, id: NodeId) -> Option<&Acquaintance> {
+    pub(super) fn get(&self, id: NodeId) -> Option<&KnownPeer> {
         self.entries.get(&id)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &Acquaintance)> + Clone {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (NodeId, &KnownPeer)> + Clone {
         self.entries.iter().map(|(&id, entry)| (id, entry))
     }
 
@@ -84,7 +83,7 @@ impl AddressBook {
     }
 
     /// Inserts or replaces an entry, as the newest.
-    pub(super) fn put(&mut self, entry: Acquaintance) {
+    pub(super) fn put(&mut self, entry: KnownPeer) {
         let id = entry.name.id();
         self.remove(id);
         self.entries.insert(id, entry);
@@ -110,7 +109,7 @@ impl AddressBook {
 
     /// Removes the entry unless it belongs to a later admission.
     pub(super) fn remove_up_to(&mut self, id: NodeId, admission: Admission) {
-        let ended = |entry: &Acquaintance| entry.standing.life.admission <= admission;
+        let ended = |entry: &KnownPeer| entry.standing.life.admission <= admission;
         if self.entries.get(&id).is_some_and(ended) {
             self.remove(id);
         }

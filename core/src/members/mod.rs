@@ -24,7 +24,7 @@ mod roster;
 mod table;
 mod tombstones;
 
-pub use address_book::Acquaintance;
+pub use address_book::KnownPeer;
 pub use rings::observers;
 pub(crate) use rings::{PRIMARY_OBSERVERS, Rings, distinct};
 pub(crate) use roster::{Change, Roster, Transition};

@@ -342,7 +342,7 @@ mod tests {
     fn a_rejoin_without_a_join_command_is_detected() {
         let mut world = cluster(6);
         let mut memory = world.nodes[3].memory.clone();
-        memory.contacts = world.nodes[3].engine().acquaintances();
+        memory.contacts = world.nodes[3].engine().known_peers();
         world.leave(3, Departure::Leave);
         world.crash(3);
         world.nodes[3].memory = memory;

@@ -10,7 +10,7 @@ use super::trace::hash_debug;
 use super::voting::Payload;
 use super::world::World;
 use crate::context::output::{Class, JoinError, Membership, Output, Signal, Target, Transmit};
-use crate::engine::{Acquaintance, Departure, Engine, Start};
+use crate::engine::{Departure, Engine, KnownPeer, Start};
 use crate::members::Roster;
 use crate::model::config::Config;
 use crate::model::member::{Admission, Incarnation, Life, Profile, Standing, State};
@@ -26,7 +26,7 @@ pub struct Memory {
     /// The stored membership.
     pub membership: Membership,
     /// The address book.
-    pub contacts: Vec<Acquaintance>,
+    pub contacts: Vec<KnownPeer>,
     /// The tombstones of removed members.
     pub tombstones: Vec<(NodeId, Admission)>,
 }
@@ -137,7 +137,7 @@ impl Protocol for Engine {
     }
 
     fn persist(&self, memory: &mut Memory) {
-        memory.contacts = self.acquaintances();
+        memory.contacts = self.known_peers();
         memory.tombstones = self.tombstones();
     }
 

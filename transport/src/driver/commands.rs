@@ -92,10 +92,7 @@ impl Driver {
             }
             Command::KeysStored(entries) => self.checkpointer.on_keys_stored(&self.engine, entries),
             Command::ListFormer(reply) => {
-                answer(
-                    reply,
-                    (self.engine.acquaintances(), self.engine.tombstones()),
-                );
+                answer(reply, (self.engine.known_peers(), self.engine.tombstones()));
             }
             Command::ConcedeName => self.engine.concede_name(now),
             Command::Propose(target) => {

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use convoke_core::{Acquaintance, Admission, Membership, NodeId, State};
+use convoke_core::{Admission, KnownPeer, Membership, NodeId, State};
 use serde::{Deserialize, Serialize};
 
 use crate::error::StoreError;
@@ -27,7 +27,7 @@ pub(crate) enum Place {
     /// All of it is in `state.json`.
     Inline,
     /// It is to be written to its own file, and `state.json` gets this sample.
-    Beside { sample: Vec<Acquaintance> },
+    Beside { sample: Vec<KnownPeer> },
     /// Its file is left as it is. The state's contacts are only the sample.
     Unchanged,
 }
@@ -36,12 +36,12 @@ pub(crate) enum Place {
 struct Content<'a> {
     cluster_id: String,
     admission: Admission,
-    address_book: Cow<'a, [Acquaintance]>,
+    address_book: Cow<'a, [KnownPeer]>,
 }
 
 /// The voters, and the other members that are most likely to answer.
-pub(super) fn sample(all: &[Acquaintance], voters: &BTreeSet<NodeId>) -> Vec<Acquaintance> {
-    let votes = |it: &&Acquaintance| voters.contains(&it.name.id());
+pub(super) fn sample(all: &[KnownPeer], voters: &BTreeSet<NodeId>) -> Vec<KnownPeer> {
+    let votes = |it: &&KnownPeer| voters.contains(&it.name.id());
     let others = |is_alive| {
         let others = all.iter().filter(|it| !votes(it));
         others.filter(move |it| (it.standing.state == State::Alive && !it.forgotten) == is_alive)
@@ -51,7 +51,7 @@ pub(super) fn sample(all: &[Acquaintance], voters: &BTreeSet<NodeId>) -> Vec<Acq
 }
 
 /// Blocks until the file is on disk.
-pub(super) fn write(dir: &Path, of: &Membership, all: &[Acquaintance]) -> Result<(), StoreError> {
+pub(super) fn write(dir: &Path, of: &Membership, all: &[KnownPeer]) -> Result<(), StoreError> {
     let content = Content {
         cluster_id: of.cluster.to_string(),
         admission: of.admission,
@@ -66,7 +66,7 @@ pub(super) fn remove(dir: &Path) {
 }
 
 /// The address book of this membership. A crash between the two writes of a move leaves another's.
-pub(super) fn read(dir: &Path, of: &Membership) -> Result<Vec<Acquaintance>, String> {
+pub(super) fn read(dir: &Path, of: &Membership) -> Result<Vec<KnownPeer>, String> {
     let bytes = frame::read(&dir.join(FILE)).map_err(|error| error.to_string())?;
     let bytes = bytes.ok_or_else(|| format!("{FILE} is missing"))?;
     let content: Content<'_> =

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use convoke_core::output::Keys;
-use convoke_core::{Acquaintance, Engine, Incarnation, Instant, Membership, NodeName};
+use convoke_core::{Engine, Incarnation, Instant, KnownPeer, Membership, NodeName};
 
 use crate::credentials::store::CredentialStore;
 use crate::options::Options;
@@ -59,7 +59,7 @@ pub(crate) struct Checkpointer {
 /// The last write of an address book to its own file.
 #[derive(Debug)]
 struct Beside {
-    sample: Vec<Acquaintance>,
+    sample: Vec<KnownPeer>,
     /// The epoch of the voter set that the sample has.
     epoch: Option<u64>,
     /// The writer's number for it.
@@ -140,7 +140,7 @@ impl Checkpointer {
 
     /// The sample for a write that leaves the address book alone. There is none until the address book is on
     /// disk, because the writer drops a waiting state for a newer one.
-    fn current_sample(&self, engine: &Engine) -> Option<Vec<Acquaintance>> {
+    fn current_sample(&self, engine: &Engine) -> Option<Vec<KnownPeer>> {
         let beside = self.beside.as_ref()?;
         let is_stored = matches!(self.writer.result(beside.number), Some(Ok(())));
         let has_same_voters = beside.epoch == engine.quorum_status().epoch();
@@ -236,7 +236,7 @@ impl Checkpointer {
     /// Builds the whole state to store, and records it as written.
     pub(crate) fn compose(&mut self, engine: &Engine) -> StoredState {
         self.due = None;
-        let contacts = engine.acquaintances();
+        let contacts = engine.known_peers();
         self.contacts = contacts.len();
         // Without a voter set, quorum after a restart depends on the stored members, so even one new
         // member is written after the shortest delay.
@@ -259,7 +259,7 @@ impl Checkpointer {
         self.state(engine, contacts, place)
     }
 
-    fn state(&mut self, engine: &Engine, contacts: Vec<Acquaintance>, place: Place) -> StoredState {
+    fn state(&mut self, engine: &Engine, contacts: Vec<KnownPeer>, place: Place) -> StoredState {
         let used = engine.membership();
         if self.discovery {
             self.discovery_stopped = !used.discovery;

@@ -15,7 +15,7 @@ use convoke_core::output::Keys;
 use convoke_core::remedy::Step;
 use convoke_core::voting::VoteRecord;
 use convoke_core::{
-    Acquaintance, Admission, ClusterId, Incarnation, Membership, NodeId, NodeName, Withdrawal,
+    Admission, ClusterId, Incarnation, KnownPeer, Membership, NodeId, NodeName, Withdrawal,
 };
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +44,7 @@ pub(crate) struct StoredState {
     /// Whether discovery was stopped, by a leave or by an operator.
     pub(crate) discovery_stopped: bool,
     /// The address book.
-    pub(crate) contacts: Vec<Acquaintance>,
+    pub(crate) contacts: Vec<KnownPeer>,
     pub(crate) place: Place,
     /// Removed members, oldest first.
     pub(crate) tombstones: Vec<(NodeId, Admission)>,
@@ -227,7 +227,7 @@ struct Content<'a> {
     withdrawal: Option<Withdrawal>,
     #[serde(default)]
     down: bool,
-    address_book: Cow<'a, [Acquaintance]>,
+    address_book: Cow<'a, [KnownPeer]>,
     /// Whether that is only a sample. A release that erases this field also writes the whole address book.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_sample: bool,
@@ -380,7 +380,7 @@ mod tests {
             address: None,
             membership,
             discovery_stopped: false,
-            contacts: vec![Acquaintance {
+            contacts: vec![KnownPeer {
                 name: name("b1@::1"),
                 address,
                 standing: Standing::failed(life),
@@ -430,9 +430,9 @@ mod tests {
     }
 
     /// A state whose address book has its own file, and its sample.
-    fn large() -> (StoredState, Vec<Acquaintance>) {
+    fn large() -> (StoredState, Vec<KnownPeer>) {
         let mut state = remembered();
-        let contact = |n| Acquaintance {
+        let contact = |n| KnownPeer {
             name: name(&format!("n{n}@h")),
             ..state.contacts[0].clone()
         };

@@ -142,7 +142,7 @@ impl Formation {
             Some(sponsor) => Some(sponsor.clone()),
             // The node has restarted since.
             None if is_alone => {
-                let stored = cx.roster.acquaintances(cx.me);
+                let stored = cx.roster.known_peers(cx.me);
                 let Some(entry) = cx.rng.choice(stored) else {
                     return false;
                 };

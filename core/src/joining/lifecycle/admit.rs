@@ -58,7 +58,7 @@ impl Applicant {
     fn ended(&self, cx: &Context<'_>) -> Option<Admission> {
         let (id, own) = (self.contact.id(), &self.request.profile);
         let listed = cx.roster.member(id).map(|it| it.standing.life);
-        let stored = cx.roster.acquaintance(id).map(|it| it.standing.life);
+        let stored = cx.roster.known_peer(id).map(|it| it.standing.life);
         let latest = listed.or(stored).map(|life| life.admission);
         let address = cx.roster.contact(id).map(|it| it.address);
         let is_new = self.request.side.rank == Rank::New;

@@ -90,7 +90,7 @@ impl Roster {
     pub(crate) fn absentees(&self, me: NodeId, theirs: Absentees) -> Absentees {
         let mut all = self.record.members.clone();
         all.merge(theirs);
-        for known in self.acquaintances(me) {
+        for known in self.known_peers(me) {
             if !self.is_present(known.name.id()) {
                 all.insert(Absentee::of(known.name, known.standing.life));
             }

@@ -43,18 +43,18 @@ impl Roster {
     /// Whether a member is unseen and was live when the local node stopped, which means that no
     /// known partition separates the two.
     pub(crate) fn is_awaited(&self, id: NodeId) -> bool {
-        let entry = self.acquaintance(id);
+        let entry = self.known_peer(id);
         entry.is_some_and(|entry| entry.standing.state == State::Alive) && self.is_unseen(id)
     }
 
     /// Whether autoclean has dropped a former member.
     pub(crate) fn is_reaped(&self, id: NodeId) -> bool {
-        self.acquaintance(id).is_some_and(|entry| entry.forgotten)
+        self.known_peer(id).is_some_and(|entry| entry.forgotten)
     }
 
     /// The contact of a member, seen or unseen.
     pub(crate) fn contact_or_unseen(&self, id: NodeId) -> Option<Contact> {
-        let stored = || self.acquaintance(id).filter(|_| self.is_unseen(id));
+        let stored = || self.known_peer(id).filter(|_| self.is_unseen(id));
         self.contact(id).or_else(|| Some(stored()?.contact()))
     }
 
@@ -74,7 +74,7 @@ impl Roster {
         let members =
             members.filter(|(_, held)| matches!(held.state, State::Alive | State::Failed));
         let unseen = self.unseen();
-        let unseen = unseen.filter_map(|id| Some((id, self.acquaintance(id)?.standing)));
+        let unseen = unseen.filter_map(|id| Some((id, self.known_peer(id)?.standing)));
         members.chain(unseen).map(|(id, held)| (id, held.life))
     }
 }

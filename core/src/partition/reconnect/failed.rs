@@ -13,7 +13,7 @@ use std::net::SocketAddr;
 
 use crate::context::output::{Class, Target};
 use crate::context::{Context, Purpose, Timer};
-use crate::members::{Acquaintance, Roster};
+use crate::members::{KnownPeer, Roster};
 use crate::model::config::{Config, QuorumRule, SplitBrain};
 use crate::model::member::{Instance, Standing, State};
 use crate::model::name::NodeId;
@@ -54,7 +54,7 @@ impl FailedContacts {
         let roster = cx.roster;
         self.intervals += 1;
         let (intervals, config, now) = (self.intervals, cx.config, cx.now);
-        let fits = |entry: &Acquaintance| {
+        let fits = |entry: &KnownPeer| {
             // Nodes that stopped together have stored each other as left, so a node that has just
             // started also tries members that left.
             let may_restart_too = !entry.forgotten && intervals < DEPARTED_EVERY;
@@ -77,7 +77,7 @@ impl FailedContacts {
         };
         let failed = roster.failed_by_number(cx.rng.usize(..roster.failed().max(1)));
         if (failed.is_none() || self.attempts.is_multiple_of(ADDRESS_BOOK_EVERY))
-            && let Some(entry) = roster.random_acquaintance(cx.rng, fits)
+            && let Some(entry) = roster.random_known_peer(cx.rng, fits)
         {
             if !(entry.forgotten && is_skipped(entry.address)) {
                 self.contact_stored(cx, &entry.contact(), entry.standing, entry.forgotten);
@@ -149,7 +149,7 @@ pub enum Redial {
 }
 
 impl Redial {
-    pub(crate) fn of(config: &Config, roster: &Roster, entry: &Acquaintance, now: Instant) -> Self {
+    pub(crate) fn of(config: &Config, roster: &Roster, entry: &KnownPeer, now: Instant) -> Self {
         let has_ended = entry.standing.state == State::Left || (entry.forgotten && entry.crashed);
         // Rule: departed-members-are-contacted-rarely
         match has_ended || (reaps_on_one_side(config) && roster.is_long_gone(entry.name.id(), now))

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
     use crate::context::fixture::{Fixture, contact, failed, id, life};
     use crate::context::output::Target;
-    use crate::members::Acquaintance;
+    use crate::members::KnownPeer;
     use crate::model::member::Standing;
     use crate::wire::message::Rumor;
 
@@ -104,7 +104,7 @@ mod tests {
         let mut node = Fixture::new(live);
         for n in live..live + unseen {
             node.shared.roster.expect(id(n));
-            node.shared.roster.remember(Acquaintance {
+            node.shared.roster.remember(KnownPeer {
                 name: contact(n).name,
                 address: contact(n).address,
                 standing: Standing::alive(life()),

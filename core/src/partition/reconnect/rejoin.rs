@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::context::output::Target;
 use crate::context::{Context, Timer};
-use crate::members::Acquaintance;
+use crate::members::KnownPeer;
 use crate::model::member::State;
 use crate::model::sizes::REJOIN_CONTACTS_MAX;
 use crate::model::time::Instant;
@@ -65,7 +65,7 @@ impl Rejoin {
 /// Random stored nodes. Without autoheal, they are from the node's own side if there is any.
 fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool, is_first: bool) -> Vec<Contact> {
     let (roster, autoheal) = (cx.roster, cx.config.autoheal);
-    let fits = |entry: &&Acquaintance| {
+    let fits = |entry: &&KnownPeer| {
         let was_live = entry.standing.state == State::Alive;
         autoheal || (was_live && (!has_peers || roster.is_unseen(entry.name.id())))
     };
@@ -73,12 +73,12 @@ fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool, is_first: bool) ->
     if stored.is_empty() && !has_peers {
         stored.extend(roster.contactable());
     }
-    let is_recent = |entry: &&Acquaintance| !roster.is_long_gone(entry.name.id(), cx.now);
+    let is_recent = |entry: &&KnownPeer| !roster.is_long_gone(entry.name.id(), cx.now);
     if is_first && stored.iter().any(is_recent) {
         stored.retain(is_recent);
     }
     cx.rng.shuffle(&mut stored);
-    let was_running = |entry: &&Acquaintance| roster.is_awaited(entry.name.id());
+    let was_running = |entry: &&KnownPeer| roster.is_awaited(entry.name.id());
     // Most are members that were running. One may be any node, because those may all be gone.
     let (count, running) = match is_wide {
         true => (REJOIN_CONTACTS_MAX, REJOIN_CONTACTS_MAX),
@@ -89,5 +89,5 @@ fn pick(cx: &mut Context<'_>, has_peers: bool, is_wide: bool, is_first: bool) ->
         .take(running)
         .collect();
     let picked = running.into_iter().chain(stored).take(count);
-    picked.map(Acquaintance::contact).collect()
+    picked.map(KnownPeer::contact).collect()
 }

@@ -102,7 +102,7 @@ impl UnseenWait {
 
 /// Whether an unseen member had failed on its own before the restart.
 pub(crate) fn had_crashed(cx: &Context<'_>, id: NodeId) -> bool {
-    let entry = cx.roster.acquaintance(id);
+    let entry = cx.roster.known_peer(id);
     entry.is_some_and(|entry| entry.standing.state == State::Failed && entry.crashed)
 }
 
@@ -113,7 +113,7 @@ pub(crate) fn failure_record(
     since: Instant,
     refused: bool,
 ) -> Option<Rumor> {
-    let entry = cx.roster.acquaintance(id)?;
+    let entry = cx.roster.known_peer(id)?;
     let life = entry.standing.life;
     Some(Rumor::Absent {
         profile: Profile::remembered(entry.name.clone(), entry.address, life).into(),

@@ -295,7 +295,7 @@ impl Runner {
     pub(super) fn known_by(&self, node: usize) -> BTreeSet<NodeId> {
         let node = &self.world.nodes[node];
         let known = match &node.process {
-            Some(process) => process.engine.acquaintances(),
+            Some(process) => process.engine.known_peers(),
             None => node.memory.contacts.clone(),
         };
         let findable = known

@@ -398,7 +398,7 @@ fn of_two_processes_of_one_name_the_one_that_started_later_goes_on_alone() {
         let twin = world.add_named(name, "10.1.0.1:4370".parse().unwrap());
         world.crash(twin);
         world.nodes[twin].memory = world.nodes[2].memory.clone();
-        world.nodes[twin].memory.contacts = world.nodes[0].engine().acquaintances();
+        world.nodes[twin].memory.contacts = world.nodes[0].engine().known_peers();
         let since = world.now;
         world.start(twin);
         let apart = world.run_until(s(20), |w| w.nodes[twin].engine().size() == 1);

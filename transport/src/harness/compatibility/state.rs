@@ -7,7 +7,7 @@ use std::fs;
 use convoke_core::member::Standing;
 use convoke_core::output::Keys;
 use convoke_core::{
-    Acquaintance, Admission, ClusterId, Incarnation, Life, Membership, NodeName, State,
+    Admission, ClusterId, Incarnation, KnownPeer, Life, Membership, NodeName, State,
 };
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
@@ -145,12 +145,12 @@ fn name(n: u8) -> NodeName {
     format!("convoke{n}@127.0.0.{n}").parse().unwrap()
 }
 
-fn peer(n: u8, incarnation: u64, state: State) -> Acquaintance {
+fn peer(n: u8, incarnation: u64, state: State) -> KnownPeer {
     let life = Life {
         admission: Admission(1),
         incarnation: Incarnation(incarnation),
     };
-    Acquaintance {
+    KnownPeer {
         name: name(n),
         address: ([127, 0, 0, n], 4370 + u16::from(n)).into(),
         standing: Standing { life, state },

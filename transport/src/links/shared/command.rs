@@ -11,8 +11,8 @@ use convoke_core::marker::Marker;
 use convoke_core::output::{ForceLeaveError, JoinError, Keys, LeaveError, TagsError};
 use convoke_core::voting::{Bootstrap, ElectionError, ElectionName, Removal};
 use convoke_core::{
-    Acquaintance, Admission, ClusterId, Departure, DiscoveryStep, Instant, NodeId, NodeName,
-    Redial, Target,
+    Admission, ClusterId, Departure, DiscoveryStep, Instant, KnownPeer, NodeId, NodeName, Redial,
+    Target,
 };
 use tokio::sync::oneshot;
 
@@ -24,7 +24,7 @@ use crate::view::serving::{InstancesWord, KeyState, NotServing};
 /// Where the outcome of a command goes.
 pub(crate) type Reply<T> = oneshot::Sender<T>;
 pub(crate) type JoinReply = Reply<Result<Keys, JoinError>>;
-pub(crate) type Former = (Vec<Acquaintance>, Vec<(NodeId, Admission)>);
+pub(crate) type Former = (Vec<KnownPeer>, Vec<(NodeId, Admission)>);
 pub(crate) type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
 
 /// A request from the application.
@@ -89,7 +89,7 @@ pub(crate) enum Command {
     /// The same without workers.
     ListAbsentVoters(Reply<Absentees>),
     /// List the reaped members whose addresses are known, with the times of their reaping.
-    ListReaped(Reply<Vec<(Acquaintance, Instant, Redial)>>),
+    ListReaped(Reply<Vec<(KnownPeer, Instant, Redial)>>),
     /// Record the absent members that other nodes of this cluster reported, and reply with the full
     /// list.
     LearnAbsent(ClusterId, AbsentList, Reply<AbsentList>),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use convoke_core::output::Keys;
 use convoke_core::voting::{Bootstrap, NoQuorum};
-use convoke_core::{Acquaintance, Hazard, Instant, NodeName};
+use convoke_core::{Hazard, Instant, KnownPeer, NodeName};
 
 use super::super::s;
 use super::fleet::{Cluster, Fleet};
@@ -266,10 +266,10 @@ impl Fleet {
         let is_bound = disks().any(|it| it.has_led)
             || matches!(younger, Cluster::Voted(_)) && (is_old || disks().any(|it| it.has_keys));
         // Keys hold a singleton against a caller, unless it has looked for that cluster while it ran.
-        let is_known = |it: &Acquaintance| it.name == self.world.nodes[seed].name;
+        let is_known = |it: &KnownPeer| it.name == self.world.nodes[seed].name;
         let was_running = |&it: &usize| self.hosts[it].started < self.hosts[seed].started;
         let has_missed = self.engine(seed).membership().discovery
-            && self.engine(host).acquaintances().iter().any(is_known)
+            && self.engine(host).known_peers().iter().any(is_known)
             && formed > Some(&self.hosts[seed].started)
             && clusters[&older].iter().any(was_running);
         let is_held = theirs == younger && self.hosts[seed].disk.has_keys && !has_missed;
