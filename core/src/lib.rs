@@ -101,12 +101,12 @@
 //! | Rumor | A gossiped update about one member: see [`message::Rumor`] |
 //! | Refutation | A member's answer to a suspicion, with a higher [`Incarnation`] |
 //! | Failure declaration | The decision that a suspect has failed; SWIM calls it *confirm* |
-//! | Port check | A UDP packet that tests whether a member's port is closed: see [`Output::Knock`] |
+//! | Port check | A UDP packet that tests whether a member's port is closed: see [`Output::PortCheck`] |
 //! | Reaping | Dropping a failed or left member from the list: see [`Config::autoclean`] |
 //! | Tombstone | The record of a member that an operator removed |
 //!
 //! Some stable names in the configuration, in JSON and in this API use other words than the manual.
-//! Searching the API reference for the standard term finds them: "port check" finds [`Output::Knock`],
+//! Searching the API reference for the standard term finds them: "port check" finds [`Output::PortCheck`],
 //! for example. Each `detector` key of the agent is a field of [`Config`], which the `convoke` crate
 //! exports as `EngineConfig`. [`case`] translates the names in the decision log.
 //!

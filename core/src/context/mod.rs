@@ -238,7 +238,7 @@ impl Context<'_> {
     // ---- other outputs ----
 
     pub(crate) fn check_port(&mut self, contact: Contact) {
-        self.outbox.push(Output::Knock(contact));
+        self.outbox.push(Output::PortCheck(contact));
     }
 
     pub(crate) fn emit(&mut self, event: Event) {

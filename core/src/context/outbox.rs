@@ -93,10 +93,10 @@ mod tests {
     fn changes_are_reported_once_and_after_other_outputs() {
         let mut outbox = Outbox::default();
         outbox.mark_changed(NodeId(1));
-        outbox.push(Output::Knock(contact(2)));
+        outbox.push(Output::PortCheck(contact(2)));
         outbox.mark_changed(NodeId(1));
         let outputs: Vec<_> = std::iter::from_fn(|| outbox.pop()).collect();
-        let expected = [Output::Knock(contact(2)), Output::Changed(NodeId(1))];
+        let expected = [Output::PortCheck(contact(2)), Output::Changed(NodeId(1))];
         assert_eq!(outputs, expected);
     }
 

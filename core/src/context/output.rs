@@ -25,8 +25,7 @@ pub enum Output {
     /// Run a port check: send the member's gossip port a UDP datagram that a running node ignores.
     /// If its host returns ICMP port unreachable, call
     /// [`Engine::handle_refused`](crate::Engine::handle_refused). Ignore any other result.
-    #[doc(alias = "port check")]
-    Knock(Contact),
+    PortCheck(Contact),
     /// Deliver an event to the application.
     Event(Event),
     /// Act on a change of the local node.

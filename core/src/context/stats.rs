@@ -26,8 +26,7 @@ pub struct Stats {
     #[doc(alias = "confirmation probes")]
     pub trials: u64,
     /// Port checks started.
-    #[doc(alias = "port checks")]
-    pub knocks: u64,
+    pub port_checks: u64,
     /// Port checks that found the port closed.
     pub refusals: u64,
     /// Crash hints that started a probe.

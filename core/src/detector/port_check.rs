@@ -63,7 +63,7 @@ impl PortChecks {
         };
         match self.permit(id, cx.now) {
             Permit::Granted => {
-                cx.stats.knocks += 1;
+                cx.stats.port_checks += 1;
                 // Rule: port-checks
                 cx.check_port(contact);
             }

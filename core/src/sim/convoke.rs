@@ -188,7 +188,7 @@ impl Protocol for Engine {
             Output::Transmit(Transmit { to, class, packet }) => {
                 Action::Transmit { to, class, packet }
             }
-            Output::Knock(contact) => Action::Knock(contact),
+            Output::PortCheck(contact) => Action::PortCheck(contact),
             Output::Event(event) => Action::Event(event),
             Output::Signal(signal) => Action::Signal(signal),
             Output::Changed(id) => Action::Changed(id),

@@ -64,7 +64,7 @@ pub trait Protocol: Sized {
     /// Reports that a packet could not be delivered. That does not prove that the target failed.
     fn handle_unreachable(&mut self, now: Instant, to: &Target, cause: &'static str);
 
-    /// Reports that a port check ([`Action::Knock`]) found the port closed.
+    /// Reports that a port check ([`Action::PortCheck`]) found the port closed.
     fn handle_refused(&mut self, _now: Instant, _at: &Contact) {}
 
     /// Reports that a peer closed its connection because it considers this node failed.
@@ -200,8 +200,7 @@ pub enum Action<P> {
     /// An output that only the Convoke engine has, such as a vote.
     Engine(Output),
     /// Run a port check of this member.
-    #[doc(alias = "port check")]
-    Knock(Contact),
+    PortCheck(Contact),
     /// Record an event.
     Event(Event),
     /// Handle a signal for the application.

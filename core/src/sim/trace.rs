@@ -38,7 +38,7 @@ impl<P: Protocol> World<P> {
             Action::Transmit { .. } => 0,
             Action::Changed(id) => id.0,
             Action::Wake(at) => at.map_or(0, Instant::as_micros),
-            Action::Knock(_) | Action::Event(_) | Action::Signal(_) => hash_debug(action),
+            Action::PortCheck(_) | Action::Event(_) | Action::Signal(_) => hash_debug(action),
         };
         self.fold(&[node as u64, contents]);
     }

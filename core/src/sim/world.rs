@@ -649,8 +649,8 @@ impl<P: Protocol> World<P> {
                 Action::Transmit { to, class, packet } => {
                     self.emit(number, to, class, Payload::Gossip(packet));
                 }
-                Action::Knock(at) if process.reads() => self.send_port_check(number, at),
-                Action::Knock(_) => {}
+                Action::PortCheck(at) if process.reads() => self.send_port_check(number, at),
+                Action::PortCheck(_) => {}
                 Action::Engine(output) => of_engine.push(output),
                 Action::Event(event) => {
                     self.note_silence(number, &event);

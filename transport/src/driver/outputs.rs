@@ -45,7 +45,7 @@ impl Driver {
                 Output::Transmit(Transmit { to, class, packet }) => {
                     self.transmit(now, to, class, codec::encode(&packet));
                 }
-                Output::Knock(contact) => {
+                Output::PortCheck(contact) => {
                     self.dials.expect_silence(now);
                     self.checker.check_port(contact);
                 }

@@ -223,7 +223,7 @@ impl Network for FaultyNetwork {
         }))
     }
 
-    fn carries_knock(&self, from: SocketAddr, to: SocketAddr) -> bool {
+    fn carries_port_check(&self, from: SocketAddr, to: SocketAddr) -> bool {
         let faults = &self.handle.0;
         !faults.drops(from, to) && !faults.drops(to, from)
     }

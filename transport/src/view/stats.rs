@@ -44,8 +44,7 @@ pub struct NodeStats {
     /// Sends to silent hosts that [`Udp`](crate::Udp) skipped, because a socket's buffer was half full.
     pub sends_withheld: u64,
     /// Port checks and host checks that were skipped because too many were in progress.
-    #[doc(alias = "port check")]
-    pub knocks_dropped: u64,
+    pub port_checks_dropped: u64,
     /// Received gossip packets that could not be decoded.
     pub malformed: u64,
     /// How often the limits of the gossip port applied.
@@ -199,7 +198,7 @@ pub(crate) struct Counters {
     pub(crate) streams_sent: Counter,
     pub(crate) packets_received: Counter,
     pub(crate) sends_dropped: Counter,
-    pub(crate) knocks_dropped: Counter,
+    pub(crate) port_checks_dropped: Counter,
     pub(crate) malformed: Counter,
     pub(crate) handshakes_received: Counter,
     pub(crate) removals_unconfirmed: Counter,
@@ -242,7 +241,7 @@ impl Counters {
             streams_sent: self.streams_sent.value(),
             packets_received: self.packets_received.value(),
             sends_dropped: self.sends_dropped.value(),
-            knocks_dropped: self.knocks_dropped.value(),
+            port_checks_dropped: self.port_checks_dropped.value(),
             malformed: self.malformed.value(),
             handshakes_received: self.handshakes_received.value(),
             dials_queued: self.dials_queued.0.load(Ordering::Relaxed),

@@ -117,7 +117,7 @@ impl Table {
                 Action::Transmit { to, class, packet } => self.transmit(node, &to, class, packet),
                 Action::Event(event) => self.events.push((self.now, node, event)),
                 Action::Signal(signal) => self.signals.push((self.now, node, signal)),
-                Action::Knock(_) | Action::Engine(_) | Action::Changed(_) => {}
+                Action::PortCheck(_) | Action::Engine(_) | Action::Changed(_) => {}
                 Action::Wake(_) => break,
             }
         }

@@ -217,6 +217,6 @@ fn a_host_that_drops_what_it_would_refuse_takes_the_usual_time() {
     assert!(took.is_some_and(|t| t > s(3)), "{took:?}");
     assert_eq!(verdicts(&world, since), (0, 11, 0));
     let knocks = world.nodes.iter().filter(|node| node.is_up());
-    let knocks = knocks.map(|node| node.engine().stats().knocks);
+    let knocks = knocks.map(|node| node.engine().stats().port_checks);
     assert!(knocks.sum::<u64>() > 0);
 }

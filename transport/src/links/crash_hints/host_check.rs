@@ -25,11 +25,11 @@ pub(crate) fn check_host(shared: &Arc<Shared>, at: Contact) {
         return;
     }
     let Ok(descriptor) = descriptor() else {
-        return shared.counters.knocks_dropped.add();
+        return shared.counters.port_checks_dropped.add();
     };
     let (node, local) = (shared.clone(), shared.bound().gossip);
     shared.tasks.spawn(async move {
-        let answered = node.network.carries_knock(local, at.address)
+        let answered = node.network.carries_port_check(local, at.address)
             && matches!(
                 within(TIMEOUT, connect(local.ip(), at.address)).await,
                 Some(Ok(()))

@@ -34,7 +34,7 @@ pub(crate) async fn occupant(shared: &Shared, at: SocketAddr) -> Option<Occupant
         return None;
     }
     let closed = async {
-        if !(network.carries_knock(local, at) && is_refused(network, local.ip(), at).await) {
+        if !(network.carries_port_check(local, at) && is_refused(network, local.ip(), at).await) {
             pending::<()>().await;
         }
     };

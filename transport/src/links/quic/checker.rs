@@ -36,11 +36,11 @@ impl PeerChecker {
     /// Starts a port check. A closed port is reported as [`Input::PortClosed`].
     pub(crate) fn check_port(&self, at: Contact) {
         let local = self.shared.bound().gossip;
-        if !self.shared.network.carries_knock(local, at.address) {
+        if !self.shared.network.carries_port_check(local, at.address) {
             return;
         }
         let Ok(socket) = self.sockets.clone().try_acquire_owned() else {
-            return self.shared.counters.knocks_dropped.add();
+            return self.shared.counters.port_checks_dropped.add();
         };
         let (shared, local) = (self.shared.clone(), local.ip());
         self.shared.tasks.spawn(async move {
@@ -54,7 +54,7 @@ impl PeerChecker {
     /// Whether the node answers a reset probe before the timeout.
     pub(crate) async fn answers_reset_probe(&self, at: &Contact, timeout: Duration) -> bool {
         let local = self.shared.bound().gossip;
-        if !self.shared.network.carries_knock(local, at.address) {
+        if !self.shared.network.carries_port_check(local, at.address) {
             tokio::time::sleep(timeout).await;
             return false;
         }

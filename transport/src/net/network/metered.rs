@@ -48,8 +48,8 @@ impl Network for Metered {
         self.inner.bind_metered(address, self.traffic.clone())
     }
 
-    fn carries_knock(&self, from: SocketAddr, to: SocketAddr) -> bool {
-        self.inner.carries_knock(from, to)
+    fn carries_port_check(&self, from: SocketAddr, to: SocketAddr) -> bool {
+        self.inner.carries_port_check(from, to)
     }
 
     fn carries_tcp(&self) -> bool {

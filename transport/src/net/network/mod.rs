@@ -52,7 +52,7 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// These probes test whether a peer's process is running. They use sockets of their own, so an
     /// implementation that simulates faults must block them here.
     #[doc(alias("port check", "reset probe"))]
-    fn carries_knock(&self, _from: SocketAddr, _to: SocketAddr) -> bool {
+    fn carries_port_check(&self, _from: SocketAddr, _to: SocketAddr) -> bool {
         true
     }
 

@@ -357,7 +357,7 @@ fn overload(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
     let dropped = [
         ("send_queue", stats.sends_dropped),
         ("gossip_queue", engine.rumors_dropped),
-        ("port_check_limit", stats.knocks_dropped),
+        ("port_check_limit", stats.port_checks_dropped),
         ("engine_limit", engine.over_limit),
         ("service_queue", stats.services.messages_dropped),
         ("kv_limit", stats.services.kv_refused),

@@ -154,7 +154,7 @@ async fn locate(node: &Node, target: &Target) -> Result<Peer, TargetError> {
         let local = shared.bound().gossip;
         let network = &*shared.network;
         let is_closed = |at| async move {
-            network.carries_knock(local, at) && is_refused(network, local.ip(), at).await
+            network.carries_port_check(local, at) && is_refused(network, local.ip(), at).await
         };
         let closed = join_all(addresses.into_iter().map(is_closed)).await;
         error.is_silent = closed.contains(&false);
