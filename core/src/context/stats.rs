@@ -20,8 +20,7 @@ pub struct Stats {
     /// Times that this process learned that another member had listed it as failed.
     pub declared_failed: u64,
     /// Members that this node declared failed at the end of a suspicion.
-    #[doc(alias = "failure declarations")]
-    pub verdicts: u64,
+    pub failure_declarations: u64,
     /// Confirmation probes started.
     #[doc(alias = "confirmation probes")]
     pub trials: u64,

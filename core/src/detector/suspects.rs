@@ -194,7 +194,7 @@ impl Suspects {
                 Some(Expiry::Recheck(suspicion.life))
             }
             Step::Declare => {
-                cx.stats.verdicts += 1;
+                cx.stats.failure_declarations += 1;
                 let accusers = cx.names(suspicion.reporters().iter().copied());
                 cx.record(id, suspicion.life, What::Convicted { accusers, refused });
                 Some(Expiry::Declare(Failed {

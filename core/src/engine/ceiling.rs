@@ -108,7 +108,7 @@ fn screen(message: &mut Message, admits: &mut impl FnMut(Life) -> bool) -> bool 
         }
         // Batched reports need no check, because their versions are relative to those that the
         // receiver holds.
-        Message::Verdicts(_) | Message::Refutations(_) => {}
+        Message::Failures(_) | Message::Refutations(_) => {}
         Message::Ack(_)
         | Message::Nack(_)
         | Message::Compare(_)

@@ -18,7 +18,7 @@ use crate::model::time::Instant;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Invariant {
     /// A node's record of a member never regresses to an older state, even across restarts. The
-    /// exception is a small side that takes back its verdicts at a heal.
+    /// exception is a small side that takes back its failure declarations at a heal.
     NothingStaleReturns,
     /// Only a member raises its own version: no node records a version that the member never had.
     LivesAreTheirOwners,

@@ -48,9 +48,9 @@ pub const PACKET_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of messages in a packet, including its identity and those of unknown kinds.
 #[doc(hidden)]
 pub const MESSAGES_MAX: usize = 1024;
-/// Maximum number of failure declarations in a [`Message::Verdicts`].
+/// Maximum number of failure declarations in a [`Message::Failures`].
 #[doc(hidden)]
-pub const VERDICTS_MAX: usize = 1024;
+pub const FAILURES_MAX: usize = 1024;
 /// Maximum number of refutations in a [`Message::Refutations`].
 #[doc(hidden)]
 pub const REFUTATIONS_MAX: usize = 1024;
@@ -217,7 +217,7 @@ pub fn message_bytes(message: &Message) -> usize {
         Message::Records(rumors) => size(rumors),
         Message::Want(ids) => size(ids),
         Message::WrongCluster(process) => size(process),
-        Message::Verdicts(verdicts) => size(verdicts),
+        Message::Failures(failures) => size(failures),
         Message::Refutations(refutations) => size(refutations),
     };
     1 + varint(body).1 + body
@@ -239,7 +239,7 @@ pub(crate) mod kind {
     pub(super) const RECORDS: u8 = 12;
     pub(super) const WANT: u8 = 13;
     pub(super) const WRONG_CLUSTER: u8 = 14;
-    pub(super) const VERDICTS: u8 = 15;
+    pub(super) const FAILURES: u8 = 15;
     pub(super) const REFUTATIONS: u8 = 16;
     pub(crate) const VOTE: u8 = 17;
     pub(super) const MARKER: u8 = 18;
@@ -261,7 +261,7 @@ fn encode_message(message: &Message, out: &mut Vec<u8>) {
         Message::Summaries(summaries) => put(kind::SUMMARIES, summaries, out),
         Message::Records(rumors) => put(kind::RECORDS, rumors, out),
         Message::Want(ids) => put(kind::WANT, ids, out),
-        Message::Verdicts(verdicts) => put(kind::VERDICTS, verdicts, out),
+        Message::Failures(failures) => put(kind::FAILURES, failures, out),
         Message::Refutations(refutations) => put(kind::REFUTATIONS, refutations, out),
         Message::WrongCluster(process) => put(kind::WRONG_CLUSTER, process, out),
     }
@@ -359,7 +359,7 @@ fn decode_body(kind: u8, body: &mut Reader<'_>) -> Result<Option<Message>, Fault
         kind::RECORDS => Message::Records(body.list(RECORDS_MAX, Reader::rumor)?),
         kind::WANT => Message::Want(body.list(WANT_MAX, Reader::take)?),
         kind::WRONG_CLUSTER => Message::WrongCluster(body.take()?),
-        kind::VERDICTS => Message::Verdicts(body.list(VERDICTS_MAX, Reader::take)?),
+        kind::FAILURES => Message::Failures(body.list(FAILURES_MAX, Reader::take)?),
         kind::REFUTATIONS => Message::Refutations(body.refutations()?),
         _ => return Ok(None),
     }))

@@ -1,11 +1,11 @@
 //! Packs rumors into one datagram, using the [compact forms](crate::message::compact) where it can.
 
-use crate::wire::codec::{MESSAGES_MAX, REFUTATIONS_MAX, VERDICTS_MAX, message_bytes};
+use crate::wire::codec::{FAILURES_MAX, MESSAGES_MAX, REFUTATIONS_MAX, message_bytes};
 use crate::wire::message::compact::SHORT_BYTES;
 use crate::wire::message::{Message, Refutations, Rumor, Short};
 
 /// Maximum rumors per packet: the smallest list limit of the codec. A probe and the identity count as messages.
-const RUMORS_MAX: usize = least([MESSAGES_MAX - 2, VERDICTS_MAX, REFUTATIONS_MAX]);
+const RUMORS_MAX: usize = least([MESSAGES_MAX - 2, FAILURES_MAX, REFUTATIONS_MAX]);
 
 const fn least([a, b, c]: [usize; 3]) -> usize {
     let least = if a < b { a } else { b };
@@ -17,7 +17,7 @@ const fn least([a, b, c]: [usize; 3]) -> usize {
 pub(crate) struct Batch {
     full_form: Vec<Message>,
     refutations: Refutations,
-    verdicts: Vec<Short>,
+    failures: Vec<Short>,
     /// Sent in full if it is the batch's only refutation.
     first_refutation: Option<Rumor>,
     /// Sent in full if it is the batch's only declaration.
@@ -53,7 +53,7 @@ impl Batch {
             }
             // Rule: compact-declarations
             Rumor::Failed(failed) => {
-                self.verdicts.push(Short::of(failed));
+                self.failures.push(Short::of(failed));
                 self.first_failure.get_or_insert_with(|| rumor.clone());
             }
             _ => self.full_form.push(Message::Rumor(rumor.clone())),
@@ -73,9 +73,9 @@ impl Batch {
             0 | 1 => self.first_refutation.map(Message::Rumor),
             _ => Some(Message::Refutations(self.refutations)),
         });
-        messages.extend(match self.verdicts.len() {
+        messages.extend(match self.failures.len() {
             0 | 1 => self.first_failure.map(Message::Rumor),
-            _ => Some(Message::Verdicts(self.verdicts)),
+            _ => Some(Message::Failures(self.failures)),
         });
         messages
     }
@@ -204,11 +204,11 @@ mod tests {
     #[test]
     fn compact_failures_round_trip() {
         let (count, messages) = full(verdict, false);
-        let [Message::Verdicts(verdicts)] = &messages[..] else {
+        let [Message::Failures(failures)] = &messages[..] else {
             panic!("{messages:?}");
         };
-        assert_eq!(verdicts.len(), count);
-        for (short, n) in verdicts.iter().zip(0..) {
+        assert_eq!(failures.len(), count);
+        for (short, n) in failures.iter().zip(0..) {
             let Rumor::Failed(said) = verdict(n) else {
                 unreachable!();
             };

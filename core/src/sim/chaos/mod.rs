@@ -8,7 +8,7 @@
 //! A step that does not apply in the current state is skipped, which lets [`minimise()`] delete steps
 //! from a failing schedule.
 //!
-//! These clusters are too small for a side to take back its verdicts at a heal. With seeds from 10¹² on,
+//! These clusters are too small for a side to take back its failure declarations at a heal. With seeds from 10¹² on,
 //! every minority does so anyway.
 
 mod commands;

@@ -22,7 +22,7 @@ fn lists_have_the_released_limits() {
     assert_limit(8192, |n| summaries(vec![], vec![states()[0]; n]));
     assert_limit(8192, |n| Message::Records(vec![left.clone(); n]));
     assert_limit(8192, |n| Message::Want(vec![ID; n]));
-    assert_limit(1024, |n| Message::Verdicts(vec![SHORT; n]));
+    assert_limit(1024, |n| Message::Failures(vec![SHORT; n]));
     assert_limit(1024, |n| refutations(vec![None; n], vec![]));
     assert_limit(1024, |n| refutations(vec![None; 2], vec![REFUTATION; n]));
 }

@@ -253,7 +253,7 @@ fn batches() -> Samples<Message> {
         ("summaries", summaries(ranges, states())),
         ("records", Message::Records(records)),
         ("want", Message::Want(vec![ID, OTHER_ID])),
-        ("verdicts", Message::Verdicts(vec![SHORT])),
+        ("verdicts", Message::Failures(vec![SHORT])),
         ("refutations", refutations(sides, vec![REFUTATION, last])),
     ]
 }

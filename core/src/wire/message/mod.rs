@@ -79,7 +79,7 @@ pub enum Message {
     Rumor(Rumor),
     /// A batch of failure declarations. The receiver forwards those that are new.
     #[doc(alias = "failure declarations")]
-    Verdicts(Vec<Short>),
+    Failures(Vec<Short>),
     /// A batch of refutations. The receiver forwards those that are new.
     Refutations(Refutations),
     /// Asks to join the receiver's cluster.

@@ -167,7 +167,7 @@ fn reconciling() -> impl Strategy<Value = Message> {
         summaries.prop_map(Message::Summaries),
         prop::collection::vec(rumor(), 0..8).prop_map(Message::Records),
         prop::collection::vec(id(), 0..20).prop_map(Message::Want),
-        verdicts().prop_map(Message::Verdicts),
+        verdicts().prop_map(Message::Failures),
         refutations().prop_map(Message::Refutations),
     ]
 }

@@ -61,7 +61,7 @@ fn the_handshakes_of_a_join_storm_cause_no_suspicion() {
         assert!(world.is_converged(), "{}", world.describe());
         let found = (
             all(&world, |stats| stats.suspicions),
-            all(&world, |stats| stats.verdicts),
+            all(&world, |stats| stats.failure_declarations),
         );
         assert_eq!(found, (0, 0), "seed {seed}");
         // By then all nodes have connected to their ring neighbors.

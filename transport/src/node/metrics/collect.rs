@@ -208,7 +208,7 @@ fn protocol(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
         (
             "failures_declared",
             "Members that this node itself declared failed",
-            engine.verdicts,
+            engine.failure_declarations,
         ),
         (
             "anti_entropy_rounds",

@@ -9,19 +9,19 @@
 
 #[cfg(test)]
 mod compatibility;
+mod failures;
 #[cfg(feature = "sim")]
 pub(crate) mod intern;
 mod refutations;
-mod verdicts;
 
 use serde::{Deserialize, Serialize};
 
 use super::Range;
 use crate::model::name::NodeId;
 
+pub use failures::Short;
+pub(crate) use failures::{SHORT_BYTES, version_tag};
 pub use refutations::{Refutation, Refutations};
-pub use verdicts::Short;
-pub(crate) use verdicts::{SHORT_BYTES, version_tag};
 
 const PREFIX_BYTES: usize = 3;
 
