@@ -22,8 +22,7 @@ pub struct Stats {
     /// Members that this node declared failed at the end of a suspicion.
     pub failure_declarations: u64,
     /// Confirmation probes started.
-    #[doc(alias = "confirmation probes")]
-    pub trials: u64,
+    pub confirmation_probes: u64,
     /// Port checks started.
     pub port_checks: u64,
     /// Port checks that found the port closed.

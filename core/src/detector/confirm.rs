@@ -73,7 +73,7 @@ impl Confirmations {
         if self.running.contains_key(&id) || cx.local.is_leaving() {
             return;
         }
-        cx.stats.trials += 1;
+        cx.stats.confirmation_probes += 1;
         // Verify a declaration over a stream. The member is rarely a neighbor, and on a new
         // connection a datagram is no faster.
         let class = match reason {

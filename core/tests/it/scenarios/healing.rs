@@ -443,7 +443,7 @@ fn a_declaration_from_another_side_is_verified_locally() {
         world
             .nodes
             .iter()
-            .map(|node| node.engine().stats().trials)
+            .map(|node| node.engine().stats().confirmation_probes)
             .sum()
     };
     let before = confirmation_probes(&world);
