@@ -33,7 +33,7 @@ pub struct Stats {
     pub foreign_packets: u64,
     /// Messages dropped as untrusted: for example those from failed, left or removed members, and
     /// those with an implausible version.
-    pub unbelieved: u64,
+    pub ignored_messages: u64,
     /// Updates received that were duplicates, outdated or about an unknown member.
     pub stale_rumors: u64,
     /// Updates dropped because the gossip queue was full.

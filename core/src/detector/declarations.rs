@@ -98,7 +98,7 @@ impl Declarations {
         } = failed;
         // A member on another side declares everybody on this one failed.
         if is_distrusted(cx, by) || is_distrusted(cx, from) {
-            cx.stats.unbelieved += 1;
+            cx.stats.ignored_messages += 1;
             return None;
         }
         if !cx.roster.is_present(id) {

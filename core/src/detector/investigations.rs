@@ -47,7 +47,7 @@ impl Investigations {
     ) -> Option<Decision> {
         let &Suspect { id, life, refused } = suspect;
         if peers::is_distrusted(cx, by) || !is_current(cx, id, life) {
-            cx.stats.unbelieved += 1;
+            cx.stats.ignored_messages += 1;
             return None;
         }
         let report = Report {

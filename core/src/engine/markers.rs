@@ -20,7 +20,7 @@ impl Engine {
         if packet.cluster != cx.local.cluster().tag() || !(id == cx.me || side::is_known(cx, id)) {
             cx.stats.foreign_packets += 1;
         } else if id == cx.me || cx.roster.tombstone(id).is_some() {
-            cx.stats.unbelieved += 1;
+            cx.stats.ignored_messages += 1;
         } else {
             self.dissemination.on_marker(cx, packet.marker, Some(id));
         }

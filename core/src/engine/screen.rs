@@ -58,10 +58,10 @@ impl Hearing {
 impl Engine {
     #[inline]
     pub(super) fn screen(&mut self, now: Instant, from: &Contact, packet: &mut Packet) -> Hearing {
-        self.shared.stats.unbelieved += self.ceiling.screen(now, packet);
+        self.shared.stats.ignored_messages += self.ceiling.screen(now, packet);
         if from.id() == self.shared.local.id() {
             // Both processes learn of the conflict from other members.
-            self.shared.stats.unbelieved += 1;
+            self.shared.stats.ignored_messages += 1;
             return Hearing::Nothing;
         }
         if packet.cluster != self.shared.local.cluster().tag()

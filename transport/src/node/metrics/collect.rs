@@ -371,7 +371,7 @@ fn overload(stats: &NodeStats, out: &mut Writer<'_>) -> fmt::Result {
             stats.malformed + stats.services.messages_malformed,
         ),
         ("other_cluster", engine.foreign_packets),
-        ("untrusted_sender", engine.unbelieved),
+        ("untrusted_sender", engine.ignored_messages),
     ];
     out.counters("rejected", "Input that was ignored", "reason", &rejected)
 }

@@ -19,7 +19,7 @@ impl Lifecycle {
         closed: bool,
     ) -> Option<Applicant> {
         if request.profile.name != from.name {
-            cx.stats.unbelieved += 1;
+            cx.stats.ignored_messages += 1;
             return None;
         }
         let applicant = Applicant {

@@ -82,7 +82,7 @@ impl Lifecycle {
             .close(message.seq)
             .filter(|_| !cx.local.is_leaving())
         else {
-            cx.stats.unbelieved += 1;
+            cx.stats.ignored_messages += 1;
             return None;
         };
         if let Phase::Joining(joining) = &mut self.phase
