@@ -113,7 +113,7 @@ impl<P: Protocol> World<P> {
     /// Sends one reset probe. Returns when its answer arrives, if it does.
     fn send_reset_probe(&mut self, from: usize, to: SocketAddr) -> Option<Instant> {
         self.spend(from, self.machine.packet);
-        self.nodes[from].sent.hails += 1;
+        self.nodes[from].sent.reset_probes += 1;
         let host = self.host_at(to);
         self.through_uplink(from, host, self.now, PROBE_WIRE_BYTES)?;
         let host = host?;

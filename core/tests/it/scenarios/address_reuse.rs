@@ -54,7 +54,7 @@ fn an_address_is_rarely_dialed_under_its_old_name_while_a_member_has_it() {
         world
             .nodes
             .iter()
-            .map(|node| node.sent.dials + node.sent.hails)
+            .map(|node| node.sent.dials + node.sent.reset_probes)
             .sum::<u64>()
     };
     for (state, wait) in [("failed", s(40)), ("reaped", s(200))] {
