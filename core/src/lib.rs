@@ -85,7 +85,7 @@
 //! | [`message`], [`codec`] | Protocol messages and their wire encoding |
 //! | [`marker`] | Messages that measure how fast updates spread |
 //! | [`reconcile`] | Anti-entropy between two member lists |
-//! | [`stats`], [`case`] | Counters and the failure detector's decision log |
+//! | [`stats`], [`decision_log`] | Counters and the failure detector's decision log |
 //! | [`time`] | The monotonic time that the driver passes in |
 //! | [`services`] | Key-value state, user events, queries and key ownership, built on the member list |
 //! | `sim` (feature `sim`) | Cluster simulator that runs in virtual time |
@@ -108,7 +108,7 @@
 //! Some stable names in the configuration, in JSON and in this API use other words than the manual.
 //! Searching the API reference for the standard term finds them: "port check" finds [`Output::PortCheck`],
 //! for example. Each `detector` key of the agent is a field of [`Config`], which the `convoke` crate
-//! exports as `EngineConfig`. [`case`] translates the names in the decision log.
+//! exports as `EngineConfig`. [`decision_log`] translates the names in the decision log.
 //!
 //! | Name | Standard term |
 //! |---|---|
@@ -148,7 +148,7 @@ pub mod codec {
 
 pub use context::output::{Class, Event, Membership, Output, Signal, Target, Transmit};
 pub use context::stats::Stats;
-pub use context::{case, output, stats};
+pub use context::{decision_log, output, stats};
 pub use engine::{Departure, DiscoveryStep, Engine, KnownPeer, SeedFault, Start};
 pub use members::membership::Withdrawal;
 #[doc(hidden)]

@@ -7,7 +7,7 @@
 //! 2. There is one random generator and one sequence counter, so a seed determines a whole run.
 //! 3. A packet carries the fingerprint that the roster has when the packet is queued.
 
-pub mod case;
+pub mod decision_log;
 pub(crate) mod dial_budget;
 #[cfg(test)]
 pub(crate) mod fixture;
@@ -19,7 +19,7 @@ pub(crate) mod side;
 pub mod stats;
 mod timers;
 
-use crate::context::case::{DecisionLog, Finding, What};
+use crate::context::decision_log::{DecisionLog, Finding, What};
 use crate::context::output::{Class, Event, MemberEvent, Output, Signal, Target, Transmit};
 use crate::context::overload::Overload;
 use crate::context::stats::Stats;

@@ -9,7 +9,7 @@ use super::merging::MergePace;
 use super::observations::Observations;
 use super::peers;
 use super::suspects::Suspects;
-use crate::context::case::What;
+use crate::context::decision_log::What;
 use crate::context::output::Class;
 use crate::context::{Context, Purpose, Timer};
 use crate::model::member::Life;

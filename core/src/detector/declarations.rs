@@ -27,7 +27,7 @@ use super::decision::Decision;
 use super::observations::Observations;
 use super::peers::{failure_quorum, is_distrusted};
 use super::suspects::Suspects;
-use crate::context::case::What;
+use crate::context::decision_log::What;
 use crate::context::{Context, Timer};
 use crate::model::member::Life;
 use crate::model::name::NodeId;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use super::observations::Observations;
 use super::peers;
 use super::report::{Report, Source};
-use crate::context::case::What;
+use crate::context::decision_log::What;
 use crate::context::output::Class;
 use crate::context::{Context, Purpose, Request, Timer};
 use crate::model::member::Life;

@@ -12,7 +12,7 @@ use super::report::{Report, Source};
 use super::suspects::{Expiry, Suspects};
 use super::{escalation, peers};
 use crate::context::Context;
-use crate::context::case::{Way, What};
+use crate::context::decision_log::{Way, What};
 use crate::model::member::Life;
 use crate::model::name::NodeId;
 use crate::model::time::Instant;

@@ -58,7 +58,7 @@ mod tests;
 
 use std::time::Duration;
 
-use crate::context::case::{Way, What};
+use crate::context::decision_log::{Way, What};
 use crate::context::output::Class;
 use crate::context::overload::Overload;
 use crate::context::{Context, Purpose, Request, Timer};

@@ -1,6 +1,6 @@
 //! A report that a member is unresponsive.
 
-use crate::context::case::Way;
+use crate::context::decision_log::Way;
 use crate::model::member::Life;
 use crate::model::name::NodeId;
 

@@ -14,7 +14,7 @@ use super::patience;
 use super::peers::{failure_quorum, send_control_ping};
 use super::report::{Report, Source};
 use super::suspicion::Suspicion;
-use crate::context::case::What;
+use crate::context::decision_log::What;
 use crate::context::{Context, Timer};
 use crate::model::member::{Life, Member};
 use crate::model::name::NodeId;

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::context::Shared;
-use crate::context::case::Finding;
+use crate::context::decision_log::Finding;
 use crate::context::dial_budget::DialBudget;
 use crate::context::output::{Downed, Membership, Output, Partition, Signal, TagsError};
 use crate::context::stats::Stats;
@@ -395,7 +395,7 @@ impl Engine {
     }
 
     /// The decision log, oldest first. It survives changes of cluster and holds at most
-    /// [`crate::case::FINDINGS_MAX`] entries.
+    /// [`crate::decision_log::FINDINGS_MAX`] entries.
     #[doc(alias = "decision log")]
     pub fn findings(&self) -> impl Iterator<Item = &Arc<Finding>> {
         self.shared.log.findings()

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::merge::Gossip;
 use super::{Engine, KnownPeer};
-use crate::context::case::What;
+use crate::context::decision_log::What;
 use crate::context::output::{Event, MemberEvent};
 use crate::members::absentees::Absentees;
 use crate::model::member::Member;

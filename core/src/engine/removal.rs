@@ -2,7 +2,7 @@
 
 use super::Engine;
 use super::merge::Gossip;
-use crate::context::case::What;
+use crate::context::decision_log::What;
 use crate::context::output::{Class, ForceLeaveError};
 use crate::model::member::{Admission, Life};
 use crate::model::name::{NodeId, NodeName};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Engine;
-use crate::context::case::What;
+use crate::context::decision_log::What;
 use crate::model::member::{Profile, State};
 use crate::model::name::NodeId;
 use crate::model::time::Instant;

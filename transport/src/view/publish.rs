@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use convoke_core::case::Finding;
+use convoke_core::decision_log::Finding;
 use convoke_core::output::Keys;
 use convoke_core::release::Announcement;
 use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile, Uncertainty};

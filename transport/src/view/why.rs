@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use convoke_core::case::{FINDINGS_A_MEMBER_MAX, Finding, What};
+use convoke_core::decision_log::{FINDINGS_A_MEMBER_MAX, Finding, What};
 use convoke_core::{Incarnation, Instant, NodeId, NodeName, observers};
 use serde::{Deserialize, Serialize};
 

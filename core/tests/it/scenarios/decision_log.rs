@@ -1,6 +1,6 @@
 //! The decision log matches what happened to each member.
 
-use convoke_core::case::{FINDINGS_A_MEMBER_MAX, FINDINGS_MAX, Way, What};
+use convoke_core::decision_log::{FINDINGS_A_MEMBER_MAX, FINDINGS_MAX, Way, What};
 use convoke_core::{Instant, NodeName};
 
 use super::{World, ms, s, seeded};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use convoke_core::case::What;
+use convoke_core::decision_log::What;
 use convoke_core::sim::Health;
 use convoke_core::{Config, Engine};
 

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use convoke_core::case::{Finding, Way, What};
+use convoke_core::decision_log::{Finding, Way, What};
 use convoke_core::{Incarnation, Instant, NodeName};
 
 use super::golden::{assert_golden, golden};

@@ -28,7 +28,6 @@
 //! | `"way": "trial"` | [`Way::Trial`] | Confirmation probe |
 //! | `"way": "knock"` | [`Way::Knock`] | Port check |
 //! | `refused` | `refused` | Port unreachable: a port check found the port closed |
-#![doc(alias = "decision log")]
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
