@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use convoke::{
-    Downed, Event, MemberEvent, Notice, PartitionKind, SplitBrain, Testimony, Uncertainty, Way,
+    Downed, Event, LogEntry, MemberEvent, Notice, PartitionKind, SplitBrain, Uncertainty, Way,
     What, Witness,
 };
 use convoke_core::output::Partition;
@@ -321,14 +321,14 @@ fn assert_event(event: Event, name: &str, fields: &Value) {
 }
 
 fn assert_finding(what: What, word: &str, fields: &Value) {
-    let testimony = Testimony {
+    let entry = LogEntry {
         at: UNIX_EPOCH,
         incarnation: LIFE.incarnation,
         what,
     };
     let witness = Witness {
         node: name("w@h"),
-        answer: Ok(vec![testimony]),
+        answer: Ok(vec![entry]),
     };
     let account = json!(Account::of(name("a@h"), None, vec![witness]));
     let common = json!({"finding": word, "at": AT, "node": "w@h", "incarnation": 7});

@@ -12,7 +12,7 @@
 //!
 //! `convoke why` merges the logs of several nodes, and its JSON lists their entries as `findings`. An
 //! entry is a [`Finding`] in the engine. In the result of the `convoke` crate's `Node::why` it is a
-//! `Testimony`, and a `Witness` is one node's log.
+//! `LogEntry`, and a `Witness` is one node's log.
 //!
 //! | JSON | Rust | Standard term |
 //! |---|---|---|

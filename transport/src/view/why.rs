@@ -28,13 +28,13 @@ pub struct Witness {
     /// The node that was asked.
     pub node: NodeName,
     /// Its log entries, oldest first, or the reason why the request failed.
-    pub answer: Result<Vec<Testimony>, RpcError>,
+    pub answer: Result<Vec<LogEntry>, RpcError>,
 }
 
 /// One entry of a decision log.
 #[doc(alias = "decision log entry")]
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Testimony {
+pub struct LogEntry {
     /// When the entry was logged, by the local system clock.
     pub at: SystemTime,
     /// The member's incarnation at that time.
@@ -76,11 +76,11 @@ pub(crate) fn tell(findings: &[Arc<Finding>], about: &NodeName, now: Instant) ->
 }
 
 /// Decodes findings that were received at `moment`. Unknown and excess ones are skipped.
-pub(crate) fn read(encoded: &[Vec<u8>], moment: SystemTime) -> Vec<Testimony> {
+pub(crate) fn read(encoded: &[Vec<u8>], moment: SystemTime) -> Vec<LogEntry> {
     let known = encoded.iter().take(FINDINGS_A_MEMBER_MAX);
     let known = known.filter_map(|bytes| postcard::from_bytes(bytes).ok());
     known
-        .map(|encoded: WireFinding| Testimony {
+        .map(|encoded: WireFinding| LogEntry {
             at: moment
                 .checked_sub(Duration::from_micros(encoded.age_us))
                 .unwrap_or(SystemTime::UNIX_EPOCH)

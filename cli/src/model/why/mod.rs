@@ -5,7 +5,7 @@ pub(crate) mod describe;
 
 use std::net::SocketAddr;
 
-use convoke::{Testimony, Way, What, Witness};
+use convoke::{LogEntry, Way, What, Witness};
 use convoke_core::NodeName;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -121,7 +121,7 @@ impl Account {
 }
 
 impl Found {
-    fn of(told: Testimony, node: &NodeName, about: &NodeName) -> Self {
+    fn of(told: LogEntry, node: &NodeName, about: &NodeName) -> Self {
         let found = Self {
             at: rfc3339(told.at),
             node: node.to_string(),
@@ -243,8 +243,8 @@ mod tests {
         text.parse().unwrap()
     }
 
-    fn told(secs: u64, what: What) -> Testimony {
-        Testimony {
+    fn told(secs: u64, what: What) -> LogEntry {
+        LogEntry {
             at: SystemTime::UNIX_EPOCH + Duration::from_secs(secs),
             incarnation: Incarnation(7),
             what,

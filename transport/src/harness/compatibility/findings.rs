@@ -6,7 +6,7 @@ use convoke_core::decision_log::{Finding, Way, What};
 use convoke_core::{Incarnation, Instant, NodeName};
 
 use super::golden::{assert_golden, golden};
-use crate::view::why::{self, Testimony};
+use crate::view::why::{self, LogEntry};
 
 #[test]
 fn findings_match_the_release() {
@@ -24,7 +24,7 @@ fn findings_match_the_release() {
         assert_golden(&name, &encoded[0]);
 
         let at = SystemTime::UNIX_EPOCH + Duration::from_secs(60);
-        let expected = Testimony {
+        let expected = LogEntry {
             at,
             incarnation,
             what,

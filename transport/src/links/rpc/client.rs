@@ -18,7 +18,7 @@ use crate::identity::{RPC_ALPN, server_name};
 use crate::links::quic::peers::{Admitted, Port};
 use crate::links::quic::{as_family_of, canonical, errors};
 use crate::links::shared::Shared;
-use crate::view::why::{self, Testimony, Witness};
+use crate::view::why::{self, LogEntry, Witness};
 use crate::view::withheld::HeldInstances;
 use crate::view::{MemberView, View};
 
@@ -118,7 +118,7 @@ impl RpcClient {
         member: &MemberView,
         about: &NodeName,
         limit: Duration,
-    ) -> Result<Vec<Testimony>, RpcError> {
+    ) -> Result<Vec<LogEntry>, RpcError> {
         let request = Request::Why(about.clone());
         match self.ask(view, member, &request, limit).await? {
             Response::Why { findings, .. } => {
