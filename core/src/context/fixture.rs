@@ -93,7 +93,7 @@ impl Fixture {
             restarting: false,
             slowdown: 1,
             busy: false,
-            patience: Duration::ZERO,
+            starvation_grace: Duration::ZERO,
         }
     }
 

@@ -47,12 +47,12 @@ const LATENESS_WEIGHT: u32 = 8;
 const BUSY_LATENESS: Duration = Duration::from_millis(10);
 /// Number of CPU time slices that a member may need for a long task, such as starting up or
 /// proposing a vote. A timer's lateness measures the wait for one slice.
-const PATIENCE_TURNS: u32 = 1000;
+const GRACE_TURNS: u32 = 1000;
 /// Timers are up to this late on an idle host, because of their resolution.
 const IDLE_LATENESS: Duration = Duration::from_millis(2);
-/// A patience up to this long counts as zero, however low `suspicion_min` is. Such a wait for the
+/// A starvation grace up to this long counts as zero, however low `suspicion_min` is. Such a wait for the
 /// CPU is ordinary.
-const PATIENCE_MIN: Duration = Duration::from_secs(3);
+const GRACE_MIN: Duration = Duration::from_secs(3);
 /// Shorter delays are ordinary jitter, however low `probe_timeout_min` is.
 const LATE_MIN: Duration = Duration::from_millis(100);
 /// A kernel may hold packets for this long after its link has returned, until its next ARP request.
@@ -175,10 +175,10 @@ impl Overload {
 
     /// For how long a running member may be silent, if it waits for the CPU as the local node does.
     /// Zero if the usual suspicion timeout covers that, and at most `suspicion_max`.
-    pub(crate) fn patience(&self, config: &Config) -> Duration {
-        let patience = self.lateness_peak.saturating_sub(IDLE_LATENESS) * PATIENCE_TURNS;
-        if patience > config.suspicion_min.max(PATIENCE_MIN) {
-            patience.min(config.suspicion_max)
+    pub(crate) fn starvation_grace(&self, config: &Config) -> Duration {
+        let grace = self.lateness_peak.saturating_sub(IDLE_LATENESS) * GRACE_TURNS;
+        if grace > config.suspicion_min.max(GRACE_MIN) {
+            grace.min(config.suspicion_max)
         } else {
             Duration::ZERO
         }
@@ -442,16 +442,20 @@ mod tests {
     }
 
     #[test]
-    fn patience_follows_the_wait_for_the_cpu_and_ends_after_it() {
-        for (late, patience) in [(0, 0), (4, 0), (12, 9), (150, 12)] {
+    fn the_grace_follows_the_wait_for_the_cpu_and_ends_after_it() {
+        for (late, grace) in [(0, 0), (4, 0), (12, 9), (150, 12)] {
             let mut overload = Overload::default();
             (0..100).for_each(|_| overload.on_timer(&CONFIG, Duration::from_millis(late)));
-            assert_eq!(overload.patience(&CONFIG).as_secs(), patience, "{late} ms");
+            assert_eq!(
+                overload.starvation_grace(&CONFIG).as_secs(),
+                grace,
+                "{late} ms"
+            );
             for second in 0..40 {
                 overload.on_timer(&CONFIG, Duration::ZERO);
                 overload.sweep(at(second * 1000));
             }
-            assert!(overload.patience(&CONFIG).is_zero() && !overload.waits_for_cpu());
+            assert!(overload.starvation_grace(&CONFIG).is_zero() && !overload.waits_for_cpu());
         }
     }
 

@@ -87,8 +87,8 @@ pub(super) enum Reason {
 }
 
 pub(super) fn decide(facts: &Facts, config: &Config) -> Step {
-    // Rule: closed-ports-need-no-patience
-    // Rule: patience
+    // Rule: closed-ports-need-no-grace
+    // Rule: starvation-grace
     // Rule: small-sides-wait
     if !facts.is_connected {
         Step::Wait(Reason::Disconnected)

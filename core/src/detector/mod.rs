@@ -23,7 +23,7 @@
 //! | Lifeguard §IV | `awareness`, the shrinking timeout in `suspicion`, and the nack in `relay` |
 //! | Convoke: whom to probe | `schedule`, `paths`, `peers`, `scan`, and the neighbors in `targets` |
 //! | Convoke: quicker evidence | `hints`, `port_check`, `escalation`, `confirm`, `investigations` |
-//! | Convoke: fewer false failures | `expiry`, `flaps`, `history`, `merging`, `patience` |
+//! | Convoke: fewer false failures | `expiry`, `flaps`, `history`, `merging`, `starvation` |
 //! | Convoke: diagnosis only | `blocked` |
 //!
 //! `decision`, `observations` and `report` hold the types that they share.
@@ -42,7 +42,6 @@ mod investigations;
 mod merging;
 mod observations;
 mod paths;
-mod patience;
 mod peers;
 mod port_check;
 mod probe;
@@ -50,6 +49,7 @@ mod relay;
 mod report;
 mod scan;
 mod schedule;
+mod starvation;
 mod suspects;
 mod suspicion;
 mod targets;
@@ -112,7 +112,7 @@ impl Detector {
         self.hints = Hints::default();
     }
 
-    /// Records the state of the voter set, on which [`patience`] depends.
+    /// Records the state of the voter set, on which [`starvation`] depends.
     pub(crate) fn set_voters(&mut self, are_ample: bool, is_starting: bool) {
         self.seen.has_ample_quorum = are_ample;
         self.seen.is_starting = is_starting;
@@ -184,7 +184,7 @@ impl Detector {
     /// handshake.
     pub(crate) fn usual_round_trip(&self, config: &Config, id: NodeId) -> Duration {
         match self.seen.paths.round_trip(id) {
-            Duration::ZERO => config.cold_patience(),
+            Duration::ZERO => config.cold_timeout(),
             known => known.min(config.probe_timeout_max),
         }
     }
@@ -471,7 +471,7 @@ impl Detector {
 
     /// Whether overload explains a late reply.
     fn expects_delays(&self, cx: &Context<'_>) -> bool {
-        cx.overload.is_slowed() || !patience::length(cx, &self.seen).is_zero()
+        cx.overload.is_slowed() || !starvation::length(cx, &self.seen).is_zero()
     }
 
     /// Drops the suspicion of a member that answered late.

@@ -10,9 +10,9 @@ use super::expiry::{self, Facts, Reason, Step};
 use super::flaps::Flaps;
 use super::hints::REFUSED_WAIT;
 use super::observations::Observations;
-use super::patience;
 use super::peers::{failure_quorum, send_control_ping};
 use super::report::{Report, Source};
+use super::starvation;
 use super::suspicion::Suspicion;
 use crate::context::decision_log::What;
 use crate::context::{Context, Timer};
@@ -144,12 +144,12 @@ impl Suspects {
     /// time, each also gets a probe interval from now. After a short one it must not, or a node whose
     /// timers are all late would never declare a failure.
     pub(super) fn extend(&mut self, cx: &mut Context<'_>, seen: &Observations, lost: Duration) {
-        let is_patient = !patience::with_suspects(cx, seen, self).is_zero();
+        let gives_grace = !starvation::with_suspects(cx, seen, self).is_zero();
         let interval = cx.config.probe_interval;
         let earliest = cx.now + interval * u32::from(lost >= interval);
         for (&id, suspicion) in &mut self.suspicions {
             // The usual wait for the CPU excuses only a suspect that may be waiting too.
-            let lost = if is_patient && suspicion.host_answered() {
+            let lost = if gives_grace && suspicion.host_answered() {
                 lost
             } else {
                 cx.overload.beyond_usual(lost)
@@ -228,7 +228,7 @@ impl Suspects {
             is_refused,
             since_failed_probe: since(suspicion.probe_failed),
             is_host_busy: suspicion.host_answered()
-                && age < patience::with_suspects(cx, seen, self),
+                && age < starvation::with_suspects(cx, seen, self),
             is_deadline_ahead: is_slowed && now < deadline(cx, &self.flaps, id, suspicion),
             members,
             is_connected: seen

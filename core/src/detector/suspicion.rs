@@ -140,7 +140,7 @@ impl Suspicion {
     }
 
     pub(super) fn host_answered(&self) -> bool {
-        // Rule: patience-needs-an-answering-host
+        // Rule: grace-needs-an-answering-host
         self.host == Host::Answered
     }
 

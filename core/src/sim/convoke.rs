@@ -244,8 +244,8 @@ impl Protocol for Engine {
         hash_debug(&(self.stats(), findings, self.partition(), self.awareness()))
     }
 
-    fn cold_patience(config: &Config) -> Duration {
-        config.cold_patience()
+    fn cold_timeout(config: &Config) -> Duration {
+        config.cold_timeout()
     }
 
     fn carrier() -> Carrier {

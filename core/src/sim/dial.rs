@@ -65,7 +65,7 @@ impl<P: Protocol> World<P> {
         {
             return;
         }
-        let datagram_timeout = P::cold_patience(&self.config).min(DIAL_TIMEOUT) * slowdown;
+        let datagram_timeout = P::cold_timeout(&self.config).min(DIAL_TIMEOUT) * slowdown;
         let dial = self.dials.entry((from, to)).or_insert_with(|| Dial {
             life,
             begun: now,

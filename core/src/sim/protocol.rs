@@ -138,7 +138,7 @@ pub trait Protocol: Sized {
     /// How long a datagram waits for a connection. A handshake is also abandoned after this time if
     /// only datagrams are waiting for it. Defaults to zero.
     #[doc(alias = "dial timeout")]
-    fn cold_patience(_config: &Self::Config) -> Duration {
+    fn cold_timeout(_config: &Self::Config) -> Duration {
         Duration::ZERO
     }
 

@@ -46,7 +46,7 @@ pub(super) struct Joining {
     entered: Option<Incarnation>,
     reversal: Reversal,
     /// Until when the deadline may be put off, once the target has accepted an invitation.
-    patience: Option<Instant>,
+    preparation_deadline: Option<Instant>,
 }
 
 /// How far the node has come in adding its target.
@@ -75,7 +75,7 @@ impl Joining {
             awaited: None,
             entered: None,
             reversal: Reversal::None,
-            patience: None,
+            preparation_deadline: None,
         }
     }
 
@@ -189,8 +189,10 @@ impl Joining {
             Refusal::SmallerCluster => self.awaited = Some(from.id()),
             Refusal::Busy => {
                 self.busy = Some(from.name.clone());
-                if let Some(patience) = self.patience {
-                    self.deadline = self.deadline.max(patience.min(cx.now + RETRY_TIME_MIN));
+                if let Some(preparation_deadline) = self.preparation_deadline {
+                    self.deadline = self
+                        .deadline
+                        .max(preparation_deadline.min(cx.now + RETRY_TIME_MIN));
                 }
                 let retry = cx.now + BUSY_DELAY.mul_f64(0.5 + cx.rng.f64());
                 cx.timers.set(Timer::Join, retry.min(self.deadline));
@@ -222,7 +224,7 @@ impl Joining {
                 // The target was busy, or its own join has failed. It may yet accept an invitation.
                 _ => Reversal::None,
             },
-            patience: self.patience,
+            preparation_deadline: self.preparation_deadline,
             ..Self::begin(cx, self.target.clone(), self.deadline)
         };
     }
@@ -253,7 +255,8 @@ impl Joining {
         match (self.reversal, refusal) {
             (Reversal::Invited, Refusal::SmallerCluster) => {
                 self.reversal = Reversal::Accepted;
-                self.patience.get_or_insert(cx.now + PREPARATION_MAX);
+                self.preparation_deadline
+                    .get_or_insert(cx.now + PREPARATION_MAX);
                 self.limit_wait(cx);
             }
             (Reversal::Invited, Refusal::Withdrawn) => self.on_declined(cx),

@@ -244,7 +244,7 @@ impl Config {
     /// How long the driver should hold a datagram while it opens a connection. After this time, a probe
     /// is already trying other paths. It is 1.6 times [`Config::probe_timeout_max`], 0.8 s by default.
     #[doc(alias = "dial timeout")]
-    pub const fn cold_patience(&self) -> Duration {
+    pub const fn cold_timeout(&self) -> Duration {
         self.probe_timeout_max
             .saturating_mul(8)
             .checked_div(5)

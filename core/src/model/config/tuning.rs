@@ -368,11 +368,11 @@ mod tests {
             (slow.probe_interval, slow.suspicion_min),
             (ms(1000), ms(18_000))
         );
-        let patient = Config::lan().tuned(pause(10_000)).unwrap();
-        assert_eq!(patient.probe_interval, ms(1000));
-        assert_eq!(patient.detect_within(), ms(12_000));
-        let very_patient = Config::lan().tuned(pause(900_000)).unwrap();
-        assert_eq!(very_patient.silence_min, very_patient.silence_max);
+        let tolerant = Config::lan().tuned(pause(10_000)).unwrap();
+        assert_eq!(tolerant.probe_interval, ms(1000));
+        assert_eq!(tolerant.detect_within(), ms(12_000));
+        let very_tolerant = Config::lan().tuned(pause(900_000)).unwrap();
+        assert_eq!(very_tolerant.silence_min, very_tolerant.silence_max);
     }
 
     #[test]

@@ -39,7 +39,7 @@ impl Rejoin {
         }
         let running = cx.roster.unseen().filter(|&id| cx.roster.is_awaited(id));
         if self.backoff.is_zero() && running.count() <= REJOIN_CONTACTS_MAX {
-            self.widen_at = Some(cx.now + cx.overload.stretch(cx.config.cold_patience()));
+            self.widen_at = Some(cx.now + cx.overload.stretch(cx.config.cold_timeout()));
         }
         let is_wide = self.widen_at.take_if(|at| *at <= cx.now).is_some() && !has_peers;
         let mut contacts = pick(cx, has_peers, is_wide, self.backoff.is_zero());

@@ -163,7 +163,7 @@ impl Canvass {
             return None;
         }
         // Two racks may be returning together, so the large side gets the time of a handshake to answer.
-        let merge_at = cx.now + cx.overload.stretch(cx.config.cold_patience());
+        let merge_at = cx.now + cx.overload.stretch(cx.config.cold_timeout());
         self.merge_at.get_or_insert(merge_at);
         cx.timers.set_by(Timer::Retraction, self.deadline());
         self.small_side_answers += 1;

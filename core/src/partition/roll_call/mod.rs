@@ -220,7 +220,7 @@ impl Call {
             }
         }
         let wait = match self.stage {
-            Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) => cx.config.cold_patience(),
+            Stage::Neighbors | Stage::FewVoters | Stage::Voters(_) => cx.config.cold_timeout(),
             Stage::Waiting | Stage::Isolated => cx.config.probe_timeout_max,
         };
         cx.timers.set(Timer::RollCall, cx.now + wait);

@@ -212,7 +212,7 @@ fn timeout(fleet: Fleet<'_>, ballot: Ballot) -> Duration {
 /// next proposer would start as well, and double the work.
 fn busy_allowance(fleet: Fleet<'_>) -> Duration {
     // Rule: proposers-allow-for-busy-voters
-    fleet.patience * fleet.roster.present().min(VOTERS_MAX) as u32 / VOTERS_MAX as u32
+    fleet.starvation_grace * fleet.roster.present().min(VOTERS_MAX) as u32 / VOTERS_MAX as u32
 }
 
 impl Attempt {

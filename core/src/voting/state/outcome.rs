@@ -79,7 +79,7 @@ impl VotingState {
     /// Whether so many voters are healthy that quorum depends on no few of them.
     pub(crate) fn is_ample(&self) -> bool {
         let set = self.record.set();
-        // Rule: deciding-suspects-get-no-patience
+        // Rule: deciding-suspects-get-no-grace
         set.is_some_and(|set| !set.is_near_loss(self.tally.healthy(), self.tally.base()))
     }
 

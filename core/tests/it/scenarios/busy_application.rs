@@ -56,7 +56,7 @@ fn a_frozen_process_gets_at_most_the_longest_suspicion() {
     for (seed, burden) in (0..).zip(BURDENS) {
         let mut world = fleet(seed, 13, burden);
         let took = detect(&mut world, World::pause);
-        // The time for the first probe, and the observers' own stalls, do not count as patience.
+        // The time for the first probe, and the observers' own stalls, do not count as starvation grace.
         assert!(
             took < world.config.suspicion_max * 3 / 2 + s(1),
             "{burden:?}: {took:?}"

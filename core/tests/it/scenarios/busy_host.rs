@@ -117,7 +117,7 @@ fn only_voters_write_for_a_vote() {
 
 #[test]
 fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
-    // The patience is 12 s. Beside 200 other processes, every step of the detector waits as well.
+    // The starvation grace is 12 s. Beside 200 other processes, every step of the detector waits as well.
     for (seed, others, limit) in [(1, 60, 16), (2, 60, 16), (3, 200, 30), (4, 200, 30)] {
         let mut world = fleet(seed, 32, 2);
         set_other_processes(&mut world, others);
@@ -131,7 +131,7 @@ fn a_busy_host_still_detects_a_killed_process_at_once_and_a_frozen_one() {
         world.run_for(s(3));
         world.kill(2);
         assert!(run_until(&mut world, s(3), is_known(2)), "seed {seed}");
-        // By then its host has answered, so its observers are patient.
+        // By then its host has answered, so its observers give it the grace.
         world.pause(3);
         world.run_for(s(9));
         world.kill(3);
@@ -151,7 +151,7 @@ pub(super) fn have_quorum(world: &World, mut nodes: Range<usize>) -> bool {
     nodes.all(|node| world.nodes[node].engine().has_quorum())
 }
 
-/// Without the longer timeouts of a busy host (`Overload::patience`), each wave has hundreds of false
+/// Without the longer timeouts of a busy host (`Overload::starvation_grace`), each wave has hundreds of false
 /// failure events: restarted members and the proposer fall behind by more than the suspicion timeout.
 /// On the two slower hosts they fall behind by more than the default `suspicion_max` too.
 #[test]
@@ -235,7 +235,7 @@ fn a_busy_side_that_narrowly_loses_its_majority_notices_in_time() {
 }
 
 #[test]
-fn a_frozen_voter_that_decides_quorum_gets_no_patience() {
+fn a_frozen_voter_that_decides_quorum_gets_no_grace() {
     for seed in 0..3 {
         // Without autoclean, the crashed voters keep their seats.
         let config = Config {

@@ -292,8 +292,8 @@ fn an_isolated_node_withdraws_its_declarations_at_the_first_contact() {
     for seed in 1..=4 {
         let mut world = seeded::cluster(seed, 100);
         world.network.cut_into(&[group(0, 1), group(1, 100)]);
-        let patience = world.config.silence_max + s(60);
-        let alone = world.run_until(patience, |w| w.agree(&[0]));
+        let limit = world.config.silence_max + s(60);
+        let alone = world.run_until(limit, |w| w.agree(&[0]));
         assert!(alone.is_some(), "{seed}: n0 is alone\n{}", world.describe());
         world.network.mend();
         let met = world.run_until(s(5), |w| !w.agree(&[0]));

@@ -87,7 +87,7 @@ impl Dials {
             ordinary: VecDeque::new(),
             running: 0,
             starting: Arc::new(Semaphore::new(STARTING_MAX)),
-            datagram_timeout: engine.cold_patience().min(DIAL_TIMEOUT),
+            datagram_timeout: engine.cold_timeout().min(DIAL_TIMEOUT),
             checker,
             probe_policy: Arc::default(),
             may_probe: true,

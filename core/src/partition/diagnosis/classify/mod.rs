@@ -411,10 +411,10 @@ impl Classifier {
     /// Takes the members to report as heard. Returns none once half of the lost members are known to be
     /// heard. That is twice what classification needs, because not every node gets every rumor.
     pub(crate) fn take_heard(&mut self, now: Instant) -> Vec<NodeId> {
-        let patient = |(_, at): &(&NodeId, &Instant)| now.since(**at) >= REFUTE_WAIT;
+        let has_waited = |(_, at): &(&NodeId, &Instant)| now.since(**at) >= REFUTE_WAIT;
         let known = self.heard_of_lost() * 2 >= self.lost.len();
         let told = if known { 0 } else { HEARD_REPORTS_MAX };
-        let heard = self.packets.iter().filter(patient).take(told);
+        let heard = self.packets.iter().filter(has_waited).take(told);
         let heard: Vec<_> = heard.map(|(&id, _)| id).collect();
         for id in &heard {
             self.packets.remove(id);

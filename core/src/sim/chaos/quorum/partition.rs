@@ -117,7 +117,7 @@ impl Run {
         trial.world.grow(size);
         trial.burden(seed);
         let has_unsteady_links = (2..8).contains(&(seed % 13));
-        // Only a large cluster has patience, or needs declarations that a slowdown delays.
+        // Only a large cluster has starvation grace, or needs declarations that a slowdown delays.
         let prefers_large = !trial.world.burdens.is_empty() || has_unsteady_links;
         let may_grow = !matches!(trial.world.config.quorum, QuorumRule::Static(_));
         if prefers_large && may_grow && trial.rng.bool() {

@@ -1,4 +1,4 @@
-//! Patience: how long a member that may be waiting for the CPU can be silent before it is declared
+//! Starvation grace: how long a member that may be waiting for the CPU can be silent before it is declared
 //! failed.
 //!
 //! The scheduler gives each runnable process the same share. On a busy host, an idle observer's timers
@@ -7,10 +7,10 @@
 //! connection for a starved process, but not if the host is off or cut off.
 //!
 //! A firewall that drops only UDP makes a partition look like starvation. There is therefore no
-//! patience when several members are silent, or when quorum may depend on a few. The latter is
+//! starvation grace when several members are silent, or when quorum may depend on a few. The latter is
 //! normal while a fleet starts at once: its few voters are then the seeds, which have the most work.
 //!
-//! In a settled cluster, patience must not delay the loss of quorum beyond its bound. No suspect gets
+//! In a settled cluster, starvation grace must not delay the loss of quorum beyond its bound. No suspect gets
 //! any:
 //!
 //! - while three suspects have been silent for half of `suspicion_min` (1.5 s), or during a mass
@@ -20,7 +20,7 @@
 //!
 //! While a fleet starts, members join faster than votes admit them. A node recognizes this by having no
 //! voter set, or one that fills less than half of the seats while no member has failed. It then has
-//! patience whatever the voters and the length of its list. Eight silent members or a mass failure end
+//! starvation grace whatever the voters and the length of its list. Eight silent members or a mass failure end
 //! that, and so do 24 s without a new member.
 
 use std::time::Duration;
@@ -47,7 +47,7 @@ pub(super) fn with_suspects(
     } else {
         SEVERAL
     };
-    // Rule: several-suspects-get-no-patience
+    // Rule: several-suspects-get-no-grace
     if seen.is_mass_failure(cx.now) || silent.count() >= several {
         Duration::ZERO
     } else {
@@ -59,7 +59,7 @@ pub(super) fn with_suspects(
 /// enough work to fall far behind. A joiner's short list does not show that the cluster is small.
 pub(super) fn length(cx: &Context<'_>, seen: &Observations) -> Duration {
     if seen.is_starting || (seen.has_ample_quorum && cx.roster.present() > FIRST_HAND_MAX) {
-        cx.overload.patience(cx.config)
+        cx.overload.starvation_grace(cx.config)
     } else {
         Duration::ZERO
     }
