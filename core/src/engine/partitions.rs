@@ -1,7 +1,7 @@
 //! Assesses partitions, and passes the result to quorum and the split-brain policy.
 
 use super::Engine;
-use super::merge::{Coverage, Gossip};
+use super::merge::{Gossip, InFingerprint};
 use crate::context::Timer;
 use crate::context::output::PartitionKind;
 use crate::gossip::dissemination::Cause;
@@ -72,7 +72,7 @@ impl Engine {
             self.merge_failure_details(now, failed.by, &failed);
         }
         for failed in self.partitions.repeat_heard(&mut self.shared.at(now)) {
-            self.gossip(now, Rumor::Failed(failed), None, Coverage::Uncovered);
+            self.gossip(now, Rumor::Failed(failed), None, InFingerprint::No);
         }
     }
 

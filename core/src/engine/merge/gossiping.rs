@@ -1,6 +1,6 @@
 //! Queues rumors for dissemination.
 
-use super::Coverage;
+use super::InFingerprint;
 use crate::engine::Engine;
 use crate::gossip::dissemination::Traits;
 use crate::model::member::Profile;
@@ -19,7 +19,7 @@ impl Engine {
         self.shared.roster.apply(now, &rumor);
         self.on_view_changed(now, rumor.id());
         let traits = Traits {
-            covered: true,
+            in_fingerprint: true,
             restated,
             ..Traits::default()
         };
@@ -33,10 +33,10 @@ impl Engine {
         now: Instant,
         rumor: Rumor,
         from: Option<NodeId>,
-        coverage: Coverage,
+        in_fingerprint: InFingerprint,
     ) {
         let traits = Traits {
-            covered: coverage == Coverage::Covered,
+            in_fingerprint: in_fingerprint == InFingerprint::Yes,
             ..Traits::default()
         };
         self.queue(now, rumor, from, traits);

@@ -75,7 +75,7 @@ pub(crate) struct Dissemination {
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Traits {
     /// The local fingerprint reflects it.
-    pub(crate) covered: bool,
+    pub(crate) in_fingerprint: bool,
     /// Only the version in its profile is new, so it can be sent compactly.
     pub(crate) restated: bool,
     /// It refutes a suspicion or declaration that nearby nodes may be about to act on.
@@ -176,7 +176,7 @@ impl Dissemination {
         let (id, compact) = (rumor.id(), traits.restated.then(|| rumor.clone()));
         let dropped = self
             .backlog
-            .push(rumor, from, traits.covered, cx.config.rumors_max);
+            .push(rumor, from, traits.in_fingerprint, cx.config.rumors_max);
         cx.stats.rumors_dropped += u64::from(dropped);
         // Rule: two-copies
         if traits.routine {
@@ -227,7 +227,7 @@ impl Dissemination {
     }
 
     /// Records that the local fingerprint now reflects a queued rumor.
-    pub(crate) fn mark_covered(&mut self, rumor: &Rumor) {
+    pub(crate) fn mark_in_fingerprint(&mut self, rumor: &Rumor) {
         self.backlog.queue_mut().cover(rumor);
     }
 
@@ -459,7 +459,7 @@ mod tests {
         let mut gossip = Dissemination::new(&node.cx());
         let from = node.cx().rings().successors()[0];
         let traits = Traits {
-            covered: true,
+            in_fingerprint: true,
             ..Traits::default()
         };
         let rumor = Rumor::Alive(profile(99));

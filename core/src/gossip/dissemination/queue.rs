@@ -27,7 +27,7 @@ struct Queued {
     /// Whether it has yet to be sent for the first time.
     fresh: bool,
     /// Whether an equal fingerprint shows that a peer has it.
-    covered: bool,
+    in_fingerprint: bool,
     /// Whether only the version in its profile is new.
     restated: bool,
     /// See [`super::Traits::routine`].
@@ -82,7 +82,13 @@ impl Queue {
     }
 
     /// Appends a rumor, replacing any older one about the same member.
-    pub(super) fn push(&mut self, rumor: Rumor, from: Option<NodeId>, urgency: u8, covered: bool) {
+    pub(super) fn push(
+        &mut self,
+        rumor: Rumor,
+        from: Option<NodeId>,
+        urgency: u8,
+        in_fingerprint: bool,
+    ) {
         let id = rumor.id();
         self.arrivals += 1;
         let queued = Queued {
@@ -91,7 +97,7 @@ impl Queue {
             urgency,
             arrival: self.arrivals,
             fresh: true,
-            covered,
+            in_fingerprint,
             restated: false,
             routine: false,
             replaces_new: false,
@@ -151,7 +157,7 @@ impl Queue {
     pub(super) fn cover(&mut self, rumor: &Rumor) {
         let id = rumor.id();
         if self.rumors.get(id).is_some_and(|queued| queued.is(rumor)) {
-            self.change(id, |queued| queued.covered = true);
+            self.change(id, |queued| queued.in_fingerprint = true);
         }
     }
 
@@ -232,8 +238,8 @@ impl Queue {
     }
 
     /// Drops the rumors that were sent and that the fingerprint reflects.
-    pub(super) fn drop_covered(&mut self) {
-        self.retain(|queued| queued.fresh || !queued.covered);
+    pub(super) fn drop_in_fingerprint(&mut self) {
+        self.retain(|queued| queued.fresh || !queued.in_fingerprint);
     }
 
     pub(super) fn clear(&mut self) {
@@ -342,7 +348,7 @@ impl Queued {
         };
         Position {
             rank,
-            uncovered: (!self.fresh && !self.covered).then_some(rank),
+            uncovered: (!self.fresh && !self.in_fingerprint).then_some(rank),
         }
     }
 }

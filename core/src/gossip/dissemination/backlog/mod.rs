@@ -78,11 +78,11 @@ impl Backlog {
         &mut self,
         rumor: Rumor,
         from: Option<NodeId>,
-        covered: bool,
+        in_fingerprint: bool,
         rumors_max: usize,
     ) -> bool {
         let urgency = urgency(&rumor, self.me);
-        self.queue.push(rumor, from, urgency, covered);
+        self.queue.push(rumor, from, urgency, in_fingerprint);
         let full = self.queue.len() > rumors_max;
         if full {
             self.queue.drop_least();
@@ -144,7 +144,7 @@ impl Backlog {
         }
         self.agreeing.push(peer);
         if self.agreeing.len() >= AGREEING_MIN {
-            self.queue.drop_covered();
+            self.queue.drop_in_fingerprint();
         }
     }
 

@@ -222,18 +222,18 @@ struct Naive {
 struct Entry {
     rumor: Rumor,
     fresh: bool,
-    covered: bool,
+    in_fingerprint: bool,
     sent: u8,
     ticks: u8,
 }
 
 impl Naive {
-    fn push(&mut self, rumor: Rumor, covered: bool, rumors_max: usize) -> bool {
+    fn push(&mut self, rumor: Rumor, in_fingerprint: bool, rumors_max: usize) -> bool {
         self.queue.retain(|held| held.rumor.id() != rumor.id());
         self.queue.push(Entry {
             rumor,
             fresh: true,
-            covered,
+            in_fingerprint,
             sent: 0,
             ticks: 0,
         });
@@ -269,7 +269,7 @@ impl Naive {
     fn repeat(&mut self, peer_agrees: bool, max: usize) -> Vec<Rumor> {
         let retransmits_max = Config::lan().retransmits_max;
         let is_due = |held: &&mut Entry| {
-            !held.fresh && held.sent < retransmits_max && !(peer_agrees && held.covered)
+            !held.fresh && held.sent < retransmits_max && !(peer_agrees && held.in_fingerprint)
         };
         let mut due: Vec<_> = self.queue.iter_mut().filter(is_due).collect();
         due.sort_by_key(|held| (urgency(&held.rumor, ME), held.sent));
@@ -296,7 +296,7 @@ impl Naive {
         }
         self.agreeing.push(peer);
         if self.agreeing.len() >= AGREEING_MIN {
-            self.queue.retain(|held| held.fresh || !held.covered);
+            self.queue.retain(|held| held.fresh || !held.in_fingerprint);
         }
     }
 }
@@ -337,7 +337,7 @@ fn any_rumor() -> impl Strategy<Value = Rumor> {
 
 fn any_step() -> impl Strategy<Value = Step> {
     prop_oneof![
-        6 => (any_rumor(), any::<bool>()).prop_map(|(rumor, covered)| Step::Push(rumor, covered)),
+        6 => (any_rumor(), any::<bool>()).prop_map(|(rumor, in_fingerprint)| Step::Push(rumor, in_fingerprint)),
         3 => any_rumor().prop_map(Step::Duplicate),
         1 => any_rumor().prop_map(Step::Cover),
         2 => (0..6_usize).prop_map(Step::Flush),
@@ -352,9 +352,9 @@ fn any_step() -> impl Strategy<Value = Step> {
 fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
     const RUMORS_MAX: usize = 8;
     match step {
-        Step::Push(rumor, covered) => {
-            let dropped = backlog.push(rumor.clone(), None, covered, RUMORS_MAX);
-            assert_eq!(dropped, naive.push(rumor, covered, RUMORS_MAX));
+        Step::Push(rumor, in_fingerprint) => {
+            let dropped = backlog.push(rumor.clone(), None, in_fingerprint, RUMORS_MAX);
+            assert_eq!(dropped, naive.push(rumor, in_fingerprint, RUMORS_MAX));
         }
         Step::Duplicate(rumor) => {
             backlog.queue.count_duplicate(&rumor);
@@ -365,7 +365,7 @@ fn compare(step: Step, backlog: &mut Backlog, naive: &mut Naive) {
         Step::Cover(rumor) => {
             backlog.queue.cover(&rumor);
             if let Some(held) = naive.same(&rumor) {
-                held.covered = true;
+                held.in_fingerprint = true;
             }
         }
         Step::Flush(max) => {
