@@ -94,7 +94,7 @@ pub fn news() -> Packet {
         life: life(),
         by,
         accusers: 4,
-        doubtful: false,
+        may_be_isolated: false,
         refused: false,
         heard: false,
     }));

@@ -107,7 +107,7 @@ impl Declarations {
         // An author that reaches few members may be at fault itself, so only the failed member's
         // observers check its declaration.
         // Rule: small-sides-are-checked
-        let author_cut_off = failed.doubtful && !seen.may_be_cut_off(cx);
+        let author_cut_off = failed.may_be_isolated && !seen.may_be_cut_off(cx);
         if author_cut_off && !cx.rings().subjects().contains(&id) {
             return None;
         }
@@ -144,7 +144,7 @@ impl Declarations {
         let from = sender.id();
         let refused = record.is_refused_record();
         let mut failed = Failed {
-            doubtful: seen.may_be_cut_off(cx),
+            may_be_isolated: seen.may_be_cut_off(cx),
             refused,
             ..Failed::new(id, life, from, cx.config.verdict_quorum)
         };

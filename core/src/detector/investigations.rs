@@ -266,7 +266,7 @@ impl Investigations {
                 // port is closed.
                 let unchecked = !seen.ports.was_checked(id, failed.started);
                 Some(Decision::Fail(Failed {
-                    doubtful: seen.may_be_cut_off(cx),
+                    may_be_isolated: seen.may_be_cut_off(cx),
                     refused: refused || (claimed && unchecked),
                     ..Failed::new(id, life, cx.me, cx.config.verdict_quorum)
                 }))

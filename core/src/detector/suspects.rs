@@ -198,7 +198,7 @@ impl Suspects {
                 let accusers = cx.names(suspicion.reporters().iter().copied());
                 cx.record(id, suspicion.life, What::Convicted { accusers, refused });
                 Some(Expiry::Declare(Failed {
-                    doubtful: facts.may_be_cut_off,
+                    may_be_isolated: facts.may_be_cut_off,
                     refused,
                     ..Failed::new(id, suspicion.life, cx.me, facts.reporters)
                 }))

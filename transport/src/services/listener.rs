@@ -247,7 +247,7 @@ impl<T: Clone> Feed<T> {
         self.publish_to(|queue| topic.starts_with(&*queue.prefix), bytes, item);
     }
 
-    /// Tells the subscribers of a topic that the next item is doubtful, unless they allow stale ones.
+    /// Tells the subscribers of a topic that the next item is may_be_isolated, unless they allow stale ones.
     pub(super) fn warn(&self, topic: &str, bytes: usize, missed: &Missed) {
         let is_strict = |queue: &Queue<T>| topic.starts_with(&*queue.prefix) && !queue.allows_stale;
         self.publish_to(is_strict, bytes, Err(missed));

@@ -110,7 +110,7 @@ mod tests {
             life: life(n),
             by: NodeId((n % 5) << 48),
             accusers: 3,
-            doubtful: false,
+            may_be_isolated: false,
             refused: n.is_multiple_of(2),
             heard: n.is_multiple_of(3),
         })

@@ -404,7 +404,7 @@ impl Partitions {
             .members()
             .filter(|(id, member)| *id != cx.me && member.is_present());
         let failures = others.map(|(id, member)| Failed {
-            doubtful: true,
+            may_be_isolated: true,
             ..Failed::new(id, member.standing.life, cx.me, 1)
         });
         failures.collect()

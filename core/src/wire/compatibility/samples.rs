@@ -99,13 +99,13 @@ pub(super) fn ipv6_profile() -> Profile {
     }
 }
 
-pub(crate) fn failed(doubtful: bool, refused: bool, heard: bool) -> Failed {
+pub(crate) fn failed(may_be_isolated: bool, refused: bool, heard: bool) -> Failed {
     Failed {
         id: ID,
         life: LIFE,
         by: OTHER_ID,
         accusers: 131,
-        doubtful,
+        may_be_isolated,
         refused,
         heard,
     }

@@ -241,7 +241,7 @@ pub struct Failed {
     pub accusers: u8,
     /// Whether the declaring node may itself be isolated, because it hears from few members. Only
     /// nodes in the same condition accept such a declaration.
-    pub doubtful: bool,
+    pub may_be_isolated: bool,
     /// Whether enough of the suspecting nodes found the member's port closed. That indicates a dead
     /// process and not a partition.
     pub refused: bool,
@@ -522,7 +522,7 @@ impl Failed {
             life,
             by,
             accusers,
-            doubtful: false,
+            may_be_isolated: false,
             refused: false,
             heard: false,
         }

@@ -142,7 +142,7 @@ fn stale_rumors_and_suspicions_change_nothing() {
             life,
             by,
             accusers: 5,
-            doubtful: false,
+            may_be_isolated: false,
             refused: false,
             heard: false,
         }),
@@ -180,7 +180,7 @@ fn a_failed_member_stays_failed_at_its_old_incarnation() {
         life: profile.life,
         by: world.nodes[2].id(),
         accusers: 5,
-        doubtful: false,
+        may_be_isolated: false,
         refused: false,
         heard: false,
     };
@@ -203,7 +203,7 @@ fn one_nodes_declaration_does_not_fail_a_healthy_member() {
             life,
             by,
             accusers,
-            doubtful: false,
+            may_be_isolated: false,
             refused: false,
             heard: false,
         });

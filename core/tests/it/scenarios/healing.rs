@@ -434,7 +434,7 @@ fn a_declaration_from_another_side_is_verified_locally() {
         life: member.expect("the member is listed").standing.life,
         by: judge,
         accusers: 3,
-        doubtful: false,
+        may_be_isolated: false,
         refused: false,
         heard: false,
     };

@@ -77,7 +77,7 @@ fn verdict(world: &World, accusers: u8) -> Message {
         life: world.nodes[9].engine().profile().life,
         by: world.nodes[0].id(),
         accusers,
-        doubtful: false,
+        may_be_isolated: false,
         refused: false,
         heard: false,
     }))

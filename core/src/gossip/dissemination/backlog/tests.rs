@@ -24,7 +24,7 @@ fn failed(n: u64) -> Rumor {
         life: life(1, 1),
         by: NodeId(7),
         accusers: 3,
-        doubtful: false,
+        may_be_isolated: false,
         refused: false,
         heard: false,
     })
@@ -326,7 +326,7 @@ fn any_rumor() -> impl Strategy<Value = Rumor> {
                 life,
                 by: ME,
                 accusers: 3,
-                doubtful: false,
+                may_be_isolated: false,
                 refused: false,
                 heard: false,
             }),

@@ -21,13 +21,13 @@ pub struct Short {
     pub life: u16,
     /// The author of the declaration.
     pub judge: IdPrefix,
-    /// From the lowest bit: `doubtful`, `refused`, `heard`, then five bits of `accusers`. See
+    /// From the lowest bit: `may_be_isolated`, `refused`, `heard`, then five bits of `accusers`. See
     /// [`Failed`].
     pub flags: u8,
 }
 
 pub(crate) const SHORT_BYTES: usize = 2 * PREFIX_BYTES + 2 + 1;
-const DOUBTFUL: u8 = 1;
+const MAY_BE_ISOLATED: u8 = 1;
 const REFUSED: u8 = 2;
 const HEARD: u8 = 4;
 const FLAGS: u32 = 3;
@@ -44,7 +44,7 @@ impl Short {
             life: version_tag(failed.id, failed.life),
             judge: IdPrefix::of(failed.by),
             flags: failed.accusers.min(u8::MAX >> FLAGS) << FLAGS
-                | flag(failed.doubtful, DOUBTFUL)
+                | flag(failed.may_be_isolated, MAY_BE_ISOLATED)
                 | flag(failed.refused, REFUSED)
                 | flag(failed.heard, HEARD),
         }
@@ -57,7 +57,7 @@ impl Short {
             life,
             by,
             accusers: self.flags >> FLAGS,
-            doubtful: self.flags & DOUBTFUL != 0,
+            may_be_isolated: self.flags & MAY_BE_ISOLATED != 0,
             refused: self.flags & REFUSED != 0,
             heard: self.flags & HEARD != 0,
         }

@@ -225,14 +225,14 @@ fn the_member_list_of_a_side_with_inbound_loss_fails_nobody() {
 
 /// Hands each receiver a declaration by node 0 that the port of the healthy node 1 is closed. Such a
 /// declaration has no grace period.
-fn declare_failed(world: &mut World, receivers: &[usize], doubtful: bool) {
+fn declare_failed(world: &mut World, receivers: &[usize], may_be_isolated: bool) {
     let (author, subject) = (&world.nodes[0], &world.nodes[1]);
     let failed = Failed {
         id: subject.id(),
         life: subject.engine().profile().life,
         by: author.id(),
         accusers: 4,
-        doubtful,
+        may_be_isolated,
         refused: true,
         heard: false,
     };
