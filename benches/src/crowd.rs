@@ -93,7 +93,7 @@ pub fn news() -> Packet {
         id,
         life: life(),
         by,
-        accusers: 4,
+        reporters: 4,
         may_be_isolated: false,
         refused: false,
         heard: false,

@@ -114,7 +114,7 @@ impl Declarations {
         // Weak evidence counts as one report, so that one node cannot evict another.
         // Rule: few-reporters
         if author_cut_off
-            || failed.accusers < failure_quorum(cx)
+            || failed.reporters < failure_quorum(cx)
             || self.may_be_remote(cx, suspects, &[by, from])
         {
             let suspect = Suspect { id, life, refused };
@@ -164,7 +164,7 @@ impl Declarations {
             };
             cx.record(id, life, what);
             failed.by = cx.me;
-            failed.accusers = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
+            failed.reporters = u8::try_from(suspicion.reporters().len()).unwrap_or(u8::MAX);
             return Some(Received::Decided(Decision::Accept { failed, from }));
         }
         // Rule: records-are-verified

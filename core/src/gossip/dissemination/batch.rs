@@ -109,7 +109,7 @@ mod tests {
             id: NodeId(n.wrapping_mul(0x9e37_79b9_7f4a_7c15)),
             life: life(n),
             by: NodeId((n % 5) << 48),
-            accusers: 3,
+            reporters: 3,
             may_be_isolated: false,
             refused: n.is_multiple_of(2),
             heard: n.is_multiple_of(3),

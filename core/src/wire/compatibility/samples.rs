@@ -104,7 +104,7 @@ pub(crate) fn failed(may_be_isolated: bool, refused: bool, heard: bool) -> Faile
         id: ID,
         life: LIFE,
         by: OTHER_ID,
-        accusers: 131,
+        reporters: 131,
         may_be_isolated,
         refused,
         heard,

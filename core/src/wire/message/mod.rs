@@ -238,7 +238,7 @@ pub struct Failed {
     /// Number of nodes that suspected the member. With fewer than
     /// [`Config::verdict_quorum`](crate::Config::verdict_quorum), receivers treat the declaration
     /// as a suspicion. Small clusters need fewer.
-    pub accusers: u8,
+    pub reporters: u8,
     /// Whether the declaring node may itself be isolated, because it hears from few members. Only
     /// nodes in the same condition accept such a declaration.
     pub may_be_isolated: bool,
@@ -516,12 +516,12 @@ fn shared<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Arc<Profile>, D:
 
 impl Failed {
     /// A declaration with no flag set.
-    pub(crate) fn new(id: NodeId, life: Life, by: NodeId, accusers: u8) -> Self {
+    pub(crate) fn new(id: NodeId, life: Life, by: NodeId, reporters: u8) -> Self {
         Self {
             id,
             life,
             by,
-            accusers,
+            reporters,
             may_be_isolated: false,
             refused: false,
             heard: false,

@@ -209,11 +209,11 @@ fn refutations() -> impl Strategy<Value = Refutations> {
 fn failed() -> impl Strategy<Value = Failed> {
     let failed = (id(), life(), id(), any::<u8>(), any::<[bool; 3]>());
     failed.prop_map(
-        |(id, life, by, accusers, [may_be_isolated, refused, heard])| Failed {
+        |(id, life, by, reporters, [may_be_isolated, refused, heard])| Failed {
             id,
             life,
             by,
-            accusers,
+            reporters,
             may_be_isolated,
             refused,
             heard,

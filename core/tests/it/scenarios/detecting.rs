@@ -141,7 +141,7 @@ fn stale_rumors_and_suspicions_change_nothing() {
             id,
             life,
             by,
-            accusers: 5,
+            reporters: 5,
             may_be_isolated: false,
             refused: false,
             heard: false,
@@ -179,7 +179,7 @@ fn a_failed_member_stays_failed_at_its_old_incarnation() {
         id: profile.id(),
         life: profile.life,
         by: world.nodes[2].id(),
-        accusers: 5,
+        reporters: 5,
         may_be_isolated: false,
         refused: false,
         heard: false,
@@ -193,7 +193,7 @@ fn a_failed_member_stays_failed_at_its_old_incarnation() {
 
 #[test]
 fn one_nodes_declaration_does_not_fail_a_healthy_member() {
-    for accusers in [1, 2, u8::MAX] {
+    for reporters in [1, 2, u8::MAX] {
         let mut world = seeded::cluster(62, 16);
         let since = world.now;
         let (id, life) = (world.nodes[1].id(), world.nodes[1].engine().profile().life);
@@ -202,7 +202,7 @@ fn one_nodes_declaration_does_not_fail_a_healthy_member() {
             id,
             life,
             by,
-            accusers,
+            reporters,
             may_be_isolated: false,
             refused: false,
             heard: false,
@@ -212,7 +212,7 @@ fn one_nodes_declaration_does_not_fail_a_healthy_member() {
         }
         world.run_for(s(3));
         assert!(world.all_hold(1, Health::Alive), "{}", world.describe());
-        if accusers < 3 {
+        if reporters < 3 {
             assert_eq!(
                 world.count("failed", since),
                 0,

@@ -433,7 +433,7 @@ fn a_declaration_from_another_side_is_verified_locally() {
         id: accused,
         life: member.expect("the member is listed").standing.life,
         by: judge,
-        accusers: 3,
+        reporters: 3,
         may_be_isolated: false,
         refused: false,
         heard: false,

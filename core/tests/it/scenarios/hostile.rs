@@ -71,12 +71,12 @@ fn false_suspicions_fail_nobody_however_many_members_report_them() {
 }
 
 /// A failure declaration about the current version of n9.
-fn verdict(world: &World, accusers: u8) -> Message {
+fn verdict(world: &World, reporters: u8) -> Message {
     Message::Rumor(Rumor::Failed(Failed {
         id: world.nodes[9].id(),
         life: world.nodes[9].engine().profile().life,
         by: world.nodes[0].id(),
-        accusers,
+        reporters,
         may_be_isolated: false,
         refused: false,
         heard: false,

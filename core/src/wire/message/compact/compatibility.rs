@@ -15,7 +15,7 @@ fn batched_failures_match_the_release() {
         ("batch.heard", failed(false, false, true)),
     ] {
         let failed = Failed {
-            accusers: 19,
+            reporters: 19,
             ..failed
         };
         assert_golden(name, &postcard::to_vec(&Short::of(&failed)).unwrap());

@@ -21,7 +21,7 @@ pub struct Short {
     pub life: u16,
     /// The author of the declaration.
     pub judge: IdPrefix,
-    /// From the lowest bit: `may_be_isolated`, `refused`, `heard`, then five bits of `accusers`. See
+    /// From the lowest bit: `may_be_isolated`, `refused`, `heard`, then five bits of `reporters`. See
     /// [`Failed`].
     pub flags: u8,
 }
@@ -43,7 +43,7 @@ impl Short {
             prefix: IdPrefix::of(failed.id),
             life: version_tag(failed.id, failed.life),
             judge: IdPrefix::of(failed.by),
-            flags: failed.accusers.min(u8::MAX >> FLAGS) << FLAGS
+            flags: failed.reporters.min(u8::MAX >> FLAGS) << FLAGS
                 | flag(failed.may_be_isolated, MAY_BE_ISOLATED)
                 | flag(failed.refused, REFUSED)
                 | flag(failed.heard, HEARD),
@@ -56,7 +56,7 @@ impl Short {
             id,
             life,
             by,
-            accusers: self.flags >> FLAGS,
+            reporters: self.flags >> FLAGS,
             may_be_isolated: self.flags & MAY_BE_ISOLATED != 0,
             refused: self.flags & REFUSED != 0,
             heard: self.flags & HEARD != 0,

@@ -231,7 +231,7 @@ fn declare_failed(world: &mut World, receivers: &[usize], may_be_isolated: bool)
         id: subject.id(),
         life: subject.engine().profile().life,
         by: author.id(),
-        accusers: 4,
+        reporters: 4,
         may_be_isolated,
         refused: true,
         heard: false,
