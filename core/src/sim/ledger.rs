@@ -35,8 +35,7 @@ pub struct Ledger {
     /// Whether a failure event counts as false even if the node that emits it can send to the member
     /// but not receive from it. Set it when only a few nodes have inbound loss: they should recognize
     /// that the fault is local, which a whole side of a partition cannot. Default `false`.
-    #[doc(alias = "inbound loss")]
-    pub deaf_too: bool,
+    pub counts_inbound_loss: bool,
     /// The member state changes at all nodes, up to [`Ledger::notes_max`].
     pub notes: Vec<Note>,
     /// Maximum number of [`Ledger::notes`]. Default 0.
@@ -121,12 +120,12 @@ impl Ledger {
         }
     }
 
-    /// Clears all counters, records and watches. Keeps `unwell`, `deaf_too` and `notes_max`.
+    /// Clears all counters, records and watches. Keeps `unwell`, `counts_inbound_loss` and `notes_max`.
     pub fn reset(&mut self) {
         let unwell = std::mem::take(&mut self.unwell);
         *self = Self {
             unwell,
-            deaf_too: self.deaf_too,
+            counts_inbound_loss: self.counts_inbound_loss,
             notes_max: self.notes_max,
             ..Self::default()
         };
@@ -225,7 +224,7 @@ impl<P: Protocol> World<P> {
             self.network.is_cut(by, about),
             self.network.is_cut(about, by),
         );
-        let apart = mute || (deaf && !self.ledger.deaf_too);
+        let apart = mute || (deaf && !self.ledger.counts_inbound_loss);
         if !apart && !self.ledger.unwell.contains(&about) {
             self.ledger.false_failed_events += 1;
             self.ledger.false_failed.insert(about);

@@ -82,19 +82,19 @@ pub(super) fn isolation(
     others: usize,
     was: Option<PartitionKind>,
 ) -> Option<PartitionKind> {
-    let deaf = is_deaf(config, connectivity.silence);
+    let hears_nothing = has_inbound_loss(config, connectivity.silence);
     let unheard = was == Some(PartitionKind::OneWay) || is_suspected(connectivity);
     if others < ISOLATING_PEERS_MIN {
         None
-    } else if deaf && !unheard {
+    } else if hears_nothing && !unheard {
         Some(PartitionKind::Isolated)
     } else {
-        (deaf || is_unheard(config, connectivity)).then_some(PartitionKind::OneWay)
+        (hears_nothing || is_unheard(config, connectivity)).then_some(PartitionKind::OneWay)
     }
 }
 
 /// Whether a silence is long enough that the fault may be local.
-pub(crate) fn is_deaf(config: &Config, silence: Duration) -> bool {
+pub(crate) fn has_inbound_loss(config: &Config, silence: Duration) -> bool {
     silence >= config.silence_min.max(config.probe_interval) * ISOLATED_SILENCES
 }
 

@@ -24,7 +24,7 @@ use crate::wire::message::Failed;
 use arrivals::Arrivals;
 use classify::{Classifier, HEARD_REPORTS_MAX, Return, Transition};
 use isolation::REACH_SAMPLE;
-pub(crate) use isolation::{Connectivity, is_deaf};
+pub(crate) use isolation::{Connectivity, has_inbound_loss};
 
 /// How long failures are collected before an assessment, so that a side is reported as a whole.
 const ASSESS_DELAY: Duration = Duration::from_millis(500);

@@ -60,7 +60,7 @@ fn begin<P: Protocol>(stage: &mut Stage<'_, P>) -> Vec<usize> {
 
 fn alternate<P: Protocol>(stage: &mut Stage<'_, P>, hit: &[usize], turn: Duration, one_way: bool) {
     let end = stage.world.now + stage.params.duration.unwrap_or(LENGTH);
-    stage.world.ledger.deaf_too = one_way;
+    stage.world.ledger.counts_inbound_loss = one_way;
     let others: Vec<_> = (0..stage.nodes).filter(|n| !hit.contains(n)).collect();
     let groups = [hit.to_vec(), others];
     loop {

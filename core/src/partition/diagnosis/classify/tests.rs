@@ -315,13 +315,13 @@ fn a_brief_return_does_not_end_retention() {
 
 #[test]
 fn a_node_that_receives_nothing_is_isolated() {
-    let deaf = Connectivity {
+    let hears_nothing = Connectivity {
         silence: Duration::from_secs(5),
         unanswered: Duration::from_secs(50),
         ..CONNECTED
     };
     let mut watch = Watch::default();
-    assert_eq!(watch.look(deaf, 10), Transition::Detected);
+    assert_eq!(watch.look(hears_nothing, 10), Transition::Detected);
     assert_eq!(watch.kind(), Some(PartitionKind::Isolated));
     assert_eq!(watch.0.active().unwrap().since, at(5));
     assert!(watch.0.is_isolated());
@@ -330,19 +330,19 @@ fn a_node_that_receives_nothing_is_isolated() {
     assert_eq!(watch.wakes(20), healed);
     let mut alone = Classifier::default();
     assert_eq!(
-        alone.assess(&Config::lan(), deaf, 1, 0, at(500)),
+        alone.assess(&Config::lan(), hears_nothing, 1, 0, at(500)),
         Transition::Same
     );
 }
 
 #[test]
 fn hearing_one_member_does_not_end_isolation() {
-    let deaf = Connectivity {
+    let hears_nothing = Connectivity {
         silence: Duration::from_secs(5),
         ..CONNECTED
     };
     let mut watch = Watch::default();
-    assert_eq!(watch.look(deaf, 10), Transition::Detected);
+    assert_eq!(watch.look(hears_nothing, 10), Transition::Detected);
     let wait = Config::lan().suspicion_max.as_secs() * 2;
     for secs in [20, 21, 19 + wait] {
         assert_eq!(watch.look(CONNECTED, secs), Transition::Same);
@@ -357,7 +357,7 @@ fn hearing_one_member_does_not_end_isolation() {
         pair.on_answered(NodeId(2));
         (transition, pair.is_isolated())
     };
-    assert_eq!(look(deaf, 10, 10), (Transition::Detected, true));
+    assert_eq!(look(hears_nothing, 10, 10), (Transition::Detected, true));
     assert_eq!(look(CONNECTED, 10, 20), (Transition::Same, true));
     assert_eq!(look(CONNECTED, 3, 21), (Transition::Same, true));
     assert!(!look(CONNECTED, 2, 22).1);
@@ -365,14 +365,14 @@ fn hearing_one_member_does_not_end_isolation() {
 
 #[test]
 fn after_isolation_the_assessment_waits_for_other_returns() {
-    let deaf = Connectivity {
+    let hears_nothing = Connectivity {
         silence: Duration::from_secs(5),
         ..CONNECTED
     };
     let alone = || {
         let mut watch = Watch::default();
         (1..=3).for_each(|id| watch.falls_silent(id, 10));
-        assert_eq!(watch.look(deaf, 12), Transition::Detected);
+        assert_eq!(watch.look(hears_nothing, 12), Transition::Detected);
         watch.returns(1, BACK);
         assert_eq!(watch.wakes(30), Transition::Same);
         assert!(watch.0.is_dirty(), "another assessment is due");
