@@ -90,7 +90,7 @@ impl Ledger {
     }
 
     /// The watch of a node, if it has one.
-    pub fn news_of(&self, subject: usize) -> Option<&Watch> {
+    pub fn watch_of(&self, subject: usize) -> Option<&Watch> {
         self.watches.get(&subject)
     }
 

@@ -249,8 +249,8 @@ fn one_difference_in_ten_thousand_costs_two_kilobytes() {
 fn an_empty_list_receives_every_record_without_requesting_it() {
     let full: Held = (0..1000).map(|n| (spread(n), alive(1))).collect();
     for newcomer_asks in [true, false] {
-        let newcomer = Held::from([(spread(7), alive(1))]);
-        let mut sides = [full.clone(), newcomer];
+        let joiner = Held::from([(spread(7), alive(1))]);
+        let mut sides = [full.clone(), joiner];
         if newcomer_asks {
             sides.reverse();
         }

@@ -387,9 +387,9 @@ mod tests {
     fn a_long_dead_member_is_reaped_when_the_pass_ends() {
         let mut rng = fastrand::Rng::with_seed(1);
         let mut members = fleet(5);
-        let newcomer = members.insert(&profile(5), &mut rng, at(1)).unwrap();
-        members.set(newcomer, 1, State::Alive, at(1));
-        members.set(newcomer, 1, State::Dead, at(10));
+        let joiner = members.insert(&profile(5), &mut rng, at(1)).unwrap();
+        members.set(joiner, 1, State::Alive, at(1));
+        members.set(joiner, 1, State::Dead, at(10));
         members.set(Slot(3), 1, State::Left, at(20));
         members.audit();
         assert!(members.begin_pass(at(10), &mut rng).is_empty());
@@ -399,11 +399,8 @@ mod tests {
         assert_eq!((members.len(), members.present()), (5, 4));
         members.audit();
         // The next new member reuses the slot.
-        assert_eq!(
-            members.insert(&profile(6), &mut rng, at(30)),
-            Some(newcomer)
-        );
-        assert_eq!(members.find(profile(6).id()), Some(newcomer));
+        assert_eq!(members.insert(&profile(6), &mut rng, at(30)), Some(joiner));
+        assert_eq!(members.find(profile(6).id()), Some(joiner));
         members.audit();
     }
 

@@ -41,7 +41,9 @@ impl Runner {
         };
         let (engine, id) = (self.world.nodes[by].engine(), self.world.nodes[node].id());
         let later = engine.member(id).map(|member| member.standing.life);
-        engine.tombstone(id).is_some_and(|buried| buried >= ended)
+        engine
+            .tombstone(id)
+            .is_some_and(|tombstone| tombstone >= ended)
             || later.is_some_and(|later| later.admission > ended)
     }
 
@@ -94,7 +96,7 @@ impl Runner {
     }
 
     pub(super) fn force_leave(&mut self, node: usize, by: usize) {
-        let (name, stay) = (self.world.nodes[node].name.clone(), self.admission_of(node));
+        let (name, admission) = (self.world.nodes[node].name.clone(), self.admission_of(node));
         // The operator insists if the node has no quorum.
         let done = self.world.tell(by, |engine, now| {
             engine.remove_without_quorum(now, &name, None)
@@ -113,7 +115,7 @@ impl Runner {
         let ended = self.world.nodes[by].engine().tombstone(name.id());
         let ended = ended.unwrap_or_default();
         // A remover that knew only an earlier join epoch has removed only that epoch.
-        if ended >= stay {
+        if ended >= admission {
             self.inside.remove(&node);
             self.removed.insert(node, ended);
         } else {

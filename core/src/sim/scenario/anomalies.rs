@@ -110,7 +110,7 @@ fn note_detection<P: Protocol>(stage: &mut Stage<'_, P>, anomalous: &[usize], st
     let well = |n: &usize| !anomalous.contains(n);
     let well: Vec<_> = (0..stage.nodes).filter(well).collect();
     for &number in anomalous {
-        let Some(watch) = stage.world.ledger.news_of(number) else {
+        let Some(watch) = stage.world.ledger.watch_of(number) else {
             continue;
         };
         let first = well.iter().filter_map(|o| watch.known.get(o)).min();

@@ -68,8 +68,8 @@ impl Gone {
                 self.leaving.push_back((now + SHUTDOWN_TIME, number));
             }
             _ => {
-                let newcomer = stage.world.add();
-                stage.world.send_join(newcomer, number);
+                let joiner = stage.world.add();
+                stage.world.send_join(joiner, number);
             }
         }
     }

@@ -270,7 +270,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
     pub(super) fn await_watches(&mut self, observers: &[usize], limit: Duration) {
         let subjects: Vec<_> = self.world.ledger.watches().map(|(s, _)| s).collect();
         let enough = |world: &World<P>| {
-            let mut news = subjects.iter().filter_map(|&s| world.ledger.news_of(s));
+            let mut news = subjects.iter().filter_map(|&s| world.ledger.watch_of(s));
             news.all(|watch| watch.known.len() >= observers.len())
         };
         self.until(limit, enough);
@@ -280,7 +280,7 @@ impl<'a, P: Protocol> Stage<'a, P> {
     }
 
     fn record_watch(&mut self, subject: usize, observers: &[usize]) {
-        let Some(watch) = self.world.ledger.news_of(subject) else {
+        let Some(watch) = self.world.ledger.watch_of(subject) else {
             return;
         };
         let run = &mut self.run;

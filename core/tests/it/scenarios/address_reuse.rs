@@ -32,8 +32,8 @@ fn a_newcomer_at_the_address_of_a_dead_member_is_a_member_of_its_own() {
         world.crash(4);
         world.run_for(s(gap));
         let since = world.now;
-        let newcomer = world.add_named("newcomer@10.7.7.7".parse().unwrap(), address);
-        assert_eq!(world.join(newcomer, 0), Ok(()));
+        let joiner = world.add_named("joiner@10.7.7.7".parse().unwrap(), address);
+        assert_eq!(world.join(joiner, 0), Ok(()));
         is_one_and_stays_so(&mut world, 8);
         assert!(
             world.all_hold(4, Health::Failed),
@@ -48,8 +48,8 @@ fn an_address_is_rarely_dialed_under_its_old_name_while_a_member_has_it() {
     let mut world = checked(1, 6);
     let address = world.nodes[4].address;
     world.crash(4);
-    let newcomer = world.add_named("newcomer@10.7.7.7".parse().unwrap(), address);
-    assert_eq!(world.join(newcomer, 0), Ok(()));
+    let joiner = world.add_named("joiner@10.7.7.7".parse().unwrap(), address);
+    assert_eq!(world.join(joiner, 0), Ok(()));
     let dials = |world: &World| {
         world
             .nodes
@@ -73,7 +73,7 @@ fn an_address_is_rarely_dialed_under_its_old_name_while_a_member_has_it() {
             .map(|(_, redial)| redial)
     };
     assert_eq!(redial(&world), Some(Redial::Rarely));
-    world.crash(newcomer);
+    world.crash(joiner);
     world.run_for(s(20));
     assert_eq!(redial(&world), Some(Redial::Often));
 }

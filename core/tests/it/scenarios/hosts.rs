@@ -73,8 +73,8 @@ fn anti_entropy_repairs_the_socket_overflow_of_a_frozen_process() {
     world.add_many(24);
     reset_packet_counters(&mut world);
     world.pause(7);
-    for newcomer in 32..56 {
-        world.begin_join(newcomer, newcomer % 6);
+    for joiner in 32..56 {
+        world.begin_join(joiner, joiner % 6);
         world.run_for(ms(80));
     }
     assert!(sum(&world, |(_, dropped)| dropped.socket) > 20);

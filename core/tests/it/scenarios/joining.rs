@@ -261,7 +261,7 @@ fn a_dead_members_name_is_given_to_a_newcomer_at_another_address() {
     assert_eq!(world.join(heir, 0), Ok(()));
     world
         .run_until(s(2), World::is_converged)
-        .expect("the newcomer took its place");
+        .expect("the joiner took its place");
     for number in world.running() {
         let member = world.nodes[number]
             .engine()

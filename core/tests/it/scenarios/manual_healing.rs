@@ -134,14 +134,14 @@ fn start_without_quorum(world: &mut World, node: usize) {
 
 /// Repeatedly proposes one seed of each side to all nodes, with the delay `apart` between them.
 /// Asserts that the sides stay separate, and that the new node joins one of them.
-fn discover(world: &mut World, sides: &[Vec<usize>; 2], newcomer: usize, apart: Duration) {
+fn discover(world: &mut World, sides: &[Vec<usize>; 2], joiner: usize, apart: Duration) {
     let seeds = [0, 4].map(|seed| Target::Address(world.nodes[seed].address));
-    for number in 0..=newcomer {
+    for number in 0..=joiner {
         world.tell(number, |engine, _| engine.set_discovery(true));
     }
     for round in 0..10 {
         for seed in &seeds {
-            for number in 0..=newcomer {
+            for number in 0..=joiner {
                 world.tell(number, |engine, now| engine.propose(now, seed.clone()));
             }
             world.run_for(apart);
@@ -149,7 +149,7 @@ fn discover(world: &mut World, sides: &[Vec<usize>; 2], newcomer: usize, apart: 
         world.run_for(s(3));
         let own = |one: usize| {
             let mut own = sides[one].clone();
-            own.push(newcomer);
+            own.push(joiner);
             own
         };
         let on = |one: usize| world.agree(&own(one)) && world.agree(&sides[1 - one]);
@@ -169,9 +169,9 @@ fn pauses() -> impl Iterator<Item = Duration> {
 fn discovery_adds_new_nodes_without_merging_the_sides() {
     for (seed, apart) in (20..).zip(pauses()) {
         let (mut world, sides) = halves(seed, 8);
-        let newcomer = world.add_down();
-        start_without_quorum(&mut world, newcomer);
-        discover(&mut world, &sides, newcomer, apart);
+        let joiner = world.add_down();
+        start_without_quorum(&mut world, joiner);
+        discover(&mut world, &sides, joiner, apart);
         world
             .join(0, 4)
             .or_else(|_| world.join(4, 0))
@@ -305,10 +305,10 @@ fn recent_joiners_do_not_lead_a_new_node_to_the_other_side() {
         // Let the packets in transit expire.
         world.run_for(s(2));
         world.network.mend();
-        let newcomer = world.add();
-        assert_eq!(world.join(newcomer, 0), Ok(()));
+        let joiner = world.add();
+        assert_eq!(world.join(joiner, 0), Ok(()));
         world.run_for(s(20));
-        let own = [0, 1, newcomer];
+        let own = [0, 1, joiner];
         let still = world.agree(&own) && world.agree(&sides[1]);
         assert!(still, "{seed}: {}", world.describe());
     }

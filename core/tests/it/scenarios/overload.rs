@@ -146,7 +146,7 @@ fn a_slowed_fleet_keeps_quorum_and_still_detects_a_crash() {
     world.ledger.watch(0, Health::Failed, world.now);
     world.crash(0);
     world.run_for(s(40));
-    assert!(world.ledger.news_of(0).unwrap().known_by(1..32).is_some());
+    assert!(world.ledger.watch_of(0).unwrap().known_by(1..32).is_some());
     assert_eq!(world.ledger.false_failed_events, 0);
 }
 

@@ -97,14 +97,14 @@ fn a_newcomer_on_a_restarted_side_sees_it_too() {
     let sides = [group(0, 4), group(4, 6)];
     let mut world = restarted(6, &sides, Config::lan());
     world.run_for(s(30));
-    let newcomer = world.add();
+    let joiner = world.add();
     world
         .network
-        .cut_into(&[vec![0, 1, 2, 3, newcomer], vec![4, 5]]);
-    assert_eq!(world.join(newcomer, 0), Ok(()));
+        .cut_into(&[vec![0, 1, 2, 3, joiner], vec![4, 5]]);
+    assert_eq!(world.join(joiner, 0), Ok(()));
     world.run_for(s(10));
-    sees_the_cut(&world, &[newcomer], &sides[1], 7, true);
-    assert_eq!(world.nodes[newcomer].engine().size(), 5);
+    sees_the_cut(&world, &[joiner], &sides[1], 7, true);
+    assert_eq!(world.nodes[joiner].engine().size(), 5);
 }
 
 #[test]
@@ -306,13 +306,13 @@ fn a_node_that_joins_late_in_a_partition_counts_the_missing_members() {
     let mut world = settled(62, 5, config);
     world.network.cut_into(&[group(0, 3), group(3, 5)]);
     world.run_for(s(60));
-    let newcomer = world.add();
-    world.network.cut_into(&[group(0, 3), vec![3, 4, newcomer]]);
-    assert_eq!(world.join(newcomer, 4), Ok(()));
+    let joiner = world.add();
+    world.network.cut_into(&[group(0, 3), vec![3, 4, joiner]]);
+    assert_eq!(world.join(joiner, 4), Ok(()));
     world.run_for(s(10));
-    sees_the_cut(&world, &[newcomer], &group(0, 3), 6, false);
+    sees_the_cut(&world, &[joiner], &group(0, 3), 6, false);
     world.run_for(s(30));
-    assert!(!world.nodes[newcomer].engine().has_quorum());
+    assert!(!world.nodes[joiner].engine().has_quorum());
 }
 
 #[test]

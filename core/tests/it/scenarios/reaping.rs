@@ -78,8 +78,8 @@ fn joiners_do_not_delay_reaping() {
         .expect("the crash is detected");
     let since = world.now;
     for _ in 0..8 {
-        let newcomer = world.add();
-        assert_eq!(world.join(newcomer, 0), Ok(()));
+        let joiner = world.add();
+        assert_eq!(world.join(joiner, 0), Ok(()));
         world.run_for(s(8));
     }
     assert!(world.all_hold(4, Health::Unknown), "{}", world.describe());
@@ -95,11 +95,11 @@ fn a_joiner_lists_the_failed_members_too() {
     world
         .run_until(s(20), |w| w.all_hold(4, Health::Failed))
         .expect("the crash is detected");
-    let newcomer = world.add();
-    assert_eq!(world.join(newcomer, 0), Ok(()));
-    let shown = world.run_until(s(10), |w| w.health(newcomer, 4) == Health::Failed);
+    let joiner = world.add();
+    assert_eq!(world.join(joiner, 0), Ok(()));
+    let shown = world.run_until(s(10), |w| w.health(joiner, 4) == Health::Failed);
     assert!(shown.is_some(), "{}", world.describe());
-    let told = &world.nodes[newcomer].changed;
+    let told = &world.nodes[joiner].changed;
     assert!(
         told.contains(&world.nodes[4].id()),
         "the joiner reports the member as changed"
