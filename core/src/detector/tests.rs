@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::context::fixture::{Fixture, contact, failed, id, life};
 use crate::wire::message::Message;
@@ -69,7 +71,7 @@ fn a_silent_member_is_probed_indirectly_then_suspected_then_declared_failed() {
     );
     assert!(sent.iter().any(|(_, m)| matches!(m, Message::Suspect(_))));
     let decision = fire(&mut node, &mut detector, Timer::Suspicion(id(1)));
-    assert!(matches!(decision, Some(Decision::Fail(failed)) if failed.id == id(1)));
+    assert_matches!(decision, Some(Decision::Fail(failed)) if failed.id == id(1));
 }
 
 #[test]
@@ -111,10 +113,10 @@ fn a_local_pause_extends_a_suspicion_by_its_length() {
 fn a_declaration_is_forwarded_at_once_and_committed_after_the_grace_period() {
     let (mut node, mut detector) = detector(8);
     let mut receive = |from| detector.on_declaration(&mut node.cx(), failed(1, 2), id(from));
-    assert!(matches!(receive(3), Some(Decision::Forward { .. })));
-    assert!(matches!(receive(4), Some(Decision::Duplicate(_))));
+    assert_matches!(receive(3), Some(Decision::Forward { .. }));
+    assert_matches!(receive(4), Some(Decision::Duplicate(_)));
     let decision = fire(&mut node, &mut detector, Timer::Grace(id(1)));
-    assert!(matches!(decision, Some(Decision::Commit { .. })));
+    assert_matches!(decision, Some(Decision::Commit { .. }));
 }
 
 #[test]
@@ -135,7 +137,7 @@ fn a_declaration_with_too_few_reporters_is_only_a_report() {
     let (mut node, mut detector) = detector(8);
     let unconfirmed = Failed::new(id(1), life(), id(2), 1);
     let decision = detector.on_declaration(&mut node.cx(), unconfirmed, id(3));
-    assert!(matches!(decision, Some(Decision::Suspect(_))));
+    assert_matches!(decision, Some(Decision::Suspect(_)));
 }
 
 #[test]
@@ -149,5 +151,5 @@ fn a_closed_port_is_reported_for_a_member_that_failed_a_probe() {
     suspect(&mut node, &mut detector);
     detector.check_port(&mut node.cx(), id(1));
     let decision = detector.on_port_closed(&mut node.cx(), &contact(1));
-    assert!(matches!(decision, Some(Decision::Suspect(report)) if report.refused));
+    assert_matches!(decision, Some(Decision::Suspect(report)) if report.refused);
 }

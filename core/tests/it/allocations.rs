@@ -1,5 +1,6 @@
 //! Answering a ping allocates no memory. Every member does that about once per second.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -106,10 +107,8 @@ fn a_ping_is_read_answered_and_written_without_an_allocation() {
     let allocated = measure(|| (0..PROBES).for_each(|_| answer()));
     assert_eq!(allocated.count_total, 0, "{allocated:?}");
     let answered = decode(&out).unwrap().messages;
-    assert!(
-        matches!(&answered[..], [Message::Ack(ack)] if ack.seq == seq),
-        "{answered:?}"
-    );
+    assert_matches!(&answered[..], [Message::Ack(ack)] if ack.seq == seq,
+        "{answered:?}");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The wire format: messages survive a round trip, and malformed input is rejected safely.
 
+use std::assert_matches;
+
 use convoke_core::codec::{
     DecodeError, HEADER_BYTES, MESSAGES_MAX, PACKET_BYTES_MAX, decode, encode, encode_into,
     message_bytes,
@@ -222,7 +224,7 @@ fn a_claimed_length_without_content_is_refused() {
     // none.
     for kind in [12, 13] {
         let huge = decode(&raw(kind, &[0xff, 0xff, 0xff, 0xff, 0x0f]));
-        assert!(matches!(huge, Err(DecodeError::Rule { .. })), "{huge:?}");
+        assert_matches!(huge, Err(DecodeError::Rule { .. }));
         let plausible = decode(&raw(kind, &[0xc0, 0x3e]));
         assert_eq!(plausible, Err(DecodeError::Malformed { kind }));
     }
@@ -281,10 +283,7 @@ fn profiles_over_their_bounds_are_refused_wherever_they_are() {
         Message::JoinRequest(Box::new(joining)),
     ] {
         let decoded = decode(&encode(&packet(vec![message])));
-        assert!(
-            matches!(decoded, Err(DecodeError::Rule { .. })),
-            "{decoded:?}"
-        );
+        assert_matches!(decoded, Err(DecodeError::Rule { .. }));
     }
 }
 

@@ -1,5 +1,6 @@
 //! User events, one rule at a time.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use convoke_core::services::{PAYLOAD_BYTES_MAX, Rejected};
@@ -86,7 +87,7 @@ fn a_sender_is_held_to_its_size_limit_and_budget() {
         })
     };
     let too_large = send(&mut cluster, PAYLOAD_BYTES_MAX + 1);
-    assert!(matches!(too_large, Err(Rejected::TooLarge { .. })));
+    assert_matches!(too_large, Err(Rejected::TooLarge { .. }));
     let refused = (0..100).find_map(|_| send(&mut cluster, PAYLOAD_BYTES_MAX).err());
     let Some(Rejected::Busy { retry_after }) = refused else {
         panic!("{refused:?}");

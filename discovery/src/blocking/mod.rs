@@ -43,6 +43,7 @@ pub(crate) async fn run<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::thread;
 
     use tokio::time::timeout;
@@ -53,7 +54,7 @@ mod tests {
     async fn a_paused_clock_waits_for_a_call() {
         let slow = run(|| thread::sleep(Duration::from_millis(50)));
         let outcome = timeout(Duration::from_millis(1), slow).await;
-        assert!(matches!(outcome, Ok(Ok(()))), "{outcome:?}");
+        assert_matches!(outcome, Ok(Ok(())));
     }
 
     #[tokio::test]

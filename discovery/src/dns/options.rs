@@ -120,6 +120,8 @@ fn shortened(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn checked(name: &str, app: &str) -> Result<(), DnsOptionsError> {
@@ -149,7 +151,7 @@ mod tests {
         let long = "a".repeat(64);
         for name in ["", ".", "..", "a..b", &long, &"a.".repeat(200)] {
             let error = checked(name, "convoke").unwrap_err();
-            assert!(matches!(error, DnsOptionsError::Name { .. }), "{name}");
+            assert_matches!(error, DnsOptionsError::Name { .. }, "{name}");
             assert!(error.to_string().contains("nodes.example.org"), "{error}");
             assert!(error.to_string().len() < 400, "{error}");
         }

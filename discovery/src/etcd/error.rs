@@ -272,6 +272,8 @@ pub(super) fn user(name: Option<&str>) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -282,7 +284,7 @@ mod tests {
                 code,
                 "etcdserver: rpc not supported for learner",
             ));
-            assert!(matches!(class, ErrorClass::Server(_)), "{class:?}");
+            assert_matches!(class, ErrorClass::Server(_));
         }
     }
 

@@ -90,6 +90,8 @@ fn is_of_a_link(group: IpAddr) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn options(group: &str, iface: Iface) -> McastOptions {
@@ -106,7 +108,7 @@ mod tests {
     fn a_link_local_group_needs_an_interface() {
         for group in ["ff02::4370", "ff12::1", "ff01::1"] {
             let error = options(group, Iface::Any).check().unwrap_err();
-            assert!(matches!(error, McastOptionsError::Link(_)), "{group}");
+            assert_matches!(error, McastOptionsError::Link(_), "{group}");
             assert_eq!(options(group, Iface::Name("eth0".into())).check(), Ok(()));
         }
         for group in ["239.192.0.1", "224.0.0.1", "ff15::4370", "ff0e::1"] {

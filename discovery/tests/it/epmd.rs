@@ -1,5 +1,6 @@
 //! The embedded `epmd` and its clients, including their handling of misbehaving peers.
 
+use std::assert_matches;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -100,7 +101,7 @@ async fn a_name_that_is_taken_is_an_error_that_names_it() {
         .unwrap();
     let second = Registration::begin(registering("one", 6370, &place)).await;
     let error = second.expect_err("it is taken");
-    assert!(matches!(error, EpmdError::Taken { .. }), "{error:?}");
+    assert_matches!(error, EpmdError::Taken { .. });
     assert!(error.to_string().contains("epmd -names"), "{error}");
 }
 
@@ -111,7 +112,7 @@ async fn a_node_registers_again_after_a_server_restart() {
         .await
         .unwrap();
     drop(server);
-    assert!(matches!(node.changed().await, Standing::Unregistered(_)));
+    assert_matches!(node.changed().await, Standing::Unregistered(_));
     let mut server = None;
     eventually("the port is free again", async || {
         server = Server::start(&place).ok();
@@ -121,7 +122,7 @@ async fn a_node_registers_again_after_a_server_restart() {
     let back = timeout(PATIENCE, node.changed())
         .await
         .expect("it registers again");
-    assert!(matches!(back, Standing::Registered { .. }), "{back:?}");
+    assert_matches!(back, Standing::Registered { .. });
     assert!(serves(at, "one", 6369).await);
 }
 
@@ -208,10 +209,7 @@ async fn a_bad_lookup_response_is_a_clear_error_in_time() {
         let (at, task) = pretender(answer.clone(), true).await;
         let error = look_up("one", at, PATIENCE).await.expect_err("no answer");
         let head = &answer[..answer.len().min(40)];
-        assert!(
-            matches!(error, EpmdError::Strange { .. }),
-            "{head:?}: {error:?}"
-        );
+        assert_matches!(error, EpmdError::Strange { .. }, "{head:?}: {error:?}");
         assert!(error.to_string().contains(&at.to_string()), "{error}");
         task.abort();
     }
@@ -240,7 +238,7 @@ async fn a_bad_lookup_response_is_a_clear_error_in_time() {
 async fn a_list_without_an_end_is_an_error() {
     let (at, task) = pretender(b"\0\0\x11\x11".repeat(40_000), true).await;
     let error = names(at, PATIENCE).await.expect_err("no list");
-    assert!(matches!(error, EpmdError::Strange { .. }), "{error:?}");
+    assert_matches!(error, EpmdError::Strange { .. });
     task.abort();
     let (at, task) = pretender(b"\0\0\x11\x11name one at port 6369\n".to_vec(), false).await;
     let error = names(at, SOON).await.expect_err("it does not end");
@@ -262,8 +260,9 @@ async fn a_node_waits_for_a_server_that_answers_nonsense_or_nothing() {
         };
         let begun = Registration::begin(registering("one", 6369, &place));
         let node = timeout(PATIENCE, begun).await.expect("it returns").unwrap();
-        assert!(
-            matches!(node.standing(), Standing::Unregistered(_)),
+        assert_matches!(
+            node.standing(),
+            Standing::Unregistered(_),
             "{:?}",
             node.standing()
         );
@@ -374,7 +373,7 @@ async fn garbage_changes_nothing() {
             .expect("it is closed");
         assert!(answer.len() < 4096);
     }
-    assert!(matches!(node.standing(), Standing::Registered { .. }));
+    assert_matches!(node.standing(), Standing::Registered { .. });
     assert!(serves(at, "one", 6369).await);
 }
 

@@ -1,5 +1,6 @@
 //! The watch loop, in Tokio's paused time, where waits are instant and exact.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -219,7 +220,7 @@ async fn waiting_requests_share_a_pass_and_a_shutdown_keeps_its_place() {
             [seed("convoke1@10.0.0.1")]
         );
     }
-    assert!(matches!(late, Err(DiscoverError::Ended)), "{late:?}");
+    assert_matches!(late, Err(DiscoverError::Ended));
     assert_eq!(watch.counters().runs, 2);
 }
 

@@ -68,6 +68,8 @@ pub(crate) async fn resolve_host(
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::net::port_map::PortRule;
 
@@ -92,10 +94,10 @@ mod tests {
             resolve("a1@localhost").await,
             contact("a1@localhost", "127.0.0.1:4371")
         );
-        assert!(matches!(
+        assert_matches!(
             resolve("a1000@10.0.0.7").await,
             Err(ResolveError::Port(PortError::Offset(_)))
-        ));
+        );
     }
 
     #[tokio::test]

@@ -346,6 +346,7 @@ pub(crate) fn fuzz(input: &[u8]) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::fs;
     use std::os::unix::fs::PermissionsExt;
 
@@ -606,7 +607,7 @@ mod tests {
     fn another_name_is_refused_with_both_fixes() {
         let (dir, _) = written();
         let error = Store::open(dir.path(), &name("b@10.0.0.1"), "convoke").unwrap_err();
-        assert!(matches!(error, StoreError::OtherName { .. }));
+        assert_matches!(error, StoreError::OtherName { .. });
         let error = error.to_string();
         assert!(
             error.contains("Start it as a@10.0.0.1") && error.contains("data_dir"),
@@ -618,10 +619,7 @@ mod tests {
     fn another_cluster_name_is_refused_only_if_the_node_was_in_a_cluster() {
         let (dir, _) = written();
         let other = |dir: &Path| Store::open(dir, &name("a@10.0.0.1"), "other");
-        assert!(matches!(
-            other(dir.path()),
-            Err(StoreError::OtherCluster { .. })
-        ));
+        assert_matches!(other(dir.path()), Err(StoreError::OtherCluster { .. }));
         let mut alone = remembered();
         alone.membership.admitted = false;
         alone.contacts.clear();

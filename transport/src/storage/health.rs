@@ -207,6 +207,8 @@ impl Drop for PanicGuard {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::time::advance;
 
     use super::*;
@@ -262,7 +264,7 @@ mod tests {
             problem.contains("restart") && !problem.contains("disk"),
             "{problem}"
         );
-        assert!(matches!(health.fault(), Some(WriteFault::Panicked)));
+        assert_matches!(health.fault(), Some(WriteFault::Panicked));
         let observation = health.observation().unwrap();
         assert_eq!(observation, "cannot write state.json (its writer panicked)");
     }

@@ -227,6 +227,8 @@ fn duplicate(error: &StoreError) -> StoreError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use convoke_core::{Admission, ClusterId, Incarnation, Membership};
 
     use super::*;
@@ -292,7 +294,7 @@ mod tests {
         );
         std::fs::rename(&dir, &away).unwrap();
         writer.write(remembered(2), Some(7));
-        assert!(matches!(writer.written().await, Err(StoreError::Io { .. })));
+        assert_matches!(writer.written().await, Err(StoreError::Io { .. }));
         let released = timeout(2 * RETRY_INTERVAL + RETRY_INTERVAL / 2, inputs.recv()).await;
         assert!(released.is_err(), "votes wait for a successful write");
         std::fs::rename(&away, &dir).unwrap();

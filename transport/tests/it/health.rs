@@ -1,5 +1,6 @@
 //! A node whose runtime is blocked or dropped says so.
 
+use std::assert_matches;
 use std::net::UdpSocket;
 use std::sync::Arc;
 use std::thread;
@@ -24,7 +25,7 @@ async fn a_paused_node_has_no_quorum_until_the_voters_confirm_it() {
     faults.silence(node.gossip_address());
     // Blocks the runtime's only thread.
     thread::sleep(pause + Duration::from_millis(1));
-    assert!(matches!(node.health(), Health::Stalled(time) if time >= pause));
+    assert_matches!(node.health(), Health::Stalled(time) if time >= pause);
     assert!(!node.view().quorum());
 
     until(PATIENCE, "it runs again", || {

@@ -1,6 +1,8 @@
 //! Membership over real sockets: joins, leaves and shutdowns.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
+
 use convoke::{JoinError, LeaveError, MemberState, Received};
 
 use crate::common::*;
@@ -46,13 +48,13 @@ async fn a_shutdown_frees_the_ports_and_ends_the_handle() {
     for address in [gossip, rpc] {
         std::net::UdpSocket::bind(address).unwrap();
     }
-    assert!(matches!(nodes[1].leave().await, Err(LeaveError::Stopped)));
-    assert!(matches!(
+    assert_matches!(nodes[1].leave().await, Err(LeaveError::Stopped));
+    assert_matches!(
         nodes[1].join(&address(&nodes[0])).await,
         Err(JoinError::Stopped)
-    ));
+    );
     while let Some(received) = events.next().await {
-        assert!(matches!(received, Received::Notice(_)));
+        assert_matches!(received, Received::Notice(_));
     }
     all_hold(
         PATIENCE,

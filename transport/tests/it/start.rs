@@ -1,6 +1,7 @@
 //! Ports and addresses that the operating system refuses.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::net::{SocketAddr, UdpSocket};
 use std::num::NonZeroU16;
 
@@ -67,7 +68,7 @@ async fn a_name_without_ports_takes_a_free_rpc_port_only_beside_a_free_gossip_po
     };
     for options in [on_port(UUID, 14_370), forwarded] {
         let error = Node::start(options).await.unwrap_err();
-        assert!(matches!(error, StartError::Offset(_)), "{error}");
+        assert_matches!(error, StartError::Offset(_), "{error}");
     }
 
     let mut nodes = Vec::new();

@@ -1,6 +1,7 @@
 //! Credentials that change under a running node: sessions, probes, rotation and force-leave.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::path::Path;
 use std::time::Duration;
 
@@ -256,10 +257,7 @@ async fn retiring_a_secret_cuts_a_connection_that_is_draining() {
         .unwrap();
     for call in held.calls {
         let ended = within(ms(100), call).await.unwrap();
-        assert!(
-            matches!(ended, Err(CallError::Disconnected(_))),
-            "{ended:?}"
-        );
+        assert_matches!(ended, Err(CallError::Disconnected(_)));
     }
 }
 
@@ -311,14 +309,12 @@ async fn a_member_without_a_writable_file_is_named_before_anything_changes() {
         .unwrap();
     let before = nodes[0].credentials();
     let error = nodes[0].rotate_secret(false, drop).await.unwrap_err();
-    assert!(
-        matches!(
-            error,
-            RotationError::Blocked {
-                stage: Stage::Check,
-                ..
-            }
-        ),
+    assert_matches!(
+        error,
+        RotationError::Blocked {
+            stage: Stage::Check,
+            ..
+        },
         "{error}"
     );
     assert!(
@@ -343,7 +339,7 @@ async fn only_permitted_nodes_can_force_leave_even_if_another_ignores_the_list()
     let refusal = nodes[1].check_force_leave().unwrap_err().to_string();
     assert!(refusal.contains("n0@*"), "{refusal}");
     let forbidden = nodes[1].remove_member(nodes[2].name()).await;
-    assert!(matches!(forbidden, Err(RemoveError::NotPermitted(_))));
+    assert_matches!(forbidden, Err(RemoveError::NotPermitted(_)));
     let myself = nodes[1].remove_member(nodes[1].name()).await;
     assert_eq!(myself, Err(RemoveError::Myself));
 
@@ -384,8 +380,9 @@ async fn in_pki_mode_reset_probes_are_answered_and_a_clone_is_not_the_node_itsel
     // The last check of a diagnosis is a reset probe from the peer.
     let diagnosis = node.diagnose(&address(&peer)).await;
     let last = diagnosis.steps.last().unwrap();
-    assert!(
-        matches!(last.1, convoke::diagnose::Outcome::Good(_)),
+    assert_matches!(
+        last.1,
+        convoke::diagnose::Outcome::Good(_),
         "{diagnosis:#?}"
     );
     let diagnosis = format!("{:?}", node.diagnose(&address(&clone)).await);

@@ -1,6 +1,7 @@
 //! A node that has panicked or cannot write says so.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{fs, io};
@@ -65,7 +66,7 @@ async fn a_panic_of_a_writer_ends_the_node() {
     fs::rename(&data, &moved).unwrap();
     node.flush().await.unwrap_err();
     fs::rename(&moved, &data).unwrap();
-    assert!(matches!(node.flush().await, Err(StoreError::Stopped)));
+    assert_matches!(node.flush().await, Err(StoreError::Stopped));
 
     within(ms(100), node.closed()).await;
     assert_eq!(node.health(), Health::Panicked);
@@ -120,12 +121,12 @@ async fn flush_reports_a_leave_that_was_not_stored() {
     let moved = data.with_file_name("moved");
     fs::rename(&data, &moved).unwrap();
     nodes[0].leave().await.unwrap();
-    assert!(matches!(nodes[0].flush().await, Err(StoreError::Io { .. })));
+    assert_matches!(nodes[0].flush().await, Err(StoreError::Io { .. }));
 
     fs::rename(&moved, &data).unwrap();
     nodes[0].flush().await.unwrap();
     let state = fs::read_to_string(data.join("state.json")).unwrap();
     assert!(state.contains(r#""withdrawn": true"#), "{state}");
     nodes[0].halt().await;
-    assert!(matches!(nodes[0].flush().await, Err(StoreError::Stopped)));
+    assert_matches!(nodes[0].flush().await, Err(StoreError::Stopped));
 }

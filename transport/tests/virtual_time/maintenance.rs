@@ -1,6 +1,7 @@
 //! Maintenance: held tags, leaders and the stored state.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::pin::pin;
 
 use convoke::elections::{ElectionName, LEASE_MAX, LEASE_MIN, Loss};
@@ -95,7 +96,7 @@ async fn the_state_is_set_before_the_first_start_and_survives_a_crash_and_damage
     );
     assert!(Maintenance::set_for_next_start(&dir, None).is_err());
     let too_long = node.enable_maintenance("x".repeat(257)).await;
-    assert!(matches!(too_long, Err(ServiceError::Rejected(_))));
+    assert_matches!(too_long, Err(ServiceError::Rejected(_)));
     node.enable_maintenance("disk").await.unwrap();
 
     let crash = async |node: convoke::Node| {
@@ -116,6 +117,6 @@ async fn the_state_is_set_before_the_first_start_and_survives_a_crash_and_damage
 
     std::fs::create_dir(dir.join("maintenance.json")).unwrap();
     let unstored = node.enable_maintenance("").await;
-    assert!(matches!(unstored, Err(ServiceError::NotDurable(_))));
+    assert_matches!(unstored, Err(ServiceError::NotDurable(_)));
     assert!(node.maintenance().is_some());
 }

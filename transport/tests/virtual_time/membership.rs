@@ -1,6 +1,7 @@
 //! Membership: joins, removals, failures and convergence.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -27,7 +28,7 @@ async fn a_join_says_what_is_wrong_with_its_target() {
         .join(&"x@no-such-host.invalid".parse().unwrap())
         .await
         .unwrap_err();
-    assert!(matches!(nowhere, JoinError::Resolve(_)), "{nowhere}");
+    assert_matches!(nowhere, JoinError::Resolve(_), "{nowhere}");
     let free = socket(&cluster[1]).local_addr().unwrap();
     let silent = nodes[0].join(&Peer::Address(free)).await.unwrap_err();
     assert!(silent.to_string().contains(&free.to_string()), "{silent}");
@@ -122,7 +123,7 @@ async fn the_view_reflects_every_event_on_its_delivery() {
     let Some(Received::Notice(notice)) = events.next().await else {
         panic!("no notice")
     };
-    assert!(matches!(&notice.event, Event::MemberLeft(member) if member.name == *joiner.name()));
+    assert_matches!(&notice.event, Event::MemberLeft(member) if member.name == *joiner.name());
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,6 +1,7 @@
 //! A custom port map in place of the port rule.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
@@ -97,10 +98,7 @@ async fn nodes_take_the_first_free_port_and_are_joined_by_name() {
     converged(ms(100), &nodes).await;
 
     let full = Node::start(table.options("d@127.0.0.1", &cluster[0])).await;
-    assert!(
-        matches!(full, Err(StartError::PortsTaken { .. })),
-        "{full:?}"
-    );
+    assert_matches!(full, Err(StartError::PortsTaken { .. }));
     let unknown = nodes[0].join(&name("d@127.0.0.1").into()).await;
     let expected = Err(JoinError::Resolve(ResolveError::Port(PortError::Service(
         "the directory has no d@127.0.0.1".to_owned(),
@@ -112,10 +110,7 @@ async fn nodes_take_the_first_free_port_and_are_joined_by_name() {
 async fn a_node_that_the_map_refuses_does_not_start() {
     let (cluster, table) = (hosts(1), PortTable::new(9000..=9000));
     let refused = Node::start(table.options("unwanted@127.0.0.1", &cluster[0])).await;
-    assert!(
-        matches!(refused, Err(StartError::PortMap(_))),
-        "{refused:?}"
-    );
+    assert_matches!(refused, Err(StartError::PortMap(_)));
     // The refused node has released its port.
     Node::start(table.options("wanted@127.0.0.1", &cluster[0]))
         .await

@@ -1,6 +1,7 @@
 //! The state that a node keeps across a restart.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -111,8 +112,9 @@ async fn a_data_directory_serves_one_process_and_one_name() {
         ..cluster[0].options()
     };
     let other = Node::start(other).await.unwrap_err();
-    assert!(
-        matches!(other, StartError::Store(StoreError::OtherName { .. })),
+    assert_matches!(
+        other,
+        StartError::Store(StoreError::OtherName { .. }),
         "{other}"
     );
     // The failed starts have left nothing behind that blocks the rightful node.

@@ -1,5 +1,7 @@
 //! A node does not count its own stall against a peer.
 
+use std::assert_matches;
+
 use convoke::{EngineConfig, MemberState, Node};
 use tokio::time::{advance, sleep};
 
@@ -98,10 +100,10 @@ async fn pauses_are_logged_at_a_limited_rate_and_blame_no_port() {
     for pause in [40, 10, 10] {
         advance(secs(pause)).await;
         sleep(secs(5)).await;
-        assert!(matches!(lengths()[..], [38.0..=40.1]), "{}", log.text());
+        assert_matches!(lengths()[..], [38.0..=40.1], "{}", log.text());
     }
     sleep(secs(120)).await;
-    assert!(matches!(lengths()[..], [_, 16.0..=20.1]), "{}", log.text());
+    assert_matches!(lengths()[..], [_, 16.0..=20.1], "{}", log.text());
     log.says(&[name, "pauses=2"]).await;
     assert!(!log.text().contains("RPC port"), "{}", log.text());
 }

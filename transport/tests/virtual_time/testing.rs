@@ -1,6 +1,7 @@
 //! The virtual cluster itself: each operation and fault has the effect that it has on real hosts.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::future::pending;
 use std::panic::resume_unwind;
 use std::time::{Duration, SystemTime};
@@ -78,7 +79,7 @@ async fn a_restart_keeps_the_data_unless_it_was_erased() {
     let has_key = async |node: Node| node.kv().get("color").await.unwrap().is_some();
     host.node().kv().put("color", "red").await.unwrap();
     let second = host.start().await.unwrap_err();
-    assert!(matches!(second, StartError::Store(_)), "{second}");
+    assert_matches!(second, StartError::Store(_), "{second}");
     host.power_off().await;
     assert!(cluster.nodes().is_empty());
     assert!(has_key(host.start().await.unwrap()).await);

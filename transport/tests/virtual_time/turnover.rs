@@ -1,6 +1,8 @@
 //! What many departures, removals and members cost one node.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
+
 use convoke::services::{QueryOptions, QueryUpdate};
 use convoke::testing::Cluster;
 use convoke::{Removal, RemoveError};
@@ -16,10 +18,10 @@ async fn many_voters_are_removed_with_one_vote_and_a_result_for_each_name() {
     let (before, mut names) = (epoch(), vec![name("nobody@h"), nodes[0].name().clone()]);
     names.extend(nodes[3..].iter().map(|node| node.name().clone()));
     let results = nodes[0].remove_members(&names, false).await.unwrap();
-    assert!(matches!(
+    assert_matches!(
         results[..2],
         [Err(RemoveError::Unknown(_)), Err(RemoveError::Myself)]
-    ));
+    );
     assert!(
         results[2..]
             .iter()

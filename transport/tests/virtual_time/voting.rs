@@ -1,6 +1,7 @@
 //! Quorum by dynamic voting.
 #![allow(clippy::unwrap_used)] // Tests fail by panicking.
 
+use std::assert_matches;
 use std::fs;
 use std::sync::Arc;
 
@@ -81,16 +82,13 @@ async fn a_new_node_waits_for_its_bootstrap_condition() {
     let view = nodes[0].view();
     let reason = view.quorum_status().reason();
     assert!(!view.quorum());
-    assert!(
-        matches!(
-            reason,
-            Some(NoQuorum::Bootstrap {
-                met: 2,
-                needed: 3,
-                ..
-            })
-        ),
-        "{reason:?}"
+    assert_matches!(
+        reason,
+        Some(NoQuorum::Bootstrap {
+            met: 2,
+            needed: 3,
+            ..
+        })
     );
     for node in &nodes {
         node.set_bootstrap(Bootstrap::Expect(3)).await;

@@ -1,3 +1,5 @@
+use std::assert_matches;
+
 use super::*;
 use crate::context::Timer;
 use crate::context::fixture::{CLUSTER, Fixture, at, contact, id, profile};
@@ -84,10 +86,7 @@ fn only_the_answer_to_the_pending_request_leads_to_another_cluster() {
         assert_eq!(lifecycle.is_preparing_join(), prepares);
     }
     assert_eq!(node.take().signals, [Signal::Prepare(Change::Join)]);
-    assert!(matches!(
-        lifecycle.on_prepared(),
-        Some(Prepared::SwitchCluster(_))
-    ));
+    assert_matches!(lifecycle.on_prepared(), Some(Prepared::SwitchCluster(_)));
 }
 
 #[test]

@@ -230,6 +230,8 @@ fn floor(time: Duration) -> Duration {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::super::ms;
     use super::*;
 
@@ -345,7 +347,7 @@ mod tests {
         ];
         for (preset, least) in presets {
             let error = preset.clone().tuned(both(least - 1, 0)).unwrap_err();
-            assert!(matches!(error, TuningError::TooSoon { least: l, .. } if l == ms(least)));
+            assert_matches!(error, TuningError::TooSoon { least: l, .. } if l == ms(least));
             assert_eq!(preset.clone().tuned(within(least - 1)), Err(error));
             assert!(preset.clone().tuned(within(least)).is_ok());
             assert!(preset.tuned(both(least, 0)).is_ok());

@@ -474,6 +474,8 @@ fn heard_declarations(cx: &Context<'_>, ids: Vec<NodeId>) -> Vec<Failed> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::context::fixture::{Fixture, at, failed, id, profile};
     use crate::wire::message::Rumor;
@@ -498,13 +500,10 @@ mod tests {
     fn two_silent_failures_are_reported_as_a_partition_and_retained() {
         let (mut node, mut partitions, assessment) = two_fail(false);
         let events = node.take().events;
-        assert!(matches!(&events[..], [Event::PartitionDetected(cut)] if cut.share == 0.25));
+        assert_matches!(&events[..], [Event::PartitionDetected(cut)] if cut.share == 0.25);
         assert_eq!(partitions.update_retained(&node.cx(), &assessment).len(), 2);
         partitions.reset(&mut node.cx());
-        assert!(matches!(
-            node.take().events[..],
-            [Event::PartitionHealed { .. }]
-        ));
+        assert_matches!(node.take().events[..], [Event::PartitionHealed { .. }]);
     }
 
     #[test]

@@ -92,6 +92,8 @@ impl Reconnect {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::context::fixture::{Fixture, contact, failed, id, life};
     use crate::context::output::Target;
@@ -154,10 +156,10 @@ mod tests {
         let (mut node, mut reconnect) = restarted(2, 250);
         for count in [100, 100, 50] {
             let step = step(&mut node, &mut reconnect);
-            assert!(matches!(step, Some(UnseenStep::CheckPorts(ids)) if ids.len() == count));
+            assert_matches!(step, Some(UnseenStep::CheckPorts(ids)) if ids.len() == count);
         }
         let last = step(&mut node, &mut reconnect);
-        assert!(matches!(last, Some(UnseenStep::Fail { ids, .. }) if ids.len() == 250));
+        assert_matches!(last, Some(UnseenStep::Fail { ids, .. }) if ids.len() == 250);
     }
 
     #[test]

@@ -235,6 +235,8 @@ fn alert_neighbors(cx: &mut Context<'_>, witness: &Rumor) {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::context::fixture::{Fixture, contact, failed, id, profile};
 
@@ -263,11 +265,11 @@ mod tests {
         let samples = answers(&mut node);
         for records in samples.iter().cycle().take(30) {
             let answer = retraction.on_records(&mut node.cx(), records[0].id(), records);
-            assert!(matches!(answer, Answer::Sample), "{answer:?}");
+            assert_matches!(answer, Answer::Sample);
         }
         let list = answers(&mut node).pop().unwrap();
         let answer = retraction.on_records(&mut node.cx(), samples[2][0].id(), &list);
-        assert!(matches!(answer, Answer::Complete(alive) if alive.len() == 97));
+        assert_matches!(answer, Answer::Complete(alive) if alive.len() == 97);
     }
 
     #[test]

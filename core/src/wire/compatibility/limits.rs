@@ -1,6 +1,8 @@
 //! Size limits. A lower limit drops packets from released nodes; a higher one allows packets that
 //! released nodes drop.
 
+use std::assert_matches;
+
 use super::samples::*;
 use crate::wire::codec::{DecodeError, decode, encode};
 use crate::wire::message::{Intent, Message, Range, Refusal, Rumor};
@@ -10,7 +12,7 @@ use crate::{NodeName, Profile};
 fn assert_limit(limit: usize, message: impl Fn(usize) -> Message) {
     let error = |size| decode(&encode(&packet([message(size)]))).err();
     assert_eq!(error(limit), None);
-    assert!(matches!(error(limit + 1), Some(DecodeError::Rule { .. })));
+    assert_matches!(error(limit + 1), Some(DecodeError::Rule { .. }));
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The decision log matches what happened to each member.
 
+use std::assert_matches;
+
 use convoke_core::decision_log::{FINDINGS_A_MEMBER_MAX, FINDINGS_MAX, Way, What};
 use convoke_core::{Instant, NodeName};
 
@@ -187,18 +189,12 @@ fn leaves_removals_and_returns_are_logged() {
     world.start(6);
     world.run_for(s(10));
     assert_eq!(whats(&world, 4, 2), [What::Removed { via: None }]);
-    assert!(matches!(
-        whats(&world, 2, 2)[..],
-        [What::Removed { via: Some(_) }]
-    ));
+    assert_matches!(whats(&world, 2, 2)[..], [What::Removed { via: Some(_) }]);
     for by in [0, 1, 3, 5, 7] {
         // A node that learns of its removal sends a leave message, which some receive first.
         let told = whats(&world, by, 2);
         let told = told.strip_prefix(&[What::Left]).unwrap_or(&told);
-        assert!(
-            matches!(told, [What::Removed { via: Some(_) }]),
-            "n{by}: {told:?}"
-        );
+        assert_matches!(told, [What::Removed { via: Some(_) }], "n{by}: {told:?}");
         assert_eq!(whats(&world, by, 6), [What::Left, What::Returned], "n{by}");
     }
     world.join(2, 0).expect("a removed node may join again");

@@ -1,5 +1,6 @@
 //! A cluster forms once, and a node that does not know its cluster says so.
 
+use std::assert_matches;
 use std::iter::repeat;
 
 use convoke_core::config::QuorumRule;
@@ -433,5 +434,5 @@ fn different_rules_are_reported_until_all_members_agree() {
         assert_eq!(reports.count(), if node < 2 { 3 } else { 0 });
     }
     let reported = hazards(&world, 0);
-    assert!(matches!(reported, [Hazard::StaticQuorum { least: 1, .. }]));
+    assert_matches!(reported, [Hazard::StaticQuorum { least: 1, .. }]);
 }

@@ -1,5 +1,7 @@
 //! Clusters with one name and one secret never merge, and nodes that have nothing to lose find one cluster.
 
+use std::assert_matches;
+
 use convoke_core::output::Keys;
 use convoke_core::release::Words;
 use convoke_core::voting::{Bootstrap, NoQuorum};
@@ -216,7 +218,7 @@ fn a_wrong_seed_draws_neither_a_singleton_with_keys_nor_nodes_that_were_joined_b
     fleet.run(6);
     fleet.expect_cluster(&single, "the singleton");
     fleet.expect_cluster(&pair, "the pair");
-    assert!(matches!(fleet.hazards(0), [Hazard::ForeignSeed(_)]));
+    assert_matches!(fleet.hazards(0), [Hazard::ForeignSeed(_)]);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! What the engine says that a join has done.
 
+use std::assert_matches;
+
 use convoke_core::message::Refusal;
 use convoke_core::output::{JoinError, Keys};
 use convoke_core::{Config, Signal, Target};
@@ -92,11 +94,9 @@ fn a_join_that_fails_while_discovery_finds_the_cluster_replaces_no_key() {
     super::formation::keep_listing(&mut fleet.world, &[0, node], &[0, node], 4);
     assert!(fleet.is_cluster(&[cluster, vec![node]].concat()));
     let told = transcript(&fleet.world, node, 0);
-    assert!(
-        matches!(
-            told[..],
-            [Signal::JoinEnded(Err(_)), Signal::Entered(Keys::Demoted)]
-        ),
+    assert_matches!(
+        told[..],
+        [Signal::JoinEnded(Err(_)), Signal::Entered(Keys::Demoted)],
         "{told:?}"
     );
 }

@@ -1,5 +1,7 @@
 //! Joins, and merges of clusters.
 
+use std::assert_matches;
+
 use convoke_core::message::Refusal;
 use convoke_core::output::{Change, JoinError, Keys};
 use convoke_core::{ClusterId, Signal, Target};
@@ -137,15 +139,12 @@ fn a_node_of_another_cluster_name_is_refused_and_nothing_of_it_is_seen() {
     world.start(stranger);
     let before = world.nodes[stranger].engine().membership();
     let result = world.join(stranger, 2);
-    assert!(
-        matches!(
-            &result,
-            Err(JoinError::Refused {
-                refusal: Refusal::ClusterName { .. },
-                ..
-            })
-        ),
-        "{result:?}"
+    assert_matches!(
+        &result,
+        Err(JoinError::Refused {
+            refusal: Refusal::ClusterName { .. },
+            ..
+        })
     );
     world.run_for(s(20));
     assert!(world.all_hold(stranger, Health::Unknown));
@@ -173,12 +172,9 @@ fn a_join_of_a_silent_target_fails_within_its_limit_and_changes_nothing() {
         let before = world.nodes[lone].engine().membership();
         let begun = world.now;
         let result = world.join(lone, 3);
-        assert!(
-            matches!(
-                result,
-                Err(JoinError::Unreachable(_) | JoinError::Timeout(_))
-            ),
-            "{result:?}"
+        assert_matches!(
+            result,
+            Err(JoinError::Unreachable(_) | JoinError::Timeout(_))
         );
         assert!(
             world.now.since(begun) <= ms(10_100),
@@ -197,10 +193,7 @@ fn a_refused_join_leaves_a_member_in_its_cluster() {
     world.nodes[other].cluster_name = "other".into();
     world.start(other);
     let since = world.now;
-    assert!(matches!(
-        world.join(2, other),
-        Err(JoinError::Refused { .. })
-    ));
+    assert_matches!(world.join(2, other), Err(JoinError::Refused { .. }));
     world.run_for(s(10));
     assert!(world.agree(&[0, 1, 2, 3]), "{}", world.describe());
     assert_eq!(world.count("left", since) + world.count("failed", since), 0);
@@ -237,15 +230,12 @@ fn a_live_members_name_is_not_given_to_another_address() {
     let name = world.nodes[2].name.clone();
     let twin = world.add_named(name, "10.1.0.1:4370".parse().unwrap());
     let result = world.join(twin, 0);
-    assert!(
-        matches!(
-            &result,
-            Err(JoinError::Refused {
-                refusal: Refusal::NameInUse { .. },
-                ..
-            })
-        ),
-        "{result:?}"
+    assert_matches!(
+        &result,
+        Err(JoinError::Refused {
+            refusal: Refusal::NameInUse { .. },
+            ..
+        })
     );
     world.run_for(s(10));
     assert!(world.agree(&[0, 1, 2, 3, 4]), "{}", world.describe());

@@ -2,6 +2,7 @@
 
 #![expect(clippy::print_stdout, reason = "the grid shows its margins")]
 
+use std::assert_matches;
 use std::time::Duration;
 
 use convoke_core::sim::report::Net;
@@ -210,10 +211,7 @@ fn a_rack_says_why_it_stops_and_then_answers_for_itself() {
     for &node in &parted.minority {
         let engine = parted.world.nodes[node].engine();
         let reason = engine.uncertainty();
-        assert!(
-            matches!(reason, Some(Uncertainty::CutOff | Uncertainty::Isolated)),
-            "{reason:?}"
-        );
+        assert_matches!(reason, Some(Uncertainty::CutOff | Uncertainty::Isolated));
         assert!(!engine.quorum_status().unreachable().is_empty());
     }
     assert_eq!(parted.watch(s(40)).wrong_answer, Duration::ZERO);

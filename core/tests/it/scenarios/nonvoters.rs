@@ -1,5 +1,7 @@
 //! Members that ask not to become voters.
 
+use std::assert_matches;
+
 use convoke_core::sim::report::Net;
 use convoke_core::voting::{Bootstrap, NoQuorum};
 
@@ -54,14 +56,14 @@ fn workers_form_no_cluster_and_do_not_count_towards_the_expected_size() {
     assert!(world.is_converged() && with_quorum(&world).is_empty());
     let reason = |node: usize| world.nodes[node].engine().quorum_status().reason().cloned();
     assert_eq!(reason(0), Some(NoQuorum::JoinOnly));
-    assert!(matches!(
+    assert_matches!(
         reason(4),
         Some(NoQuorum::Bootstrap {
             met: 1,
             needed: 2,
             ..
         })
-    ));
+    );
     start_discovering(&mut world, 5, Bootstrap::Expect(3));
     discover(&mut world, 5, 0);
     world.run_for(s(5));

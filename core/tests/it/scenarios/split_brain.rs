@@ -1,5 +1,7 @@
 //! Split-brain policies: all nodes on the losing side of a partition go down.
 
+use std::assert_matches;
+
 use convoke_core::config::{QuorumTie, SplitBrain};
 use convoke_core::message::Refusal;
 use convoke_core::output::{JoinError, Signal};
@@ -281,10 +283,7 @@ fn a_downed_side_admits_no_new_node() {
         assert!(is_down(&world, alone));
         let refused = world.join(5, alone);
         let refusal = Refusal::Down;
-        assert!(
-            matches!(&refused, Err(JoinError::Refused { refusal: r, .. }) if *r == refusal),
-            "{refused:?}"
-        );
+        assert_matches!(&refused, Err(JoinError::Refused { refusal: r, .. }) if *r == refusal);
         world.run_for(s(20));
         assert!(is_down(&world, alone));
         world.network.mend();

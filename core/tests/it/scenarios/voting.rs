@@ -1,5 +1,7 @@
 //! Quorum by dynamic voting: at most one side has it, and a connected cluster keeps it.
 
+use std::assert_matches;
+
 use convoke_core::config::{QuorumRule, SplitBrain};
 use convoke_core::sim::chaos::quorum::{
     Rule, operations, partitions, replacements, static_partitions,
@@ -291,15 +293,13 @@ fn new_nodes_wait_for_a_majority_of_their_seeds_or_of_the_expected_size() {
         world.run_for(s(5));
         assert_eq!(with_quorum(&world), [0, 1]);
         let status = world.nodes[2].engine().quorum_status();
-        assert!(
-            matches!(
-                status.reason(),
-                Some(NoQuorum::Bootstrap {
-                    met: 1,
-                    needed: 2,
-                    ..
-                })
-            ),
+        assert_matches!(
+            status.reason(),
+            Some(NoQuorum::Bootstrap {
+                met: 1,
+                needed: 2,
+                ..
+            }),
             "{status:?}"
         );
         discover(&mut world, 2, 0);

@@ -137,6 +137,8 @@ impl fmt::Display for Step {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -163,7 +165,7 @@ mod tests {
                 assert!(away.len() <= AWAY_MAX);
                 assert_ne!(away.get(&ANCHOR), Some(&Away::Gone));
                 for steady in STEADY {
-                    assert!(matches!(away.get(&steady), None | Some(Away::Frozen)));
+                    assert_matches!(away.get(&steady), None | Some(Away::Frozen));
                 }
             }
         }

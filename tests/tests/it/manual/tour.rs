@@ -3,6 +3,7 @@
 //! `convoke` commands run as printed. The test does the shell's job control, and replaces `sleep`
 //! with the condition that the reader is waiting for. Any other command fails the test.
 
+use std::assert_matches;
 use std::path::Path;
 
 use convoke_tests::{Fleet, Host, Node, eventually, run};
@@ -152,7 +153,7 @@ fn expect_status(nodes: &[Node]) {
         assert_eq!(member["address"], address(place + 1));
         assert_eq!(member["tags"], json!({}));
         let state = member["state"].as_str();
-        assert!(matches!(state, Some("alive" | "suspect")), "{member}");
+        assert_matches!(state, Some("alive" | "suspect"), "{member}");
         // The first incarnation is the time in milliseconds since 1970.
         assert!(
             member["incarnation"].as_u64() > Some(1_700_000_000_000),

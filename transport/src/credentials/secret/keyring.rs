@@ -206,6 +206,8 @@ impl KeyringError {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     fn parse(text: &str) -> Result<Keyring, KeyringError> {
@@ -263,10 +265,7 @@ mod tests {
             "{error}"
         );
         let many = [(); SECRETS_MAX + 1].map(|()| Secret::generate().to_text());
-        assert!(matches!(
-            parse(&many.join("\n")),
-            Err(KeyringError::FileTooLong(_))
-        ));
+        assert_matches!(parse(&many.join("\n")), Err(KeyringError::FileTooLong(_)));
         assert!(parse("# empty").is_err());
     }
 }

@@ -236,6 +236,7 @@ impl fmt::Debug for Secret {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::collections::BTreeSet;
     use std::fs;
     use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -281,10 +282,7 @@ mod tests {
             "0123456789abcdef".repeat(4),
             sequence,
         ] {
-            assert!(
-                matches!(weak.parse::<Secret>(), Err(SecretError::Weak)),
-                "{weak}"
-            );
+            assert_matches!(weak.parse::<Secret>(), Err(SecretError::Weak), "{weak}");
         }
         for malformed in [
             "",
@@ -293,10 +291,7 @@ mod tests {
             &"g".repeat(64),
             &"é".repeat(32),
         ] {
-            assert!(matches!(
-                malformed.parse::<Secret>(),
-                Err(SecretError::Malformed)
-            ));
+            assert_matches!(malformed.parse::<Secret>(), Err(SecretError::Malformed));
         }
     }
 
@@ -341,10 +336,7 @@ mod tests {
     #[test]
     fn a_bad_file_is_named() {
         let (_dir, path) = scratch();
-        assert!(matches!(
-            Secret::load(&path),
-            Err(SecretError::Missing { .. })
-        ));
+        assert_matches!(Secret::load(&path), Err(SecretError::Missing { .. }));
         for text in ["", "short", &"ab".repeat(32)] {
             write(&path, text, 0o600);
             for error in [

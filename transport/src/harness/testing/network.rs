@@ -283,6 +283,8 @@ impl UdpPoller for AlwaysWritable {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use tokio::time::timeout;
 
     use super::*;
@@ -326,7 +328,7 @@ mod tests {
         assert!(is_silent().await);
         drop(held);
         let state = check(&*a, a.ip, to).await;
-        assert!(matches!(state, PortState::Refused { proven: true }));
+        assert_matches!(state, PortState::Refused { proven: true });
         b.set_power(false);
         assert!(is_silent().await);
         b.set_power(true);

@@ -148,6 +148,7 @@ fn is_quoted(_: &UdpSocket, _: &[u8; PACKET_BYTES]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::net::Ipv4Addr;
 
     use super::*;
@@ -182,8 +183,9 @@ mod tests {
             close(&held).await;
             for from in [local, unspecified] {
                 let state = response(from, at).await;
-                assert!(
-                    matches!(state, PortState::Refused { proven: true }),
+                assert_matches!(
+                    state,
+                    PortState::Refused { proven: true },
                     "{at} from {from}: {state:?}"
                 );
             }
@@ -201,10 +203,7 @@ mod tests {
         }
         close(&held).await;
         let state = asked.await.unwrap();
-        assert!(
-            matches!(state, PortState::Refused { proven: true }),
-            "{state:?}"
-        );
+        assert_matches!(state, PortState::Refused { proven: true });
     }
 
     #[tokio::test]
@@ -216,6 +215,6 @@ mod tests {
         let (bytes, from) = held.recv_from(&mut [0; 8]).await.unwrap();
         assert_eq!(bytes, 8, "the packet fills the 8-byte buffer");
         held.send_to(&[1, 2, 3], from).await.unwrap();
-        assert!(matches!(asked.await.unwrap(), PortState::Answered));
+        assert_matches!(asked.await.unwrap(), PortState::Answered);
     }
 }

@@ -1,5 +1,6 @@
 //! Node-to-node calls.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use convoke::services::CALL_BYTES_MAX;
@@ -34,17 +35,17 @@ async fn a_call_returns_the_response_or_a_typed_error() {
             Err(CallError::Failed("as asked".into()))
         );
         for payload in ["panic", "huge"] {
-            assert!(matches!(
+            assert_matches!(
                 call("test", payload.into()).await,
                 Err(CallError::Failed(_))
-            ));
+            );
         }
         assert_eq!(
             call("none", "".into()).await,
             Err(CallError::NoHandler("none".into()))
         );
         let too_large = call("test", vec![0; CALL_BYTES_MAX + 1].into()).await;
-        assert!(matches!(too_large, Err(CallError::Rejected(_))));
+        assert_matches!(too_large, Err(CallError::Rejected(_)));
     }
     assert!(server.remove_call_handler("test") && !server.remove_call_handler("test"));
     let nobody = name("nobody@127.0.0.1");

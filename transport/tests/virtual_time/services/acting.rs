@@ -1,5 +1,6 @@
 //! Without quorum a node changes nothing for the cluster, unless its caller insists.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use convoke::services::{KvChange, Missed};
@@ -88,8 +89,8 @@ async fn bad_input_is_refused_without_waiting_for_quorum() {
     let (_cluster, nodes) = split(3, 1).await;
     let put = within(ms(10), nodes[0].kv().put("", "value")).await;
     let event = within(ms(10), nodes[0].send_event("", "")).await;
-    assert!(matches!(put, Err(ServiceError::Rejected(_))), "{put:?}");
-    assert!(matches!(event, Err(ServiceError::Rejected(_))), "{event:?}");
+    assert_matches!(put, Err(ServiceError::Rejected(_)));
+    assert_matches!(event, Err(ServiceError::Rejected(_)));
 }
 
 #[tokio::test(start_paused = true)]
@@ -182,11 +183,11 @@ async fn a_cut_off_node_does_not_deny_the_keys_of_other_owners() {
     assert_eq!(kv.stale().get(theirs.clone()).await, Ok(None));
     assert_eq!(kv.stale().list("load").await.unwrap().len(), 1);
     for _ in &nodes {
-        assert!(matches!(strict.next().await, Some(Ok(KvChange::Put(_)))));
-        assert!(matches!(stale.next().await, Some(Ok(KvChange::Put(_)))));
+        assert_matches!(strict.next().await, Some(Ok(KvChange::Put(_))));
+        assert_matches!(stale.next().await, Some(Ok(KvChange::Put(_))));
     }
     assert_eq!(strict.next().await, Some(Err(Missed::OutOfContact)));
-    assert!(matches!(stale.next().await, Some(Ok(KvChange::Deleted(_)))));
+    assert_matches!(stale.next().await, Some(Ok(KvChange::Deleted(_))));
 
     // The majority can tell that the owner is gone.
     let lost = Key::owned(nodes[0].name(), "load");

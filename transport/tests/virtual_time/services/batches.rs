@@ -1,5 +1,7 @@
 //! Several keys in one write, and the end of the present keys in a watch.
 
+use std::assert_matches;
+
 use convoke::services::{BATCH_BYTES_MAX, Rejected};
 use convoke::{Key, ServiceError};
 use futures_util::FutureExt as _;
@@ -52,15 +54,15 @@ async fn a_refused_batch_sets_no_key() {
         }
     };
     let invalid = refusal(vec![("z\n".into(), Vec::new())]).await;
-    assert!(matches!(invalid, Rejected::InvalidName { .. }));
+    assert_matches!(invalid, Rejected::InvalidName { .. });
     let foreign = refusal(vec![(owned(&nodes[1], "z"), Vec::new())]).await;
     assert_eq!(foreign, Rejected::NotOwner);
     for (batch, expected) in [(sized(1, 1001), 1000), (sized(2000, 1000), BATCH_BYTES_MAX)] {
         let large = refusal(batch).await;
-        assert!(matches!(large, Rejected::TooLarge { limit, .. } if limit == expected));
+        assert_matches!(large, Rejected::TooLarge { limit, .. } if limit == expected);
     }
     let full = refusal(sized(1000, 1000)).await;
-    assert!(matches!(full, Rejected::Full { .. }));
+    assert_matches!(full, Rejected::Full { .. });
 
     // Values that are replaced do not count.
     for _ in 0..2 {
@@ -82,7 +84,7 @@ async fn a_node_without_the_keys_takes_only_a_batch_of_its_own() {
     let refused = new.kv().put_all(mixed).await;
     assert_eq!(refused, Err(ServiceError::Synchronizing));
     let invalid = within(ms(10), new.kv().put_all([("", "")])).await;
-    assert!(matches!(invalid, Err(ServiceError::Rejected(_))));
+    assert_matches!(invalid, Err(ServiceError::Rejected(_)));
     new.kv().put_all([(owned(new, "c"), "")]).await.unwrap();
     cluster.faults().unsilence(new.rpc_address());
     all_list(secs(60), &cluster, &["c", "mode"]).await;

@@ -1,5 +1,6 @@
 //! Node-to-node calls.
 
+use std::assert_matches;
 use std::convert::Infallible;
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -52,10 +53,7 @@ async fn a_deadline_a_dropped_call_and_a_crash_each_end_the_call() {
         nodes[1].abort();
     };
     let (ended, ()) = within(secs(5), async { tokio::join!(call(NEVER), crash) }).await;
-    assert!(
-        matches!(ended, Err(CallError::Disconnected(_))),
-        "{ended:?}"
-    );
+    assert_matches!(ended, Err(CallError::Disconnected(_)));
 }
 
 #[tokio::test(start_paused = true)]

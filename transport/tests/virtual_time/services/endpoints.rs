@@ -1,5 +1,7 @@
 //! The stream of services for tower's load balancers.
 
+use std::assert_matches;
+
 use convoke::{Node, ServiceError, StreamExt as _};
 use tower::discover::Change::{Insert, Remove};
 
@@ -18,18 +20,18 @@ async fn endpoints_follow_a_member_and_end_with_their_node() {
     let set = async |tag, value| drop(server.update_tags([(tag, Some(value))]).await.unwrap());
     set("role", "web").await;
     set("port", "80").await;
-    assert!(matches!(next().await, Some(Ok(Insert(name, 80))) if name == *server.name()));
+    assert_matches!(next().await, Some(Ok(Insert(name, 80))) if name == *server.name());
     set("port", "81").await;
-    assert!(matches!(next().await, Some(Ok(Remove(_)))));
-    assert!(matches!(next().await, Some(Ok(Insert(_, 81)))));
+    assert_matches!(next().await, Some(Ok(Remove(_))));
+    assert_matches!(next().await, Some(Ok(Insert(_, 81))));
     server.enable_maintenance("").await.unwrap();
-    assert!(matches!(next().await, Some(Ok(Remove(_)))));
+    assert_matches!(next().await, Some(Ok(Remove(_))));
     server.disable_maintenance().await.unwrap();
-    assert!(matches!(next().await, Some(Ok(Insert(_, 81)))));
+    assert_matches!(next().await, Some(Ok(Insert(_, 81))));
     server.shutdown().await;
-    assert!(matches!(next().await, Some(Ok(Remove(name))) if name == *server.name()));
+    assert_matches!(next().await, Some(Ok(Remove(name))) if name == *server.name());
     drop(client);
-    assert!(matches!(next().await, Some(Err(ServiceError::Stopped))));
+    assert_matches!(next().await, Some(Err(ServiceError::Stopped)));
     // `Balance` goes on polling a stream that has ended.
     assert!(next().await.is_none() && next().await.is_none());
 }

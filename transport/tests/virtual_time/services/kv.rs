@@ -1,5 +1,7 @@
 //! The key-value state: replication, storage and changes of cluster.
 
+use std::assert_matches;
+
 use convoke::ServiceError;
 
 use super::keys::keys;
@@ -79,10 +81,7 @@ async fn a_failing_disk_is_reported_and_the_write_is_stored_later() {
     let obstacle = dir.join("kv.log.new");
     std::fs::create_dir(&obstacle).unwrap();
     let written = node.kv().put("key", "value").await;
-    assert!(
-        matches!(written, Err(ServiceError::NotDurable(_))),
-        "{written:?}"
-    );
+    assert_matches!(written, Err(ServiceError::NotDurable(_)));
     let is_failing = |wanted| (node.stats().storage_failing != wanted).then(String::new);
     until(ms(100), "the failure is counted", || is_failing(true)).await;
     std::fs::remove_dir(&obstacle).unwrap();
@@ -106,7 +105,7 @@ async fn no_write_is_acknowledged_while_the_files_are_gone() {
             std::fs::rename(dir.join(file), dir.with_file_name(file)).unwrap();
         }
         let error = node.kv().put("during", "1").await.unwrap_err();
-        assert!(matches!(error, ServiceError::NotDurable(_)), "{error}");
+        assert_matches!(error, ServiceError::NotDurable(_), "{error}");
         assert_eq!(node.flush().await.is_err(), gone.contains(&"lock"));
         tokio::time::sleep(secs(20)).await;
         assert!(node.storage_problem().unwrap().contains("save the keys"));

@@ -1,5 +1,6 @@
 //! A node with evidence of keys that it has never received says that it cannot tell.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -343,8 +344,9 @@ async fn a_single_node_changes_its_cluster_name_only_without_cluster_wide_keys()
     host.stop().await;
     host.configure(|options| options.cluster_name = "third".into());
     let error = host.start().await.unwrap_err();
-    assert!(
-        matches!(error, StartError::Store(StoreError::OtherCluster { .. })),
+    assert_matches!(
+        error,
+        StartError::Store(StoreError::OtherCluster { .. }),
         "{error}"
     );
     host.configure(|options| options.cluster_name = "second".into());

@@ -1,5 +1,7 @@
 //! A stop reports, and a leave refuses, to take the only copy of a write out of the cluster.
 
+use std::assert_matches;
+
 use convoke::elections::LEASE_DEFAULT;
 use convoke::testing::{Cluster, Host};
 use convoke::{LeaveError, Node};
@@ -126,7 +128,7 @@ async fn a_leave_with_the_only_copy_changes_nothing_and_succeeds_once_a_member_h
         sleep(secs(detection)).await;
         node.kv().without_quorum().put("last", "").await.unwrap();
         let refused = within(secs(4), node.leave()).await;
-        assert!(matches!(refused, Err(LeaveError::OnlyCopy)), "{refused:?}");
+        assert_matches!(refused, Err(LeaveError::OnlyCopy));
         assert_eq!(node.view().cluster_id(), nodes[1].view().cluster_id());
         node.kv().without_quorum().put("later", "").await.unwrap();
         cluster.heal();
@@ -151,7 +153,7 @@ async fn the_last_member_of_a_minority_cannot_leave_with_a_write_of_that_side() 
         nodes[0].leave().await.unwrap();
         sleep(secs(pause)).await;
         let refused = nodes[1].leave().await;
-        assert!(matches!(refused, Err(LeaveError::OnlyCopy)), "{refused:?}");
+        assert_matches!(refused, Err(LeaveError::OnlyCopy));
     }
 }
 
@@ -193,7 +195,7 @@ async fn a_refused_leave_costs_a_leader_nothing_and_a_forced_one_takes_the_write
     cluster.faults().silence(node.rpc_address());
     node.kv().without_quorum().put("last", "").await.unwrap();
     let refused = node.leave().await;
-    assert!(matches!(refused, Err(LeaveError::OnlyCopy)), "{refused:?}");
+    assert_matches!(refused, Err(LeaveError::OnlyCopy));
     let lost = tokio::time::timeout(2 * LEASE_DEFAULT, leadership.lost()).await;
     assert!(lost.is_err(), "{lost:?}");
 

@@ -1,5 +1,6 @@
 //! Early writes, listings after a restart, and keys that must not return.
 
+use std::assert_matches;
 use std::fs;
 
 use convoke::testing::Cluster;
@@ -29,7 +30,7 @@ async fn an_early_write_fails_without_effect_unless_the_node_owns_the_key() {
     let put = new.kv().put(owned(&new, "load"), "");
     within(ms(100), put).await.unwrap();
     let invalid = within(ms(100), new.kv().put("", "")).await;
-    assert!(matches!(invalid, Err(ServiceError::Rejected(_))));
+    assert_matches!(invalid, Err(ServiceError::Rejected(_)));
     assert_eq!(new.kv().stale().get("key").await, Ok(None));
     assert_cannot_tell(&new).await;
     cluster.heal();

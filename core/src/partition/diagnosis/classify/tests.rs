@@ -1,5 +1,7 @@
 //! Tests of the classifier, on a node with nine other members.
 
+use std::assert_matches;
+
 use super::*;
 
 fn at(secs: u64) -> Instant {
@@ -264,10 +266,7 @@ fn a_straggler_is_not_another_partition() {
     (1..=2).for_each(|id| watch.falls_silent(id, 30));
     watch.look(CONNECTED, 30);
     (1..=2).for_each(|id| watch.returns(id, BACK));
-    assert!(matches!(
-        watch.look(CONNECTED, 40),
-        Transition::Healed { .. }
-    ));
+    assert_matches!(watch.look(CONNECTED, 40), Transition::Healed { .. });
     watch.returns(9, BACK);
     assert_eq!(watch.look(CONNECTED, 41), Transition::Same);
 }
@@ -291,7 +290,7 @@ fn a_partition_whose_lost_members_were_all_removed_was_not_healed() {
     watch.look(CONNECTED, 10);
     watch.0.on_gone(NodeId(1));
     watch.0.on_gone(NodeId(2));
-    assert!(matches!(watch.look(CONNECTED, 20), Transition::Over { .. }));
+    assert_matches!(watch.look(CONNECTED, 20), Transition::Over { .. });
 }
 
 #[test]
@@ -307,10 +306,7 @@ fn a_brief_return_does_not_end_retention() {
     watch.returns(1, BACK);
     (2..=3).for_each(|id| watch.0.on_gone(NodeId(id)));
     let seen = watch.look(CONNECTED, 70);
-    assert!(
-        matches!(seen, Transition::Over { .. }),
-        "one of three is back"
-    );
+    assert_matches!(seen, Transition::Over { .. }, "one of three is back");
 }
 
 #[test]
@@ -350,7 +346,7 @@ fn hearing_one_member_does_not_end_isolation() {
         assert!(watch.0.is_isolated());
     }
     let healed = watch.look(CONNECTED, 20 + wait);
-    assert!(matches!(healed, Transition::Healed { .. }));
+    assert_matches!(healed, Transition::Healed { .. });
     let mut pair = Classifier::default();
     let mut look = |connectivity, awaited, secs| {
         let transition = pair.assess(&Config::lan(), connectivity, awaited, 9, at(secs));
@@ -380,10 +376,7 @@ fn after_isolation_the_assessment_waits_for_other_returns() {
     };
     let mut back = alone();
     (2..=3).for_each(|id| back.returns(id, BACK));
-    assert!(matches!(
-        back.look(CONNECTED, 31),
-        Transition::Healed { .. }
-    ));
+    assert_matches!(back.look(CONNECTED, 31), Transition::Healed { .. });
     let mut parted = alone();
     assert_eq!(parted.look(CONNECTED, 31), Transition::Detected);
     assert_eq!(parted.kind(), Some(PartitionKind::Cut));
@@ -415,10 +408,7 @@ fn a_partition_is_one_way_if_a_quarter_is_heard() {
     watch.0.on_packet(NodeId(5), at(20));
     assert_eq!(watch.0.take_heard(at(30)), [], "half are known to be heard");
     (1..=8).for_each(|id| watch.returns(id, BACK));
-    assert!(matches!(
-        watch.look(CONNECTED, 40),
-        Transition::Healed { .. }
-    ));
+    assert_matches!(watch.look(CONNECTED, 40), Transition::Healed { .. });
 }
 
 #[test]
@@ -492,7 +482,7 @@ fn being_suspected_shortens_that_wait() {
         "peers stop sending to a failed node"
     );
     assert_eq!(watch.kind(), Some(PartitionKind::OneWay));
-    assert!(matches!(watch.wakes(40), Transition::Healed { .. }));
+    assert_matches!(watch.wakes(40), Transition::Healed { .. });
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! One history for each rule of formation and of meetings.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use convoke_core::Hazard;
@@ -198,10 +199,7 @@ fn a_former_member_that_runs_without_discovery_keeps_its_keys() {
     fleet.write(0);
     fleet.run_for(s(60));
     assert_eq!(fleet.cluster(0), Some(Cluster::Singleton(0)));
-    assert!(matches!(
-        fleet.engine(1).hazards(),
-        [Hazard::ForeignSeed(_)]
-    ));
+    assert_matches!(fleet.engine(1).hazards(), [Hazard::ForeignSeed(_)]);
 }
 
 #[test]
@@ -254,10 +252,7 @@ fn a_new_cluster_does_not_follow_the_remains_of_its_predecessor() {
                 "{}",
                 fleet.describe()
             );
-            assert!(matches!(
-                fleet.engine(reporter).hazards(),
-                [Hazard::ForeignSeed(_)]
-            ));
+            assert_matches!(fleet.engine(reporter).hazards(), [Hazard::ForeignSeed(_)]);
             fleet.run_for(s(1));
         }
     }

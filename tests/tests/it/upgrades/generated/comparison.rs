@@ -1,5 +1,6 @@
 //! Gives one configuration file to two binaries, and finds where the second breaks with the first.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
@@ -102,7 +103,7 @@ impl Comparison {
     /// Whether the release accepts the file that was written last.
     fn is_accepted(&self) -> bool {
         let checked = self.config(&self.released, &["check"]);
-        assert!(matches!(checked.code, Some(0 | REFUSED)), "{checked:?}");
+        assert_matches!(checked.code, Some(0 | REFUSED), "{checked:?}");
         checked.code == Some(0)
     }
 

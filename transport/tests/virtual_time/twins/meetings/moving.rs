@@ -2,6 +2,7 @@
 //!
 //! The invariant: every other node keeps its members and its value, also through restarts.
 
+use std::assert_matches;
 use std::ops::Range;
 
 use convoke::{Bootstrap, Hazard, Peer, Secret};
@@ -76,7 +77,7 @@ async fn expect_lasting_move(testbed: &Testbed) {
         expect_cluster(testbed, HOST..PRODUCTION.end, "production").await;
     }
     let view = testbed.node(HOST).view();
-    assert!(matches!(view.hazards(), [Hazard::ForeignSeed(_)]));
+    assert_matches!(view.hazards(), [Hazard::ForeignSeed(_)]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -215,8 +216,9 @@ async fn a_host_with_a_replaced_secret_stays_out_until_it_is_joined() {
             sleep(secs(70)).await;
             expect_cluster(&testbed, PRODUCTION, "production").await;
             let view = testbed.node(HOST).view();
-            assert!(
-                matches!(view.hazards(), [Hazard::ForeignSeed(_)]),
+            assert_matches!(
+                view.hazards(),
+                [Hazard::ForeignSeed(_)],
                 "{:?}",
                 view.hazards()
             );

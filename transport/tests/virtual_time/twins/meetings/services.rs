@@ -1,5 +1,6 @@
 //! Nothing passes over the RPC port between two identities with one cluster ID and one secret.
 
+use std::assert_matches;
 use std::convert::Infallible;
 use std::future::ready;
 
@@ -81,7 +82,7 @@ async fn calls_and_requests_are_refused() {
         let member = view.member(nodes[n].name()).unwrap();
         nodes[1].service_address(member, "http", TIMEOUT)
     };
-    assert!(matches!(ask(2).await, Ok(None)));
-    assert!(matches!(ask(3).await, Err(RpcError::OtherCluster)));
+    assert_matches!(ask(2).await, Ok(None));
+    assert_matches!(ask(3).await, Err(RpcError::OtherCluster));
     assert_still_listed(&testbed);
 }
