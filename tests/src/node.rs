@@ -198,10 +198,7 @@ impl Node {
     pub fn wait_for_metric(&self, name: &str, range: impl RangeBounds<u64> + Debug) {
         eventually(&format!("{name} of {} is in {range:?}", self.name), || {
             let value = self.metric(name)?;
-            range
-                .contains(&value)
-                .then_some(())
-                .ok_or(format!("it is {value}"))
+            range.contains(&value).ok_or(format!("it is {value}"))
         });
     }
 
@@ -364,7 +361,7 @@ impl Node {
         eventually(&format!("{} is suspected", self.name), || {
             let mut views = others.iter().filter_map(|other| other.status().ok());
             let found = views.any(|seen| seen.state_of(&self.name) == "suspect");
-            found.then_some(()).ok_or_else(|| self.log())
+            found.ok_or_else(|| self.log())
         });
     }
 
@@ -408,9 +405,7 @@ impl Node {
         for node in nodes {
             eventually("all nodes are voters", || {
                 let voting = node.status()?.cluster.voting;
-                (voting.voters == nodes.len())
-                    .then_some(())
-                    .ok_or_else(|| format!("{voting:?}"))
+                (voting.voters == nodes.len()).ok_or_else(|| format!("{voting:?}"))
             });
         }
     }

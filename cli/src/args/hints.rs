@@ -127,7 +127,7 @@ fn removal_tip(error: &Error, arguments: &[OsString]) -> Option<String> {
     let rejected = error.get(ContextKind::InvalidSubcommand);
     let rejected = rejected.or(error.get(ContextKind::InvalidArg))?.to_string();
     let words = without_options(arguments);
-    let command = words.strip_prefix(&["cluster"]).unwrap_or(&words);
+    let command = words.trim_prefix(&["cluster"]);
     let (verb, nodes) = command.split_first()?;
     let is_about_nodes = words[0] == "cluster" || nodes.iter().any(|node| node.contains('@'));
     let is_removal = REMOVALS.contains(verb)

@@ -152,7 +152,7 @@ fn stop_signal(text: &str) -> Result<Signal, String> {
         ("KILL", Signal::KILL),
     ];
     let upper = text.to_ascii_uppercase();
-    let wanted = upper.strip_prefix("SIG").unwrap_or(&upper);
+    let wanted = upper.trim_prefix("SIG");
     let is_it = |(name, it): &(&str, Signal)| *name == wanted || text.parse() == Ok(it.as_raw());
     let found = SIGNALS.into_iter().find(is_it).map(|(_, signal)| signal);
     found.ok_or_else(|| format!("expected one of {}", SIGNALS.map(|it| it.0).join(", ")))

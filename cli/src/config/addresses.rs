@@ -42,7 +42,7 @@ impl Parse for Address {
 
     fn parse(raw: &Raw) -> Result<Self, String> {
         let text = raw.text().ok_or_else(String::new)?.trim();
-        let bracketed = text.strip_prefix('[').and_then(|ip| ip.strip_suffix(']'));
+        let bracketed = text.strip_circumfix('[', ']');
         text.parse()
             .map(Self::Socket)
             .or_else(|_| bracketed.unwrap_or(text).parse().map(Self::Ip))

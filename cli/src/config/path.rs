@@ -61,9 +61,7 @@ impl Parse for PathBuf {
 /// The rest of a path that starts with the variable [`CREDENTIALS`], with or without braces.
 fn credential(path: &str) -> Option<&str> {
     let (variable, name) = path.strip_prefix('$')?.split_once('/')?;
-    let braced = variable
-        .strip_prefix('{')
-        .and_then(|it| it.strip_suffix('}'));
+    let braced = variable.strip_circumfix('{', '}');
     (braced.unwrap_or(variable) == CREDENTIALS).then_some(name.trim_start_matches('/'))
 }
 

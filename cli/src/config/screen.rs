@@ -84,7 +84,7 @@ pub(super) fn has_quotes(word: &str) -> bool {
         let rest = part.trim().strip_prefix(QUOTE_MARKS);
         rest.is_some_and(|rest| rest.ends_with(QUOTE_MARKS))
     };
-    let value = word.split_once('=').map_or("", |(_, value)| value);
+    let value = word.split_once('=').map_or_default(|(_, value)| value);
     let mut parts = word
         .split(',')
         .chain(word.split([',', '=']))
@@ -95,7 +95,7 @@ pub(super) fn has_quotes(word: &str) -> bool {
 /// Whether the text starts with `user:password@` or `scheme://user:password@`.
 fn has_password(text: &str) -> bool {
     let text = text.trim_start_matches(['[', ' ', '"', '\'']);
-    let login = text.rsplit_once('@').map_or("", |(login, _)| login);
+    let login = text.rsplit_once('@').map_or_default(|(login, _)| login);
     let Some((first, rest)) = login.split_once(':') else {
         return false;
     };

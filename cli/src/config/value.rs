@@ -226,8 +226,7 @@ fn split(words: &str) -> Vec<Raw> {
     {
         return items;
     }
-    let list = words.trim().strip_prefix('[');
-    let list = list.and_then(|list| list.strip_suffix(']'));
+    let list = words.trim().strip_circumfix('[', ']');
     // `[::1]` is an address, not a list.
     let list = list.filter(|_| !starts_with_ipv6(words));
     let words = list.unwrap_or(words).split(',').map(str::trim);
@@ -248,7 +247,7 @@ fn starts_with_ipv6(text: &str) -> bool {
 
 /// Removes one pair of single or double quotes.
 pub(super) fn unquote(word: &str) -> &str {
-    let inner = |quote: char| word.strip_prefix(quote)?.strip_suffix(quote);
+    let inner = |quote: char| word.strip_circumfix(quote, quote);
     inner('"').or_else(|| inner('\'')).unwrap_or(word)
 }
 
@@ -344,7 +343,9 @@ impl Parse for Duration {
         let text = raw.text().ok_or_else(String::new)?;
         let duration = parse_duration(text).ok_or_else(String::new)?;
         // Before three digits, a comma may be a decimal point or a thousands separator.
-        let fraction = text.rsplit_once(',').map_or("", |(_, fraction)| fraction);
+        let fraction = text
+            .rsplit_once(',')
+            .map_or_default(|(_, fraction)| fraction);
         if fraction.bytes().take_while(u8::is_ascii_digit).count() == 3 {
             let [whole, decimal] = ["", "."].map(|mark| text.replace(',', mark));
             return Err(format!("it is ambiguous: write {whole:?} or {decimal:?}"));

@@ -65,7 +65,7 @@ impl Diagnosis {
         match (self.failed(), &self.member) {
             _ if self.verdict == "myself" => format!("{node} is the local node."),
             (Some(step), member) => {
-                let held = member.as_ref().map_or_else(String::new, |member| {
+                let held = member.as_ref().map_or_default(|member| {
                     format!(" It is a member, {} since {}.", member.state, member.since)
                 });
                 let fix = step.fix.as_deref().unwrap_or_default();
@@ -73,7 +73,7 @@ impl Diagnosis {
             }
             (None, Some(member)) => {
                 let rtt = member.rtt_ms;
-                let rtt = rtt.map_or_else(String::new, |rtt| format!(", round trip {rtt} ms"));
+                let rtt = rtt.map_or_default(|rtt| format!(", round trip {rtt} ms"));
                 format!(
                     "all checks passed: {node} is a member, {} since {}{rtt}.",
                     member.state, member.since

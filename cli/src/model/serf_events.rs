@@ -28,7 +28,7 @@ pub(crate) fn filter(text: &str) -> Result<EventFilter, String> {
         terms.extend(events.map(|(kind, _)| *kind));
         match term.split(':').next() {
             _ if term == "*" => terms.extend(["user", "query"]),
-            Some("user" | "query") => terms.push(term.strip_suffix(':').unwrap_or(term)),
+            Some("user" | "query") => terms.push(term.trim_suffix(':')),
             _ if terms.len() > known => {}
             _ => {
                 return Err(format!(

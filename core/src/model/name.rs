@@ -168,7 +168,7 @@ fn shorten(text: &str) -> String {
 /// The canonical spelling of a host, or `None` if it is invalid. The result borrows `host` if that
 /// is already canonical.
 fn normalise(host: &str) -> Option<Cow<'_, str>> {
-    let bare = host.strip_prefix('[').and_then(|h| h.strip_suffix(']'));
+    let bare = host.strip_circumfix('[', ']');
     if bare.is_some() || host.contains(':') {
         let v6 = bare.unwrap_or(host).parse::<Ipv6Addr>().ok()?;
         return Some(v6.to_string().into());
@@ -176,7 +176,7 @@ fn normalise(host: &str) -> Option<Cow<'_, str>> {
     if host.parse::<Ipv4Addr>().is_ok() {
         return Some(host.into());
     }
-    let domain = host.strip_suffix('.').unwrap_or(host);
+    let domain = host.trim_suffix('.');
     let label = |l: &str| {
         (1..=63).contains(&l.len())
             && l.bytes()

@@ -71,11 +71,8 @@ impl ServicesConfig {
     /// # Errors
     /// Names the first field that is out of range.
     pub fn validate(&self) -> Result<(), ServicesConfigError> {
-        let check = |valid: bool, field, expected| {
-            valid
-                .then_some(())
-                .ok_or(ServicesConfigError { field, expected })
-        };
+        let check =
+            |valid: bool, field, expected| valid.ok_or(ServicesConfigError { field, expected });
         let value = (1..=VALUE_BYTES_MAX).contains(&self.value_bytes_max);
         check(value, "value_bytes_max", "from 1 byte to 1 MiB")?;
         let total = (1 << 10..=KV_BYTES_MAX).contains(&self.kv_bytes_max);

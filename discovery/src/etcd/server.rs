@@ -56,7 +56,7 @@ fn parse(text: &str) -> Option<Server> {
         Some(rest) => (true, rest),
         None => (false, text.strip_prefix("http://")?),
     };
-    let rest = rest.strip_suffix('/').unwrap_or(rest);
+    let rest = rest.trim_suffix('/');
     let (host, port) = match rest.strip_prefix('[') {
         Some(rest) => rest.split_once(']')?,
         None => rest.split_at(rest.find(':').unwrap_or(rest.len())),

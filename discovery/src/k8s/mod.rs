@@ -128,7 +128,7 @@ impl Strategy for K8s {
         } = &self.options;
         let used = self.state().api.as_ref().map(|api| api.namespace.clone());
         let namespace = used.or_else(|| namespace.clone());
-        let within = namespace.map_or_else(String::new, |name| format!(", namespace {name}"));
+        let within = namespace.map_or_default(|name| format!(", namespace {name}"));
         format!("the EndpointSlices of the Service {service_name}{within}")
     }
 

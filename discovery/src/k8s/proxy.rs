@@ -43,7 +43,9 @@ pub(super) fn parse(url: &str, origin: &'static str) -> Result<Uri, K8sError> {
 
 /// Host and port, without credentials.
 pub(super) fn label(proxy: &Uri) -> String {
-    let authority = proxy.authority().map_or("", |authority| authority.as_str());
+    let authority = proxy
+        .authority()
+        .map_or_default(|authority| authority.as_str());
     authority.rsplit('@').next().unwrap_or_default().to_owned()
 }
 
@@ -56,10 +58,7 @@ fn is_listed(server: &Uri, port: u16, no_proxy: &str) -> bool {
     let port = format!(":{port}");
     no_proxy.split(',').map(str::trim).any(|entry| {
         // The matcher knows addresses, networks and domains, but no ports or wildcards.
-        let host = entry
-            .strip_suffix(&port)
-            .unwrap_or(entry)
-            .trim_matches(['*', '[', ']']);
+        let host = entry.trim_suffix(&port).trim_matches(['*', '[', ']']);
         let matcher = Matcher::builder().all("proxy").no(host).build_lossy();
         entry == "*" || matcher.intercept(server).is_none()
     })

@@ -1,6 +1,5 @@
 //! Selects the network interface for multicast.
 
-use std::convert::Infallible;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 use std::str::FromStr;
@@ -93,9 +92,9 @@ impl Iface {
 }
 
 impl FromStr for Iface {
-    type Err = Infallible;
+    type Err = !;
 
-    fn from_str(text: &str) -> Result<Self, Infallible> {
+    fn from_str(text: &str) -> Result<Self, !> {
         if let Ok(address) = text.parse::<IpAddr>() {
             return Ok(match address.is_unspecified() {
                 true => Self::Any,

@@ -278,7 +278,7 @@ impl Testbed {
                 events.retain(|event| event.event.starts_with("partition_"));
                 let seen: Vec<_> = events.iter().map(|e| (e.event.as_str(), e.sides)).collect();
                 let right = seen == [("partition_healed", Some(2))];
-                right.then_some(()).ok_or_else(|| format!("{events:#?}"))
+                right.ok_or_else(|| format!("{events:#?}"))
             });
         }
         // An isolation that begins sooner after a heal cannot be told from a pause.

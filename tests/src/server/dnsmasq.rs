@@ -114,7 +114,7 @@ impl Dnsmasq {
     fn wait_until_started(&mut self) {
         eventually("dnsmasq starts", || {
             let log = self.log();
-            log.contains("started, version").then_some(()).ok_or(log)
+            log.contains("started, version").ok_or(log)
         });
     }
 

@@ -259,7 +259,7 @@ impl Etcd {
         let args = ["user", "passwd", user, "--interactive=false"];
         eventually("etcd sets the password", || {
             let set = self.ctl_with_input(&args, &format!("{password}\n"));
-            (set.code == Some(0)).then_some(()).ok_or(set.stderr)
+            (set.code == Some(0)).ok_or(set.stderr)
         });
     }
 

@@ -105,7 +105,7 @@ impl Kubernetes {
             std::thread::sleep(Duration::from_secs(1));
             let ready = self.try_kubectl("get --raw /readyz");
             let failure = || ready.stderr.clone() + &self.read("kube-apiserver.log");
-            (ready.code == Some(0)).then_some(()).ok_or_else(failure)
+            (ready.code == Some(0)).ok_or_else(failure)
         });
     }
 
@@ -275,10 +275,7 @@ impl Kubernetes {
     fn wait_for_permission(&self, verb: &str, expected: &str) {
         eventually("the Role takes effect", || {
             let run = self.try_kubectl(&format!("auth can-i {verb} endpointslices --as={ACCOUNT}"));
-            run.stdout
-                .starts_with(expected)
-                .then_some(())
-                .ok_or(run.stderr)
+            run.stdout.starts_with(expected).ok_or(run.stderr)
         });
     }
 

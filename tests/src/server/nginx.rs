@@ -27,7 +27,7 @@ impl Nginx {
         tls: Option<&Issued>,
         upstream: &str,
     ) -> Self {
-        let ssl = tls.map_or_else(String::new, |Issued { certificate, key }| {
+        let ssl = tls.map_or_default(|Issued { certificate, key }| {
             format!(" ssl; ssl_certificate {certificate:?}; ssl_certificate_key {key:?}")
         });
         let server = format!(
@@ -83,7 +83,7 @@ impl Nginx {
         let file = |name| nginx.folder.path().join(name);
         eventually("nginx listens", || {
             let log = || std::fs::read_to_string(file("log")).unwrap_or_default();
-            file("pid").exists().then_some(()).ok_or_else(log)
+            file("pid").exists().ok_or_else(log)
         });
         nginx
     }

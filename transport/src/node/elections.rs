@@ -1,6 +1,5 @@
 //! Leader elections: see [`crate::elections`].
 
-use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,7 +57,7 @@ impl Node {
     }
 
     /// Logs each new reason why no member can grant this node's campaign.
-    async fn log_obstacles(&self, name: &ElectionName) -> Infallible {
+    async fn log_obstacles(&self, name: &ElectionName) -> ! {
         let mut logged = None;
         loop {
             sleep(OBSTACLE_CHECK).await;

@@ -47,7 +47,7 @@ fn numbers(dir: &Path) -> Result<Vec<u64>, StoreError> {
     let mut numbers: Vec<u64> = files
         .filter_map(|file| {
             let name = file.ok()?.file_name().into_string().ok()?;
-            let number = name.strip_prefix("kv-backup-")?.strip_suffix(".json")?;
+            let number = name.strip_circumfix("kv-backup-", ".json")?;
             number.parse().ok()
         })
         .collect();

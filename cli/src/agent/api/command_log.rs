@@ -123,7 +123,7 @@ fn command(service: &Service, uri: &Uri, body: &[u8]) -> Option<(&'static str, S
         }
         "stop" => on_this_node("stop"),
         path => {
-            let election = path.strip_prefix("elections/")?.strip_suffix("/resign")?;
+            let election = path.strip_circumfix("elections/", "/resign")?;
             let election = percent_decode_str(election).decode_utf8().ok()?;
             elections::is_forced(service, &election, uri).then(|| ("step-down", election.into()))
         }

@@ -8,7 +8,6 @@
 //! holds them. So each listener keeps a spare descriptor. To accept a client, it closes the spare
 //! or an idle connection.
 
-use std::convert::Infallible;
 use std::fs::File;
 use std::os::fd::AsFd;
 use std::sync::LazyLock;
@@ -252,7 +251,7 @@ async fn serve_http(
                 let _busy = &busy;
                 error
             };
-            Ok::<_, Infallible>(response.map(|body| Body::new(body.map_err(hold))))
+            Ok::<_, !>(response.map(|body| Body::new(body.map_err(hold))))
         }
     });
     let connection = http1::Builder::new()

@@ -22,7 +22,7 @@ pub(super) async fn refuse(route: MatchedPath, mut request: Request) -> Result<R
         return Ok(request);
     }
     let inputs = Inputs::of(request.method(), route.as_str());
-    let known = inputs.map_or("", |it| it.parameters);
+    let known = inputs.map_or_default(|it| it.parameters);
     let takes = |name| inputs.is_some_and(|it| it.takes(name));
     let Parameters(given) = Parameters::parse(request.uri())?;
     if let Some((name, _)) = given.iter().find(|(name, _)| !takes(name)) {

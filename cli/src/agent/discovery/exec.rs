@@ -73,7 +73,7 @@ fn seeds(output: &[u8], port: u16) -> Result<Vec<Seed>, String> {
         return Err(format!("printed more than {OUTPUT_BYTES_MAX} bytes"));
     }
     let seed = |word: &str| {
-        let unquoted = word.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+        let unquoted = word.strip_circumfix('"', '"');
         let word = unquoted.unwrap_or(word);
         let address = |ip: IpAddr| Seed::Address(SocketAddr::new(ip, port));
         word.parse()

@@ -165,9 +165,9 @@ fn event_name(kind: &str) -> Option<&'static str> {
 /// Scripts use a member's name as a host name, so `convoke@web1` appears as `web1`.
 fn member_name(name: &NodeName) -> &str {
     let name = name.as_str();
-    name.strip_prefix("convoke@").unwrap_or(name)
+    name.trim_prefix("convoke@")
 }
 
 fn role(tags: &Tags) -> &str {
-    tags.get("role").map_or("", String::as_str)
+    tags.get("role").map_or_default(String::as_str)
 }

@@ -97,7 +97,7 @@ fn report(node: &Node) -> String {
         Phase::Synchronizing => ", fetching keys",
         _ => "",
     };
-    let maintenance = node.maintenance().map_or("", |_| ", in maintenance");
+    let maintenance = node.maintenance().map_or_default(|_| ", in maintenance");
     let size = view.size();
     format!("WATCHDOG=1\nSTATUS=Cluster of {size}, {state}{phase}{maintenance}\n")
 }

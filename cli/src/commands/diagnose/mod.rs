@@ -53,7 +53,7 @@ pub(super) async fn run(
         print_json(out, &diagnosis)?;
     } else {
         let at = diagnosis.address;
-        let at = at.map_or_else(String::new, |at| format!(" at {at}"));
+        let at = at.map_or_default(|at| format!(" at {at}"));
         let report = format!("{}{at}, {checked_from}:\n{diagnosis}", diagnosis.node);
         writeln!(out, "{}", escape::lines(&report))?;
         advise(client.as_ref(), &diagnosis, out).await?;

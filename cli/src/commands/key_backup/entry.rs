@@ -118,7 +118,7 @@ impl FileEntry {
     /// A lower bound of the value's size in either format.
     pub(super) fn value_bytes_min(&self) -> usize {
         let text = self.value.as_ref().or(self.convoke.value_base64.as_ref());
-        let text = text.map_or("", String::as_str);
+        let text = text.map_or_default(String::as_str);
         // Four characters of base64 hold three bytes, less a margin for line breaks and padding.
         (text.len() * 7 / 10).saturating_sub(4)
     }

@@ -237,7 +237,7 @@ fn possible(key: &str, params: &Params, scenario: Scenario) -> Result<(), String
         Some(cut) if key == "cut" && !cuts.is_empty() => {
             let word = |cut: Cut| {
                 let word = Cut::WORDS.iter().find(|(_, other)| *other == cut);
-                word.map_or("", |(word, _)| *word)
+                word.map_or_default(|(word, _)| *word)
             };
             let known: Vec<&str> = cuts.iter().map(|cut| word(*cut)).collect();
             Err(format!(
@@ -283,7 +283,7 @@ fn word(scenario: Scenario) -> String {
     use clap::ValueEnum as _;
     let args = crate::args::ScenarioArg::value_variants();
     let found = args.iter().find(|arg| arg.scenario() == scenario);
-    found.map_or_else(String::new, |arg| crate::args::word(arg).0)
+    found.map_or_default(|arg| crate::args::word(arg).0)
 }
 
 fn parameter(params: &mut Params, key: &str, value: &str, nodes: usize) -> Result<(), String> {

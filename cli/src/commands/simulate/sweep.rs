@@ -112,5 +112,5 @@ fn is_list((key, value): &(String, String)) -> bool {
 }
 
 fn short(key: &str) -> &str {
-    key.strip_prefix("detector.").unwrap_or(key)
+    key.trim_prefix("detector.")
 }

@@ -124,7 +124,7 @@ impl Page {
                 continue;
             }
             let [p50, p99, max] = [times.quantile(0.5), times.quantile(0.99), times.max()]
-                .map(|time| time.map_or_else(String::new, human_duration));
+                .map(|time| time.map_or_default(human_duration));
             let samples = count(times.len());
             let meaning = meaning(row.time, plan.setup.scenario);
             let meaning = match plan.sampled_per().filter(|_| !row.time.is_per_run()) {

@@ -1,6 +1,5 @@
 //! Keeps the newest state that a node vouches for, across restarts of its agent.
 
-use std::convert::Infallible;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;
 
@@ -116,7 +115,7 @@ fn lacks_token(wanted: &Wanted) -> bool {
 
 impl Follower<'_> {
     /// Follows one stream to its end.
-    async fn follow_stream(&mut self) -> anyhow::Result<Infallible> {
+    async fn follow_stream(&mut self) -> anyhow::Result<!> {
         let client = self.wanted.client().await?;
         self.wanted = self.wanted.pinned_to(&client);
         let url = self.subject.changes();
@@ -154,11 +153,7 @@ impl Follower<'_> {
         }
     }
 
-    async fn read_each(
-        &mut self,
-        client: &Client,
-        changes: &Changes,
-    ) -> anyhow::Result<Infallible> {
+    async fn read_each(&mut self, client: &Client, changes: &Changes) -> anyhow::Result<!> {
         loop {
             let began = Instant::now();
             changes.clear();

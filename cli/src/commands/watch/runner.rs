@@ -3,7 +3,6 @@
 //! A run that is ended takes its children with it. Those of a run that has finished stay, so that a command can
 //! start a daemon.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::os::unix::process::CommandExt as _;
@@ -126,7 +125,7 @@ impl<'a> Runner<'a> {
             biased;
             status = run.leader_exited() => {
                 self.is_running = false;
-                return Ok(status.success().then_some(()).ok_or_else(|| status.to_string()));
+                return Ok(status.success().ok_or_else(|| status.to_string()));
             }
             () = sleep(limit) => format!("it was ended after --timeout {}", show_duration(limit)),
             Err(error) = feed(child.stdin, &state.json) => format!("cannot write its input: {error}"),
@@ -137,7 +136,7 @@ impl<'a> Runner<'a> {
     }
 
     /// This process adopts the daemons of finished runs. One that has ended must not stay as a zombie.
-    async fn reap(&mut self) -> Infallible {
+    async fn reap(&mut self) -> ! {
         if let Some(run) = &mut self.latest {
             run.ended().await;
         }
@@ -152,7 +151,7 @@ async fn feed(stdin: Option<std::process::ChildStdin>, json: &[u8]) -> io::Resul
     Ok(())
 }
 
-async fn report_slow(args: &WatchRunArgs) -> Infallible {
+async fn report_slow(args: &WatchRunArgs) -> ! {
     let program = args.command[0].display();
     let advice = match args.timeout {
         Some(_) => "",

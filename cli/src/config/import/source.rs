@@ -169,9 +169,7 @@ fn has_cookie(raw: &Raw, in_list: bool) -> bool {
 /// Unwraps `required(...)` and `file(...)`.
 fn file_name(argument: &str) -> &str {
     let unwrapped = ["required(", "file("].iter().fold(argument, |text, open| {
-        let inner = text
-            .strip_prefix(open)
-            .and_then(|rest| rest.strip_suffix(')'));
+        let inner = text.strip_circumfix(open, ')');
         inner.unwrap_or(text)
     });
     unquote(unwrapped)

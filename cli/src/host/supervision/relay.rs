@@ -6,7 +6,6 @@
 //! the supervisor, which would leave the handler unsupervised. Nor must it reach the agent twice,
 //! because a second SIGTERM skips the graceful leave.
 
-use std::convert::Infallible;
 use std::io;
 
 use futures_util::future::select_all;
@@ -44,7 +43,7 @@ impl Relay {
     }
 
     /// Cancel safe.
-    pub(super) async fn run(&mut self) -> Infallible {
+    pub(super) async fn run(&mut self) -> ! {
         loop {
             select_all(self.arrivals.iter_mut().map(|it| Box::pin(it.recv()))).await;
             self.pass_on();

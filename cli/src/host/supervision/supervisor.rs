@@ -274,7 +274,7 @@ fn without_arguments(message: &str, job: &Job) -> String {
     let values = job.words[1..]
         .iter()
         .map(|word| match word.strip_prefix("--") {
-            Some(option) => option.split_once('=').map_or("", |(_, value)| value),
+            Some(option) => option.split_once('=').map_or_default(|(_, value)| value),
             None => word,
         });
     let parts = job.words[1..].iter().flat_map(|word| embedded_values(word));

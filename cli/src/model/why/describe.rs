@@ -10,7 +10,7 @@ pub(crate) fn describe(found: &Found) -> String {
     let by = || named(found.by.as_ref(), "a former member");
     let via = |before: &str| {
         let via = found.via.as_ref();
-        via.map_or_else(String::new, |via| format!("{before}{via}"))
+        via.map_or_default(|via| format!("{before}{via}"))
     };
     match found.finding.as_str() {
         "silent" => silent(found),
@@ -118,7 +118,7 @@ fn believed(found: &Found) -> String {
         .via
         .as_ref()
         .filter(|via| found.by.as_ref() != Some(via));
-    let via = via.map_or_else(String::new, |via| format!(" via {via}"));
+    let via = via.map_or_default(|via| format!(" via {via}"));
     match &found.by {
         Some(by) => format!("accepted the failure declared by {by}{via}{count}{refused}"),
         None => format!("accepted a failure declaration{via}{refused}"),
@@ -135,7 +135,7 @@ fn replaced(found: &Found) -> String {
 
 fn at_address(found: &Found) -> String {
     let address = found.address;
-    address.map_or_else(String::new, |at| format!(" at {at}"))
+    address.map_or_default(|at| format!(" at {at}"))
 }
 
 fn at_its_port(refused: bool) -> &'static str {

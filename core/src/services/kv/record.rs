@@ -156,7 +156,7 @@ impl<I: Iterator<Item: AsRef<[u8]>>> Window<I> {
         {
             self.bytes.extend_from_slice(chunk.as_ref());
         }
-        (self.bytes.len() > before).then_some(()).ok_or(Malformed)
+        (self.bytes.len() > before).ok_or(Malformed)
     }
 }
 

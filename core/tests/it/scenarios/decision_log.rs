@@ -193,7 +193,7 @@ fn leaves_removals_and_returns_are_logged() {
     for by in [0, 1, 3, 5, 7] {
         // A node that learns of its removal sends a leave message, which some receive first.
         let told = whats(&world, by, 2);
-        let told = told.strip_prefix(&[What::Left]).unwrap_or(&told);
+        let told = told.trim_prefix(&[What::Left]);
         assert_matches!(told, [What::Removed { via: Some(_) }], "n{by}: {told:?}");
         assert_eq!(whats(&world, by, 6), [What::Left, What::Returned], "n{by}");
     }

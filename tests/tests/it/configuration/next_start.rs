@@ -52,10 +52,7 @@ fn a_refused_reload_is_a_condition_and_a_warning_until_the_file_is_corrected() {
     configure("cluster.nam = 'prod'");
     convoke_tests::eventually("the stop warns", || {
         let warning = warning();
-        warning
-            .contains("would not start again")
-            .then_some(())
-            .ok_or(warning)
+        warning.contains("would not start again").ok_or(warning)
     });
 }
 
@@ -69,9 +66,7 @@ fn a_refused_reload_changes_nothing() {
         let count = || node.log().matches(outcome).count();
         let before = count();
         node.reload();
-        convoke_tests::eventually(outcome, || {
-            (count() > before).then_some(()).ok_or(node.log())
-        });
+        convoke_tests::eventually(outcome, || (count() > before).ok_or(node.log()));
     };
     // A node without settings reloads as its file comes and goes.
     configure("");
@@ -248,11 +243,7 @@ mod unprivileged {
     fn wait_for_condition(fleet: &Fleet, words: &[&str]) {
         eventually(&format!("the status has {words:?}"), || {
             let status = run(&mut unit(fleet, &["cluster", "status"])).stdout;
-            words
-                .iter()
-                .all(|it| status.contains(it))
-                .then_some(())
-                .ok_or(status)
+            words.iter().all(|it| status.contains(it)).ok_or(status)
         });
     }
 
@@ -368,7 +359,7 @@ mod unprivileged {
         let request = Request::get("/metrics").token(&fs::read_to_string(&token).unwrap());
         eventually("the new token works", || {
             let status = request.send(http).status;
-            (status == 200).then_some(()).ok_or(status.to_string())
+            (status == 200).ok_or(status.to_string())
         });
         fleet.convoke(&["ca", "init"]).expect_code(0);
         fleet

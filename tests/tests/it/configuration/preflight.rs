@@ -136,7 +136,7 @@ fn state_that_root_has_rewritten_fails_the_check_until_its_remedy() {
         let _agent = Process::start(&mut start());
         eventually("the agent stores a key", || {
             let put = run(&mut launch.command(&["kv", "put", "a", "b"]));
-            (put.code == Some(0)).then_some(()).ok_or(put.stderr)
+            (put.code == Some(0)).ok_or(put.stderr)
         });
         run(&mut launch.command(&["stop"])).expect_code(0);
     };

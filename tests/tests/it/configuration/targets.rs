@@ -47,7 +47,7 @@ fn hosts_as_seeds_count_once_for_each_node_that_they_may_stand_for() {
             eventually("readiness names the seed", || {
                 let reason = first.ready().unwrap_err();
                 let names_it = reason.contains("cannot resolve gone.invalid");
-                names_it.then_some(()).ok_or(reason)
+                names_it.ok_or(reason)
             });
             // The two are enough, and wait only for that name.
             let awaited = ["whose lookup fails", "gone.invalid:4370"];

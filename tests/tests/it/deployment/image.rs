@@ -167,7 +167,7 @@ fn serve(container: &Container, logs: &Path, commands: &[&str]) {
     eventually("the agent is ready", || {
         assert!(agent.is_running(), "{:?}", fs::read_to_string(&log));
         let health = container.exec("health");
-        (health.code == Some(0)).then_some(()).ok_or(health.stderr)
+        (health.code == Some(0)).ok_or(health.stderr)
     });
     for command in commands {
         container.exec(command).expect_code(0);

@@ -19,7 +19,7 @@ fn a_node_without_quorum_feeds_the_watchdog_on_an_abstract_socket() {
             let mut buffer = [0; 512];
             let length = systemd.recv(&mut buffer).unwrap();
             let message = String::from_utf8_lossy(&buffer[..length]).into_owned();
-            message.contains(expected).then_some(()).ok_or(message)
+            message.contains(expected).ok_or(message)
         });
     };
     let mut node = fleet

@@ -73,9 +73,7 @@ impl EpmdFleet {
             .collect();
         eventually(&format!("epmd lists {expected:?}"), || {
             let names = self.names()?;
-            (names == expected)
-                .then_some(())
-                .ok_or_else(|| format!("{names:?}"))
+            (names == expected).ok_or_else(|| format!("{names:?}"))
         });
     }
 }
@@ -103,7 +101,7 @@ fn five_nodes_find_each_other(server: Server) {
                 nodes.iter().try_for_each(|node| {
                     let seen = node.status()?;
                     let whole = seen.running_nodes.len() == 5 && seen.stopped_nodes.is_empty();
-                    whole.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+                    whole.ok_or_else(|| format!("{seen:#?}"))
                 })
             });
             epmd.restart();
@@ -129,7 +127,7 @@ fn five_nodes_find_each_other(server: Server) {
         let running = nodes[0].status()?.running_nodes;
         let all =
             nodes.iter().all(|node| running.contains(&node.name)) && running.len() == nodes.len();
-        all.then_some(()).ok_or_else(|| format!("{running:?}"))
+        all.ok_or_else(|| format!("{running:?}"))
     });
 }
 
@@ -226,7 +224,7 @@ fn a_name_that_is_taken_at_the_embedded_epmd_is_refused() {
 fn wait_for_status(node: &Node, text: &str) {
     eventually(text, || {
         let status = node.convoke(&["cluster", "status"]).stdout;
-        status.contains(text).then_some(()).ok_or(status)
+        status.contains(text).ok_or(status)
     });
 }
 

@@ -127,9 +127,7 @@ fn a_hanging_program_ends_at_its_time_limit_or_with_the_agent() {
         assert!(n == 1 || !log.contains("discovery failed"), "{log}");
         eventually("its child has ended", || {
             let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-            (stat.is_empty() || stat.contains(") Z "))
-                .then_some(())
-                .ok_or(stat)
+            (stat.is_empty() || stat.contains(") Z ")).ok_or(stat)
         });
     }
 }

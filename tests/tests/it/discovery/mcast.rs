@@ -196,7 +196,7 @@ fn wrong_clocks_do_not_affect_beacons() {
         let found = format!("found: [{}:437{other}]", fleet.address(other));
         eventually(&found, || {
             let run = node.convoke(&["cluster", "discovery", "run"]);
-            run.stdout.contains(&found).then_some(()).ok_or(run.stdout)
+            run.stdout.contains(&found).ok_or(run.stdout)
         });
     }
 }
@@ -217,7 +217,7 @@ fn a_node_whose_interface_was_replaced_answers_again() {
     eventually("node 1 answers the queries of node 2", || {
         let run = nodes[1].convoke(&["cluster", "discovery", "run"]);
         let answers = run.stdout.contains(&address);
-        answers.then_some(()).ok_or(format!("{run:#?}"))
+        answers.ok_or(format!("{run:#?}"))
     });
     Node::wait_until_one(&nodes.iter().collect::<Vec<_>>());
 }

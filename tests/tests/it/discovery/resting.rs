@@ -139,7 +139,7 @@ fn an_api_server_is_watched_by_32_members() {
             .lines()
             .find(|line| words.iter().all(|it| line.contains(it)));
         let is_right = line.is_some_and(|it| it.ends_with(&format!(" {LOOKOUTS}")));
-        is_right.then_some(()).ok_or(format!("{line:?}"))
+        is_right.ok_or(format!("{line:?}"))
     };
     start(launch, |_| eventually("32 watchers", has_32_watchers));
 }

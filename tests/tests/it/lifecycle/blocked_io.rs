@@ -50,7 +50,7 @@ fn dropped_lines_are_reported_in_the_status_and_in_the_log() {
             assert_eq!(node.api().open(&removal)?.0.status, 200);
         }
         let status = node.convoke(&["cluster", "status"]).stdout;
-        is_report(&status).then_some(()).ok_or(status)
+        is_report(&status).ok_or(status)
     });
     let mut lines = BufReader::new(reader).lines().map(Result::unwrap);
     let report = lines.find(|line| is_report(line)).unwrap();
@@ -138,9 +138,7 @@ fn a_removal_restores_quorum_although_the_state_file_cannot_be_written() {
     };
     let has_quorum = |expected| {
         let status = node.status()?;
-        (status.cluster.quorum == expected)
-            .then_some(())
-            .ok_or(format!("{status:?}"))
+        (status.cluster.quorum == expected).ok_or(format!("{status:?}"))
     };
     eventually("quorum is lost", || has_quorum(false));
     let state = block_state_file(node);

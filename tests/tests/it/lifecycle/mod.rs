@@ -43,7 +43,7 @@ impl Stop {
         };
         eventually(&format!("{} stops", node.name), || {
             peak = node.resident_peak().unwrap_or(peak);
-            node.has_ended().then_some(()).ok_or("it runs".into())
+            node.has_ended().ok_or("it runs".into())
         });
         assert_eq!(node.wait_until_ended(), Some(0), "{}", node.name);
         if let Some(command) = command {

@@ -40,7 +40,7 @@ fn a_member_that_restarts_before_its_acknowledgement_arrives_runs_a_query_once()
     block_rpc(&network, 1);
     let query = nodes[0].convoke_in_background(&["query", "task", "--timeout", "15s"]);
     eventually("the handler has run", || {
-        (runs(&nodes[1]) > 0).then_some(()).ok_or("no run".into())
+        (runs(&nodes[1]) > 0).ok_or("no run".into())
     });
     nodes[1].kill();
     unblock_rpc(&network, 1);

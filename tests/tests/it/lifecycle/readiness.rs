@@ -92,7 +92,7 @@ fn a_node_that_cannot_fetch_the_keys_says_so_and_denies_none() {
     eventually("the keys are reported as out of sync", || {
         let status = nodes[1].convoke(&["cluster", "status"]).stdout;
         let is_reported = status.contains("keys_out_of_sync: this node's keys have not matched");
-        is_reported.then_some(()).ok_or(status)
+        is_reported.ok_or(status)
     });
     let page = nodes[1].api().send("GET /metrics", "").unwrap().body;
     for sample in ["kv_out_of_sync 1", "lifecycle{phase=\"synchronizing\"} 1"] {

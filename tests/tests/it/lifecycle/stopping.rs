@@ -53,9 +53,7 @@ fn a_draining_node_refuses_new_work_until_a_member_has_its_writes_and_events() {
     nodes[1].signal(Signal::TERM);
     eventually("the node drains", || {
         let status = lifecycle(&nodes[1]);
-        (status["phase"] == "draining")
-            .then_some(())
-            .ok_or(status.to_string())
+        (status["phase"] == "draining").ok_or(status.to_string())
     });
 
     assert!(nodes[1].ready().is_err());

@@ -73,7 +73,7 @@ fn five_voters_and_workers_register_again_while_they_rest() {
     etcd.ctl(&["lease", "revoke", &format!("{lease:x}")]);
     eventually("a resting node registers again", || {
         let keys = etcd.keys(&key);
-        keys.contains(&key).then_some(()).ok_or(format!("{keys:?}"))
+        keys.contains(&key).ok_or(format!("{keys:?}"))
     });
 }
 
@@ -106,9 +106,7 @@ fn five_voters_stay_ready_without_etcd_and_without_any_worker() {
     eventually("the workers are reaped", || {
         assert_eq!(nodes.iter().try_for_each(Node::ready), Ok(()));
         let listed = nodes[0].status()?.members.len();
-        (listed == 5)
-            .then_some(())
-            .ok_or(format!("{listed} members"))
+        (listed == 5).ok_or(format!("{listed} members"))
     });
     // The events also show a gap between two polls.
     for (node, mark) in nodes.iter().zip(marks) {

@@ -44,7 +44,7 @@ fn the_tour_runs_as_printed() {
     eventually("the next node reports no condition", || {
         let status = next.convoke(&["cluster", "status"]).stdout;
         let is_clean = status.contains("Conditions:  none");
-        is_clean.then_some(()).ok_or(status)
+        is_clean.ok_or(status)
     });
 }
 

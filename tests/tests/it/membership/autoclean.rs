@@ -28,9 +28,7 @@ fn reconfigure(fleet: &Fleet, n: u8, node: &Node, autoclean: &str) {
     let before = taken(node);
     node.reload();
     eventually("it has read the file again", || {
-        (taken(node) > before)
-            .then_some(())
-            .ok_or_else(|| node.log())
+        (taken(node) > before).ok_or_else(|| node.log())
     });
 }
 
@@ -62,7 +60,7 @@ fn autoclean_never_keeps_failed_members_until_it_is_reloaded() {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let kept = seen.state_of(&victim.name) == "failed";
-            kept.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            kept.ok_or_else(|| format!("{seen:#?}"))
         })
     });
     for (n, node) in (1..).zip(&nodes) {
@@ -98,13 +96,13 @@ fn a_paused_node_does_not_resurrect_a_reaped_member_after_all_others_restarted()
     eventually("the sleeper is back", || {
         let seen = nodes[0].status()?;
         let back = seen.state_of(&sleeper.name) == "alive";
-        back.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+        back.ok_or_else(|| format!("{seen:#?}"))
     });
     throughout("the victim stays reaped", Duration::from_secs(6), || {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let lives = seen.running_nodes.contains(&victim.name);
-            (!lives).then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            (!lives).ok_or_else(|| format!("{seen:#?}"))
         })
     });
     nodes.push(sleeper);
@@ -135,7 +133,7 @@ fn a_fleet_that_restarts_as_a_whole_does_not_wait_for_reaped_members() {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let has = seen.cluster.quorum;
-            has.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            has.ok_or_else(|| format!("{seen:#?}"))
         })
     });
 }

@@ -58,7 +58,7 @@ fn displayed_times_follow_the_clock() {
         set_clock(days * DAY);
         eventually("the member list follows the clock", || {
             let since = node.status()?.members.remove(0).since;
-            (days_ahead(&since) == days).then_some(()).ok_or(since)
+            (days_ahead(&since) == days).ok_or(since)
         });
     }
     let peer = fleet.start(2);

@@ -130,7 +130,7 @@ fn a_killed_process_that_restarts_is_seen_with_a_newer_version() {
                     .member(&name)
                     .is_some_and(|m| m.incarnation > before && m.state == "alive");
                 let right = back && seen.running_nodes.len() == 8;
-                right.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+                right.ok_or_else(|| format!("{seen:#?}"))
             })
         });
         took.push(killed.elapsed());

@@ -58,7 +58,7 @@ fn only_the_protocol_thread_wakes_until_a_seed_is_gone() {
         seed.kill();
         eventually("discovery resumes", || {
             let runs = observer.metric(LOOKUPS)? - before;
-            (runs >= 3).then_some(()).ok_or(format!("{runs} runs"))
+            (runs >= 3).ok_or(format!("{runs} runs"))
         });
         seed.restart();
         observer.wait_for_state(&seed.name, "alive");

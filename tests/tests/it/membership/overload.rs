@@ -50,7 +50,6 @@ fn late_timers_show_in_the_status_and_a_metric() {
         let status = node.convoke(&["cluster", "status"]).stdout;
         let seconds = metric(node, "convoke_timer_lateness_seconds")?;
         (status.contains("ms late on average") && seconds >= 0.01)
-            .then_some(())
             .ok_or(format!("{seconds} s, {status}"))
     });
 }
@@ -64,9 +63,7 @@ fn a_cluster_slows_down_on_congested_links_and_recovers() {
         eventually("most agents slow down", || {
             let is_slowed = |node: &&Node| node.log().contains("overload detected");
             let slowed = nodes.iter().filter(is_slowed).count();
-            (slowed * 2 > nodes.len())
-                .then_some(())
-                .ok_or(format!("{slowed} did"))
+            (slowed * 2 > nodes.len()).ok_or(format!("{slowed} did"))
         });
     });
     expect_recovery(&nodes);
@@ -91,9 +88,7 @@ fn expect_recovery(nodes: &[Node]) {
         eventually("the node is ready, at full speed", || {
             node.ready()?;
             let slowdown = metric(node, "convoke_overload_slowdown")?;
-            (slowdown == 1.0)
-                .then_some(())
-                .ok_or(format!("slowdown {slowdown}"))
+            (slowdown == 1.0).ok_or(format!("slowdown {slowdown}"))
         });
     }
     let total = |name| {
@@ -116,7 +111,6 @@ fn expect_recovery(nodes: &[Node]) {
             before = now;
         }
         (probes >= PROBES && packets <= probes * IDLE_PACKETS_PER_PROBE_MAX)
-            .then_some(())
             .ok_or(format!("{packets} packets for {probes} probes"))
     });
 }

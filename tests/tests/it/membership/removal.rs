@@ -124,7 +124,7 @@ fn a_node_that_was_removed_while_paused_learns_it_when_it_resumes() {
             .all(|m| m.view().member(&sleeper.name).is_none())
     };
     eventually("it is removed everywhere", || {
-        gone().then_some(()).ok_or_else(String::new)
+        gone().ok_or_else(String::new)
     });
     sleeper.thaw();
     wait_until_apart(&sleeper, &cluster);
@@ -219,7 +219,7 @@ fn a_removal_on_an_isolated_node_says_so_and_reaches_returning_peers() {
     eventually("the restarted peer knows of the removal", || {
         let told = members[1].convoke(&["why", &missing]);
         let heard = told.stdout.contains("learned of its removal");
-        heard.then_some(()).ok_or_else(|| format!("{told:#?}"))
+        heard.ok_or_else(|| format!("{told:#?}"))
     });
     // Kill the remover, so that only the other node can pass on the removal.
     members[0].kill();

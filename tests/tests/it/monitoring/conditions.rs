@@ -62,7 +62,7 @@ fn a_member_is_missed_after_autoclean_until_it_returns_or_the_operator_gives_it_
             eventually("two members are listed, and vote", || {
                 let status = node.status()?;
                 let is_pair = status.members.len() == 2 && status.cluster.voting.voters == 2;
-                is_pair.then_some(()).ok_or(format!("{status:?}"))
+                is_pair.ok_or(format!("{status:?}"))
             });
         }
     };
@@ -293,9 +293,7 @@ fn the_warning_about_a_damaged_file_ends_when_its_copy_is_deleted() {
             let status = node.convoke(&["cluster", "status"]).stdout;
             let details = node.api().get("/v1/node")?;
             let counts = [&status, &details].map(|it| it.matches("was renamed to").count());
-            (counts == [FILES.len() - deleted - 1; 2])
-                .then_some(())
-                .ok_or(status)
+            (counts == [FILES.len() - deleted - 1; 2]).ok_or(status)
         });
     }
     wait_for_warnings(&node, DAMAGED, &[]);
@@ -349,7 +347,7 @@ fn the_warning_about_a_data_directory_ends_when_it_is_used_or_deleted() {
             let status = new.convoke(&["cluster", "status"]).stdout;
             let details = new.api().get("/v1/node")?;
             let counts = [&status, &details].map(|it| it.matches("holds the data").count());
-            (counts == [count; 2]).then_some(()).ok_or(status)
+            (counts == [count; 2]).ok_or(status)
         });
     };
     wait_until_named(2);

@@ -19,7 +19,7 @@ fn wait_for_word(observer: &Node, member: &Node, word: Option<&str>) {
             .api()
             .json(&format!("/v1/members/{}", member.name))?;
         let is_right = seen["state"] == "alive" && seen["not_serving"].as_str() == word;
-        is_right.then_some(()).ok_or(seen.to_string())
+        is_right.ok_or(seen.to_string())
     });
 }
 
@@ -66,9 +66,7 @@ fn a_peer_shows_a_failing_check_and_maintenance_and_only_an_operator_gets_the_ou
     eventually("the scrape target has the word", || {
         let targets = peer.api().get("/v1/targets")?;
         let label = r#""__meta_convoke_not_serving":"check-failing""#;
-        (targets.matches(label).count() == 1)
-            .then_some(())
-            .ok_or(targets)
+        (targets.matches(label).count() == 1).ok_or(targets)
     });
 
     let why = |words: &[&str]| {

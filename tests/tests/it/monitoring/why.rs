@@ -87,7 +87,7 @@ fn a_killed_node_is_explained_from_the_suspicion_to_the_declaration() {
         words.expect_code(0);
         assert!(words.stdout.starts_with(&first), "{words:#?}");
         let is_complete = findings.iter().all(|said| words.stdout.contains(said));
-        is_complete.then_some(()).ok_or(words.stdout)
+        is_complete.ok_or(words.stdout)
     });
 
     // A former member can still be explained while some node has findings about it.
@@ -97,9 +97,7 @@ fn a_killed_node_is_explained_from_the_suspicion_to_the_declaration() {
     eventually("the others know of the removal", || {
         let told = account(&dead.name, &members[0]);
         let removed = of_kind(&told, "removed").len();
-        (told["member"].is_null() && removed == members.len())
-            .then_some(())
-            .ok_or_else(|| format!("{told:#}"))
+        (told["member"].is_null() && removed == members.len()).ok_or_else(|| format!("{told:#}"))
     });
     let words = members[0].convoke(&["why", &dead.name]);
     let first = format!("{} is not in the cluster.", dead.name);
@@ -127,7 +125,7 @@ fn a_suspected_node_reports_its_own_refutation() {
             .iter()
             .any(|kind| !of_kind(&told, kind).is_empty());
         let done = told["member"]["state"] == "alive" && denied && cleared;
-        done.then_some(()).ok_or_else(|| format!("{told:#}"))
+        done.ok_or_else(|| format!("{told:#}"))
     });
 }
 
@@ -140,7 +138,7 @@ fn the_host_of_a_frozen_node_still_answers() {
     eventually("a member has checked the host", || {
         let words = members[0].convoke(&["why", &members[2].name]).stdout;
         let says_so = words.contains("found that its host still accepts TCP connections");
-        says_so.then_some(()).ok_or(words)
+        says_so.ok_or(words)
     });
     members[2].thaw();
     let told = account(&members[2].name, &members[0]);
@@ -184,7 +182,7 @@ fn a_move_to_another_cluster_is_not_taken_for_a_force_leave() {
     eventually("both former peers know of the move", || {
         let told = account(&mover.name, &nodes[0]);
         let left = of_kind(&told, "left").len();
-        (left >= 2).then_some(()).ok_or_else(|| format!("{told:#}"))
+        (left >= 2).ok_or_else(|| format!("{told:#}"))
     });
     let words = nodes[0].convoke(&["why", &mover.name]);
     assert!(!words.stdout.contains("force-leave"), "{words:#?}");

@@ -20,9 +20,7 @@ fn check(seen: &Status, side: &Hosts, lost: &Hosts, quorum: bool) -> Result<(), 
     let partition = seen.cluster.partition.as_ref();
     let cut = partition.is_some_and(|found| found.kind == "cut" && found.unreachable == lost);
     let members = seen.running_nodes == own && seen.stopped_nodes == lost;
-    (members && cut && seen.cluster.quorum == quorum)
-        .then_some(())
-        .ok_or_else(|| format!("{seen:#?}"))
+    (members && cut && seen.cluster.quorum == quorum).ok_or_else(|| format!("{seen:#?}"))
 }
 
 #[test]
@@ -59,9 +57,7 @@ fn without_autoheal_sides_wait_for_a_join_and_one_join_merges_them() {
             let mut events = node.events();
             events.retain(|event| event.event == "partition_healed");
             let sides: Vec<_> = events.iter().map(|event| event.sides).collect();
-            (sides == [Some(2)])
-                .then_some(())
-                .ok_or_else(|| format!("{events:?}"))
+            (sides == [Some(2)]).ok_or_else(|| format!("{events:?}"))
         });
     }
 }
@@ -78,7 +74,6 @@ fn without_autoheal_a_single_node_waits_as_well() {
             let (own, lost) = (names(sides[side].clone()), names(sides[1 - side].clone()));
             let seen = node.status()?;
             (seen.running_nodes == own && seen.stopped_nodes == lost)
-                .then_some(())
                 .ok_or_else(|| format!("{seen:#?}"))
         })
     };
@@ -115,9 +110,7 @@ fn without_autoheal_a_new_node_that_discovers_both_sides_joins_only_one() {
             .collect();
         let seen = seen?;
         let members: usize = seen.iter().map(Vec::len).sum();
-        (seen.len() == 2 && members == nodes.len())
-            .then_some(())
-            .ok_or_else(|| format!("{seen:#?}"))
+        (seen.len() == 2 && members == nodes.len()).ok_or_else(|| format!("{seen:#?}"))
     };
     eventually("both sides see the cut", || two_sides(&nodes));
     throughout("they stay apart during the cut", UNDER_WAY, || {
@@ -169,7 +162,6 @@ fn a_side_without_quorum_admits_joiners_that_see_the_same_partition() {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             (seen.cluster.quorum && seen.cluster.partition.is_none())
-                .then_some(())
                 .ok_or_else(|| format!("{seen:#?}"))
         })
     });
@@ -205,7 +197,6 @@ fn sides_that_removed_each_other_stay_apart_and_a_join_leads_from_one_to_the_oth
             let seen = node.status()?;
             let own = names(sides[usize::from(place >= 3)].clone());
             (seen.running_nodes == own && seen.stopped_nodes.is_empty())
-                .then_some(())
                 .ok_or_else(|| format!("{seen:#?}"))
         })
     });

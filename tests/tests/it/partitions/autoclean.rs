@@ -15,7 +15,7 @@ fn kill_until_forgotten(testbed: &mut Testbed) -> Duration {
         others.iter().try_for_each(|node| {
             let seen = node.status()?;
             let unknown = seen.state_of(&victim.name) == "unknown";
-            unknown.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            unknown.ok_or_else(|| format!("{seen:#?}"))
         })
     };
     eventually("all have reaped the killed node", forgotten);
@@ -56,7 +56,7 @@ fn reaped_members_return_with_any_clock() {
     throughout("no member is lost", Duration::from_secs(10), || {
         let seen = testbed.nodes[0].status()?;
         let all = seen.running_nodes.len() == usize::from(HOSTS);
-        all.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+        all.ok_or_else(|| format!("{seen:#?}"))
     });
     testbed.expect_none_failed_among(&(1..=HOSTS), &marks);
 }

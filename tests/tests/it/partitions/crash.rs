@@ -42,7 +42,7 @@ fn four_killed_at_once_are_a_crash_and_no_partition() {
                 let known = seen.stopped_nodes == dead
                     && seen.running_nodes == living
                     && seen.cluster.quorum;
-                known.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+                known.ok_or_else(|| format!("{seen:#?}"))
             })
         });
         known.push(killed.elapsed());

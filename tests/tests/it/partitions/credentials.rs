@@ -33,9 +33,7 @@ fn roll_out(testbed: &Testbed, change: impl Fn(&Node, &Path), is_done: impl Fn(&
                 let has_changed = half.iter().any(|node| member["name"] == node.name);
                 member["error"].is_null() && (!has_changed || is_done(&member["credentials"]))
             };
-            (members.len() == testbed.nodes.len() && members.iter().all(is_right))
-                .then_some(())
-                .ok_or(listed)
+            (members.len() == testbed.nodes.len() && members.iter().all(is_right)).ok_or(listed)
         });
     }
 }
@@ -61,9 +59,7 @@ fn a_secret_rotation_a_move_to_pki_and_a_ca_rotation_under_loss_fail_nobody() {
     let request = leader.convoke_in_background(&["secret", "rotate"]);
     eventually("a member has switched", || {
         let text = secret(&testbed.nodes[0]);
-        (!text.starts_with(&original))
-            .then_some(())
-            .ok_or(String::new())
+        (!text.starts_with(&original)).ok_or(String::new())
     });
     let leader = testbed.nodes.last_mut().unwrap();
     leader.kill();

@@ -85,9 +85,7 @@ fn survive_stale_records(address: fn(u8) -> IpAddr) {
             .filter(|&line| line == "job-began")
             .count()
     };
-    eventually("the job runs", || {
-        (starts() > 0).then_some(()).ok_or(String::new())
-    });
+    eventually("the job runs", || (starts() > 0).ok_or(String::new()));
 
     subnet.list(100..160);
     subnet.voters[0].wait_for_metric("convoke_sends_withheld_total", 1..);
@@ -186,6 +184,6 @@ impl Subnet {
         assert!(socket.contains(&format!(",tb{BUFFER_BYTES},")), "{socket}");
         let queued = socket.split_whitespace().nth(2).expect("the column Send-Q");
         let queued: u32 = queued.parse().expect("a number of bytes");
-        (queued < BUFFER_BYTES).then_some(()).ok_or(socket)
+        (queued < BUFFER_BYTES).ok_or(socket)
     }
 }

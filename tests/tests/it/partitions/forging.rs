@@ -77,8 +77,7 @@ fn forged_refusals_do_not_fail_a_paused_node() {
             others.iter().try_for_each(|node| {
                 let seen = node.status()?;
                 let none = seen.stopped_nodes.is_empty();
-                none.then_some(())
-                    .ok_or_else(|| format!("round {round}: {seen:#?}"))
+                none.ok_or_else(|| format!("round {round}: {seen:#?}"))
             })
         });
         still.thaw();

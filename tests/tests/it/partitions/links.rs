@@ -23,7 +23,7 @@ fn suspects_nobody(testbed: &Testbed, cut: &Cut) {
             let seen = node.status()?;
             let alive = seen.members.iter().filter(|member| member.state == "alive");
             let well = alive.count() == usize::from(HOSTS) && seen.cluster.partition.is_none();
-            well.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            well.ok_or_else(|| format!("{seen:#?}"))
         })
     });
     assert!(testbed.network.dropped() > dropped, "the cut was real");
@@ -57,7 +57,7 @@ fn the_only_relay_between_two_voters_is_not_safe_to_stop() {
     eventually("the relay must keep running", || {
         let run = relay.convoke(&check[..2]);
         let is_refused = run.code == Some(1) && run.stderr.contains("only relay");
-        is_refused.then_some(()).ok_or(format!("{run:?}"))
+        is_refused.ok_or(format!("{run:?}"))
     });
     network.mend();
     relay.convoke(&check).expect_code(0);

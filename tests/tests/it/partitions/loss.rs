@@ -14,7 +14,7 @@ pub(crate) fn fails_nobody(testbed: &Testbed, percent: u8) {
         testbed.nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let none = seen.stopped_nodes.is_empty();
-            none.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            none.ok_or_else(|| format!("{seen:#?}"))
         })
     };
     testbed.network.lose(percent);

@@ -10,9 +10,7 @@ const LAST: u8 = HOSTS;
 /// Checks that a node lists the last host as failed and all others as running, and has quorum.
 fn check_others(seen: &Status) -> Result<(), String> {
     let lost = seen.stopped_nodes == names([LAST]) && seen.running_nodes == names(1..LAST);
-    (lost && seen.cluster.quorum)
-        .then_some(())
-        .ok_or_else(|| format!("{} shows {seen:#?}", seen.local))
+    (lost && seen.cluster.quorum).ok_or_else(|| format!("{} shows {seen:#?}", seen.local))
 }
 
 /// Checks that the last host reports a partition of this `kind` from all others, and has no quorum.
@@ -21,7 +19,6 @@ fn check_lost(seen: &Status, kind: &str) -> Result<(), String> {
     let partition = partition.filter(|partition| partition.kind == kind);
     let unreachable = partition.map(|partition| &partition.unreachable);
     (!seen.cluster.quorum && unreachable == Some(&names(1..LAST)))
-        .then_some(())
         .ok_or_else(|| format!("the cut-off node shows {seen:#?}"))
 }
 
@@ -92,7 +89,7 @@ fn play_sides(what: &str, sides: &[Hosts; 2]) {
         let unreachable = partition.map(|partition| &partition.unreachable);
         let quorum = seen.cluster.quorum == is_majority(side);
         let right = members && quorum && unreachable == Some(&lost);
-        right.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+        right.ok_or_else(|| format!("{seen:#?}"))
     };
     let (mut noticed, mut apart, mut healed) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds() {

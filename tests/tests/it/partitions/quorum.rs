@@ -43,7 +43,6 @@ fn each_rule_says_which_side_has_quorum_in_status_events_and_readiness() {
             Err(reason) => !quorum && reason.contains("503") && reason.contains("no quorum"),
         };
         (seen.cluster.quorum == quorum && told(&ready))
-            .then_some(())
             .ok_or_else(|| format!("{:?} {ready:?} {seen:#?}", rule(host)))
     };
     let cuts: [[Hosts; 2]; 2] = [[1..=4, 5..=8], [1..=3, 4..=8]];
@@ -60,7 +59,7 @@ fn each_rule_says_which_side_has_quorum_in_status_events_and_readiness() {
             (1..=8).try_for_each(|host| {
                 let seen = nodes[usize::from(host) - 1].status()?;
                 let cut = seen.cluster.partition.is_some();
-                cut.then_some(()).ok_or_else(|| format!("{seen:#?}"))?;
+                cut.ok_or_else(|| format!("{seen:#?}"))?;
                 shows(host, keeps(host))
             })
         });

@@ -33,7 +33,7 @@ fn wait_until_up(nodes: &[Node]) {
         nodes.iter().try_for_each(|node| {
             let seen = node.status()?;
             let up = seen.cluster.quorum && seen.cluster.down.is_none();
-            up.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            up.ok_or_else(|| format!("{seen:#?}"))
         })
     });
 }
@@ -48,9 +48,7 @@ fn the_smaller_side_is_down_until_the_partition_heals() {
             let seen = node.status()?;
             let down = seen.cluster.down.as_ref();
             let down = down.is_some_and(|down| down.policy == "keep-majority");
-            (down && !seen.cluster.quorum)
-                .then_some(())
-                .ok_or_else(|| format!("{seen:#?}"))
+            (down && !seen.cluster.quorum).ok_or_else(|| format!("{seen:#?}"))
         })
     });
     for node in lost {
@@ -129,7 +127,6 @@ fn each_policy_downs_the_side_that_it_says() {
             };
             let cut = seen.cluster.partition.is_some();
             (cut && seen.cluster.down.is_some() == down)
-                .then_some(())
                 .ok_or_else(|| format!("{}: {seen:#?}", policy(host)))
         })
     };
@@ -158,7 +155,7 @@ fn a_downed_side_stays_down_after_a_restart() {
         lost.into_iter().try_for_each(|host| {
             let seen = nodes[host].status()?;
             let down = seen.cluster.down.is_some();
-            down.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            down.ok_or_else(|| format!("{seen:#?}"))
         })
     };
     eventually("the larger side is down", || all_down(&nodes));
@@ -168,7 +165,7 @@ fn a_downed_side_stays_down_after_a_restart() {
             let file = nodes[host].data_dir().join("state.json");
             let state = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
             let known = state.contains(r#""down": true"#);
-            known.then_some(()).ok_or(state)
+            known.ok_or(state)
         })
     });
     for host in lost {
@@ -184,7 +181,7 @@ fn a_downed_side_stays_down_after_a_restart() {
             let partition = seen.cluster.partition.as_ref();
             let unreachable = partition.map(|partition| partition.unreachable.len());
             let sees = unreachable == Some(2) && seen.stopped_nodes.len() == 2;
-            sees.then_some(()).ok_or_else(|| format!("{seen:#?}"))
+            sees.ok_or_else(|| format!("{seen:#?}"))
         })
     });
     all_down(&nodes).expect("the larger side is still down");

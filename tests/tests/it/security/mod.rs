@@ -28,9 +28,7 @@ pub(crate) fn credentials(node: &Node) -> Value {
 pub(crate) fn wait_for_credentials(node: &Node, holds: impl Fn(&Value) -> bool) {
     eventually("the credentials have changed", || {
         let found = credentials(node);
-        holds(&found)
-            .then_some(())
-            .ok_or(format!("{found}\n{}", node.log()))
+        holds(&found).ok_or(format!("{found}\n{}", node.log()))
     });
 }
 

@@ -187,9 +187,7 @@ fn reaped_members_are_named_across_restarts_until_they_are_removed() {
         .expect_code(0);
     eventually("the removal has spread", || {
         let found = locked_out(&nodes[1]);
-        (found == json!([[stopped, true]]))
-            .then_some(())
-            .ok_or(found.to_string())
+        (found == json!([[stopped, true]])).ok_or(found.to_string())
     });
     replace(&files[4], read(&files[0]));
     nodes[4].restart();
@@ -218,7 +216,7 @@ fn three_edits_of_the_file_rotate_the_secret_while_nodes_lag_behind() {
             for [from, to] in [[0, 1], [1, 0]] {
                 eventually("the diagnosis passes", || {
                     let run = nodes[from].convoke(&["diagnose", &nodes[to].name]);
-                    (run.code == Some(0)).then_some(()).ok_or(run.stdout)
+                    (run.code == Some(0)).ok_or(run.stdout)
                 });
             }
         }

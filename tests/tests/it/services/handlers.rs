@@ -87,9 +87,7 @@ fn a_slow_handler_is_killed_with_its_children_and_the_next_event_runs() {
     node.wait_for_log(&["cannot run /no/such/program"]);
     eventually("the child has ended", || {
         let stat = fs::read_to_string(format!("/proc/{}/stat", pid.trim())).unwrap_or_default();
-        (stat.is_empty() || stat.contains(") Z "))
-            .then_some(())
-            .ok_or(stat)
+        (stat.is_empty() || stat.contains(") Z ")).ok_or(stat)
     });
 }
 

@@ -39,9 +39,7 @@ fn a_full_state_is_held_once_while_it_is_rewritten_restored_and_fetched() {
                 .join("kv.log")
                 .metadata()
                 .map_or(0, |it| it.len());
-            (stored as usize > KEYS * VALUE_BYTES)
-                .then_some(())
-                .ok_or(format!("{stored} bytes"))
+            (stored as usize > KEYS * VALUE_BYTES).ok_or(format!("{stored} bytes"))
         });
         let listed = node.api().get("/v1/kv").unwrap();
         assert!(listed.len() > KEYS * VALUE_BYTES && !listed.contains("bbb"));

@@ -54,9 +54,7 @@ fn json(node: &Node, args: &[&str]) -> Value {
 pub(crate) fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
     eventually(&format!("{args:?} prints {expected:?}"), || {
         let run = node.convoke(args);
-        (run.stdout == expected)
-            .then_some(())
-            .ok_or(format!("{run:?}"))
+        (run.stdout == expected).ok_or(format!("{run:?}"))
     });
 }
 
@@ -65,7 +63,7 @@ pub(crate) fn wait_for_output(node: &Node, args: &[&str], expected: &str) {
 fn wait_for_answer(node: &Node) {
     eventually("commands reach the node", || {
         let run = node.convoke(&["members"]);
-        (run.code == Some(0)).then_some(()).ok_or(run.stderr)
+        (run.code == Some(0)).ok_or(run.stderr)
     });
 }
 
@@ -125,7 +123,7 @@ impl Background {
         eventually("the stream is open", || {
             output(sender, &["event", "ready", "ready"]);
             let text = fs::read_to_string(&self.output).unwrap_or_default();
-            text.contains("ready").then_some(()).ok_or(text)
+            text.contains("ready").ok_or(text)
         });
     }
 }

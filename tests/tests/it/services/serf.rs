@@ -188,9 +188,7 @@ fn an_agent_that_is_left_alone_sees_its_peers_leave_and_never_itself() {
     let mut expected = format!("member-join {}\n", node.name);
     let mut expect = |event: &str| {
         expected = format!("{expected}member-{event} {}\n", peer.name);
-        eventually(&expected, || {
-            (log() == expected).then_some(()).ok_or_else(log)
-        });
+        eventually(&expected, || (log() == expected).ok_or_else(log));
     };
     let join = || {
         node.join(&peer.name);

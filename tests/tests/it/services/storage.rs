@@ -24,9 +24,7 @@ fn wait_for_problem(node: &Node, file: Option<&str>) {
                 .all(|text| text.contains(file)),
             None => storage.is_none() && node.ready().is_ok(),
         };
-        is_shown
-            .then_some(())
-            .ok_or(format!("{ready:?} {status:?}"))
+        is_shown.ok_or(format!("{ready:?} {status:?}"))
     });
     let failing = u64::from(file.is_some());
     node.wait_for_metric("convoke_storage_failing", failing..=failing);
@@ -198,7 +196,7 @@ fn a_node_recovers_when_its_files_are_moved_back() {
     }
     eventually("commands reach the node, and it stores keys", || {
         let put = node.convoke(&["kv", "put", "after", "3"]);
-        (put.code == Some(0)).then_some(()).ok_or(put.stderr)
+        (put.code == Some(0)).ok_or(put.stderr)
     });
 }
 

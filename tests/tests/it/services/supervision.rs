@@ -217,9 +217,7 @@ fn a_signal_to_the_parent_reaches_the_agent_only_from_the_handler() {
     let wait_for_reloads = |count| {
         eventually(&format!("{count} reloads"), || {
             let log = node.log();
-            (log.matches("configuration reloaded").count() == count)
-                .then_some(())
-                .ok_or(log)
+            (log.matches("configuration reloaded").count() == count).ok_or(log)
         });
     };
     for (count, name) in (1..).zip(["builtin", "program"]) {
@@ -331,10 +329,7 @@ fn process_1_leaves_no_zombies() {
         |name| fleet.convoke(&["--node", &fleet.name(1), "query", name, "--timeout", "40s"]);
     eventually("the agent serves", || {
         let run = query("job");
-        run.stdout
-            .contains("1 of 1")
-            .then_some(())
-            .ok_or(format!("{run:?}"))
+        run.stdout.contains("1 of 1").ok_or(format!("{run:?}"))
     });
     fleet
         .convoke(&["--node", &fleet.name(1), "query", "slow", "--timeout", "2s"])
@@ -344,6 +339,6 @@ fn process_1_leaves_no_zombies() {
     let agent = &children(&container.child.id().to_string())[0];
     eventually("the agent has no children", || {
         let left = children(agent);
-        left.is_empty().then_some(()).ok_or(format!("{left:?}"))
+        left.is_empty().ok_or(format!("{left:?}"))
     });
 }

@@ -38,7 +38,7 @@ impl Volume {
         eventually("the volume is mounted", || {
             let [inner, outer] =
                 [&volume.path, &back].map(|dir| dir.metadata().expect("it exists").dev());
-            (inner != outer).then_some(()).ok_or(command.to_owned())
+            (inner != outer).ok_or(command.to_owned())
         });
         volume
     }
@@ -74,7 +74,7 @@ fn a_volume_that_changes_inode_numbers_stores_every_write() {
         let agent = Background::agent(&fleet, &launch);
         throughout("writes succeed", Duration::from_secs(4), || {
             let put = fleet.convoke(&["kv", "put", "key", "value"]);
-            (put.code == Some(0)).then_some(()).ok_or(put.stderr)
+            (put.code == Some(0)).ok_or(put.stderr)
         });
         let log = fs::read_to_string(&agent.output).unwrap();
         assert!(!log.contains("ERROR"), "{log}");
@@ -125,9 +125,7 @@ fn probes_and_reads_are_answered_while_the_volume_hangs() {
     throughout("the node answers", Duration::from_secs(12), || {
         ["/livez", "/v1/kv/key"].into_iter().try_for_each(|path| {
             let status = Request::get(path).token(&token).send(address).status;
-            (status == 200)
-                .then_some(())
-                .ok_or(format!("{path}: {status}"))
+            (status == 200).ok_or(format!("{path}: {status}"))
         })
     });
     run(Command::new("kill").args(["-CONT", &server])).expect_code(0);

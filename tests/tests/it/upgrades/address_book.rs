@@ -32,7 +32,7 @@ fn a_term_leaves_the_address_book_alone_and_a_rollback_finds_its_cluster() {
         node.convoke(&["lead", "job", "--", "true"]).expect_code(0);
         let after = ["state.json", BOOK].map(written);
         let is_met = after[0] != before[0] && after[1] == before[1];
-        is_met.then_some(()).ok_or(format!("{before:?}, {after:?}"))
+        is_met.ok_or(format!("{before:?}, {after:?}"))
     });
     assert!(inode("state.json").size() * 10 < inode(BOOK).size());
 

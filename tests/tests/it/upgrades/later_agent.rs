@@ -106,7 +106,7 @@ fn streaming_commands_skip_the_events_and_fields_of_a_later_release() {
     eventually("monitor shows an event", || {
         output(&agent.node, &["event", "deploy"]);
         let shown = monitor.output();
-        shown.contains("deploy").then_some(()).ok_or(shown)
+        shown.contains("deploy").ok_or(shown)
     });
 
     let _holder = start("run --tag role=web -- sleep 600");

@@ -88,9 +88,7 @@ fn delete_in_a_forgotten_run(nodes: &mut [Node], keys: &BTreeMap<String, String>
                 .len()
         };
         let smallest = nodes.iter().map(size).min().expect("there are nodes");
-        (smallest > PAST_WRITERS * 8)
-            .then_some(())
-            .ok_or(smallest.to_string())
+        (smallest > PAST_WRITERS * 8).ok_or(smallest.to_string())
     });
     nodes[0].convoke(&["kv", "delete", "lock"]).expect_code(0);
 }
@@ -123,7 +121,7 @@ fn has_warned(node: &Node, times: usize) -> Result<(), String> {
     let lines = log.lines().rev();
     let latest = lines.take_while(|line| !line.ends_with(" is started."));
     let count = latest.filter(is_warning).count();
-    (count == times).then_some(()).ok_or(log)
+    (count == times).ok_or(log)
 }
 
 fn wait_for_one_warning(node: &Node) {
@@ -186,7 +184,7 @@ fn add_past_writers(node: &Node) {
             .elapsed()
             .expect("it is after 1970")
             .as_secs();
-        (later > now + 1).then_some(()).ok_or(later.to_string())
+        (later > now + 1).ok_or(later.to_string())
     });
 }
 

@@ -63,10 +63,7 @@ fn the_previous_release_is_not_disturbed_by_failing_instances_and_serves_a_watch
     wait_for_states(&nodes[1], "web", "80 passing, 81 crashed");
     eventually("the watch has the other instance", || {
         let output = watch.output();
-        output
-            .ends_with("instances 1\n")
-            .then_some(())
-            .ok_or(output)
+        output.ends_with("instances 1\n").ok_or(output)
     });
     Node::wait_until_one(&[&nodes[0], &nodes[1]]);
 }

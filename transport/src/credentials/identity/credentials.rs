@@ -66,7 +66,7 @@ impl Credentials {
         let presented = anchors.first().into_iter().chain(earlier);
         let presented = presented.take(SECRETS_MAX).cloned().collect();
         let trust = Trust {
-            retired: previous.map_or_else(Vec::new, |it| it.retired_after(&anchors)),
+            retired: previous.map_or_default(|it| it.retired_after(&anchors)),
             secrets: anchors,
             authorities: pki.as_ref().map(|pki| pki.authorities.clone()),
             algorithms: provider().signature_verification_algorithms,

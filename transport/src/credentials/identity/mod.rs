@@ -197,7 +197,7 @@ pub(crate) fn peer_chain(connection: &quinn::Connection) -> Vec<CertificateDer<'
     let chain = connection
         .peer_identity()
         .and_then(|chain| chain.downcast().ok());
-    chain.map_or_else(Vec::new, |chain| *chain)
+    chain.map_or_default(|chain| *chain)
 }
 
 pub(crate) fn certified_name(certificate: &CertificateDer<'_>) -> Result<NodeName, Unnamed> {

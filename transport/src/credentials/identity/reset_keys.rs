@@ -119,7 +119,7 @@ impl ConnectionIdGenerator for ResetKeys {
             .get()
             .iter()
             .any(|pair| pair.made(id) || is_for_anyone(pair));
-        is_known.then_some(()).ok_or(InvalidCid)
+        is_known.ok_or(InvalidCid)
     }
 
     fn cid_len(&self) -> usize {
@@ -144,11 +144,6 @@ impl HmacKey for ResetKeys {
 
     fn verify(&self, id: &[u8], signature: &[u8]) -> Result<(), CryptoError> {
         let signed = |pair: &KeyPair| hmac::verify(&pair.reset, id, signature).is_ok();
-        self.0
-            .get()
-            .iter()
-            .any(signed)
-            .then_some(())
-            .ok_or(CryptoError)
+        self.0.get().iter().any(signed).ok_or(CryptoError)
     }
 }

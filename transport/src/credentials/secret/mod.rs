@@ -220,7 +220,7 @@ fn from_hex(text: &str) -> Option<Zeroizing<[u8; SECRET_BYTES]>> {
 
 /// Accepts the standard and the URL-safe alphabet, with or without padding.
 fn from_base64(text: &str) -> Option<Zeroizing<[u8; SECRET_BYTES]>> {
-    let text = text.strip_suffix('=').unwrap_or(text);
+    let text = text.trim_suffix('=');
     let decoded = STANDARD_NO_PAD
         .decode(text)
         .or_else(|_| URL_SAFE_NO_PAD.decode(text));

@@ -33,8 +33,7 @@ impl Diagnoser<'_> {
         let theirs = printable(&heard.cluster_name);
         if heard.cluster_name == ours {
             let identity = findings.identity.as_deref();
-            let identity =
-                identity.map_or_else(String::new, |it| format!("identity {}, ", printable(it)));
+            let identity = identity.map_or_default(|it| format!("identity {}, ", printable(it)));
             let found = format!(
                 "{ours:?} on both sides (peer's cluster: {identity}{} running)",
                 heard.size

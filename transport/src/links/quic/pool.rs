@@ -96,7 +96,7 @@ impl Pool {
 
     /// All connections to this peer.
     pub(crate) fn all(&self, id: NodeId) -> Vec<Arc<Link>> {
-        self.peers.get(&id).map_or_else(Vec::new, |it| it.clone())
+        self.peers.get(&id).map_or_default(|it| it.clone())
     }
 
     /// The best connection to this peer at any address.

@@ -1,7 +1,6 @@
 //! Node-to-node calls.
 
 use std::assert_matches;
-use std::convert::Infallible;
 use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +18,7 @@ fn hang(node: &Node) -> impl Fn() -> usize + use<> {
         let slot = taken.clone().try_acquire_owned();
         async move {
             let _slot = slot;
-            pending::<Result<Payload, Infallible>>().await
+            pending::<Result<Payload, !>>().await
         }
     };
     node.handle_calls("hang", handler).unwrap();
@@ -79,8 +78,7 @@ async fn callers_wait_at_the_concurrency_limit_and_replication_continues() {
 async fn a_holder_of_the_secret_that_is_not_a_member_is_turned_away() {
     let cluster = hosts(1);
     let node = cluster[0].start().await.unwrap();
-    node.handle_calls("any", |_| ready(Ok::<_, Infallible>("")))
-        .unwrap();
+    node.handle_calls("any", |_| ready(Ok::<_, !>(""))).unwrap();
     let outsider = identity(&cluster[0], "outsider@127.0.0.1");
     let endpoint = client(&cluster[0]);
     let config = outsider.client_config(b"convoke-services/1");

@@ -154,7 +154,6 @@ fn with_keep_alives(frames: Body) -> Body {
 
 #[cfg(test)]
 mod tests {
-    use std::convert::Infallible;
 
     use tokio::time::{Instant, sleep};
 
@@ -163,7 +162,7 @@ mod tests {
     #[tokio::test]
     async fn ready_frames_share_a_chunk_and_do_not_wait_for_more() {
         let frame = "x".repeat(JOINED_BYTES / 2);
-        let frames = stream::repeat(Ok::<_, Infallible>(frame)).take(3);
+        let frames = stream::repeat(Ok::<_, !>(frame)).take(3);
         let body = Body::from_stream(frames.chain(stream::pending()));
         let chunks = joined(body).into_data_stream().take(2);
         let sizes: Vec<_> = chunks.map(|chunk| chunk.unwrap().len()).collect().await;
@@ -175,7 +174,7 @@ mod tests {
         let began = Instant::now();
         let late = stream::once(async {
             sleep(Duration::from_secs(40)).await;
-            Ok::<_, Infallible>("data: 1\n\n")
+            Ok::<_, !>("data: 1\n\n")
         });
         let chunks = with_keep_alives(Body::from_stream(late)).into_data_stream();
         let timed = chunks.map(|chunk| (began.elapsed().as_secs(), chunk.unwrap()));

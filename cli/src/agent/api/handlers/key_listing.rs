@@ -51,6 +51,6 @@ fn parse_cursor(parameters: &Parameters) -> Result<Cursor, Problem> {
 
 fn cursor(key: &Key) -> String {
     let encode = |text| utf8_percent_encode(text, NON_ALPHANUMERIC);
-    let owner = key.owner.as_ref().map_or("", NodeName::as_str);
+    let owner = key.owner.as_ref().map_or_default(NodeName::as_str);
     format!("after={}&after_owner={}", encode(&key.name), encode(owner))
 }

@@ -74,7 +74,7 @@ pub(super) fn draw(area: &Area<'_>, plan: &Plan, figures: &Figures) -> anyhow::R
             continue;
         }
         let numbers = [times.quantile(0.5), times.quantile(0.99), times.max()];
-        let numbers = numbers.map(|time| time.map_or_else(String::new, human_duration));
+        let numbers = numbers.map(|time| time.map_or_default(human_duration));
         y += LINE_PIXELS;
         line(area, y, label, &numbers)?;
     }

@@ -247,7 +247,7 @@ fn unindent(text: &str) -> String {
     let Some(text) = text.strip_prefix("~\n") else {
         return text.to_owned();
     };
-    let lines: Vec<_> = text.strip_suffix('~').unwrap_or(text).split('\n').collect();
+    let lines: Vec<_> = text.trim_suffix('~').split('\n').collect();
     let indent = |line: &str| line.len() - line.trim_start_matches(' ').len();
     let filled = lines.iter().filter(|line| indent(line) < line.len());
     let common = filled.map(|line| indent(line)).min().unwrap_or(0);

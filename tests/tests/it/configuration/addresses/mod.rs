@@ -36,9 +36,7 @@ fn renumber(network: &Network, n: u8) {
 fn wait_for<T: Debug>(what: &str, read: impl Fn() -> T, holds: impl Fn(&T) -> bool) {
     eventually(what, || {
         let value = read();
-        holds(&value)
-            .then_some(())
-            .ok_or_else(|| format!("{value:#?}"))
+        holds(&value).ok_or_else(|| format!("{value:#?}"))
     });
 }
 

@@ -115,7 +115,7 @@ fn pod(fleet: &Fleet, objects: &[Value]) -> Command {
         let path = format!("{root}{}", mount.mount_path);
         fs::create_dir_all(&path).expect("a writable folder");
         let volume = list(&spec(objects)["volumes"]).find(|volume| volume["name"] == mount.name);
-        for (name, content) in volume.map_or(Vec::new(), |volume| files(fleet, objects, volume)) {
+        for (name, content) in volume.map_or_default(|volume| files(fleet, objects, volume)) {
             let file = Path::new(&path).join(name);
             fs::write(&file, content).expect("a writable folder");
             fs::set_permissions(file, fs::Permissions::from_mode(0o440)).expect("our file");

@@ -78,7 +78,7 @@ fn a_deployment_of_workers_joins_the_chart_and_is_replaced_at_once() {
     eventually("a worker has no warning", || {
         let status = on_worker(&kubelet, "cluster status --json").stdout;
         let is_calm = status.parse::<Value>().unwrap_or_default()["conditions"] == json!([]);
-        is_calm.then_some(()).ok_or(status)
+        is_calm.ok_or(status)
     });
     let seeds = api.kubectl("get endpointslices -o jsonpath={..targetRef.name}");
     assert!(
@@ -143,6 +143,6 @@ fn all_vote(kubelet: &Kubelet<'_>, replicas: usize) -> Result<(), String> {
         let status = pod.container.exec("cluster status --json").stdout;
         let cluster = &status.parse::<Value>().unwrap_or_default()["cluster"];
         let votes = cluster["quorum"] == true && cluster["voting"]["voters"] == replicas;
-        (pod.is_ready && votes).then_some(()).ok_or(status)
+        (pod.is_ready && votes).ok_or(status)
     })
 }

@@ -21,7 +21,7 @@ fn the_commands_of_the_readme_show_a_cluster_and_a_crash() {
     eventually("three members are listed", || {
         let listed = engine.expect(&members);
         let is_whole = listed.matches(" alive ").count() == 3;
-        is_whole.then_some(()).ok_or(listed)
+        is_whole.ok_or(listed)
     });
 
     let link = engine.expect(&dashboard);
@@ -254,7 +254,7 @@ fn wait_until_failed(engine: &Engine, name: &str) {
     eventually("the first node reports the failure", || {
         let status = status(engine, "convoke-node1-1")?;
         let has_failed = status.stopped_nodes == [name] && status.cluster.quorum;
-        has_failed.then_some(()).ok_or(format!("{status:?}"))
+        has_failed.ok_or(format!("{status:?}"))
     });
 }
 
@@ -263,7 +263,7 @@ fn wait_for_key(engine: &Engine, value: &str) {
     for container in engine.containers() {
         eventually("every node has the key", || {
             let found = engine.attempt(&format!("docker exec {container} convoke kv get kept"))?;
-            (found == value).then_some(()).ok_or(found)
+            (found == value).ok_or(found)
         });
     }
 }

@@ -213,7 +213,7 @@ fn a_discovery_run_reports_its_seeds_or_the_unreachable_server() {
         let told = ["no response from the DNS server", &asked]
             .iter()
             .all(|words| run.stderr.contains(words));
-        (failed && told).then_some(()).ok_or(format!("{run:#?}"))
+        (failed && told).ok_or(format!("{run:#?}"))
     });
 }
 

@@ -80,7 +80,6 @@ fn expect_found(node: &Node, seeds: &str, case: &str) {
         let run = node.convoke(&["cluster", "discovery", "run"]);
         run.stdout
             .contains(&format!("found: [{seeds}]"))
-            .then_some(())
             .ok_or(format!("{run:#?}"))
     });
 }
@@ -163,7 +162,7 @@ fn a_failure_in_a_search_domain_is_no_empty_answer() {
     eventually("the refusal is reported", || {
         let run = node.convoke(&["cluster", "discovery", "run"]);
         let is_reported = run.stderr.contains("REFUSED for nodes.elsewhere.test");
-        is_reported.then_some(()).ok_or(format!("{run:#?}"))
+        is_reported.ok_or(format!("{run:#?}"))
     });
 }
 

@@ -170,7 +170,7 @@ fn a_node_that_leaves_is_unregistered_until_discovery_is_enabled() {
     let all_written = || {
         eventually("all nodes are registered", || {
             let keys = etcd.keys("");
-            (keys.len() == 3).then_some(()).ok_or(format!("{keys:?}"))
+            (keys.len() == 3).ok_or(format!("{keys:?}"))
         });
     };
     all_written();
@@ -178,7 +178,7 @@ fn a_node_that_leaves_is_unregistered_until_discovery_is_enabled() {
         let gone = scope.spawn(|| {
             eventually("its key is gone", || {
                 let keys = etcd.keys(&key(&nodes[2].name));
-                keys.is_empty().then_some(()).ok_or(format!("{keys:?}"))
+                keys.is_empty().ok_or(format!("{keys:?}"))
             });
         });
         leave_and_stay_left(&nodes, "etcd", lasting(8, 60));

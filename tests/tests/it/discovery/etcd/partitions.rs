@@ -44,9 +44,7 @@ fn a_lost_registration_raises_discovery_failing_until_it_is_regained() {
     let wait_for_keys = |count: usize| {
         eventually(&format!("etcd has {count} keys"), || {
             let keys = etcd.keys("");
-            (keys.len() == count)
-                .then_some(())
-                .ok_or(format!("{keys:?}"))
+            (keys.len() == count).ok_or(format!("{keys:?}"))
         });
     };
     wait_for_keys(1);

@@ -77,7 +77,7 @@ async fn a_watch_resumes_at_its_bookmark_and_an_unanswered_one_is_replaced() {
     eventually("the new pod is found and watched", || {
         next_watch(&server, "10.1.0.2");
         let pass = format!("{:?}", watch.status().last);
-        pass.contains("app@10.1.0.2").then_some(()).ok_or(pass)
+        pass.contains("app@10.1.0.2").ok_or(pass)
     });
 }
 

@@ -68,10 +68,6 @@ fn expect_status(node: &Node, words: &[&str]) {
 fn expect_text(words: &[&str], text: impl Fn() -> String) {
     eventually(&format!("{words:?}"), || {
         let text = text();
-        words
-            .iter()
-            .all(|word| text.contains(word))
-            .then_some(())
-            .ok_or(text)
+        words.iter().all(|word| text.contains(word)).ok_or(text)
     });
 }

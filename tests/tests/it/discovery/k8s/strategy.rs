@@ -102,9 +102,7 @@ fn only_an_explicit_run_lists_beside_the_watch(api: &Kubernetes) {
         n += 1;
         api.set_slices("watched", &[vec![pod(n)]]);
         expect_seeds(&watch, &[&format!("app@10.1.0.{n}")]);
-        (lists() == before)
-            .then_some(())
-            .ok_or(format!("{} lists", lists()))
+        (lists() == before).ok_or(format!("{} lists", lists()))
     };
     eventually("the watch has started", &mut change_arrives_without_a_list);
     for _ in 0..2 {

@@ -19,7 +19,7 @@ fn wait_for_dns(network: &Network, code: &str) {
         let mut dig = Command::new("dig");
         dig.args(["-r", "@127.0.0.1", "-p", "8600", "db.role.tag.convoke"]);
         let output = run(&mut network.host(1).wrap(&dig)).stdout;
-        output.contains(code).then_some(()).ok_or(output)
+        output.contains(code).ok_or(output)
     });
 }
 
@@ -121,6 +121,6 @@ fn an_event_of_a_starting_node_is_delivered_or_logged_as_abandoned() {
     eventually("the seed delivers the event", || {
         let events = feed.events();
         let has_arrived = events.iter().any(|it| it["node"] == nodes[0].name);
-        has_arrived.then_some(()).ok_or(format!("{events:?}"))
+        has_arrived.ok_or(format!("{events:?}"))
     });
 }

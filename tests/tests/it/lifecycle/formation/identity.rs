@@ -50,7 +50,7 @@ fn new_nodes_with_another_secret_or_wrong_seed_names_form_no_second_cluster() {
             let status = node.convoke(&["cluster", "status"]).stdout;
             let is_cause = |line: &&str| line.contains("cannot join seed") && line.contains(cause);
             let count = status.lines().filter(is_cause).count();
-            (count == 3).then_some(()).ok_or(status)
+            (count == 3).ok_or(status)
         });
     }
 }
@@ -152,7 +152,6 @@ fn a_node_with_seeds_in_two_clusters_stays_in_one_and_mixes_no_keys() {
             let keys = Vec::from_iter(keys.filter_map(|entry| entry["key"].as_str()));
             let (found, members) = (node.api().get("/v1/kv/k")?, node.status()?.members);
             (keys == ["k", &key(value)] && found == value && members.len() == size)
-                .then_some(())
                 .ok_or(format!("{}: {listed} {members:#?}", node.name))
         };
         let are_apart = || {

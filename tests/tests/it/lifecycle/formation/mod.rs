@@ -37,7 +37,7 @@ fn wait_for_value(nodes: &[Node], value: &str) {
         eventually(&format!("{} is ready with the key", node.name), || {
             node.ready()?;
             let found = node.api().get("/v1/kv/k")?;
-            (found == value).then_some(()).ok_or(found)
+            (found == value).ok_or(found)
         });
     }
 }
@@ -55,7 +55,7 @@ fn expect_unreached(nodes: &[Node]) {
             let is_unreached = status["lifecycle"]["uncertainty"] == "not_reached"
                 && status["lifecycle"]["phase"] == "starting"
                 && ["/readyz", "/v1/owners/k", "/v1/elections/job"].map(refuses) == [true; 3];
-            is_unreached.then_some(()).ok_or(status.to_string())
+            is_unreached.ok_or(status.to_string())
         })
     });
 }

@@ -78,7 +78,7 @@ fn a_word_means_the_running_node_on_loopback_first() {
         let status = nodes[1].convoke(&["cluster", "status"]).stdout;
         assert!(!status.contains("members_missing"), "{status}");
         let is_clear = !status.contains("cannot resolve");
-        is_clear.then_some(()).ok_or(status)
+        is_clear.ok_or(status)
     });
 
     let _stranger = local("other5").at_home("stranger").start();

@@ -294,7 +294,7 @@ impl History<'_> {
         if is_unprotected {
             self.wait_for("a vote replaces the voter that lost its disk", || {
                 let now = self.nodes[n].status()?.cluster.voting.epoch;
-                (now > epoch).then_some(()).ok_or(format!("epoch {now:?}"))
+                (now > epoch).ok_or(format!("epoch {now:?}"))
             });
         }
     }

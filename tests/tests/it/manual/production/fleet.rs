@@ -68,9 +68,7 @@ impl Site {
                 let status = machine.shell("convoke cluster status --json").stdout;
                 let cluster = status.parse::<Value>().unwrap_or_default()["cluster"].take();
                 let found = (cluster["quorum"] == true, &cluster["voting"]["voters"]);
-                (found == (true, &voters.into()))
-                    .then_some(())
-                    .ok_or(status)
+                (found == (true, &voters.into())).ok_or(status)
             });
         }
     }

@@ -126,7 +126,7 @@ impl Machine {
     pub(super) fn boot(&self) {
         eventually("the services have stopped", || {
             let run = self.shell("systemctl is-active reboot.target");
-            (run.code == Some(0)).then_some(()).ok_or(run.stdout)
+            (run.code == Some(0)).ok_or(run.stdout)
         });
         self.systemd.take();
         self.power_on();

@@ -40,9 +40,7 @@ fn the_production_page_runs_as_printed() {
     site.run(&service[0]);
     eventually("DNS lists the three servers", || {
         let records = site.run(&service[1]);
-        (records.matches(" 8080 ").count() == 3)
-            .then_some(())
-            .ok_or(records)
+        (records.matches(" 8080 ").count() == 3).ok_or(records)
     });
     assert!(site.follow("Backup and restore").ends_with("Welcome"));
     site.wait_for_prometheus("rules", "ConvokeMembersMissing", 1);
@@ -102,7 +100,6 @@ impl Site {
         eventually(path, || {
             let run = self.host(MONITOR).shell(&request);
             (run.code == Some(0) && run.stdout.matches(text).count() == times)
-                .then_some(())
                 .ok_or(run.stderr + &run.stdout)
         });
     }

@@ -220,7 +220,7 @@ impl Cluster {
         eventually("the refusal is a condition", || {
             let shown = conditions(first)?;
             let is_shown = shown.iter().any(|it| it["id"] == "reload_refused");
-            is_shown.then_some(()).ok_or(format!("{shown:?}"))
+            is_shown.ok_or(format!("{shown:?}"))
         });
         for machine in self.site.member_hosts() {
             edit(machine, "/^tagz/d");
@@ -237,7 +237,7 @@ impl Cluster {
         eventually("the key that needs a restart is a condition", || {
             let shown = conditions(first)?;
             let is_shown = |it: &Value| it["message"] == "a reload cannot change dns.ttl";
-            (shown.iter().any(is_shown).then_some(())).ok_or(format!("{shown:?}"))
+            (shown.iter().any(is_shown)).ok_or(format!("{shown:?}"))
         });
         self.site.perform(&[restart], &[], &[]);
         self.check("a restart");
@@ -312,7 +312,7 @@ impl Cluster {
             ));
             eventually(&format!("{step}: a member has no condition"), || {
                 let shown = conditions(machine)?;
-                shown.is_empty().then_some(()).ok_or(format!("{shown:?}"))
+                shown.is_empty().ok_or(format!("{shown:?}"))
             });
             assert!(!machine.path("var/lib/convoke.failures").exists(), "{step}");
         }

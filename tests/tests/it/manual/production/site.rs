@@ -137,7 +137,7 @@ impl Site {
         eventually("the lost hosts are listed as failed", || {
             let listed = (self.host(self.members[0])).expect("convoke members --state failed");
             let is_listed = |&n: &u8| listed.contains(&format!("convoke@{}", address(n)));
-            hosts.iter().all(is_listed).then_some(()).ok_or(listed)
+            hosts.iter().all(is_listed).ok_or(listed)
         });
     }
 

@@ -126,7 +126,7 @@ impl Workload {
                 let probe = format!("grep -qzx CONVOKE_FENCING_TOKEN={token} /proc/{id}/environ");
                 (site.member_hosts()).any(|it| it.shell(&probe).code == Some(0))
             });
-            runs.then_some(()).ok_or(terms)
+            runs.ok_or(terms)
         });
     }
 }
@@ -138,7 +138,7 @@ fn wait_until_listed(site: &Site) {
         eventually("DNS lists the service on every member", || {
             let run = machine.shell("dig @127.0.0.1 -p 8600 +short 8080.web_port.tag.convoke");
             let listed = BTreeSet::from_iter(run.stdout.lines().map(str::to_owned));
-            (listed == members).then_some(()).ok_or(run.stdout)
+            (listed == members).ok_or(run.stdout)
         });
     }
 }

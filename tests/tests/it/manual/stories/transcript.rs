@@ -41,7 +41,7 @@ fn command(line: &str) -> Option<Step> {
 /// line may be wrapped.
 pub(super) fn compare(shown: &str, output: &str) -> Result<(), String> {
     let is_same = matches(&normalize(shown), &normalize(output));
-    is_same.then_some(()).ok_or_else(|| output.to_owned())
+    is_same.ok_or_else(|| output.to_owned())
 }
 
 fn matches(pattern: &str, text: &str) -> bool {

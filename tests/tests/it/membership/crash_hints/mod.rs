@@ -153,9 +153,7 @@ fn a_proxy_carries_no_hints_and_fails_nobody_when_it_stops() {
     let (member, observers) = nodes.split_first().unwrap();
     eventually("the observers try more than once", || {
         let count = forwarded.load(Ordering::Relaxed);
-        (count > observers.len())
-            .then_some(())
-            .ok_or(format!("{count} attempts"))
+        (count > observers.len()).ok_or(format!("{count} attempts"))
     });
     wait_for_metric(observers, CONNECTIONS, 2);
     let cause = "a proxy or source NAT is on the path";

@@ -114,9 +114,7 @@ impl Incident {
     pub(super) fn wait_for_voters(&self, n: u8, count: usize) {
         eventually("the voters have changed", || {
             let voting = self[n].status()?.cluster.voting;
-            (voting.voters == count)
-                .then_some(())
-                .ok_or(format!("{voting:?}"))
+            (voting.voters == count).ok_or(format!("{voting:?}"))
         });
     }
 
@@ -154,9 +152,7 @@ impl Incident {
             eventually("the job runs", || {
                 let is_locked = File::open(self.folder.path().join("job"))
                     .is_ok_and(|job| job.try_lock().is_err());
-                is_locked
-                    .then_some(())
-                    .ok_or_else(|| self.jobs.values().map(Process::output).collect())
+                is_locked.ok_or_else(|| self.jobs.values().map(Process::output).collect())
             });
         }
         assert!(

@@ -101,7 +101,7 @@ impl Incident {
             let mut list = shell(commands.next().expect(sentence));
             eventually("the old node lists its keys", || {
                 let has_listed = run(&mut list).code == Some(0);
-                has_listed.then_some(()).ok_or_else(|| old.output())
+                has_listed.ok_or_else(|| old.output())
             });
         }
     }

@@ -26,9 +26,7 @@ fn a_removal_is_confirmed_for_what_it_does_now_and_reaches_members_that_are_not_
     nodes[1].freeze();
     eventually("the node loses quorum", || {
         let cluster = nodes[0].status()?.cluster;
-        (!cluster.quorum)
-            .then_some(())
-            .ok_or(format!("{cluster:?}"))
+        (!cluster.quorum).ok_or(format!("{cluster:?}"))
     });
     page.click_button("Remove");
     page.sees("#dialog-error", "has changed, so nothing was done");

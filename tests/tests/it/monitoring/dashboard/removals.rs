@@ -36,7 +36,7 @@ fn a_recovered_member_is_not_removed_unawares_and_crashes_are_no_partition() {
     nodes[0].wait_for_log(&["operator command", "action=\"force-leave\""]);
     eventually("the member learns of its removal", || {
         let size = nodes[2].status()?.cluster.size;
-        (size == 1).then_some(()).ok_or(format!("{size} members"))
+        (size == 1).ok_or(format!("{size} members"))
     });
     nodes[2].join(&nodes[0].name);
     Node::wait_until_voters(&nodes);
@@ -56,7 +56,7 @@ fn lose_both_peers(page: &mut Browser, nodes: &mut [Node]) {
     eventually("the engine finds that it receives nothing", || {
         let events = nodes[0].events_since(mark);
         let found = events.iter().any(|it| it.event == "partition_detected");
-        found.then_some(()).ok_or(format!("{events:?}"))
+        found.ok_or(format!("{events:?}"))
     });
     assert!(nodes[0].view().cluster.partition.is_none());
     let status = nodes[0].api().get("/v1/status").unwrap();
@@ -82,7 +82,7 @@ fn a_reaped_member_can_be_found_after_a_restart_and_removed_once() {
     dead.kill();
     eventually("the member is reaped", || {
         let events = nodes[0].events_of("member_forgotten", &dead.name);
-        (!events.is_empty()).then_some(()).ok_or(nodes[0].log())
+        (!events.is_empty()).ok_or(nodes[0].log())
     });
     nodes[0].terminate();
     nodes[0].restart();

@@ -146,7 +146,7 @@ fn a_healthy_peer_passes_all_checks() {
     eventually("the text names the member's state", || {
         let text = one.convoke(&["diagnose", &two.name]);
         let is_right = text.code == Some(0) && text.stdout.contains("is a member, alive since");
-        is_right.then_some(()).ok_or(format!("{text:?}"))
+        is_right.ok_or(format!("{text:?}"))
     });
     let myself = Diagnosis::by(one, &one.name);
     myself.run.expect_code(0);
@@ -270,7 +270,7 @@ fn a_different_secret_is_reported_with_the_local_fingerprint() {
     std::fs::copy(secret(""), secret("stranger")).unwrap();
     eventually("the stranger uses the copied secret", || {
         let joined = node.convoke(&["cluster", "join", &stranger.name]);
-        (joined.code == Some(0)).then_some(()).ok_or(joined.stderr)
+        (joined.code == Some(0)).ok_or(joined.stderr)
     });
 }
 

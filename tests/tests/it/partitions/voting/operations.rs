@@ -11,7 +11,7 @@ use super::support::{
 
 fn safe_to_stop(node: &Node) -> Result<(), String> {
     let run = node.convoke(&["health", "--safe-to-stop"]);
-    (run.code == Some(0)).then_some(()).ok_or(run.stderr)
+    (run.code == Some(0)).ok_or(run.stderr)
 }
 
 fn wait_until_unsafe_to_stop(node: &Node, words: &str) {

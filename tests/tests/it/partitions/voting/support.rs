@@ -55,9 +55,7 @@ pub(crate) fn is_down(status: &Status) -> bool {
 pub(crate) fn all(nodes: &[Node], holds: impl Fn(&Status) -> bool) -> Result<(), String> {
     nodes.iter().try_for_each(|node| {
         let status = node.status()?;
-        holds(&status)
-            .then_some(())
-            .ok_or_else(|| format!("{status:?}"))
+        holds(&status).ok_or_else(|| format!("{status:?}"))
     })
 }
 
@@ -88,13 +86,7 @@ pub(crate) fn wait_until_settled(nodes: &[Node]) {
 /// Waits until `/readyz` and both forms of `cluster status` explain the missing quorum in these words.
 pub(crate) fn wait_for_explanation(node: &Node, words: &[&str]) {
     eventually(&format!("{} reports {words:?}", node.name), || {
-        let has_words = |text: String| {
-            words
-                .iter()
-                .all(|word| text.contains(word))
-                .then_some(())
-                .ok_or(text)
-        };
+        let has_words = |text: String| words.iter().all(|word| text.contains(word)).ok_or(text);
         match node.ready() {
             Err(text) if text.contains("503") && text.contains("no quorum") => has_words(text)?,
             other => return Err(format!("{other:?}")),

@@ -131,7 +131,7 @@ fn vault_issues_renews_and_revokes() {
     };
     eventually("Vault is ready", || {
         let listed = on_node(1, "vault secrets list");
-        (listed.code == Some(0)).then_some(()).ok_or(listed.stderr)
+        (listed.code == Some(0)).ok_or(listed.stderr)
     });
     let [set_up, issue, fetch, revoke]: [String; 4] = blocks("Vault", "sh").try_into().unwrap();
     on_node(1, &set_up).expect_code(0);

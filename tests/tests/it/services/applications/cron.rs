@@ -53,7 +53,7 @@ fn the_job_runs_once_for_hosts_that_start_apart_and_fails_where_none_can_run_it(
     Node::kill_together(&mut nodes[1..]);
     eventually("quorum is lost", || {
         let has_quorum = nodes[0].status()?.cluster.quorum;
-        (!has_quorum).then_some(()).ok_or_else(String::new)
+        (!has_quorum).ok_or_else(String::new)
     });
     let failed = run(&mut nightly(&nodes[0], "echo ran"));
     assert_eq!(
@@ -92,7 +92,7 @@ fn the_job_outlasts_a_short_silence_and_is_not_started_again_after_a_lost_lease(
     nodes[1..].iter().for_each(Node::freeze);
     // This is longer than the lease without `--min-term`.
     throughout("the job runs", Duration::from_secs(5), || {
-        is_running(pid).then_some(()).ok_or_else(|| job.output())
+        is_running(pid).ok_or_else(|| job.output())
     });
     nodes[1..].iter().for_each(Node::thaw);
 

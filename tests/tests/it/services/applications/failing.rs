@@ -54,7 +54,7 @@ fn every_way_out_of_service_is_listed_and_an_orderly_stop_leaves_nothing() {
         Duration::from_millis(1200),
         || {
             let printed = output(asked, &["services", "--all"]);
-            (printed == summary).then_some(()).ok_or(printed)
+            (printed == summary).ok_or(printed)
         },
     );
     assert!(
@@ -132,7 +132,7 @@ fn owners_of_a_service_are_its_instances_on_every_member_and_need_quorum() {
     eventually("owners are refused", || {
         let refused = nodes[0].convoke(&owner);
         let is_refused = refused.code == Some(1) && refused.stderr.contains("quorum");
-        is_refused.then_some(()).ok_or(format!("{refused:?}"))
+        is_refused.ok_or(format!("{refused:?}"))
     });
     let stale = [&owner[..], &["--stale"]].concat();
     wait_for_output(&nodes[0], &stale, &format!("{}\n", addresses[0]));

@@ -13,7 +13,7 @@ fn wait_for_fields(node: &Node, line: &str, field: &str, expected: &[&str]) {
         let run = node.convoke(&args);
         let listed: Vec<Value> = serde_json::from_str(&run.stdout).or(Err(run.stderr))?;
         let is_right = listed.iter().map(|it| &it[field]).eq(expected);
-        is_right.then_some(()).ok_or(run.stdout)
+        is_right.ok_or(run.stdout)
     });
 }
 
@@ -59,7 +59,7 @@ fn services_members_and_targets_leave_out_a_member_in_maintenance_or_failed() {
         eventually("the targets are known", || {
             let found = targets(query);
             let is_right = found.as_array().is_some_and(|it| it.len() == count);
-            is_right.then_some(()).ok_or(found.to_string())
+            is_right.ok_or(found.to_string())
         });
     };
     wait_for_targets("?tag=db_port=5432", 1);
@@ -71,7 +71,7 @@ fn services_members_and_targets_leave_out_a_member_in_maintenance_or_failed() {
         let found = all
             .iter()
             .any(|it| it["event"] == "tags_changed" && it["not_serving"] == "maintenance");
-        found.then_some(()).ok_or(format!("{all:?}"))
+        found.ok_or(format!("{all:?}"))
     });
     wait_for_fields(asked, "services http", "node", &[&one]);
     wait_for_fields(asked, "members --tag db_port=5432", "name", &[]);

@@ -37,7 +37,7 @@ pub(crate) fn wait_for_states(node: &Node, service: &str, expected: &str) {
         let listed: Vec<Value> = serde_json::from_str(&run.stdout).or(Err(run.stderr))?;
         let describe = |it: &Value| format!("{} {}", it["port"], it["state"]).replace('"', "");
         let found = listed.iter().map(describe).collect::<Vec<_>>().join(", ");
-        (found == expected).then_some(()).ok_or(found)
+        (found == expected).ok_or(found)
     });
 }
 
@@ -78,7 +78,7 @@ impl Watch {
     fn wait_for(&self, state: &str) {
         eventually(&format!("the command gets {state:?}"), || {
             let is_latest = self.states().last().is_some_and(|it| it == state);
-            is_latest.then_some(()).ok_or_else(|| self.process.output())
+            is_latest.ok_or_else(|| self.process.output())
         });
     }
 }

@@ -79,11 +79,7 @@ impl Balancer {
         fs::set_permissions(&script, fs::Permissions::from_mode(0o755)).expect("it is ours");
         let nginx = Process::start(&mut host.wrap(program("nginx").args(options)));
         eventually("nginx listens", || {
-            folder
-                .join("pid")
-                .exists()
-                .then_some(())
-                .ok_or(nginx.output())
+            folder.join("pid").exists().ok_or(nginx.output())
         });
         Self { nginx, script }
     }
@@ -191,7 +187,7 @@ impl Site {
             let output = self.client.output();
             let latest: BTreeSet<_> = output.lines().rev().take(24).map(String::from).collect();
             let is_right = output.lines().count() >= before + 24 && latest == expected;
-            is_right.then_some(()).ok_or(format!("{latest:?}"))
+            is_right.ok_or(format!("{latest:?}"))
         });
     }
 
@@ -202,9 +198,7 @@ impl Site {
             let read =
                 |name| fs::read_to_string(self.folder.path().join(format!("{name}.servers")));
             let counts = SERVICES.map(|(name, _)| read(name).map_or(0, |it| it.lines().count()));
-            (counts == expected)
-                .then_some(())
-                .ok_or(format!("{counts:?}"))
+            (counts == expected).ok_or(format!("{counts:?}"))
         });
     }
 
@@ -276,7 +270,7 @@ fn two_services_are_served_and_scraped_through_a_deploy_a_failing_check_and_lost
     site.network.switch_off(3, &mut site.nodes[2..3]);
     eventually("quorum is lost", || {
         let has_quorum = site.nodes[3].status()?.cluster.quorum;
-        (!has_quorum).then_some(()).ok_or_else(String::new)
+        (!has_quorum).ok_or_else(String::new)
     });
     site.wait_for_upstreams([1, 1]);
     site.wait_until_served_by("2", "2");
@@ -341,11 +335,7 @@ fn no_request_fails_through_restarts_of_the_agents_a_maintenance_and_a_cut_of_th
     throughout(
         "no watch has run its command",
         Duration::from_millis(300),
-        || {
-            (runs() == before)
-                .then_some(())
-                .ok_or_else(|| instances.process.output() + &keys.process.output())
-        },
+        || (runs() == before).ok_or_else(|| instances.process.output() + &keys.process.output()),
     );
     output(&nodes[2], &["maintenance", "enable"]);
     site.wait_until_served_by("12", "12");

@@ -49,9 +49,7 @@ fn no_list_is_partial_when_all_agents_are_killed_and_return_one_by_one() {
     late.wait_for("81 82 83");
     throughout("each has run once", Duration::from_millis(500), || {
         let states = [watch.states(), late.states()];
-        (states == [["81 82 83"]; 2])
-            .then_some(())
-            .ok_or(format!("{states:?}"))
+        (states == [["81 82 83"]; 2]).ok_or(format!("{states:?}"))
     });
 }
 

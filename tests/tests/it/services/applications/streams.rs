@@ -99,8 +99,6 @@ fn a_thousand_streams_fit_into_their_memory_and_the_next_is_refused() {
     streams.pop();
     eventually("a stream is accepted", || {
         let (response, _) = open("small");
-        (response.status == 200)
-            .then_some(())
-            .ok_or(format!("{response:?}"))
+        (response.status == 200).ok_or(format!("{response:?}"))
     });
 }

@@ -46,7 +46,7 @@ fn a_command_runs_at_the_start_and_for_each_change_across_restarts_of_the_agent(
     throughout("no command runs", Duration::from_millis(500), || {
         let states = [service.states(), keys.states()];
         let is_same = states[0].len() == 2 && states[1].len() == 3;
-        is_same.then_some(()).ok_or(format!("{states:?}"))
+        is_same.ok_or(format!("{states:?}"))
     });
 
     nodes[0].kill();

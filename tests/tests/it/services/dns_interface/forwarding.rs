@@ -59,7 +59,7 @@ fn dnsmasq_and_unbound_forward_the_zone_and_follow_its_changes() {
                 || {
                     let arguments = format!("-r @{ip} -p {port} {question}");
                     let output = run(Command::new("dig").args(arguments.split(' '))).stdout;
-                    output.contains(answer).then_some(()).ok_or(output)
+                    output.contains(answer).ok_or(output)
                 },
             );
         }
@@ -93,7 +93,7 @@ fn unbound_recovers_as_soon_as_the_agent_is_back() {
         let line =
             format!("-r @{ip} -p {UNBOUND_PORT} +tries=1 +time=1 n{lookups}.role.tag.convoke");
         let output = run(Command::new("dig").args(line.split(' '))).stdout;
-        output.contains("NXDOMAIN").then_some(()).ok_or(output)
+        output.contains("NXDOMAIN").ok_or(output)
     };
     eventually("Unbound forwards", &mut look_up);
     agent.terminate();
@@ -158,7 +158,7 @@ fn systemd_resolved_forwards_the_zone_and_follows_its_changes() {
             let line = format!("dig -r @127.0.0.53 -p 5353 {question}");
             let output = run(&mut on_host(&Vec::from_iter(line.split(' ')))).stdout;
             let log = std::fs::read_to_string(&log).unwrap_or_default();
-            output.contains(answer).then_some(()).ok_or(output + &log)
+            output.contains(answer).ok_or(output + &log)
         });
     };
     expect("web.role.tag.convoke", "NXDOMAIN");

@@ -53,7 +53,7 @@ fn wait_for_output(fleet: &Fleet, arguments: &str, parts: &[&str]) {
     eventually(&format!("dig {arguments} prints {parts:?}"), || {
         let output = dig(fleet, arguments);
         let has_all = parts.iter().all(|part| output.contains(part));
-        has_all.then_some(()).ok_or(output)
+        has_all.ok_or(output)
     });
 }
 
@@ -70,7 +70,7 @@ pub(crate) fn wait_for_records(
         eventually(&format!("{question} is {expected:?}"), || {
             let output = dig(fleet, &format!("+short {protocol} {question}"));
             let found: BTreeSet<_> = output.lines().map(str::to_owned).collect();
-            (found == expected).then_some(()).ok_or(output)
+            (found == expected).ok_or(output)
         });
     }
 }
@@ -121,9 +121,7 @@ fn dig_and_haproxy_follow_a_join_a_drain_and_a_crash() {
         proxies.iter().try_for_each(|(proxy, listen)| {
             let used: BTreeSet<_> = (0..12).filter_map(|_| reply(listen)).collect();
             let is_right = used.iter().eq(serving);
-            is_right
-                .then_some(())
-                .ok_or_else(|| format!("{listen} uses {used:?}\n{}", proxy.log()))
+            is_right.ok_or_else(|| format!("{listen} uses {used:?}\n{}", proxy.log()))
         })
     };
     let expect = |running: &[u8], serving: &[u8]| {

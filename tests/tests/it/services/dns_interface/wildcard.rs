@@ -32,7 +32,7 @@ fn a_container_gets_replies_from_the_address_that_it_asked() {
                 .env("PATH", std::env::var_os("PATH").unwrap_or_default());
             eventually(&format!("{listen} replies at {address}"), || {
                 let output = run(&mut container.wrap(&dig)).stdout;
-                (output == "10.77.0.1\n").then_some(()).ok_or(output)
+                (output == "10.77.0.1\n").ok_or(output)
             });
         }
     }

@@ -193,7 +193,7 @@ fn a_node_is_unready_while_its_leader_ends_and_stops_within_one_drain_timeout() 
     let _call = Process::start(&mut nodes[1].command(&slow));
     eventually("the call runs", || {
         let calls = nodes[0].metric("convoke_calls_total")?;
-        (calls > 0).then_some(()).ok_or("no call".into())
+        (calls > 0).ok_or("no call".into())
     });
 
     let began = Instant::now();
@@ -208,7 +208,7 @@ fn a_node_is_unready_while_its_leader_ends_and_stops_within_one_drain_timeout() 
     eventually("writes are refused before the limit", || {
         let reply = nodes[0].api().send("PUT /v1/kv/late", "1")?;
         let is_refused = reply.is_unavailable("draining");
-        is_refused.then_some(()).ok_or(reply.body)
+        is_refused.ok_or(reply.body)
     });
     assert_eq!(nodes[0].wait_until_ended(), Some(0));
     assert!(

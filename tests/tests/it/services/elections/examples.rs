@@ -111,8 +111,6 @@ fn wait_until_shared(workers: &[Process]) {
         let owned: Option<Vec<_>> = workers.iter().map(shards).collect();
         let owned = owned.unwrap_or_default().concat();
         let is_shared = owned.len() == 16 && BTreeSet::from_iter(&owned).len() == 16;
-        is_shared
-            .then_some(())
-            .ok_or_else(|| workers.iter().map(Process::output).collect())
+        is_shared.ok_or_else(|| workers.iter().map(Process::output).collect())
     });
 }

@@ -164,10 +164,7 @@ fn any_member_asks_the_leader_to_step_down() {
     let known = |leader: usize| {
         eventually("the third member knows the leader", || {
             let shown = nodes[2].convoke(&["leader", "job"]).stdout;
-            shown
-                .starts_with(&nodes[leader].name)
-                .then_some(())
-                .ok_or(shown)
+            shown.starts_with(&nodes[leader].name).ok_or(shown)
         });
     };
     known(0);

@@ -240,7 +240,7 @@ impl History {
         for node in &self.nodes {
             eventually("a node may stop", || {
                 let reply = node.api().send("GET /v1/safe-to-stop", "")?;
-                (reply.status == 200).then_some(()).ok_or(reply.body)
+                (reply.status == 200).ok_or(reply.body)
             });
         }
         self.wait_for_write(|_| true);

@@ -71,7 +71,7 @@ impl Process {
     pub(crate) fn wait_for(&self, text: &str) {
         eventually(&format!("it prints {text:?}"), || {
             let output = self.output();
-            output.contains(text).then_some(()).ok_or(output)
+            output.contains(text).ok_or(output)
         });
     }
 
@@ -146,7 +146,7 @@ pub(crate) fn is_running(number: u64) -> bool {
 #[track_caller]
 pub(crate) fn wait_until_gone(number: u64) {
     eventually(&format!("process {number} ends"), || {
-        (!is_running(number)).then_some(()).ok_or("it runs".into())
+        (!is_running(number)).ok_or("it runs".into())
     });
 }
 

@@ -71,9 +71,7 @@ fn another_member_shows_the_leader_and_its_end() {
             let found = Vec::from_iter(
                 events.map(|it| json!([it["event"], it["name"], it["node"], it["token"]])),
             );
-            (found == expected[..count])
-                .then_some(())
-                .ok_or(format!("{found:?}"))
+            (found == expected[..count]).ok_or(format!("{found:?}"))
         });
     }
 }
@@ -114,7 +112,7 @@ fn stale_shows_the_last_known_leader_on_a_member_without_quorum() {
         eventually("the member shows it", || {
             let run = node.convoke(&["leader", "job"]);
             let text = run.stdout + &run.stderr;
-            text.contains(wanted).then_some(()).ok_or(text)
+            text.contains(wanted).ok_or(text)
         });
     };
     shows(&nodes[0], &expected);

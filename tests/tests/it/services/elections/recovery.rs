@@ -93,9 +93,7 @@ fn a_node_behind_a_broken_link_names_the_leader_and_writes_nothing() {
     let knows = || {
         let known = nodes[2].convoke(&["leader", "job"]);
         let expected = format!("{} {token}\n", nodes[0].name);
-        (known.stdout == expected)
-            .then_some(())
-            .ok_or(format!("{known:?}"))
+        (known.stdout == expected).ok_or(format!("{known:?}"))
     };
     eventually("the far node learns of the leader", knows);
     let candidate = Process::lead(&nodes[2], "60s", HOLD);
@@ -134,7 +132,7 @@ fn a_command_outlives_a_join_and_a_leave_on_slow_disks() {
     let pid = lead.number("pid", 0);
     let outlives_a_lease = || {
         throughout("the command runs", LEASE, || {
-            is_running(pid).then_some(()).ok_or_else(|| lead.output())
+            is_running(pid).ok_or_else(|| lead.output())
         });
     };
     disk.slow(FLUSH);

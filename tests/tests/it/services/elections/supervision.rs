@@ -247,7 +247,7 @@ fn a_process_that_may_not_be_signalled_is_reported_and_keeps_the_lease() {
     wait_until_gone(job);
     throughout("the successor waits", Duration::from_secs(4), || {
         let output = second.output();
-        (!output.contains("running")).then_some(()).ok_or(output)
+        (!output.contains("running")).ok_or(output)
     });
     kill_process(pid(daemon), Signal::KILL).unwrap();
     assert_eq!(first.exit_code(), Some(7), "{}", first.output());

@@ -90,7 +90,7 @@ fn a_starting_agent_is_ready_only_when_its_checks_have_a_result() {
     let node = launch.start();
     eventually("only the checks are missing", || {
         let reason = node.convoke(&["health"]).expect_code(1).stderr.clone();
-        reason.contains("no result yet").then_some(()).ok_or(reason)
+        reason.contains("no result yet").ok_or(reason)
     });
     fs::write(fleet.folder().join("go"), "").unwrap();
     node.convoke(&["health", "--wait", "50s"]).expect_code(0);

@@ -202,8 +202,6 @@ fn an_unhealthy_service_neither_leads_nor_keeps_leading() {
     drop((first, second));
     eventually("a healthy candidate leads at its first attempt", || {
         let mut once = lead(1, &["--wait", "0"], "exit 9");
-        (once.exit_code() == Some(9))
-            .then_some(())
-            .ok_or_else(|| once.output())
+        (once.exit_code() == Some(9)).ok_or_else(|| once.output())
     });
 }

@@ -182,7 +182,7 @@ impl Pool {
         eventually("every server gets requests", || {
             let used = (0..6).map(|_| connect().and_then(|mut it| ask(&mut it)));
             let used = used.collect::<io::Result<BTreeSet<_>>>();
-            (used.is_ok_and(|it| it.iter().eq(servers)).then_some(())).ok_or_else(|| proxy.log())
+            (used.is_ok_and(|it| it.iter().eq(servers))).ok_or_else(|| proxy.log())
         });
         for _ in 0..6 {
             let (mut stream, answers) = (connect().expect("it listens"), Arc::downgrade(&answers));
@@ -215,7 +215,7 @@ impl Pool {
             let answers = self.answers();
             let used =
                 BTreeSet::from_iter(answers[before..].last_chunk::<24>().into_iter().flatten());
-            (used.iter().copied().eq(expected).then_some(()))
+            (used.iter().copied().eq(expected))
                 .ok_or_else(|| format!("{used:?}\n{}", self.proxy.log()))
         });
     }

@@ -71,9 +71,7 @@ fn no_request_is_lost_in_a_rolling_stop_and_traffic_leaves_a_killed_or_hung_serv
             let used = (0..12).map(|_| request(&listen, "/", Duration::from_secs(1)));
             let used = used.collect::<io::Result<BTreeSet<_>>>();
             let is_right = used.as_ref().is_ok_and(|used| used.iter().eq(expected));
-            is_right
-                .then_some(())
-                .ok_or_else(|| format!("{used:?}\n{}", proxy.log()))
+            is_right.ok_or_else(|| format!("{used:?}\n{}", proxy.log()))
         });
     };
     wait_until_served_by(&[1, 2, 3]);

@@ -55,9 +55,7 @@ fn wait_for_tags(observer: &Node, member: &Node, expected: &str) {
         &format!("{} has the tags {expected:?}", member.name),
         || {
             let seen = tags(observer, member)?;
-            (seen.as_deref() == Some(expected))
-                .then_some(())
-                .ok_or(format!("{seen:?}"))
+            (seen.as_deref() == Some(expected)).ok_or(format!("{seen:?}"))
         },
     );
 }

@@ -26,7 +26,7 @@ pub(super) fn wait_for_reload(node: &Node) {
     let before = reloads();
     node.reload();
     eventually("it reloads", || {
-        (reloads() > before).then_some(()).ok_or_else(|| node.log())
+        (reloads() > before).ok_or_else(|| node.log())
     });
 }
 
@@ -98,9 +98,7 @@ fn handlers_change_without_losing_or_repeating_an_event() {
     eventually("each handler has had its events", || {
         let read = |name| fs::read_to_string(fleet.folder().join(name)).unwrap_or_default();
         let logs = ["kept", "removed", "added"].map(read);
-        (logs == ["1\n2\n3\n", "1\n2\n", "3\n"])
-            .then_some(())
-            .ok_or(format!("{logs:?}"))
+        (logs == ["1\n2\n3\n", "1\n2\n", "3\n"]).ok_or(format!("{logs:?}"))
     });
     call("old").expect_code(1);
     assert_eq!(call("new").stdout.trim(), "new");

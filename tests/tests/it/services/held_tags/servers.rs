@@ -229,7 +229,7 @@ impl Traffic {
         let mut seen = BTreeSet::new();
         eventually("both servers get requests", || {
             seen.extend((0..2).filter_map(|_| request(&address, "/", TIMEOUT).ok()));
-            (seen.len() == 2).then_some(()).ok_or_else(|| proxy.log())
+            (seen.len() == 2).ok_or_else(|| proxy.log())
         });
         let (answers, is_done) = (
             Arc::<Mutex<Vec<_>>>::default(),
@@ -271,7 +271,7 @@ impl Traffic {
             let answers = self.answers();
             let latest = answers[before..].last_chunk::<24>();
             let used = BTreeSet::from_iter(latest.into_iter().flatten());
-            (used.iter().copied().eq(expected).then_some(()))
+            (used.iter().copied().eq(expected))
                 .ok_or_else(|| format!("{used:?}\n{}", self.proxy.log()))
         });
     }

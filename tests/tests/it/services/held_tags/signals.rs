@@ -153,9 +153,7 @@ fn in_tmux_a_background_command_that_reads_the_terminal_continues_after_fg() {
                 let id = fs::read_to_string(&file).unwrap_or_default();
                 let stat = fs::read_to_string(format!("/proc/{}/stat", id.trim()));
                 let (stat, field) = (stat.unwrap_or_default(), format!(") {state} "));
-                (!id.is_empty() && stat.contains(&field))
-                    .then_some(())
-                    .ok_or(stat)
+                (!id.is_empty() && stat.contains(&field)).ok_or(stat)
             });
         };
         wait_for_state("T");

@@ -209,10 +209,7 @@ fn an_agent_of_another_user_takes_maintenance_from_root_and_counts_one_signal() 
     let agent = Process::start(&mut start);
     eventually("the agent is in maintenance", || {
         let status = fleet.convoke(&["cluster", "status"]).stdout;
-        status
-            .contains("new host")
-            .then_some(())
-            .ok_or_else(|| agent.output())
+        status.contains("new host").ok_or_else(|| agent.output())
     });
 
     fleet.convoke(&["event", "work"]).expect_code(0);

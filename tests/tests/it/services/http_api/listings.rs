@@ -116,7 +116,7 @@ fn unread_listings_hold_little_memory_and_are_closed() {
     assert_eq!(list(&entries).len(), KEYS);
     eventually("the listings are closed", || {
         let closed = node.log().matches("stopped reading").count();
-        (closed == 25).then_some(()).ok_or(format!("{closed} are"))
+        (closed == 25).ok_or(format!("{closed} are"))
     });
     for rest in [
         read_to_string(local),

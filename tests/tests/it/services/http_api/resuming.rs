@@ -58,7 +58,7 @@ fn a_change_of_cluster_is_missed_only_for_readers_of_the_members() {
         ];
         assert!(!read.concat().contains("missed"), "{read:?}");
         let is_complete = read[0].contains(&target.name) && read[1].contains("last");
-        is_complete.then_some(()).ok_or(read.concat())
+        is_complete.ok_or(read.concat())
     });
     let missed = eventually("the stream reports the change", || {
         let found = all

@@ -107,7 +107,7 @@ fn is_locked(node: &Node) -> bool {
 fn wait_for_threads(expected: usize) {
     eventually(&format!("it has {expected} threads"), || {
         let count = threads(process::id());
-        (count == expected).then_some(()).ok_or(count.to_string())
+        (count == expected).ok_or(count.to_string())
     });
 }
 

@@ -28,9 +28,7 @@ fn a_silent_name_server_delays_no_write_and_leaves_no_thread() {
     limit(USER, pid, "nproc", TASKS_MAX);
     eventually("lookups take every thread", || {
         let count = threads(pid);
-        (count >= TASKS_MAX as usize)
-            .then_some(())
-            .ok_or(count.to_string())
+        (count >= TASKS_MAX as usize).ok_or(count.to_string())
     });
     for round in 0..10 {
         output(&node, &["kv", "put", "key", &round.to_string()]);
@@ -40,7 +38,7 @@ fn a_silent_name_server_delays_no_write_and_leaves_no_thread() {
     drop(silent);
     eventually("the threads have ended", || {
         let count = threads(pid);
-        (count <= USUAL_MAX).then_some(()).ok_or(count.to_string())
+        (count <= USUAL_MAX).ok_or(count.to_string())
     });
     output(&node, &["event", "deploy", "after"]);
     wait_for_text(&fleet.folder().join("handled"), "after");

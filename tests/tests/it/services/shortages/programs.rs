@@ -132,9 +132,7 @@ fn checks_by_host_name_continue_without_new_threads() {
     let wait_for_tags = |count| {
         eventually("the tags follow the checks", || {
             let members = output(&node, &["members"]);
-            (members.matches("=on").count() == count)
-                .then_some(())
-                .ok_or(members)
+            (members.matches("=on").count() == count).ok_or(members)
         });
     };
     wait_for_tags(2);

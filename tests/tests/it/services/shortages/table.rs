@@ -205,7 +205,7 @@ impl Scene {
             let run = self
                 .fleet
                 .convoke(&["health", "--url", &url, "--ca-file", &ca]);
-            (run.code == Some(0)).then_some(()).ok_or(run.stderr)
+            (run.code == Some(0)).ok_or(run.stderr)
         });
         eventually("the secrets are reloaded", || {
             let log = self.agent.log().split_off(changes.logged);

@@ -19,7 +19,7 @@ fn handlers_keep_their_variables_and_input() {
     let wait_for = |line: String| {
         eventually(&line, || {
             let runs = std::fs::read_to_string(fleet.folder().join("runs")).unwrap_or_default();
-            runs.contains(&line).then_some(()).ok_or(runs)
+            runs.contains(&line).ok_or(runs)
         });
     };
     wait_for(format!("member_joined||{sender}||{local}|{{\""));

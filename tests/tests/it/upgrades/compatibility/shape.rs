@@ -25,9 +25,7 @@ pub(in crate::upgrades) fn check(actual: &Value, shape: &Value) -> Result<(), St
             _ => shape.is_null() || actual == shape,
         },
     };
-    matches
-        .then_some(())
-        .ok_or_else(|| format!("expected {shape}, found {actual}"))
+    matches.ok_or_else(|| format!("expected {shape}, found {actual}"))
 }
 
 #[test]

@@ -191,7 +191,7 @@ fn the_released_records_of_maintenance_holds_and_growth_take_effect() {
     // The node waits 60 s for the recorded hold.
     eventually("the node awaits the hold", || {
         let body = node.api().send("GET /readyz?holds=true", "")?.body;
-        body.contains("[role=web]").then_some(()).ok_or(body)
+        body.contains("[role=web]").ok_or(body)
     });
     wait_for_keys(&node, "", &json!([{"key": "k", "value": "v"}]));
     // The absent members count only because the cluster has outgrown `cluster.expect`.
@@ -224,9 +224,7 @@ fn the_records_of_maintenance_holds_and_growth_are_written_as_released() {
     let released = |file: &str| read(format!("{}/data/{file}", files("0.1.4")));
     eventually("the growth is recorded", || {
         let text = fs::read_to_string(data.join("state.json.outgrown")).unwrap_or_default();
-        (text == released("state.json.outgrown"))
-            .then_some(())
-            .ok_or(text)
+        (text == released("state.json.outgrown")).ok_or(text)
     });
     let line = "run --tag role=web --ttl 1h -- sleep 600";
     let _holder = Process::start(&mut node.command(&Vec::from_iter(line.split(' '))));
@@ -258,7 +256,7 @@ fn the_released_holds_of_two_instances_are_awaited_and_tokens_rise() {
     let wait_until_awaited = |tag: &str| {
         eventually(&format!("the node awaits {tag}"), || {
             let body = node.api().send("GET /readyz?holds=true", "")?.body;
-            body.contains(tag).then_some(()).ok_or(body)
+            body.contains(tag).ok_or(body)
         });
     };
     wait_until_awaited("web=on");

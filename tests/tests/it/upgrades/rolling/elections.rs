@@ -31,9 +31,7 @@ fn keys_stay_tokens_rise_and_terms_do_not_overlap_through_an_upgrade_and_a_rollb
     };
     let wait_for_term = |(terms, process): (usize, Process)| {
         eventually("the candidate leads", || {
-            (tokens().len() > terms)
-                .then_some(())
-                .ok_or(process.output())
+            (tokens().len() > terms).ok_or(process.output())
         });
         process
     };
@@ -142,9 +140,7 @@ fn wait_until_all_name(nodes: &[Node], token: u64) {
     for node in nodes {
         eventually(&format!("{} names the leader", node.name), || {
             let leader = node.api().json("/v1/elections/job")?;
-            (leader["token"] == token)
-                .then_some(())
-                .ok_or(leader.to_string())
+            (leader["token"] == token).ok_or(leader.to_string())
         });
     }
 }

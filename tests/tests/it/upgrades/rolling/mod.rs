@@ -107,7 +107,7 @@ fn a_crashed_node_is_detected_and_returns_as_the_other_version() {
     for (n, binary) in [(0, new), (1, old)] {
         eventually("the node has stored a peer", || {
             let state = std::fs::read_to_string(nodes[n].data_dir().join("state.json")).unwrap();
-            state.contains(&nodes[2].name).then_some(()).ok_or(state)
+            state.contains(&nodes[2].name).ok_or(state)
         });
         nodes[n].kill();
         for peer in nodes.iter().filter(|peer| peer.name != nodes[n].name) {
@@ -254,7 +254,6 @@ fn assert_held_tag_spreads(mut convoke: Command, nodes: &[Node]) {
                 let view = node.status()?;
                 let tags = &view.member(&nodes[0].name).expect("it has joined").tags;
                 (tags.get("role").map(String::as_str) == expected)
-                    .then_some(())
                     .ok_or_else(|| format!("{}: {tags:?}", node.name))
             })
         });
@@ -275,9 +274,7 @@ fn assert_rpcs_work(nodes: &[Node]) {
             let account = json(&node.convoke(&["why", &nodes[1].name, "--json"]));
             let asked = account["asked"].as_array().expect("a list of nodes");
             let answered = asked.iter().filter(|peer| peer["error"].is_null()).count();
-            (answered == nodes.len())
-                .then_some(())
-                .ok_or(account.to_string())
+            (answered == nodes.len()).ok_or(account.to_string())
         });
     }
 }

@@ -116,7 +116,7 @@ fn calls_in_both_directions_survive_a_rotation_step_of_the_current_version() {
     });
     eventually("both handlers run", || {
         let held = std::fs::read_to_string(file("held")).unwrap_or_default();
-        (held.len() == 2).then_some(()).ok_or(held)
+        (held.len() == 2).ok_or(held)
     });
     let before = crate::security::credentials(&nodes[0]);
     crate::security::replace(&file("secret1"), format!("{new}{old}"));
@@ -124,7 +124,7 @@ fn calls_in_both_directions_survive_a_rotation_step_of_the_current_version() {
     throughout("new calls succeed", Duration::from_secs(5), || {
         pairs.iter().try_for_each(|(from, to)| {
             let run = from.convoke(&["call", &to.name, "ping", "--timeout", "40s"]);
-            (run.code == Some(0)).then_some(()).ok_or(run.stderr)
+            (run.code == Some(0)).ok_or(run.stderr)
         })
     });
     std::fs::remove_file(file("held")).unwrap();
@@ -148,9 +148,7 @@ pub(crate) fn wait_for_keys(node: &Node, expected: &BTreeMap<String, String>) {
             .iter()
             .map(|it| (text(&it["key"]), text(&it["value"])));
         let found = BTreeMap::from_iter(pairs);
-        (found == *expected)
-            .then_some(())
-            .ok_or_else(|| format!("{:?}", found.keys()))
+        (found == *expected).ok_or_else(|| format!("{:?}", found.keys()))
     });
 }
 
@@ -169,7 +167,7 @@ fn assert_messages_arrive(fleet: &Fleet, sender: &Node, nodes: &[Node], payload:
             let runs = crate::security::read(fleet.folder().join("runs"));
             let counts =
                 ["user_event", "query", "call"].map(|kind| runs.matches(&line(kind)).count());
-            (counts == [1; 3]).then_some(()).ok_or(runs)
+            (counts == [1; 3]).ok_or(runs)
         });
     }
 }

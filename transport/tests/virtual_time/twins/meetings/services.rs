@@ -1,7 +1,6 @@
 //! Nothing passes over the RPC port between two identities with one cluster ID and one secret.
 
 use std::assert_matches;
-use std::convert::Infallible;
 use std::future::ready;
 
 use convoke::{CallError, Node, Payload, Peer, QueryOptions, RpcError};
@@ -71,7 +70,7 @@ async fn keys_events_and_queries_stay_in_their_cluster() {
 async fn calls_and_requests_are_refused() {
     let (testbed, nodes) = swapped_hosts().await;
     for node in &nodes {
-        let handler = |_| ready(Ok::<_, Infallible>(Payload::from("done")));
+        let handler = |_| ready(Ok::<_, !>(Payload::from("done")));
         node.handle_calls("work", handler).unwrap();
     }
     let call = |n: usize| nodes[1].call(nodes[n].name(), "work", "", TIMEOUT);

@@ -15,10 +15,7 @@ async fn a_resting_node_reports_a_lost_registration_and_regains_it_each_time() {
     let running = run_every(HOUR, Found::new(&me(1), options));
     running.set_resting(Some(1000));
     eventually("the loop rests", || {
-        running
-            .is_resting()
-            .then_some(())
-            .ok_or("it does not".into())
+        running.is_resting().ok_or("it does not".into())
     });
     let lookups = running.counters().runs;
 

@@ -25,9 +25,7 @@ fn expect_seeds(watch: &Watch, count: usize, including: &Seed) {
     eventually(&format!("{count} seeds with {including}"), || {
         let pass = watch.status().last.ok_or("no pass yet")?;
         let seeds = pass.outcome.map_err(|error| error.to_string())?.seeds;
-        (seeds.len() == count && seeds.contains(including))
-            .then_some(())
-            .ok_or(format!("{} seeds", seeds.len()))
+        (seeds.len() == count && seeds.contains(including)).ok_or(format!("{} seeds", seeds.len()))
     });
 }
 
@@ -59,9 +57,7 @@ async fn the_watch_replaces_polling_and_follows_a_new_address_and_a_new_etcd() {
         // Covers several idle passes.
         std::thread::sleep(Duration::from_secs(1));
         let bytes = relay.bytes() - before;
-        (bytes < LIST_BYTES)
-            .then_some(())
-            .ok_or(format!("{bytes} bytes"))
+        (bytes < LIST_BYTES).ok_or(format!("{bytes} bytes"))
     };
     eventually("the watch has started", changes_arrive_without_a_list);
     for _ in 0..2 {
