@@ -5,6 +5,7 @@
 //! come back with a different history.
 
 use std::collections::BTreeMap;
+use std::mem::DropGuard;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::FutureExt;
@@ -216,7 +217,8 @@ impl Listing {
 
     /// Returns true on a change, and false if the watch fails.
     async fn watch(&self, failures: &mut u32) -> bool {
-        let _guard = WatchGuard(self);
+        // The watch may also be canceled.
+        let _guard = DropGuard::new(self, |listing| listing.cache().watched = false);
         let (request, generation) = self.watch_request();
         let parked = {
             let mut cache = self.cache();
@@ -295,14 +297,5 @@ impl Listing {
 
     fn cache(&self) -> MutexGuard<'_, Cache> {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// Marks the cache as unwatched when the watch ends or is canceled.
-struct WatchGuard<'a>(&'a Listing);
-
-impl Drop for WatchGuard<'_> {
-    fn drop(&mut self) {
-        self.0.cache().watched = false;
     }
 }

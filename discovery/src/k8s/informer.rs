@@ -5,6 +5,7 @@
 //! without a new list. It also repeats a watch that ends at once, without a delay or an error. In each of
 //! these cases, this informer falls back to polling.
 
+use std::mem::DropGuard;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -76,7 +77,11 @@ impl Informer {
 
     /// Returns when the slices have changed, or the watch has broken. Cancel safe.
     pub(super) async fn changed(&self) {
-        let _guard = WatchGuard(self);
+        // If this is canceled, the list is no longer watched.
+        let _guard = DropGuard::new(self, |informer| {
+            let mut state = informer.state();
+            state.watched = state.parked.is_some();
+        });
         loop {
             let retry_at = self.state().retry_at;
             if let Some(retry_at) = retry_at {
@@ -206,15 +211,5 @@ impl State {
             .then(|| Instant::now() + backoff::after_failure(self.failures, &mut rng));
         self.failures = self.failures.saturating_add(1);
         self.watched = false;
-    }
-}
-
-/// Marks the list as unwatched when `changed` is canceled.
-struct WatchGuard<'a>(&'a Informer);
-
-impl Drop for WatchGuard<'_> {
-    fn drop(&mut self) {
-        let mut state = self.0.state();
-        state.watched = state.parked.is_some();
     }
 }

@@ -10,6 +10,7 @@ mod poller;
 mod requests;
 mod rest;
 
+use std::mem::DropGuard;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -171,7 +172,9 @@ where
     let (counters, clock) = (poller.counters.subscribe(), poller.clock);
     let (alarm, has_panicked) = cell::channel(false);
     let task = tokio::spawn(async move {
-        let _alarm = PanicAlarm(alarm);
+        let _alarm = DropGuard::new(alarm, |alarm| {
+            _ = alarm.send_replace(std::thread::panicking())
+        });
         poller.run(Requests::new(requests_rx)).await;
     });
     Watch {
@@ -295,15 +298,6 @@ impl Watch {
         if has_panicked.wait_for(|it| *it).await.is_err() {
             std::future::pending::<()>().await;
         }
-    }
-}
-
-/// Reports whether it is dropped by a panic.
-struct PanicAlarm(cell::Sender<bool>);
-
-impl Drop for PanicAlarm {
-    fn drop(&mut self) {
-        self.0.send_replace(std::thread::panicking());
     }
 }
 

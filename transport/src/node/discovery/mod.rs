@@ -11,6 +11,7 @@ pub(crate) mod seed_list;
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::mem::DropGuard;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -383,7 +384,8 @@ impl Discovery {
         let published = node.0.started.published.clone();
         let tasks = node.0.started.shared.tasks.clone();
         drop(node);
-        let _stop = StopOnDrop(&self.watch);
+        // The loop ends with the node, even if the application still holds its handle.
+        let _stop = DropGuard::new(&self.watch, |watch| watch.disable());
         loop {
             let changed = published.changed.notified();
             let address = own_address(&published.view.load()).unwrap_or(registered);
@@ -408,15 +410,6 @@ impl Discovery {
                 }
             }
         }
-    }
-}
-
-/// Disables the loop when the node stops, even if the application still holds its handle.
-struct StopOnDrop<'a>(&'a Watch);
-
-impl Drop for StopOnDrop<'_> {
-    fn drop(&mut self) {
-        self.0.disable();
     }
 }
 
