@@ -102,25 +102,12 @@
 //! | Refutation | A member's answer to a suspicion, with a higher [`Incarnation`] |
 //! | Failure declaration | The decision that a suspect has failed; SWIM calls it *confirm* |
 //! | Port check | A UDP packet that tests whether a member's port is closed: see [`Output::PortCheck`] |
-//! | Reaping | Dropping a failed or left member from the list: see [`Config::autoclean`] |
+//! | Reaping | Dropping a failed or left member from the list, which is then *forgotten*: see [`Config::autoclean`] |
+//! | Worker | A member that never votes. Its version says `+nonvoter` |
 //! | Tombstone | The record of a member that an operator removed |
 //!
-//! Some stable names in the configuration, in JSON and in this API use other words than the manual.
-//! Searching the API reference for the standard term finds them: "port check" finds [`Output::PortCheck`],
-//! for example. Each `detector` key of the agent is a field of [`Config`], which the `convoke` crate
-//! exports as `EngineConfig`. [`decision_log`] translates the names in the decision log.
-//!
-//! | Name | Standard term |
-//! |---|---|
-//! | [`Config::address_book_max`] | Known peers |
-//! | [`Config::awareness_max`] | Local health |
-//! | [`Config::bridge`] | Temporary gossip peer |
-//! | [`Config::challenges_max`] | Confirmation probe |
-//! | *Cut*, as in [`Config::cut_window`] | Partition |
-//! | *Forgotten*, in flags, JSON and Rust; *absent* in the file `absent.json` | Reaped |
-//! | *Goodbye*, as in [`Config::goodbye_fanout`] | Leave message |
-//! | *Nonvoter*, in the wire format | Worker: a member with `cluster.voter = false` |
-//! | *Verdict*, as in [`Config::verdict_quorum`] | Failure declaration. That quorum is unrelated to the cluster's |
+//! The settings and the JSON of released versions use some other words. [`config`] and [`decision_log`]
+//! explain theirs.
 
 mod context;
 mod detector;

@@ -1,4 +1,16 @@
 //! The engine's timers, limits and partition policies, with presets for three kinds of network.
+//!
+//! Each `detector` key of the agent is a field of [`Config`], which the `convoke` crate exports as
+//! `EngineConfig`. Some of those names predate the terms that the code uses:
+//!
+//! | Setting | Term |
+//! |---|---|
+//! | [`Config::awareness_max`] | Local health |
+//! | [`Config::bridge`] | Temporary gossip peer |
+//! | [`Config::challenges_max`] | Confirmation probe |
+//! | [`Config::cut_window`] | Partition |
+//! | [`Config::goodbye_fanout`] | Leave message |
+//! | [`Config::verdict_quorum`] | Failure declaration. That quorum is unrelated to the cluster's |
 
 mod fields;
 mod tuning;
