@@ -82,6 +82,9 @@ impl Driver {
         if has_changed {
             self.observer.watch(&self.engine.watched(now));
         }
+        if (has_changed || self.engine.is_contact_in_doubt()) && self.engine.assess_contact(now) {
+            self.publisher.on_whole_changed();
+        }
         if self.absent.due.is_some_and(|due| due <= now) {
             self.write_absent(now);
         }

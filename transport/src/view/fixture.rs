@@ -28,7 +28,7 @@ impl History {
             quorum: true,
             quorum_status: Default::default(),
             uncertainty: None,
-            is_in_doubt: false,
+            is_contact_in_doubt: false,
             has_unseen_members: false,
             hazards: Vec::new(),
             blocked_peers: Default::default(),

@@ -12,7 +12,7 @@ use arc_swap::ArcSwap;
 use convoke_core::decision_log::Finding;
 use convoke_core::output::Keys;
 use convoke_core::release::Announcement;
-use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile, Uncertainty};
+use convoke_core::{Engine, Event, Instant, NodeId, NodeName, Profile};
 use dashmap::DashMap;
 use tokio::sync::Notify;
 
@@ -20,12 +20,11 @@ use crate::host::runtime::clock::Clock;
 use crate::net::network::Network;
 use crate::setting_names::Setting;
 use crate::view::changes::Changes;
-use crate::view::doubt::{Contact, Doubt};
 use crate::view::events::{Notice, Notices, Subscriptions};
 use crate::view::members::Members;
 use crate::view::stats::{EventCounts, NodeStats};
 use crate::view::withheld::HeldInstances;
-use crate::view::{Down, Entries, MemberState, MemberView, Partition, View, serves};
+use crate::view::{Down, Entries, MemberView, Partition, View, serves};
 
 /// How often the counters are published and the system clock is checked for a step.
 const STATS_INTERVAL: Duration = Duration::from_secs(1);
@@ -86,7 +85,6 @@ pub(crate) struct Publisher {
     changed: bool,
     /// Whether the published view names the owners of keys.
     is_certain: bool,
-    doubt: Doubt,
     entries: Entries,
     events: Vec<Event>,
     /// The members that have begun or ceased to run since the last publication.
@@ -117,7 +115,7 @@ impl Publisher {
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
-            is_in_doubt: false,
+            is_contact_in_doubt: engine.is_contact_in_doubt(),
             has_unseen_members: engine.has_unseen_members(),
             hazards: engine.hazards().to_vec(),
             partition: None,
@@ -156,7 +154,6 @@ impl Publisher {
             blocked_peers: Arc::default(),
             changed: true,
             is_certain: engine.uncertainty().is_none() && engine.has_quorum(),
-            doubt: Doubt::None,
             entries: Entries::default(),
             events: Vec::new(),
             flipped: Vec::new(),
@@ -187,19 +184,6 @@ impl Publisher {
             tracing::warn!(node = %self.local, %member, "a member is running, but does not answer this node. A firewall may be dropping packets");
         }
         (self.blocked_peers, self.changed) = (peers.into(), true);
-    }
-
-    fn refresh_doubt(&mut self, engine: &Engine, now: Instant) {
-        let failed = self.members.count(MemberState::Failed);
-        let contact = Contact {
-            is_isolated: engine.uncertainty() == Some(Uncertainty::Isolated),
-            has_alive: self.members.count(MemberState::Alive) > 1,
-            has_suspect: self.members.count(MemberState::Suspect) > 0,
-            has_failed: failed > 0,
-            has_new_failure: failed > self.published.view.load().count(MemberState::Failed),
-        };
-        let doubt = self.doubt.next(contact, now);
-        self.changed |= std::mem::replace(&mut self.doubt, doubt) != doubt;
     }
 
     /// Copies a changed member from the engine into the next view.
@@ -296,9 +280,6 @@ impl Publisher {
         }
         if is_due {
             self.refresh_blocked_peers(engine);
-        }
-        if self.changed || self.doubt != Doubt::None {
-            self.refresh_doubt(engine, now);
         }
         let mut has_left_members = false;
         if std::mem::take(&mut self.changed) {
@@ -401,7 +382,7 @@ impl Publisher {
             quorum: engine.has_quorum(),
             quorum_status: engine.quorum_status(),
             uncertainty: engine.uncertainty(),
-            is_in_doubt: self.doubt != Doubt::None,
+            is_contact_in_doubt: engine.is_contact_in_doubt(),
             has_unseen_members: engine.has_unseen_members(),
             hazards: engine.hazards().to_vec(),
             partition: self.partition.clone(),

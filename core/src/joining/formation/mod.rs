@@ -40,6 +40,7 @@
 //! Formation asks the seeds. [`crate::joining::meeting`] decides what to do with their grants.
 
 mod certainty;
+mod contact;
 mod decision;
 mod faults;
 mod requests;
@@ -59,6 +60,8 @@ use crate::model::uncertainty::{Support, Uncertainty};
 use crate::voting::{Bootstrap, Founding, NoQuorum, VotingState};
 use crate::wire::message::Contact;
 use certainty::Certainty;
+use contact::ContactWatch;
+pub(crate) use contact::PeerCounts;
 use decision::NewNode;
 use requests::Requests;
 pub use requests::SeedFault;
@@ -146,6 +149,7 @@ pub(crate) struct Formation {
     requests: Requests,
     restarts: Restarts,
     certainty: Certainty,
+    contact: ContactWatch,
 }
 
 impl Formation {
@@ -168,6 +172,7 @@ impl Formation {
             requests: Requests::default(),
             restarts: Restarts::default(),
             certainty: Certainty::default(),
+            contact: ContactWatch::default(),
         }
     }
 
@@ -335,6 +340,12 @@ impl Formation {
         self.uncertainty() != before
     }
 
+    /// Updates [`Self::is_contact_in_doubt`], and returns whether the state behind it has changed.
+    pub(crate) fn assess_contact(&mut self, now: Instant, peers: PeerCounts) -> bool {
+        let is_isolated = self.uncertainty() == Some(Uncertainty::Isolated);
+        self.contact.update(now, peers, is_isolated)
+    }
+
     // ---- queries ----
 
     /// The node's part in the vote on a first voter set.
@@ -387,6 +398,11 @@ impl Formation {
             true => self.certainty.is_isolated.then_some(Uncertainty::Isolated),
             false => Some(Uncertainty::NotReached),
         }
+    }
+
+    /// The result of the last [`Self::assess_contact`].
+    pub(crate) fn is_contact_in_doubt(&self) -> bool {
+        self.contact.is_in_doubt()
     }
 
     pub(crate) fn hazards(&self) -> impl Iterator<Item = Hazard> {
