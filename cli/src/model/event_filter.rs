@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use convoke::stats::EventCounts;
+use convoke_core::output::EventKind;
 use convoke_core::services::check_name;
 use wildmatch::WildMatch;
 
@@ -107,7 +107,9 @@ impl EventFilter {
     fn has_member_events(&self) -> bool {
         self.0.iter().any(|term| match term {
             Term::All | Term::Membership => true,
-            Term::Kind(kind) => kind.starts_with("member_") || *kind == "tags_changed",
+            Term::Kind(kind) => {
+                kind.starts_with("member_") || *kind == EventKind::TagsChanged.as_str()
+            }
             Term::Leader(_) | Term::User(_) | Term::Query(_) | Term::Call(_) => false,
         })
     }
@@ -158,9 +160,9 @@ fn parse_term(text: &str) -> Result<Term, String> {
         check_name("name in a filter", name).map_err(|error| error.to_string())?;
     }
     let pattern = WildMatch::new(name.unwrap_or("*"));
-    let kinds: Vec<_> = EventCounts::default()
-        .iter()
-        .map(|(kind, _)| kind)
+    let kinds: Vec<_> = EventKind::ALL
+        .into_iter()
+        .map(EventKind::as_str)
         .chain([LEADER_ELECTED, LEADER_ENDED])
         .collect();
     let known = kinds.iter().find(|known| **known == kind.replace('-', "_"));

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::services::PayloadFields;
-use super::status::{kind, policy};
+use super::status::policy;
 use super::{hundredths, rfc3339};
 
 /// One event of `/v1/events` and `monitor --json`.
@@ -94,14 +94,13 @@ pub(crate) struct Detail {
 
 impl EventObject {
     pub(crate) fn of(notice: &Notice) -> Self {
-        let (event, detail) = describe(&notice.event);
         Self {
             at: rfc3339(notice.at),
             seq: notice.seq,
-            event: event.into(),
+            event: notice.event.kind().as_str().into(),
             detail: Detail {
                 since: notice.since.map(rfc3339),
-                ..detail
+                ..detail(&notice.event)
             },
         }
     }
@@ -136,22 +135,19 @@ impl EventObject {
     }
 }
 
-fn describe(event: &Event) -> (&'static str, Detail) {
+fn detail(event: &Event) -> Detail {
     match event {
-        Event::MemberJoined(profile) => ("member_joined", of_profile(profile)),
-        Event::MemberSuspected(member) => ("member_suspected", of_member(member)),
-        Event::MemberRefuted(member) => ("member_refuted", of_member(member)),
-        Event::MemberFailed { member, refused } => ("member_failed", failed(member, *refused)),
-        Event::MemberLeft(member) => ("member_left", of_member(member)),
-        Event::MemberRemoved(member) => ("member_removed", of_removed(member)),
-        Event::MemberForgotten(member) => ("member_forgotten", of_member(member)),
-        Event::TagsChanged(profile) => ("tags_changed", of_profile(profile)),
-        Event::PartitionDetected(partition) => ("partition_detected", of_partition(partition)),
-        Event::PartitionHealed { lasted, sides } => ("partition_healed", healed(*lasted, *sides)),
-        Event::Downed(downed) => ("downed", of_downed(downed)),
-        Event::Restored => ("restored", Detail::default()),
-        Event::QuorumLost => ("quorum_lost", Detail::default()),
-        Event::QuorumGained => ("quorum_gained", Detail::default()),
+        Event::MemberJoined(profile) | Event::TagsChanged(profile) => of_profile(profile),
+        Event::MemberSuspected(member)
+        | Event::MemberRefuted(member)
+        | Event::MemberLeft(member)
+        | Event::MemberForgotten(member) => of_member(member),
+        Event::MemberFailed { member, refused } => failed(member, *refused),
+        Event::MemberRemoved(member) => of_removed(member),
+        Event::PartitionDetected(partition) => of_partition(partition),
+        Event::PartitionHealed { lasted, sides } => healed(*lasted, *sides),
+        Event::Downed(downed) => of_downed(downed),
+        Event::Restored | Event::QuorumLost | Event::QuorumGained => Detail::default(),
     }
 }
 
@@ -197,7 +193,7 @@ fn of_profile(profile: &Profile) -> Detail {
 
 fn of_partition(partition: &convoke_core::output::Partition) -> Detail {
     Detail {
-        kind: Some(kind(partition.kind).to_owned()),
+        kind: Some(partition.kind.as_str().to_owned()),
         unreachable: Some(partition.unreachable.clone()),
         share: Some(hundredths(partition.share)),
         quorum: Some(partition.quorum),

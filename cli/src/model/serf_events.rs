@@ -1,18 +1,20 @@
 //! Serf's names for events, and its filters.
 
+use convoke_core::output::EventKind;
+
 use super::EventFilter;
 
-pub(crate) const JOINED: &str = "member_joined";
-pub(crate) const TAGS_CHANGED: &str = "tags_changed";
-pub(crate) const LEFT: &str = "member_left";
-pub(crate) const REMOVED: &str = "member_removed";
-pub(crate) const FORGOTTEN: &str = "member_forgotten";
+pub(crate) const JOINED: &str = EventKind::MemberJoined.as_str();
+pub(crate) const TAGS_CHANGED: &str = EventKind::TagsChanged.as_str();
+pub(crate) const LEFT: &str = EventKind::MemberLeft.as_str();
+pub(crate) const REMOVED: &str = EventKind::MemberRemoved.as_str();
+pub(crate) const FORGOTTEN: &str = EventKind::MemberForgotten.as_str();
 /// Each membership event that Serf also has, with Serf's name for it.
 pub(crate) const MEMBER_EVENTS: [(&str, &str); 6] = [
     (JOINED, "member-join"),
     (LEFT, "member-leave"),
     (REMOVED, "member-leave"),
-    ("member_failed", "member-failed"),
+    (EventKind::MemberFailed.as_str(), "member-failed"),
     (TAGS_CHANGED, "member-update"),
     (FORGOTTEN, "member-reap"),
 ];

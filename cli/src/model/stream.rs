@@ -3,7 +3,7 @@
 //! A command skips an event of a kind that it does not know, and ignores unknown fields. An event
 //! of a known kind that does not parse is an error, because the command would miss what it says.
 
-use convoke::stats::EventCounts;
+use convoke_core::output::EventKind;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
@@ -44,7 +44,7 @@ impl StreamEvent for EventObject {
             QUERY,
             "missed",
         ];
-        others.contains(&kind) || (EventCounts::default().iter()).any(|(known, _)| known == kind)
+        others.contains(&kind) || EventKind::ALL.map(EventKind::as_str).contains(&kind)
     }
 }
 

@@ -9,6 +9,7 @@
 
 pub mod decision_log;
 pub(crate) mod dial_budget;
+mod event_kind;
 #[cfg(test)]
 pub(crate) mod fixture;
 mod outbox;

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use thiserror::Error;
 
+#[doc(hidden)]
+pub use super::event_kind::EventKind;
 pub use crate::members::membership::Membership;
 use crate::model::config::SplitBrain;
 use crate::model::member::{Life, Profile};
@@ -184,6 +186,22 @@ pub enum PartitionKind {
     OneWay,
     /// This node receives no packets from any member.
     Isolated,
+}
+
+impl PartitionKind {
+    /// Every kind.
+    #[doc(hidden)]
+    pub const ALL: [Self; 3] = [Self::Cut, Self::OneWay, Self::Isolated];
+
+    /// The name, as in the HTTP API and the metrics.
+    #[doc(hidden)]
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Cut => "cut",
+            Self::OneWay => "one-way",
+            Self::Isolated => "isolated",
+        }
+    }
 }
 
 /// A change of the local node that the driver must act on.

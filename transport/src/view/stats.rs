@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use convoke_core::output::EventKind;
 use convoke_core::{Event, Stats};
 
 /// A snapshot from [`Node::stats`](crate::Node::stats). Fields are totals since the node started,
@@ -123,50 +124,19 @@ pub struct ServiceStats {
 
 /// The number of [`Event`]s of each kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EventCounts([u64; EVENT_KINDS.len()]);
-
-/// The names of the `event` field in the HTTP API.
-const EVENT_KINDS: [&str; 14] = [
-    "member_joined",
-    "member_suspected",
-    "member_refuted",
-    "member_failed",
-    "member_left",
-    "member_removed",
-    "member_forgotten",
-    "tags_changed",
-    "partition_detected",
-    "partition_healed",
-    "quorum_lost",
-    "quorum_gained",
-    "downed",
-    "restored",
-];
+pub struct EventCounts([u64; EventKind::ALL.len()]);
 
 impl EventCounts {
     /// Every kind, such as `member_failed`, with its count.
     pub fn iter(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        EVENT_KINDS.into_iter().zip(self.0)
+        EventKind::ALL
+            .map(EventKind::as_str)
+            .into_iter()
+            .zip(self.0)
     }
 
     pub(crate) fn add(&mut self, event: &Event) {
-        let index = match event {
-            Event::MemberJoined(_) => 0,
-            Event::MemberSuspected(_) => 1,
-            Event::MemberRefuted(_) => 2,
-            Event::MemberFailed { .. } => 3,
-            Event::MemberLeft(_) => 4,
-            Event::MemberRemoved(_) => 5,
-            Event::MemberForgotten(_) => 6,
-            Event::TagsChanged(_) => 7,
-            Event::PartitionDetected(_) => 8,
-            Event::PartitionHealed { .. } => 9,
-            Event::QuorumLost => 10,
-            Event::QuorumGained => 11,
-            Event::Downed(_) => 12,
-            Event::Restored => 13,
-        };
-        self.0[index] += 1;
+        self.0[event.kind() as usize] += 1;
     }
 }
 

@@ -173,11 +173,7 @@ fn quorum(view: &View, out: &mut Writer<'_>) -> fmt::Result {
         out.gauge(name, help, value as u64)?;
     }
     let is = |kind| u64::from(partition.is_some_and(|partition| partition.kind == kind));
-    let kinds = [
-        ("cut", is(PartitionKind::Cut)),
-        ("one-way", is(PartitionKind::OneWay)),
-        ("isolated", is(PartitionKind::Isolated)),
-    ];
+    let kinds = PartitionKind::ALL.map(|kind| (kind.as_str(), is(kind)));
     out.gauges("partition", "1 for the current partition", "kind", &kinds)
 }
 
