@@ -34,14 +34,14 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::timeout;
 use tracing::{error, info, warn};
 
-use self::api::{Api, Service, tcp};
-use self::conditions::{NextStart, Outgrown, UnusedDirectories};
+use self::api::{Api, Parts, tcp};
+use self::conditions::{NextStart, Setup, UnusedDirectories};
 use self::credentials::Credentials;
 use self::discovery::Discovery;
 use self::epmd::Epmd;
 use self::events::journal::Journal;
 use self::events::leaders;
-use self::holders::{Returning, Upkeep};
+use self::holders::{Holders, Returning, Upkeep};
 use self::reread::Reread;
 use self::systemd::Notifier;
 use crate::config::{self, Effective, OnDown, Parse as _, Settings, Sources};
@@ -153,7 +153,7 @@ impl Agent {
         let data_dir = data_dir.unwrap_or_else(|| places.data_dir(&settings.node.name));
         refuse_duplicate_name(&places, &settings.node.name, &data_dir).await?;
         preflight::unnamed::refuse_remote_seeds(effective, &data_dir)?;
-        let unused_directories = UnusedDirectories::follow(&settings.node.name, &data_dir);
+        let unused = UnusedDirectories::follow(&settings.node.name, &data_dir);
         preflight::second_secret::refuse_second_secret(&places, effective, &data_dir)?;
         let credentials = Credentials::prepare(settings, true)?;
         let dns = match settings.dns.address(&settings.node.name) {
@@ -184,34 +184,31 @@ impl Agent {
         });
         let (node, log, journal, handlers) = subscribed.await??;
         let discovery = Arc::new(Discovery::start(&node, settings));
-        let details = Arc::new(Details {
+        let details = Details {
             dns: dns.as_ref().map(|sockets| sockets.address),
             kv_total_bytes_max: Some(settings.services.kv_bytes_max),
             kv_value_bytes_max: Some(settings.services.value_bytes_max),
             ..details(&node, &data_dir, &discovery, epmd.as_deref())
-        });
+        };
         let dns = dns.map(|sockets| dns::Server::start(sockets, &node, &settings.dns));
-        let mut service = Service::new(node.clone(), log, discovery.clone(), epmd.clone(), details);
-        service.dns = dns.as_ref().map(|server| server.metrics.clone());
-        service.expected.send_replace(settings.cluster.expect);
-        service.outgrown = Outgrown::follow(
-            &node,
-            service.expected.subscribe(),
-            settings.engine().quorum,
-            &data_dir,
-        );
-        service.unused_directories = unused_directories;
         let reread = Reread::new(sources, effective);
         let next_start = reread.next_start();
         next_start.set_name_template(effective.name_template.clone());
-        service.next_start = next_start.clone();
-        service.is_autoheal_off = !settings.engine.autoheal;
-        service.quorum_rule = Some(settings.engine().quorum);
-        let holders = service.holders.clone();
+        let holders = Holders::new(&node);
         // Both come first, so that the API never reports readiness without them.
         holders.expect_clients(returning);
         let checks = checks::Configured::start(&node, &holders, &settings.checks.0);
-        let api = match Api::start(service, &settings.http, &places) {
+        let parts = Parts {
+            node: node.clone(),
+            journal: log,
+            discovery: discovery.clone(),
+            epmd: epmd.clone(),
+            dns: dns.as_ref().map(|server| server.metrics.clone()),
+            holders: holders.clone(),
+            details,
+            setup: Setup::new(&node, settings, &data_dir, next_start.clone(), unused),
+        };
+        let api = match Api::start(parts, &settings.http, &places) {
             Ok(api) => api,
             Err(error) => {
                 drop(checks);

@@ -1,14 +1,13 @@
 //! Starts and stops an agent's two listeners together.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use axum::Router;
 use tokio::sync::watch;
 
 use super::connections::Server;
 use super::control::ControlSocket;
-use super::service::Service;
+use super::service::{Parts, Service};
 use super::tcp::Endpoint;
 use super::{peer_reports, report};
 use crate::agent::conditions::Warnings;
@@ -27,21 +26,16 @@ pub(crate) struct Api {
 impl Api {
     /// # Errors
     /// If the control socket, or a configured HTTP address or file, is unusable.
-    pub(crate) fn start(
-        mut service: Service,
-        http: &Http,
-        places: &Places,
-    ) -> anyhow::Result<Self> {
+    pub(crate) fn start(mut parts: Parts, http: &Http, places: &Places) -> anyhow::Result<Self> {
         let mut warnings = Vec::new();
-        let details = Arc::make_mut(&mut service.details);
+        let details = &mut parts.details;
         let tcp = Endpoint::open(http, &details.name, &details.data_dir, &mut warnings)?;
-        service.warnings = Warnings::follow(&service.node, warnings);
         details.http = tcp.as_ref().map(Endpoint::address);
         details.http_token_file = tcp
             .as_ref()
             .and_then(|tcp| std::path::absolute(tcp.token_file()).ok());
-        service.tls = tcp.as_ref().and_then(Endpoint::tls);
-        details.https = service.tls.is_some();
+        let tls = tcp.as_ref().and_then(Endpoint::tls);
+        details.https = tls.is_some();
         let scheme = if details.https { "https" } else { "http" };
         let http_summary = match &tcp {
             Some(tcp) => format!(
@@ -53,7 +47,10 @@ impl Api {
         };
         let control = ControlSocket::open(places, details)?;
         let socket = control.path().to_owned();
-        let mut servers = Vec::from_iter(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
+        let warnings = Warnings::follow(&parts.node, warnings);
+        let service = Service::new(parts, tls, warnings);
+        let mut servers = Vec::new();
+        servers.extend(tcp.map(|tcp| tcp.serve(service.clone(), Router::new())));
         servers.push(control.serve(service.clone()));
         peer_reports::serve(&service);
         Ok(Self {
@@ -71,7 +68,7 @@ impl Api {
 
     /// The value of `cluster.expect` that the conditions compare with.
     pub(crate) fn expected(&self) -> &watch::Sender<Option<u32>> {
-        &self.service.expected
+        &self.service.setup.expected
     }
 
     pub(crate) fn socket(&self) -> &Path {

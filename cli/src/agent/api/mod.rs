@@ -31,4 +31,4 @@ pub(crate) use limits::make_room_for_streams;
 pub(crate) use listeners::Api;
 #[cfg(test)]
 pub(crate) use metrics::register_conditions;
-pub(crate) use service::Service;
+pub(crate) use service::{Parts, Service};

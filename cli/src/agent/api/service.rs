@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use convoke::Node;
-use convoke_core::config::QuorumRule;
 use tokio::sync::{Notify, watch};
 
 use super::campaigns::Campaigns;
 use super::http_addresses::HttpAddresses;
 use super::limits::StreamLimits;
 use super::tls::Tls;
-use crate::agent::conditions::{NextStart, Outgrown, UnusedDirectories, Warnings};
+use crate::agent::conditions::{Setup, Warnings};
 use crate::agent::discovery::Discovery;
 use crate::agent::dns;
 use crate::agent::epmd::Epmd;
@@ -33,20 +32,14 @@ pub(crate) struct Service {
     /// Present if the TCP listener serves HTTPS.
     pub(super) tls: Option<Arc<Tls>>,
     /// Present if the DNS interface is on.
-    pub(crate) dns: Option<dns::Metrics>,
+    pub(super) dns: Option<dns::Metrics>,
     pub(super) http_addresses: Arc<HttpAddresses>,
     pub(super) streams: StreamLimits,
     pub(super) rotation: watch::Sender<Rotation>,
     pub(super) held_queries: Arc<HeldQueries>,
     pub(super) campaigns: Campaigns,
-    pub(crate) holders: Holders,
-    /// Follows reloads.
-    pub(crate) expected: watch::Sender<Option<u32>>,
-    pub(crate) outgrown: Outgrown,
-    pub(crate) is_autoheal_off: bool,
-    pub(crate) quorum_rule: Option<QuorumRule>,
-    pub(crate) next_start: NextStart,
-    pub(crate) unused_directories: UnusedDirectories,
+    pub(super) holders: Holders,
+    pub(super) setup: Setup,
     pub(super) warnings: Warnings,
     stop: Arc<Notify>,
     /// Once the node has drained: whether it is left with the only copy of a write.
@@ -54,35 +47,37 @@ pub(crate) struct Service {
     changes: Arc<AtomicUsize>,
 }
 
+/// What the agent gives its API.
+pub(crate) struct Parts {
+    pub(crate) node: Node,
+    pub(crate) journal: Journal,
+    pub(crate) discovery: Arc<Discovery>,
+    pub(crate) epmd: Option<Arc<Epmd>>,
+    pub(crate) dns: Option<dns::Metrics>,
+    pub(crate) holders: Holders,
+    pub(crate) details: Details,
+    pub(crate) setup: Setup,
+}
+
 impl Service {
-    pub(crate) fn new(
-        node: Node,
-        journal: Journal,
-        discovery: Arc<Discovery>,
-        epmd: Option<Arc<Epmd>>,
-        details: Arc<Details>,
-    ) -> Self {
+    /// `tls` and `warnings` come from opening the TCP listener.
+    pub(crate) fn new(parts: Parts, tls: Option<Arc<Tls>>, warnings: Warnings) -> Self {
         Self {
-            campaigns: Campaigns::new(&node),
-            holders: Holders::new(&node),
-            node,
-            journal,
-            discovery,
-            epmd,
-            details,
-            tls: None,
-            dns: None,
+            campaigns: Campaigns::new(&parts.node),
+            node: parts.node,
+            journal: parts.journal,
+            discovery: parts.discovery,
+            epmd: parts.epmd,
+            details: Arc::new(parts.details),
+            dns: parts.dns,
+            holders: parts.holders,
+            setup: parts.setup,
+            tls,
+            warnings,
             http_addresses: Arc::default(),
             streams: StreamLimits::default(),
             rotation: watch::Sender::default(),
             held_queries: Arc::default(),
-            expected: watch::Sender::default(),
-            outgrown: Outgrown::default(),
-            is_autoheal_off: false,
-            quorum_rule: None,
-            next_start: NextStart::default(),
-            unused_directories: UnusedDirectories::default(),
-            warnings: Warnings::default(),
             stop: Arc::default(),
             has_only_copy: watch::Sender::default(),
             changes: Arc::default(),

@@ -14,11 +14,13 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::cluster::Cluster;
 use super::controls::{Action, Controls, Faults};
-use crate::agent::api::Service;
 use crate::agent::api::tcp::Endpoint;
+use crate::agent::api::{Parts, Service};
+use crate::agent::conditions::{Setup, Warnings};
 use crate::agent::discovery::Discovery;
 use crate::agent::events::journal::Journal;
 use crate::agent::events::leaders;
+use crate::agent::holders::Holders;
 use crate::args::DemoArgs;
 use crate::commands::dashboard;
 use crate::config::Settings;
@@ -94,8 +96,17 @@ fn open_api(
     let since_start = std::mem::replace(&mut cluster.participants[0].events, node.subscribe());
     let (journal, _) = Journal::keep(since_start);
     leaders::record(&node, &journal);
-    let service = Service::new(node, journal, discovery, None, Arc::new(details));
-    Ok((endpoint, service))
+    let parts = Parts {
+        holders: Holders::new(&node),
+        node,
+        journal,
+        discovery,
+        epmd: None,
+        dns: None,
+        details,
+        setup: Setup::default(),
+    };
+    Ok((endpoint, Service::new(parts, None, Warnings::default())))
 }
 
 /// How to reach the node.
