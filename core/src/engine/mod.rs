@@ -118,7 +118,7 @@ pub struct Engine {
     /// [`Stats::declared_failed`]. Declarations below it are repeats, or concern an earlier process.
     uncounted: Incarnation,
     declared: declared::Declared,
-    unconfirmed_leaves: u32,
+    is_leave_unconfirmed: bool,
     changes_of_cluster: u32,
     dial_budget: DialBudget,
 }
@@ -166,7 +166,7 @@ impl Engine {
             swept_status: QuorumStatus::default(),
             uncounted: membership.incarnation,
             declared: declared::Declared::default(),
-            unconfirmed_leaves: 0,
+            is_leave_unconfirmed: false,
             changes_of_cluster: 0,
             dial_budget: DialBudget::default(),
             shared,

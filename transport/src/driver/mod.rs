@@ -33,7 +33,7 @@ use tokio::sync::mpsc;
 
 use crate::driver::absent_record::AbsentRecord;
 use crate::driver::callbacks::CallbackRunner;
-use crate::driver::joining::JoinRoute;
+use crate::driver::joining::{JoinRoute, PendingJoin};
 use crate::driver::lateness::Lateness;
 use crate::driver::pauses::PauseLog;
 use crate::driver::replies::Replies;
@@ -90,6 +90,7 @@ pub(crate) struct Driver {
     deadline: Option<Instant>,
     swept: Instant,
     replies: Replies,
+    pending_join: Option<PendingJoin>,
     /// Present from the first request of the application's join until its end.
     join_route: Option<JoinRoute>,
     beat: Beat,
@@ -138,6 +139,7 @@ impl Driver {
             checkpointer,
             absent,
             deadline: None,
+            pending_join: None,
             join_route: None,
             beat,
             lateness: Lateness::default(),

@@ -12,6 +12,7 @@ use crate::driver::callbacks::Call;
 use crate::driver::joining::is_request_of_join;
 use crate::links::crash_hints::check_host;
 use crate::links::quic::link::Close;
+use crate::links::shared::command::LeaveEnd;
 use crate::links::shared::input::Input;
 use crate::net::failure::{Cause, Failure};
 use crate::seeds::dials::is_request_of_discovery;
@@ -96,18 +97,21 @@ impl Driver {
         // Replies follow publication, so that a caller finds its join or leave in the view.
         for outcome in ended {
             match outcome {
-                Outcome::Join(result) => {
-                    // Store the new peers, so that the node can rejoin them after a crash.
-                    self.checkpointer.write(&self.engine);
-                    self.replies.end_join(result);
-                }
-                Outcome::Leave => {
-                    self.publisher.on_leave_ended(&self.engine);
-                    self.replies.end_leave(self.engine.membership().withdrawn);
-                }
+                Outcome::Join(result) => self.end_join(result),
+                Outcome::Leave => self.end_leave(),
             }
         }
         self.end_removals();
+    }
+
+    fn end_leave(&mut self) {
+        let is_unconfirmed = self.engine.is_leave_unconfirmed();
+        if is_unconfirmed {
+            tracing::warn!(node = %self.shared.name(), "no member confirmed the leave, so the others may count this node as a voter until they remove it with force-leave");
+        }
+        let withdrawn = self.engine.membership().withdrawn;
+        self.replies
+            .end_leave(LeaveEnd { is_unconfirmed }, withdrawn);
     }
 
     fn on_event(&mut self, now: Instant, event: Event) {
@@ -197,6 +201,7 @@ impl Driver {
                 if was_admitted && !membership.admitted && !membership.withdrawn {
                     tracing::warn!(%node, "the cluster that this node had joined has no other member left, so it starts again as a new node");
                 }
+                self.note_move(&membership);
                 self.checkpointer.on_membership(&self.engine, &membership);
                 self.publisher.on_whole_changed();
             }

@@ -2,25 +2,22 @@
 
 use std::time::Duration;
 
-use convoke_core::output::{JoinError, Keys, LeaveError};
 use convoke_core::voting::Removal;
 use convoke_core::{Departure, Engine, NodeName};
 
 use crate::host::runtime::tasks::Tasks;
-use crate::links::shared::command::{JoinReply, RemovalReply, Reply};
+use crate::links::shared::command::{LeaveEnd, LeaveReply, RemovalReply, Reply};
 use crate::storage::writer::StateWriter;
 
 /// How long a reply waits for the disk.
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The callers that wait for a command to finish.
+/// The callers that wait for a leave or a removal to finish.
 pub(crate) struct Replies {
     writer: StateWriter,
     tasks: Tasks,
-    /// The engine runs one join at a time.
-    joining: Option<JoinReply>,
     /// Shutdowns can overlap a leave and each other. A single `Signal::LeaveEnded` ends them all.
-    leaving: Vec<(Departure, Reply<Result<(), LeaveError>>)>,
+    leaving: Vec<(Departure, LeaveReply)>,
     /// Each removal ends within `suspicion_max` of the first command to remove that member.
     removing: Vec<(NodeName, Removal, RemovalReply)>,
 }
@@ -30,21 +27,12 @@ impl Replies {
         Self {
             writer,
             tasks,
-            joining: None,
             leaving: Vec::new(),
             removing: Vec::new(),
         }
     }
 
-    pub(crate) fn await_join(&mut self, reply: JoinReply) {
-        self.joining = Some(reply);
-    }
-
-    pub(crate) fn await_leave(
-        &mut self,
-        departure: Departure,
-        reply: Reply<Result<(), LeaveError>>,
-    ) {
+    pub(crate) fn await_leave(&mut self, departure: Departure, reply: LeaveReply) {
         self.leaving.retain(|(_, reply)| !reply.is_closed());
         self.leaving.push((departure, reply));
     }
@@ -67,20 +55,14 @@ impl Replies {
         self.removing.extract_if(.., has_ended).collect()
     }
 
-    pub(crate) fn end_join(&mut self, result: Result<Keys, JoinError>) {
-        if let Some(reply) = self.joining.take() {
-            self.answer_when_written(reply, result);
-        }
-    }
-
     /// `withdrawn` is false if a shutdown overtook the leave, and the node will then rejoin at its
     /// next start. In that case the reply to the leave is dropped, so its caller sees that the node
     /// has stopped.
-    pub(crate) fn end_leave(&mut self, withdrawn: bool) {
+    pub(crate) fn end_leave(&mut self, end: LeaveEnd, withdrawn: bool) {
         for (departure, reply) in std::mem::take(&mut self.leaving) {
             match departure {
-                Departure::Shutdown => answer(reply, Ok(())),
-                Departure::Leave if withdrawn => self.answer_when_written(reply, Ok(())),
+                Departure::Shutdown => answer(reply, Ok(end)),
+                Departure::Leave if withdrawn => self.answer_when_written(reply, Ok(end)),
                 Departure::Leave => {}
             }
         }

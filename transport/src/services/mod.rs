@@ -52,6 +52,8 @@ pub use listener::{Listener, Missed};
 #[doc(hidden)]
 pub use page::{Cursor, Page};
 pub use query::{IncomingQuery, ObservedQuery, QueryOptions, QueryResponses};
+#[doc(hidden)]
+pub use replaced::ReplacedKeys;
 
 #[doc(hidden)]
 pub use crate::storage::missing_keys::MissingKeys;

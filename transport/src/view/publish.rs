@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -44,8 +44,6 @@ pub(crate) struct Published {
     pub(crate) findings: ArcSwap<Vec<Arc<Finding>>>,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) discovery: AtomicBool,
-    /// See [`Engine::unconfirmed_leaves`].
-    pub(crate) unconfirmed_leaves: AtomicU32,
     /// Addresses by service name. Unlike the rest, the application writes these.
     pub(crate) services: DashMap<String, SocketAddr>,
     /// Written by the node's handle, before the profile that announces a change.
@@ -136,7 +134,6 @@ impl Publisher {
             findings: ArcSwap::default(),
             subscriptions,
             discovery: AtomicBool::new(engine.membership().discovery),
-            unconfirmed_leaves: AtomicU32::new(0),
             services: DashMap::with_shard_amount(2),
             held: ArcSwap::default(),
         });
@@ -248,12 +245,9 @@ impl Publisher {
         self.changed = true;
     }
 
-    pub(crate) fn on_leave_ended(&self, engine: &Engine) {
-        let count = engine.unconfirmed_leaves();
-        let published = &self.published.unconfirmed_leaves;
-        if published.swap(count, Ordering::Relaxed) != count {
-            tracing::warn!(node = %self.local, "no member confirmed the leave, so the others may count this node as a voter until they remove it with force-leave");
-        }
+    /// The view that readers have now, without the changes since the last publication.
+    pub(crate) fn published_view(&self) -> Arc<View> {
+        self.published.view.load_full()
     }
 
     pub(crate) fn set_timer_lateness(&mut self, lateness: Duration) {

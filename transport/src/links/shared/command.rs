@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use convoke_core::absentees::Absentees;
@@ -18,14 +19,30 @@ use tokio::sync::oneshot;
 
 use crate::storage::absent_file::AbsentList;
 use crate::storage::writer::StateWriter;
-use crate::view::Entries;
 use crate::view::serving::{InstancesWord, KeyState, NotServing};
+use crate::view::{Entries, View};
 
 /// Where the outcome of a command goes.
 pub(crate) type Reply<T> = oneshot::Sender<T>;
-pub(crate) type JoinReply = Reply<Result<Keys, JoinError>>;
+pub(crate) type JoinReply = Reply<JoinEnd>;
+pub(crate) type LeaveReply = Reply<Result<LeaveEnd, LeaveError>>;
 pub(crate) type Former = (Vec<KnownPeer>, Vec<(NodeId, Admission)>);
 pub(crate) type RemovalReply = Reply<Result<Removal, ForceLeaveError>>;
+
+/// How a [`Command::Join`] has ended.
+#[derive(Debug)]
+pub(crate) struct JoinEnd {
+    pub(crate) result: Result<Keys, JoinError>,
+    /// The last view of the node's former cluster, if the join has moved the node.
+    pub(crate) former: Option<Arc<View>>,
+}
+
+/// How a [`Command::Leave`] has ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LeaveEnd {
+    /// See [`Engine::is_leave_unconfirmed`](convoke_core::Engine::is_leave_unconfirmed).
+    pub(crate) is_unconfirmed: bool,
+}
 
 /// A request from the application.
 #[derive(Debug)]
@@ -33,7 +50,7 @@ pub(crate) enum Command {
     /// Join the cluster of the target.
     Join(Target, JoinReply),
     /// Leave gracefully.
-    Leave(Departure, Reply<Result<(), LeaveError>>),
+    Leave(Departure, LeaveReply),
     /// Remove members, with one vote and one write.
     ForceLeave {
         members: Vec<(NodeName, RemovalReply)>,
