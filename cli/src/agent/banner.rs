@@ -77,7 +77,7 @@ fn rows(agent: &Agent, effective: &Effective) -> Vec<(&'static str, String)> {
 
 fn discovery(state: &DiscoveryState) -> String {
     let strategy = &state.strategy;
-    if state.enabled || strategy == "manual" {
+    if state.enabled || state.is_manual() {
         return strategy.clone();
     }
     format!(

@@ -3,6 +3,7 @@
 
 use std::io::{self, Write};
 
+use convoke::MemberState;
 use convoke_core::NodeName;
 
 use super::short_names::Names;
@@ -66,7 +67,7 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
         Some(member) => print_member(out, member)?,
         None => writeln!(out, "{name} is not in the cluster.")?,
     }
-    let is_running = |it: &Member| matches!(it.state.as_str(), "alive" | "suspect");
+    let is_running = |it: &Member| it.state.known().is_some_and(MemberState::is_running);
     match (&account.report, &account.report_error) {
         (Some(report), _) => {
             writeln!(
@@ -127,12 +128,14 @@ pub(super) fn print(out: &mut dyn Write, account: &Account) -> anyhow::Result<()
 
 fn print_member(out: &mut dyn Write, member: &Member) -> io::Result<()> {
     let (name, since, incarnation) = (&member.name, &member.since, member.incarnation);
-    match member.state.as_str() {
-        "left" => writeln!(out, "{name} left at {since} (incarnation {incarnation}).")?,
-        state => writeln!(
+    let state = &member.state;
+    if *state == MemberState::Left {
+        writeln!(out, "{name} left at {since} (incarnation {incarnation}).")?;
+    } else {
+        writeln!(
             out,
             "{name} has been {state} since {since} (incarnation {incarnation})."
-        )?,
+        )?;
     }
     match &member.not_serving {
         Some(word) => writeln!(out, "It is not serving: {}.", escape::line(word)),
@@ -206,7 +209,7 @@ mod tests {
         let member = Member {
             name: "x@h".parse().unwrap(),
             address: "10.0.0.1:4370".parse().unwrap(),
-            state: "failed".into(),
+            state: MemberState::Failed.into(),
             incarnation: 7,
             since: "T0".into(),
             rtt_ms: None,

@@ -3,6 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::keyword::{Keyword, Vocabulary};
+
 const COMMANDS_PER_LINE_MAX: usize = 3;
 
 /// A problem or an unusual state of the node or its cluster. It is listed while its cause lasts.
@@ -11,7 +13,8 @@ pub(crate) struct Condition {
     /// As in the metric `convoke_condition`. Several entries may have the same one.
     pub(crate) id: String,
     /// `critical`, `warning` or `info`.
-    pub(crate) severity: String,
+    #[schema(value_type = String)]
+    pub(crate) severity: Keyword<Severity>,
     /// A heading, which depends only on `id`.
     pub(crate) title: String,
     /// What the node observes.
@@ -23,7 +26,22 @@ pub(crate) struct Condition {
     pub(crate) remedy: String,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Severity {
+    /// The node or the cluster does not serve or is about to stop serving, or a guarantee is broken.
+    Critical,
+    /// It serves, but needs an operator if this lasts.
+    Warning,
+    /// An intended or passing state.
+    Info,
+}
+
 impl Condition {
+    /// A severity of a later release counts as a warning.
+    pub(crate) fn known_severity(&self) -> Severity {
+        self.severity.known().unwrap_or(Severity::Warning)
+    }
+
     /// The identifier and the message, then the details. They are not escaped.
     pub(crate) fn observations(&self) -> impl Iterator<Item = String> {
         let first = format!("{}: {}", self.id, self.message);
@@ -41,5 +59,23 @@ impl Condition {
             vec![remedy]
         };
         self.observations().chain(lines)
+    }
+}
+
+impl Severity {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Info => "info",
+        }
+    }
+}
+
+impl Vocabulary for Severity {
+    const VARIANTS: &'static [Self] = &[Self::Critical, Self::Warning, Self::Info];
+
+    fn word(self) -> &'static str {
+        self.as_str()
     }
 }

@@ -110,6 +110,11 @@ impl fmt::Display for EpmdState {
 }
 
 impl DiscoveryState {
+    /// Whether no strategy is configured.
+    pub(crate) fn is_manual(&self) -> bool {
+        self.strategy == "manual"
+    }
+
     /// The source, while its lookups fail.
     pub(crate) fn failing_source(&self) -> Option<&str> {
         (self.source.as_deref()).filter(|_| self.enabled && self.failing.is_some())

@@ -7,11 +7,13 @@ use std::time::{Duration, SystemTime};
 use convoke::view::serves;
 use convoke::{Downed, Event, MemberEvent, Notice, Profile};
 use convoke_core::NodeName;
+use convoke_core::output::EventKind;
 use convoke_core::release::Announcement;
 use convoke_core::services::release_of;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::keyword::Vocabulary as _;
 use super::services::PayloadFields;
 use super::status::policy;
 use super::{hundredths, rfc3339};
@@ -113,6 +115,11 @@ impl EventObject {
             event: kind.to_owned(),
             detail,
         }
+    }
+
+    /// `None` unless this is an event of the engine that this release knows.
+    pub(crate) fn kind(&self) -> Option<EventKind> {
+        EventKind::from_word(&self.event)
     }
 
     /// Whether this `missed` has lost no event, and only says that the member list must be read again.

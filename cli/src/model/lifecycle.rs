@@ -4,10 +4,13 @@ use convoke::{Node, Phase, Uncertainty};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::keyword::Keyword;
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub(crate) struct Lifecycle {
     /// `starting`, `synchronizing`, `ready`, `draining` or `stopped`.
-    pub(crate) phase: String,
+    #[schema(value_type = String)]
+    pub(crate) phase: Keyword<Phase>,
     /// What the node is waiting for; null once it is `ready` and has reached its cluster.
     pub(crate) reason: Option<String>,
     /// Why the node cannot tell who the members are: `not_reached`, `isolated`, `down` or `stalled`.
@@ -39,7 +42,7 @@ impl Lifecycle {
             },
         };
         Self {
-            phase: lifecycle.phase.to_string(),
+            phase: lifecycle.phase.into(),
             reason,
             uncertainty: lifecycle.uncertainty.map(|it| it.as_str().to_owned()),
             keys_received: lifecycle.keys_received,

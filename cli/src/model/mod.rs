@@ -11,6 +11,7 @@ mod events;
 pub(crate) mod health;
 pub(crate) mod holds;
 pub(crate) mod instances;
+pub(crate) mod keyword;
 pub(crate) mod lifecycle;
 pub(crate) mod maintenance;
 pub(crate) mod measure;

@@ -1,17 +1,7 @@
 //! The catalogue of conditions. Identifiers and severities are part of the API and of the metrics.
 
-use crate::model::conditions::Condition;
+use crate::model::conditions::{Condition, Severity};
 use crate::model::health::Fault;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Severity {
-    /// The node or the cluster does not serve or is about to stop serving, or a guarantee is broken.
-    Critical,
-    /// It serves, but needs an operator if this lasts.
-    Warning,
-    /// An intended or passing state.
-    Info,
-}
 
 /// A kind of condition. The order is that of the list, so it descends in severity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -115,16 +105,6 @@ const CATALOGUE: &[(Kind, &str, Severity, &str)] = &[
     (Kind::PemBlockUnused, "pem_block_unused", Severity::Info, "A credential file has unused content"),
 ];
 
-impl Severity {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Critical => "critical",
-            Self::Warning => "warning",
-            Self::Info => "info",
-        }
-    }
-}
-
 impl Kind {
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         CATALOGUE.iter().map(|entry| entry.0)
@@ -146,7 +126,7 @@ impl Kind {
     pub(super) fn with(self, message: impl Into<String>) -> Condition {
         Condition {
             id: self.id().into(),
-            severity: self.severity().as_str().into(),
+            severity: self.severity().into(),
             title: CATALOGUE[self as usize].3.into(),
             message: message.into(),
             details: Vec::new(),

@@ -2,6 +2,7 @@
 //!
 //! A member that may vote never counts as a worker, even after it has lost its seat.
 
+use convoke::PartitionKind;
 use convoke_core::NodeName;
 
 use super::Facts;
@@ -24,7 +25,8 @@ pub(super) fn partition<'a>(status: &'a Status, facts: &Facts) -> Option<&'a Par
     // A member that died during a cut is all that remains of it after the heal.
     let is_single_failure = lost.len() == 1;
     let serves = cluster.quorum && cluster.down.is_none();
-    let is_explained = serves && partition.kind == "cut" && (is_turnover || is_single_failure);
+    let is_cut = partition.kind == PartitionKind::Cut;
+    let is_explained = serves && is_cut && (is_turnover || is_single_failure);
     (!is_explained).then_some(partition)
 }
 

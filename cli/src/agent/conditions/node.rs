@@ -1,5 +1,6 @@
 //! Conditions of the node itself: its health, its phase, its credentials and its surroundings.
 
+use convoke::Phase;
 use convoke::security::ConcernKind;
 
 use super::{Facts, Kind, UnusedDirectory, warnings};
@@ -71,14 +72,14 @@ fn panics(places: &[String]) -> Option<Condition> {
 fn phase(lifecycle: &Lifecycle) -> Option<Condition> {
     let reason = lifecycle.reason.as_ref()?;
     let has_answer = lifecycle.keys_received > 0 || lifecycle.keys_expected.is_some();
-    match lifecycle.phase.as_str() {
-        "synchronizing" if has_answer => Some(Kind::Synchronizing.with(reason)),
+    match lifecycle.phase.known()? {
+        Phase::Synchronizing if has_answer => Some(Kind::Synchronizing.with(reason)),
         // This lasts only a moment, unless a port is blocked.
-        "synchronizing" => Some(Kind::Synchronizing.advising(
+        Phase::Synchronizing => Some(Kind::Synchronizing.advising(
             "no member that may hold keys has answered on its RPC port",
             "Test the RPC ports with `convoke diagnose --all`, and open those that are blocked",
         )),
-        "draining" => Some(Kind::Stopping.with(reason)),
+        Phase::Draining => Some(Kind::Stopping.with(reason)),
         _ => None,
     }
 }

@@ -2,7 +2,7 @@ use std::fs;
 use std::path::Path;
 
 use convoke::seeds::Target;
-use convoke::{Hazard, NoQuorum};
+use convoke::{Hazard, NoQuorum, PartitionKind};
 
 use super::examples::{cause, healthy};
 use super::*;
@@ -267,8 +267,8 @@ fn the_last_member_of_a_cut_is_a_failure_at_a_node_that_serves() {
     let exceptions: [fn(&mut Status); 4] = [
         |status| status.cluster.quorum = false,
         |status| status.cluster.down = cause(Kind::Downed).0.cluster.down,
-        |status| status.cluster.partition.as_mut().unwrap().kind = "one-way".into(),
-        |status| status.cluster.partition.as_mut().unwrap().kind = "isolated".into(),
+        |status| status.cluster.partition.as_mut().unwrap().kind = PartitionKind::OneWay.into(),
+        |status| status.cluster.partition.as_mut().unwrap().kind = PartitionKind::Isolated.into(),
     ];
     for exception in exceptions {
         let (mut status, facts) = cut_off(0, &["c@h"]);

@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use convoke::MemberState;
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use crate::client::Client;
@@ -17,7 +18,7 @@ const CHECKS_MAX: usize = 16;
 /// Members that left are skipped: they are not expected to answer.
 pub(super) async fn run(client: &Client, json: bool, out: &mut dyn Write) -> anyhow::Result<()> {
     let mut members: Vec<Member> = client.get("/v1/members").await?;
-    members.retain(|member| member.name != *client.name() && member.state != "left");
+    members.retain(|member| member.name != *client.name() && member.state != MemberState::Left);
     let checks = stream::iter(members).map(|member| async move {
         let node = member.name.to_string();
         client
@@ -53,7 +54,10 @@ fn print(results: &[Diagnosis], out: &mut dyn Write) -> io::Result<()> {
         .max()
         .unwrap_or(0);
     for result in results {
-        let state = result.member.as_ref().map_or("-", |member| &member.state);
+        let state = result
+            .member
+            .as_ref()
+            .map_or("-", |member| member.state.as_str());
         write!(out, "  {:width$}  {state:7}  ", result.node)?;
         let Some(step) = result.failed() else {
             writeln!(out, "ok")?;

@@ -7,8 +7,8 @@ mod stranger;
 use std::io::Write;
 
 use anyhow::{anyhow, bail};
-use convoke::Options;
 use convoke::diagnose::Check;
+use convoke::{MemberState, Options};
 
 use super::short_names::Names;
 use super::{Wanted, config, footer, print_json};
@@ -87,7 +87,7 @@ async fn advise(
     let has_left = diagnosis
         .member
         .as_ref()
-        .is_some_and(|it| it.state == "left");
+        .is_some_and(|it| it.state == MemberState::Left);
     let is_stranger = diagnosis.verdict == "ok" || (diagnosis.verdict == "member" && has_left);
     if is_stranger {
         let status = match client {

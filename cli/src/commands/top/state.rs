@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
+use convoke::MemberState;
 use convoke_core::NodeName;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
@@ -182,8 +183,13 @@ impl Sort {
     /// Puts failed, recently changed or slow members first.
     fn compare(self, a: &Member, b: &Member) -> Ordering {
         let urgency = |member: &Member| {
-            let states = ["failed", "suspect", "alive", "left"];
-            let rank = states.iter().position(|state| *state == member.state);
+            let rank = match member.state.known() {
+                None => 0,
+                Some(MemberState::Failed) => 1,
+                Some(MemberState::Suspect) => 2,
+                Some(MemberState::Alive) => 3,
+                Some(MemberState::Left) => 4,
+            };
             (rank, member.not_serving.is_none())
         };
         let order = match self {

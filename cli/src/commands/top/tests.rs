@@ -9,6 +9,7 @@ use super::feed::Update;
 use super::screen;
 use super::state::{Effect, State};
 use crate::model::Status;
+use crate::model::keyword::Keyword;
 
 /// Members `n1` to `n<count>`, whose RTT in milliseconds equals their number.
 fn status(count: usize, failed: usize) -> Status {
@@ -155,4 +156,13 @@ fn a_member_that_is_not_serving_is_counted_and_listed_before_those_that_serve() 
     assert_shows(&mut state, "> n77@h ◌ check-failing - 77.00");
     press(&mut state, "/check-f");
     assert_shows(&mut state, "Members 1-1 of 1");
+}
+
+#[test]
+fn a_state_of_a_later_release_is_shown_first() {
+    let mut status = status(3, 1);
+    status.members[2].state = Keyword::Unknown("later".into());
+    let mut state = State::new(status);
+    assert_shows(&mut state, "1 alive ▲ 0 suspect × 1 failed ○ 0 left");
+    assert_shows(&mut state, "> n3@h ○ later 5m");
 }
