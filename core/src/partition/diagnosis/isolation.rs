@@ -1,4 +1,13 @@
 //! Whether the local node is cut off from everyone, and when that has ended.
+//!
+//! If nobody answers, the fault is more likely local than at all other members. One packet does not end
+//! that state, because it shows only that one member is reachable.
+//!
+//! ```text
+//!   Connected ── no packets, or no acks ──▶ CutOff ── they arrive again ──▶ Recovering
+//!       ▲                                                                      │
+//!       └───────────────────── enough members have answered ───────────────────┘
+//! ```
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -37,35 +46,128 @@ pub(crate) struct Connectivity {
     pub(crate) agreed: bool,
 }
 
+/// Whether the local node reaches the members in its list.
+#[derive(Debug, Default)]
+pub(super) struct Isolation {
+    state: State,
+    /// Runs after a pause, or after a join through a seed that has no quorum.
+    verification: Option<ReachCheck>,
+}
+
+#[derive(Debug, Default)]
+enum State {
+    #[default]
+    Connected,
+    CutOff(PartitionKind),
+    /// The node receives packets again, but counts as cut off until the check is over.
+    Recovering(PartitionKind, ReachCheck),
+}
+
+impl Isolation {
+    /// How the local node is cut off from everyone, if it is.
+    pub(super) fn kind(&self) -> Option<PartitionKind> {
+        match self.state {
+            State::Connected => None,
+            State::CutOff(kind) | State::Recovering(kind, _) => Some(kind),
+        }
+    }
+
+    /// For how long it has been cut off.
+    pub(super) fn duration(&self, connectivity: Connectivity) -> Duration {
+        match self.kind() {
+            Some(PartitionKind::Isolated) => connectivity.silence,
+            Some(PartitionKind::OneWay) => connectivity.unanswered,
+            Some(PartitionKind::Cut) | None => Duration::ZERO,
+        }
+    }
+
+    /// Advances the state. `reported` is the kind of the active partition, `others` the number of other
+    /// cluster members, and `awaited` that of the members not known to have failed, with the local node.
+    pub(super) fn update(
+        &mut self,
+        config: &Config,
+        connectivity: Connectivity,
+        reported: Option<PartitionKind>,
+        awaited: usize,
+        others: usize,
+        now: Instant,
+    ) {
+        if others < ISOLATING_PEERS_MIN {
+            // The silence of a single member counts as its failure.
+            self.state = State::Connected;
+            return;
+        }
+        if let Some(kind) = cut_off(config, connectivity, self.kind().or(reported)) {
+            self.state = State::CutOff(kind);
+            return;
+        }
+        if let State::CutOff(kind) = self.state {
+            self.state = State::Recovering(kind, ReachCheck::new(now));
+        }
+        if let State::Recovering(_, check) = &self.state
+            && check.is_over(config, awaited, others, now)
+        {
+            self.state = State::Connected;
+        }
+    }
+
+    pub(super) fn is_checking_reach(&self) -> bool {
+        matches!(self.state, State::Recovering(..)) || self.is_unverified()
+    }
+
+    pub(super) fn on_ack(&mut self, id: NodeId) {
+        if let State::Recovering(_, check) = &mut self.state {
+            check.on_ack(id);
+        }
+        if let Some(check) = &mut self.verification {
+            check.on_ack(id);
+        }
+    }
+
+    pub(super) fn is_unverified(&self) -> bool {
+        self.verification.is_some()
+    }
+
+    pub(super) fn begin_verification(&mut self, now: Instant) {
+        self.verification = Some(ReachCheck::new(now));
+    }
+
+    /// Ends the verification if enough members answered. The arguments are as for [`Self::update`].
+    pub(super) fn update_verification(
+        &mut self,
+        config: &Config,
+        awaited: usize,
+        others: usize,
+        now: Instant,
+    ) {
+        self.verification
+            .take_if(|check| check.is_over(config, awaited, others, now));
+    }
+}
+
 /// A check that the members in the list can be reached. An isolated node declares no failures, so
 /// hearing from one member says nothing about the rest.
 #[derive(Debug)]
-pub(super) struct ReachCheck {
+struct ReachCheck {
     since: Instant,
     answered: BTreeSet<NodeId>,
 }
 
 impl ReachCheck {
-    pub(super) fn new(now: Instant) -> Self {
+    fn new(now: Instant) -> Self {
         Self {
             since: now,
             answered: BTreeSet::new(),
         }
     }
 
-    pub(super) fn on_ack(&mut self, id: NodeId) {
+    fn on_ack(&mut self, id: NodeId) {
         self.answered.insert(id);
     }
 
     /// Whether a majority, a large sample or all expected members have answered, or the detector
     /// has had time to find the members that did not answer.
-    pub(super) fn is_over(
-        &self,
-        config: &Config,
-        awaited: usize,
-        others: usize,
-        now: Instant,
-    ) -> bool {
+    fn is_over(&self, config: &Config, awaited: usize, others: usize, now: Instant) -> bool {
         let answered = self.answered.len() + 1;
         answered * 2 > others + 1
             || answered > REACH_SAMPLE / 2
@@ -74,19 +176,16 @@ impl ReachCheck {
     }
 }
 
-/// How the local node is cut off from all `others`, if it is. `was` is the previous kind. A node whose
+/// How the local node is cut off from all others, if it is. `was` is the previous kind. A node whose
 /// outbound packets are lost soon stops receiving too, and its partition then still counts as one-way.
-pub(super) fn isolation(
+fn cut_off(
     config: &Config,
     connectivity: Connectivity,
-    others: usize,
     was: Option<PartitionKind>,
 ) -> Option<PartitionKind> {
     let hears_nothing = has_inbound_loss(config, connectivity.silence);
     let unheard = was == Some(PartitionKind::OneWay) || is_suspected(connectivity);
-    if others < ISOLATING_PEERS_MIN {
-        None
-    } else if hears_nothing && !unheard {
+    if hears_nothing && !unheard {
         Some(PartitionKind::Isolated)
     } else {
         (hears_nothing || is_unheard(config, connectivity)).then_some(PartitionKind::OneWay)
@@ -105,9 +204,10 @@ fn is_suspected(connectivity: Connectivity) -> bool {
 
 /// Whether the local node's pings have gone unanswered for too long.
 fn is_unheard(config: &Config, connectivity: Connectivity) -> bool {
-    let silences = match is_suspected(connectivity) {
-        true => UNHEARD_SUSPECTED_SILENCES,
-        false => UNHEARD_SILENCES,
+    let silences = if is_suspected(connectivity) {
+        UNHEARD_SUSPECTED_SILENCES
+    } else {
+        UNHEARD_SILENCES
     };
     connectivity.unanswered >= config.silence_min.max(config.probe_interval) * silences
 }
