@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::protocol::Protocol;
-use super::world::World;
 use crate::model::time::Instant;
 
-/// What delays the process on one host, whatever its own load. See [`World::burdens`].
+/// What delays the process on one host, whatever its own load. See
+/// [`World::burdens`](super::World::burdens).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Burden {
@@ -55,36 +54,24 @@ impl Burden {
         let hosts = 0..rng.usize(1..=3);
         hosts.map(|_| kinds[rng.usize(..kinds.len())]).collect()
     }
-}
 
-impl<P: Protocol> World<P> {
-    fn burden(&self, node: usize) -> Burden {
-        let at = node.checked_rem(self.burdens.len());
-        at.map_or(Burden::None, |at| self.burdens[at])
-    }
-
-    /// Makes a process whose quota is used up wait for the next period.
-    pub(super) fn throttle(&mut self, node: usize) {
-        let Burden::Quota { runs, period } = self.burden(node) else {
-            return;
+    /// If a node's quota is used up, when its next period begins.
+    pub(super) fn throttled_until(self, node: usize, now: Instant) -> Option<Instant> {
+        let Self::Quota { runs, period } = self else {
+            return None;
         };
         let phase = xxh3_64(&(node as u64).to_le_bytes());
-        let elapsed = (u128::from(self.now.as_micros()) + u128::from(phase)) % period.as_micros();
+        let elapsed = (u128::from(now.as_micros()) + u128::from(phase)) % period.as_micros();
         let elapsed = Duration::from_micros(elapsed as u64);
-        if let Some(process) = self.nodes[node]
-            .process
-            .as_mut()
-            .filter(|_| elapsed >= runs)
-        {
-            process.busy_until = process.busy_until.max(self.now + (period - elapsed));
-        }
+        (elapsed >= runs).then(|| now + (period - elapsed))
     }
 
-    /// When a node's timer with this deadline fires.
-    pub(super) fn fires_at(&self, node: usize, deadline: Instant) -> Instant {
-        match self.burden(node) {
-            Burden::Slack(slack) if deadline > self.now => deadline + slack,
-            _ => deadline,
+    /// When a timer with this deadline fires.
+    pub(super) fn fires_at(self, deadline: Instant, now: Instant) -> Instant {
+        match self {
+            // A process does not go to sleep for a timer that has already expired.
+            Self::Slack(slack) if deadline > now => deadline + slack,
+            Self::None | Self::Quota { .. } | Self::Slack(_) => deadline,
         }
     }
 }

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use super::node::Node;
 use super::protocol::Protocol;
-use super::world::World;
 use crate::context::output::{Change, JoinError, Signal};
 use crate::model::member::{Admission, Life, Standing, State};
 use crate::model::name::NodeId;
@@ -64,7 +64,7 @@ impl fmt::Display for Violation {
 /// A cluster ID, and a node's admission to that cluster.
 type Place = (u128, Option<Admission>);
 
-/// The state and results of the invariant checks: see [`World::checks`].
+/// The state and results of the invariant checks: see [`World::checks`](super::World::checks).
 #[derive(Clone, Debug, Default)]
 pub struct Checks {
     /// For each node, its cluster and its last record of each member.
@@ -160,19 +160,23 @@ impl Checks {
             _ => {}
         }
     }
-}
 
-impl<P: Protocol> World<P> {
     /// Checks a process's record of a member after it has changed.
-    pub(super) fn check_changed(&mut self, observer: usize, id: NodeId) {
-        let own = self.nodes[observer].id();
-        let Some(process) = &mut self.nodes[observer].process else {
+    pub(super) fn check_changed<P: Protocol>(
+        &mut self,
+        at: Instant,
+        observer: usize,
+        node: &mut Node<P>,
+        id: NodeId,
+    ) {
+        let own = node.id();
+        let Some(process) = &mut node.process else {
             return;
         };
         let engine = process.engine.as_engine();
         let is_retracted = engine.is_some_and(|engine| engine.has_retracted(id));
         let cluster = process.engine.cluster();
-        let held = self.checked.held.entry(observer).or_default();
+        let held = self.held.entry(observer).or_default();
         // A removed node that joins again forgets its members, although it keeps the cluster ID.
         let admission = process.engine.standing_of(own).map(|it| it.life.admission);
         if held.0 != (cluster, admission) {
@@ -185,7 +189,7 @@ impl<P: Protocol> World<P> {
             return;
         };
         if own == id {
-            let owned = self.checked.owned.entry((cluster, id)).or_default();
+            let owned = self.owned.entry((cluster, id)).or_default();
             *owned = (*owned).max(standing.life);
             return;
         }
@@ -198,21 +202,21 @@ impl<P: Protocol> World<P> {
         let before = before.filter(|before| Some(before.standing) != retracted);
         if let Some(before) = before.filter(|before| before.forbids(standing)) {
             let what = format!("n{observer} regressed from {before:?} to {standing:?} for {id}");
-            self.violate(Invariant::NothingStaleReturns, what);
+            self.violate(at, Invariant::NothingStaleReturns, what);
         }
-        let owned = self.checked.owned.get(&(cluster, id));
+        let owned = self.owned.get(&(cluster, id));
         let invented = owned.is_some_and(|&owned| standing.life > owned);
         if invented && standing.state != State::Removed {
             let what = format!(
                 "n{observer} records {standing:?} for {id}, which never reached that version"
             );
-            self.violate(Invariant::LivesAreTheirOwners, what);
+            self.violate(at, Invariant::LivesAreTheirOwners, what);
         }
     }
 
     /// Checks a process's local invariants.
-    pub(super) fn check(&mut self, number: usize) {
-        let Some(process) = &mut self.nodes[number].process else {
+    pub(super) fn check<P: Protocol>(&mut self, at: Instant, number: usize, node: &mut Node<P>) {
+        let Some(process) = &mut node.process else {
             return;
         };
         process.unsummed += 1;
@@ -222,17 +226,16 @@ impl<P: Protocol> World<P> {
             found = found.and_then(|()| process.engine.check_sums());
         }
         if let Err(what) = found {
-            self.violate(Invariant::SumsAndLimits, format!("n{number}: {what}"));
-        } else if process.engine.size() > 1 && self.checked.gone.remove(&number) {
+            self.violate(at, Invariant::SumsAndLimits, format!("n{number}: {what}"));
+        } else if process.engine.size() > 1 && self.gone.remove(&number) {
             let what = format!("n{number} rejoined a cluster without a join command");
-            self.violate(Invariant::TheGoneStayAway, what);
+            self.violate(at, Invariant::TheGoneStayAway, what);
         }
     }
 
-    pub(super) fn violate(&mut self, invariant: Invariant, what: String) {
-        if self.checked.violations.len() < VIOLATIONS_MAX {
-            let at = self.now;
-            self.checked.violations.push(Violation {
+    pub(super) fn violate(&mut self, at: Instant, invariant: Invariant, what: String) {
+        if self.violations.len() < VIOLATIONS_MAX {
+            self.violations.push(Violation {
                 invariant,
                 at,
                 what,
@@ -250,6 +253,7 @@ mod tests {
     use super::*;
     use crate::engine::{Departure, Engine};
     use crate::model::member::{Incarnation, Profile};
+    use crate::sim::World;
     use crate::sim::protocol::Health;
     use crate::wire::message::{Message, Rumor};
 

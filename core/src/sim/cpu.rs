@@ -8,9 +8,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::protocol::Protocol;
-use super::world::World;
-use crate::model::dial_policy::{STARTING_MAX, STARTING_TIME};
 use crate::model::time::Instant;
 
 /// Maximum number of shared cores.
@@ -52,7 +49,11 @@ impl Machine {
         self.packet.is_zero() && self.handshake.is_zero()
     }
 
-    fn cost(&self, node: usize, base: Duration) -> Duration {
+    pub(super) fn shared_cores(&self) -> Option<usize> {
+        self.cores.map(|cores| cores.clamp(1, CORES_MAX))
+    }
+
+    pub(super) fn cost(&self, node: usize, base: Duration) -> Duration {
         match self.slow {
             Some((slow, factor)) if slow == node => base * factor,
             _ => base,
@@ -109,63 +110,37 @@ impl Default for Cores {
     }
 }
 
-impl<P: Protocol> World<P> {
-    /// Charges CPU time to a node, which delays its later work.
-    pub(super) fn spend(&mut self, node: usize, base: Duration) {
-        let (now, cost) = (self.now, self.machine.cost(node, base));
-        self.nodes[node].sent.cpu += cost;
-        let Some(process) = &mut self.nodes[node].process else {
-            return;
-        };
-        let Cores { free, runnable } = &mut self.cores;
-        let begin = process.busy_until.max(now);
-        let cores = self.machine.cores.map(|cores| cores.clamp(1, CORES_MAX));
-        process.busy_until = match (cores, self.host) {
-            (None, _) => begin + cost,
-            (Some(cores), None) => {
-                let core = free[..cores].iter_mut().min().expect("clamped above");
-                *core = (*core).max(now) + cost;
-                process.busy_until.max(*core)
-            }
-            (Some(cores), Some(host)) => {
-                while runnable.first().is_some_and(|&(end, _)| end <= now) {
-                    runnable.pop_first();
-                }
-                runnable.remove(&(process.runnable_until, node));
-                let load = (runnable.len() + 1 + host.others) as f64 / cores as f64;
-                let load = load.max(1.0);
-                // The wait to be scheduled after a wake-up uses no CPU time, so it does not add to
-                // the load.
-                process.runnable_until = process.runnable_until.max(now) + cost.mul_f64(load);
-                runnable.insert((process.runnable_until, node));
-                let wait = match process.busy_until < now {
-                    true => host.slice.mul_f64(load - 1.0),
-                    false => Duration::ZERO,
-                };
-                begin + wait + cost.mul_f64(load)
-            }
-        };
+impl Cores {
+    /// Queues work on the first of `count` cores to become free. Returns when it is done.
+    pub(super) fn run_in_order(&mut self, count: usize, cost: Duration, now: Instant) -> Instant {
+        let core = self.free[..count]
+            .iter_mut()
+            .min()
+            .expect("there is a core");
+        *core = (*core).max(now) + cost;
+        *core
     }
 
-    /// Starts a dial on a [`SharedHost`] if the transport's pacing allows one. Returns whether it did,
-    /// and when to continue.
-    pub(super) fn try_start_dial(&mut self, node: usize, cost: Duration) -> (bool, Instant) {
-        let (now, process) = (self.now, self.nodes[node].process_mut());
-        let free = process.busy_until.max(process.next_dial);
-        if free > now {
-            // Continue just after `free`, so that the packets that are waiting by then are handled
-            // first.
-            return (false, free + Duration::from_micros(1));
+    /// Shares `count` cores between a node's work and that of all other runnable processes. Returns the
+    /// load, which is the factor by which the work is slowed, and extends the node's `runnable_until`.
+    pub(super) fn run_fairly(
+        &mut self,
+        count: usize,
+        host: &SharedHost,
+        node: usize,
+        runnable_until: &mut Instant,
+        cost: Duration,
+        now: Instant,
+    ) -> f64 {
+        while self.runnable.first().is_some_and(|&(end, _)| end <= now) {
+            self.runnable.pop_first();
         }
-        process.next_dial = now + STARTING_TIME / STARTING_MAX as u32;
-        self.spend(node, cost);
-        (true, self.nodes[node].process_mut().busy_until)
-    }
-
-    /// Charges one of the costs of a [`SharedHost`], if there is one.
-    pub(super) fn spend_on_host(&mut self, node: usize, cost: impl FnOnce(SharedHost) -> Duration) {
-        if let Some(host) = self.host {
-            self.spend(node, cost(host));
-        }
+        self.runnable.remove(&(*runnable_until, node));
+        let runnable = self.runnable.len() + 1 + host.others;
+        let load = (runnable as f64 / count as f64).max(1.0);
+        // The wait to be scheduled after a wake-up uses no CPU time, so it does not add to the load.
+        *runnable_until = (*runnable_until).max(now) + cost.mul_f64(load);
+        self.runnable.insert((*runnable_until, node));
+        load
     }
 }

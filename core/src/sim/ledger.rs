@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
+use super::directory::Directory;
+use super::network::Network;
+use super::node::Node;
 use super::protocol::{Health, Protocol};
 use super::report::Note;
-use super::world::World;
+use super::sides::Sides;
 use crate::context::output::Event;
 use crate::model::member::Life;
 use crate::model::name::NodeName;
@@ -155,29 +158,42 @@ impl Watch {
     }
 }
 
-impl<P: Protocol> World<P> {
-    /// Records an event of `observer` in the ledger.
-    pub(super) fn record_event(&mut self, observer: usize, event: &Event) {
+/// The true state of a world, against which the ledger judges an event.
+pub(super) struct Truth<'a, P: Protocol> {
+    pub(super) now: Instant,
+    pub(super) nodes: &'a [Node<P>],
+    pub(super) directory: &'a Directory,
+    pub(super) network: &'a Network,
+    pub(super) sides: &'a Sides,
+}
+
+impl Ledger {
+    /// Records an event of `observer`.
+    pub(super) fn record<P: Protocol>(
+        &mut self,
+        truth: &Truth<'_, P>,
+        observer: usize,
+        event: &Event,
+    ) {
         let Some((health, name)) = health(event) else {
             return;
         };
-        let now = self.now;
-        let subject = match self.numbers_of(name.id()) {
+        let now = truth.now;
+        let subject = match truth.directory.numbers_of(name.id()) {
             [] => return,
             [one] => *one,
             several => {
-                let running = several.iter().find(|&&n| self.nodes[n].is_running());
+                let running = several.iter().find(|&&n| truth.nodes[n].is_running());
                 *running.unwrap_or(&several[0])
             }
         };
         if let Event::MemberFailed { member, .. } = event {
-            self.note_failure(observer, subject, member.life);
+            self.note_failure(truth, observer, subject, member.life);
         }
         let number = |n: usize| u32::try_from(n).expect("fewer nodes than addresses");
         let who = (number(observer), number(subject));
-        let ledger = &mut self.ledger;
-        ledger.note_suspicion(who, event);
-        if let Some(watch) = ledger
+        self.note_suspicion(who, event);
+        if let Some(watch) = self
             .watches
             .get_mut(&subject)
             .filter(|_| observer != subject)
@@ -189,8 +205,8 @@ impl<P: Protocol> World<P> {
                 watch.known.entry(observer).or_insert(now);
             }
         }
-        if ledger.notes.len() < ledger.notes_max {
-            ledger.notes.push(Note {
+        if self.notes.len() < self.notes_max {
+            self.notes.push(Note {
                 at: now,
                 observer: who.0,
                 subject: who.1,
@@ -199,37 +215,39 @@ impl<P: Protocol> World<P> {
         }
     }
 
-    fn note_failure(&mut self, by: usize, about: usize, life: Life) {
-        let Some(process) = &self.nodes[about].process else {
+    fn note_failure<P: Protocol>(
+        &mut self,
+        truth: &Truth<'_, P>,
+        by: usize,
+        about: usize,
+        life: Life,
+    ) {
+        let Some(process) = &truth.nodes[about].process else {
             return;
         };
         // A declaration about the node's previous process is correct.
         if process.born.is_some_and(|born| life < born.life) {
             return;
         }
-        *self.ledger.running_failed.entry(about).or_default() += 1;
-        if !self.sides.separate(by, about) || self.network.is_open(by, about) {
-            *self.ledger.wrong_verdicts.entry(about).or_default() += 1;
+        *self.running_failed.entry(about).or_default() += 1;
+        if !truth.sides.separate(by, about) || truth.network.is_open(by, about) {
+            *self.wrong_verdicts.entry(about).or_default() += 1;
         }
-        if !self.nodes[about].is_running() {
+        if !truth.nodes[about].is_running() {
             return;
         }
-        if self.ledger.wrong_failures.len() < WRONG_FAILURES_MAX {
-            let at = self.now;
-            self.ledger
-                .wrong_failures
-                .push(WrongFailure { at, by, about });
+        if self.wrong_failures.len() < WRONG_FAILURES_MAX {
+            let at = truth.now;
+            self.wrong_failures.push(WrongFailure { at, by, about });
         }
-        let (mute, deaf) = (
-            self.network.is_cut(by, about),
-            self.network.is_cut(about, by),
-        );
-        let apart = mute || (deaf && !self.ledger.counts_inbound_loss);
-        if !apart && !self.ledger.unwell.contains(&about) {
-            self.ledger.false_failed_events += 1;
-            self.ledger.false_failed.insert(about);
-            if !self.ledger.unwell.contains(&by) {
-                self.ledger.false_failed_at_well += 1;
+        let has_outbound_loss = truth.network.is_cut(by, about);
+        let has_inbound_loss = truth.network.is_cut(about, by);
+        let apart = has_outbound_loss || (has_inbound_loss && !self.counts_inbound_loss);
+        if !apart && !self.unwell.contains(&about) {
+            self.false_failed_events += 1;
+            self.false_failed.insert(about);
+            if !self.unwell.contains(&by) {
+                self.false_failed_at_well += 1;
             }
         }
     }

@@ -22,35 +22,31 @@
 //! [`run`] executes a standard scenario, with the inputs and results in [`report`]. [`chaos`] runs
 //! random fault schedules and checks invariants.
 
-mod arp;
 #[doc(hidden)]
 pub mod baseline;
 mod burden;
 #[doc(hidden)]
 pub mod chaos;
 mod check;
-mod connection;
+mod context;
 mod convoke;
 mod cpu;
-mod delivery;
-mod dial;
 mod differences;
+mod directory;
 mod elections;
-mod hint;
-mod host_check;
 mod ledger;
 mod network;
 mod node;
-mod port_check;
 #[doc(hidden)]
 pub mod protocol;
 mod queue;
 #[doc(hidden)]
 pub mod report;
-mod reset_probe;
 mod scenario;
+mod scheduler;
 mod sides;
 mod trace;
+mod transport;
 mod voting;
 mod watch;
 mod world;

@@ -10,6 +10,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::report::Net;
 use super::zones::Zones;
+use crate::model::time::Instant;
 
 /// The simulated network: delay, loss, duplication, bandwidth and partitions.
 ///
@@ -254,8 +255,34 @@ impl Network {
         kept < 1.0 && rng.f64() >= kept
     }
 
+    /// Draws the one-way delay of a datagram, or `None` if it is dropped.
+    pub(super) fn carry(
+        &self,
+        from: usize,
+        to: usize,
+        rng: &mut fastrand::Rng,
+    ) -> Option<Duration> {
+        (!self.drops(from, to, rng)).then(|| self.delay(from, to, rng))
+    }
+
+    /// When `bytes` that are queued at `at` have passed one direction of a host's link. Returns `None`
+    /// if the queue is full.
+    pub(super) fn pass(
+        &self,
+        host: usize,
+        pipe: &mut Pipe,
+        at: Instant,
+        bytes: u64,
+    ) -> Option<Instant> {
+        let Some(bandwidth) = self.bandwidth_of(host) else {
+            return Some(at);
+        };
+        pipe.pass(at.as_micros(), bytes, bandwidth, self.backlog_bytes_max)
+            .map(Instant::from_micros)
+    }
+
     /// A host's bandwidth in each direction, in bytes per second.
-    pub(super) fn bandwidth_of(&self, host: usize) -> Option<u64> {
+    fn bandwidth_of(&self, host: usize) -> Option<u64> {
         let mut own = self.host_bandwidth.iter();
         let own = own.find(|(narrow, _)| *narrow == host);
         own.map(|(_, bandwidth)| *bandwidth).or(self.bandwidth)

@@ -9,30 +9,41 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::protocol::{Action, Protocol};
 use super::voting::Payload;
-use super::world::World;
+use super::watch::word;
 use crate::codec;
-use crate::context::output::{Class, Target};
+use crate::context::output::{Class, Event, Target};
 use crate::model::time::Instant;
 
-impl<P: Protocol> World<P> {
-    /// A hash of everything that has happened. Equal runs have equal traces, on every 64-bit machine.
-    pub fn trace(&self) -> u64 {
-        let processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
-        let diagnostics = processes.map(|process| process.engine.diagnostics_hash());
-        diagnostics.fold(self.trace, mix)
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Trace(u64);
+
+impl Trace {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(seed)
     }
 
-    /// Adds the current time and `words` to the trace.
-    pub(super) fn fold(&mut self, words: &[u64]) {
-        let timed = self.trace.rotate_left(5) ^ self.now.as_micros();
-        self.trace = words.iter().copied().fold(timed, mix);
+    /// The hash so far, combined with the hashes of what no action shows.
+    pub(super) fn finish(self, diagnostics: impl Iterator<Item = u64>) -> u64 {
+        diagnostics.fold(self.0, mix)
     }
 
-    /// Adds the contents of an action. Packets, also those of voting, are added by [`Self::trace_packet`].
-    pub(super) fn trace_action(&mut self, node: usize, action: &Action<P::Packet>) {
-        if !self.traces_contents() {
-            return;
-        }
+    /// Adds the kind of an event, and the member that it is about.
+    pub(super) fn add_event(&mut self, now: Instant, node: usize, event: &Event) {
+        let (word, about) = word(event).map_or(("", 0), |(word, name)| (word, name.id().0));
+        let word = word.bytes().fold(0, |sum, byte| sum << 7 ^ u64::from(byte));
+        self.add(now, &[node as u64, 1, word, about]);
+    }
+
+    pub(super) fn add_signal(&mut self, now: Instant, node: usize) {
+        self.add(now, &[node as u64, 2]);
+    }
+
+    pub(super) fn add_delivery(&mut self, now: Instant, from: usize, to: usize, bytes: u64) {
+        self.add(now, &[to as u64, from as u64, bytes, 3]);
+    }
+
+    /// Adds the contents of an action. Packets, also those of voting, are added by [`Self::add_packet`].
+    pub(super) fn add_action<T: Debug>(&mut self, now: Instant, node: usize, action: &Action<T>) {
         let contents = match action {
             Action::Engine(_) => return,
             Action::Transmit { .. } => 0,
@@ -40,14 +51,17 @@ impl<P: Protocol> World<P> {
             Action::Wake(at) => at.map_or(0, Instant::as_micros),
             Action::PortCheck(_) | Action::Event(_) | Action::Signal(_) => hash_debug(action),
         };
-        self.fold(&[node as u64, contents]);
+        self.add(now, &[node as u64, contents]);
     }
 
-    /// Adds a packet as it is sent, whether or not it arrives.
-    pub(super) fn trace_packet(&mut self, to: &Target, class: Class, packet: &Payload<P::Packet>) {
-        if !self.traces_contents() {
-            return;
-        }
+    /// Adds the contents of a packet as it is sent, whether or not it arrives.
+    pub(super) fn add_packet<P: Protocol>(
+        &mut self,
+        now: Instant,
+        to: &Target,
+        class: Class,
+        packet: &Payload<P::Packet>,
+    ) {
         let recipient = match to {
             Target::Node(contact) => contact.id().0,
             Target::Address(address) => hash_debug(address),
@@ -56,11 +70,12 @@ impl<P: Protocol> World<P> {
             Payload::Gossip(packet) => P::packet_hash(packet),
             Payload::Vote(packet) => xxh3_64(&codec::encode_vote(packet)),
         };
-        self.fold(&[recipient, class as u64, contents]);
+        self.add(now, &[recipient, class as u64, contents]);
     }
 
-    fn traces_contents(&self) -> bool {
-        self.through_codec || self.checks
+    fn add(&mut self, now: Instant, words: &[u64]) {
+        let timed = self.0.rotate_left(5) ^ now.as_micros();
+        self.0 = words.iter().copied().fold(timed, mix);
     }
 }
 

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use super::node::Life;
+use super::context::Context;
+use super::node::{Life, Node};
 use super::protocol::Protocol;
-use super::world::{Scheduled, World};
+use super::scheduler::Scheduled;
 use crate::codec;
 use crate::context::output::Class;
 use crate::model::time::Instant;
@@ -76,39 +77,29 @@ impl<T> Payload<T> {
 /// A write of the vote record in progress.
 #[derive(Debug)]
 pub(super) struct Write {
-    node: usize,
+    pub(super) node: usize,
     life: Life,
     revision: u64,
     cluster: u128,
     record: VoteRecord,
 }
 
-impl<P: Protocol> World<P> {
-    /// Changes how a node's disk behaves, from its next write on.
-    pub fn set_disk(&mut self, node: usize, disk: Disk) {
-        self.nodes[node].disk = disk;
-        if self.nodes[node].is_running() {
-            self.tell(node, |process, now| {
-                let engine = process.as_engine();
-                engine.map(|engine| engine.set_storage_failing(now, disk == Disk::Full))
-            });
-        }
-    }
-
+impl Write {
     /// Starts writing a process's record if that has changed and the disk is idle. That also repeats a
     /// write that a full disk or a pause has prevented.
-    pub(super) fn write_votes(&mut self, node: usize) {
-        let disk = self.nodes[node].disk;
-        let process = self.nodes[node].process_mut();
+    pub(super) fn begin<P: Protocol>(cx: &mut Context<'_, P>, number: usize) {
+        let node = &mut cx.nodes[number];
+        let process = node.process_mut();
         let Some(engine) = process.engine.as_engine() else {
             return;
         };
         let Some((revision, record)) = engine.unstored_votes().zip(engine.vote_record()) else {
             return;
         };
-        let (is_idle, members) = (!process.writing, engine.size() as u32);
-        let write = Write {
-            node,
+        let is_idle = !process.writing;
+        let members = engine.size() as u32;
+        let write = Self {
+            node: number,
             life: process.life,
             revision,
             cluster: engine.membership().cluster.0,
@@ -116,46 +107,32 @@ impl<P: Protocol> World<P> {
         };
         // The record shares a file with the membership, which the simulator stores at once. The first
         // record in a new cluster is therefore stored without delay.
-        let stored = &mut self.nodes[node].votes;
-        if stored
-            .as_ref()
-            .is_none_or(|(cluster, _)| *cluster != write.cluster)
-        {
-            *stored = Some((write.cluster, write.record.clone()));
+        let stored_cluster = node.votes.as_ref().map(|(cluster, _)| *cluster);
+        if stored_cluster != Some(write.cluster) {
+            node.votes = Some((write.cluster, write.record.clone()));
         }
-        let time = match disk {
-            Disk::Fast if is_idle => WRITE_TIME,
-            Disk::Slow(time) if is_idle => time,
-            _ => return,
+        if !is_idle {
+            return;
+        }
+        let time = match node.disk {
+            Disk::Fast => WRITE_TIME,
+            Disk::Slow(time) => time,
+            Disk::Full => return,
         };
-        self.nodes[node].process_mut().writing = true;
-        self.nodes[node].vote_writes += 1;
-        self.spend_on_host(node, |host| host.write * members);
-        self.queue
-            .schedule(self.now + time, Scheduled::Written(Box::new(write)));
+        node.process_mut().writing = true;
+        node.vote_writes += 1;
+        cx.task(number).spend_on_host(|host| host.write * members);
+        cx.schedule(cx.now + time, Scheduled::Written(Box::new(write)));
     }
 
-    pub(super) fn end_write(&mut self, write: Write) {
-        let node = &mut self.nodes[write.node];
-        let Some(process) = node
-            .process
-            .as_mut()
-            .filter(|process| process.life == write.life)
-        else {
-            return;
-        };
+    /// Stores the record, unless its process has ended. Returns the revision to report to the process.
+    pub(super) fn end<P: Protocol>(self, node: &mut Node<P>) -> Option<u64> {
+        let process = node.process.as_mut().filter(|it| it.life == self.life)?;
         process.writing = false;
-        if process.engine.cluster() == write.cluster {
-            node.votes = Some((write.cluster, write.record));
+        if process.engine.cluster() == self.cluster {
+            node.votes = Some((self.cluster, self.record));
         }
-        if process.is_frozen() {
-            // The process repeats the write when it resumes.
-            return;
-        }
-        self.tell(write.node, |process, now| {
-            process
-                .as_engine()
-                .map(|engine| engine.votes_stored(now, write.revision))
-        });
+        // A frozen process repeats the write when it resumes.
+        (!process.is_frozen()).then_some(self.revision)
     }
 }

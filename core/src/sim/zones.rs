@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-use super::protocol::Protocol;
-use super::world::World;
-
 /// Hosts are assigned to the zones in turn, so the first nodes are spread evenly.
 #[derive(Clone, Debug)]
 pub(super) struct Zones {
@@ -44,18 +41,14 @@ impl Zones {
         hosts.iter().partition(|&&host| !self.are_apart(host, 0))
     }
 
+    /// Counts bytes that one host has sent to another.
+    pub(super) fn count(&mut self, from: usize, to: usize, bytes: u64) {
+        if self.are_apart(from, to) {
+            self.bytes_between += bytes;
+        }
+    }
+
     fn are_apart(&self, a: usize, b: usize) -> bool {
         self.count > 1 && a % self.count != b % self.count
-    }
-}
-
-impl<P: Protocol> World<P> {
-    /// Counts bytes that a host has sent. `to` is `None` if no host has the destination address.
-    pub(super) fn count_sent(&mut self, from: usize, to: Option<usize>, bytes: u64) {
-        self.nodes[from].sent.bytes += bytes;
-        let zones = &mut self.network.zones;
-        if to.is_some_and(|to| zones.are_apart(from, to)) {
-            zones.bytes_between += bytes;
-        }
     }
 }

@@ -124,7 +124,8 @@ impl Runner {
 
     /// Sends false crash hints about a random node, on average once in `STEPS_PER_FALSE_HINT` calls.
     fn forge_hints(&mut self) {
-        let node = self.world.hints.usize(..self.nodes * STEPS_PER_FALSE_HINT);
+        let rng = &mut self.world.transport.hints.rng;
+        let node = rng.usize(..self.nodes * STEPS_PER_FALSE_HINT);
         if node < self.nodes && self.is_up(node) {
             self.log(format_args!("false crash hints about n{node}"));
             self.world.forge_hints(node);

@@ -137,7 +137,7 @@ impl Run {
         // Where a silent host is awaited for good, its port is closed instead.
         let world = &mut self.trial.world;
         for &host in &listed[nodes.len()..] {
-            world.addresses.insert(world.nodes[host].address, host);
+            world.directory.claim(world.nodes[host].address, host);
             world.nodes[host].refuses = bootstrap.needs_evidence(&world.config);
         }
         let founder = self.trial.rng.bool().then_some(nodes[0]);

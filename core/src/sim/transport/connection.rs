@@ -16,9 +16,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 use std::time::Duration;
 
-use super::node::Life;
 use crate::model::dial_policy::IDLE_MAX;
 use crate::model::time::Instant;
+use crate::sim::node::Life;
 
 /// How long an acknowledgement waits for an outgoing packet to carry it.
 const ACK_DELAY: Duration = Duration::from_millis(25);
@@ -89,7 +89,7 @@ pub(super) enum Arrival {
 
 /// A deterministic hasher for pairs of node indices, and for addresses.
 #[derive(Default)]
-pub(super) struct PairHasher(u64);
+pub(in crate::sim) struct PairHasher(u64);
 
 impl Hasher for PairHasher {
     fn finish(&self) -> u64 {
