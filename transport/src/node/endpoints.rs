@@ -120,7 +120,7 @@ impl<S, F: FnMut(&MemberView) -> Option<S>> Tracker<F> {
                 inserted.extend(service.map(|it| Change::Insert(member.name.clone(), it)));
             }
         }
-        self.running = view.members.running.clone();
+        self.running = view.members.running().clone();
         changes.append(&mut inserted);
         changes
     }

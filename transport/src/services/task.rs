@@ -412,7 +412,7 @@ impl Task {
             let peers = changes.map(|(id, member)| (id, member.and_then(MemberView::peer)));
             self.machine.update_peers(self.now(), peers, outline.0);
         }
-        self.running = view.members.running.clone();
+        self.running = view.members.running().clone();
         self.has_reached = has_reached;
         self.note_holders(&view);
         self.members_due = self.now().instant + MEMBERS_INTERVAL;

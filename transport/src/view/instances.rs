@@ -113,7 +113,7 @@ impl View {
     /// limits them to it, whatever its case.
     #[doc(hidden)]
     pub fn instances(&self, service: Option<&str>, tags: &Tags) -> Vec<ServiceInstance<'_>> {
-        let instances = self.indexed(&self.members.instances.serving, service);
+        let instances = self.indexed(&self.members.instances().serving, service);
         instances.filter(|it| it.has_all(tags)).collect()
     }
 
@@ -121,7 +121,7 @@ impl View {
     #[doc(hidden)]
     pub fn instance_counts(&self) -> Vec<(&str, usize)> {
         let mut counts: Vec<(&str, usize)> = Vec::new();
-        for (service, ..) in &self.members.instances.serving {
+        for (service, ..) in &self.members.instances().serving {
             match counts.last_mut() {
                 Some((last, count)) if **last == **service => *count += 1,
                 _ => counts.push((service, 1)),
@@ -133,7 +133,7 @@ impl View {
     /// The serving members that have restarted, and whose held tags may not all be back.
     #[doc(hidden)]
     pub fn restoring_members(&self) -> impl Iterator<Item = &MemberView> {
-        let ids = self.members.instances.restoring.iter();
+        let ids = self.members.instances().restoring.iter();
         ids.filter_map(|id| self.members.by_id(*id))
     }
 

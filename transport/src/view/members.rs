@@ -6,7 +6,6 @@
 use std::hash::BuildHasherDefault;
 use std::sync::{Arc, OnceLock};
 
-use convoke_core::services::may_hold_keys;
 use convoke_core::{IdHasher, NodeId, NodeName, Profile};
 use rpds::{HashTrieMapSync, RedBlackTreeSetSync};
 
@@ -23,6 +22,13 @@ const BRANCHES_MAX: u8 = 8;
 pub(crate) struct Members {
     by_id: HashTrieMapSync<NodeId, MemberView, BuildHasherDefault<IdHasher>>,
     order: Arc<OnceLock<Box<[NodeId]>>>,
+    /// Views share this until it changes, so that a copy of a view counts one reference for all of it.
+    derived: Arc<Derived>,
+}
+
+/// What follows from the members' states and profiles.
+#[derive(Clone, Debug, Default)]
+struct Derived {
     /// Indexed by state.
     counts: [usize; MemberState::ALL.len()],
     /// The number of members that may hold keys.
@@ -31,8 +37,8 @@ pub(crate) struct Members {
     workers: usize,
     /// See [`Members::troubled`].
     troubled: RedBlackTreeSetSync<NodeId>,
-    pub(crate) running: Running,
-    pub(super) instances: Index,
+    running: Running,
+    instances: Index,
 }
 
 impl Members {
@@ -41,30 +47,34 @@ impl Members {
         Self {
             by_id: HashTrieMapSync::new_with_hasher_and_degree_and_ptr_kind(hasher, BRANCHES_MAX),
             order: Arc::default(),
-            counts: Default::default(),
-            holders: 0,
-            workers: 0,
-            troubled: RedBlackTreeSetSync::default(),
-            running: Running::default(),
-            instances: Index::default(),
+            derived: Arc::default(),
         }
     }
 
     pub(crate) fn count(&self, state: MemberState) -> usize {
-        self.counts[state as usize]
+        self.derived.counts[state as usize]
     }
 
     pub(crate) fn has_holder(&self) -> bool {
-        self.holders > 0
+        self.derived.holders > 0
     }
 
     pub(crate) fn workers(&self) -> usize {
-        self.workers
+        self.derived.workers
     }
 
     /// The members that have failed, have left although they may vote, or announce a problem.
     pub(crate) fn troubled(&self) -> impl Iterator<Item = &MemberView> {
-        self.troubled.iter().filter_map(|id| self.by_id.get(id))
+        let ids = self.derived.troubled.iter();
+        ids.filter_map(|id| self.by_id.get(id))
+    }
+
+    pub(crate) fn running(&self) -> &Running {
+        &self.derived.running
+    }
+
+    pub(super) fn instances(&self) -> &Index {
+        &self.derived.instances
     }
 
     pub(crate) fn get(&self, name: &NodeName) -> Option<&MemberView> {
@@ -104,27 +114,12 @@ impl Members {
         let id = member.name.id();
         let previous = self.by_id.get(&id);
         let profile = previous.and_then(running_profile).cloned();
-        self.instances.replace(previous, Some(&member));
-        self.running.replace(previous, Some(&member));
-        let both = [previous, Some(&member)];
-        replace_id(&mut self.troubled, both.map(|it| it.filter(is_troubled)));
-        self.workers -= usize::from(previous.is_some_and(is_running_worker));
-        self.workers += usize::from(is_running_worker(&member));
-        match previous {
-            Some(previous) => {
-                self.counts[previous.state as usize] -= 1;
-                // Parsing a version is costly, and few changes affect it.
-                if running_version(previous) != running_version(&member) {
-                    self.holders -= usize::from(is_holder(previous));
-                    self.holders += usize::from(is_holder(&member));
-                }
-            }
-            None => {
-                self.order = Arc::default();
-                self.holders += usize::from(is_holder(&member));
-            }
+        if !previous.is_some_and(|previous| is_equivalent(previous, &member)) {
+            Arc::make_mut(&mut self.derived).replace(previous, Some(&member));
         }
-        self.counts[member.state as usize] += 1;
+        if previous.is_none() {
+            self.order = Arc::default();
+        }
         self.by_id.insert_mut(id, member);
         profile
     }
@@ -133,16 +128,40 @@ impl Members {
     pub(crate) fn remove(&mut self, id: NodeId) -> Option<Arc<Profile>> {
         let previous = self.by_id.get(&id)?;
         let profile = running_profile(previous).cloned();
-        self.counts[previous.state as usize] -= 1;
-        self.holders -= usize::from(is_holder(previous));
-        self.workers -= usize::from(is_running_worker(previous));
-        self.instances.replace(Some(previous), None);
-        self.running.replace(Some(previous), None);
-        self.troubled.remove_mut(&id);
+        Arc::make_mut(&mut self.derived).replace(Some(previous), None);
         self.by_id.remove_mut(&id);
         self.order = Arc::default();
         profile
     }
+}
+
+impl Derived {
+    /// Follows the change of one member.
+    fn replace(&mut self, before: Option<&MemberView>, after: Option<&MemberView>) {
+        if let Some(before) = before {
+            self.counts[before.state as usize] -= 1;
+            self.holders -= usize::from(is_holder(before));
+            self.workers -= usize::from(is_running_worker(before));
+        }
+        if let Some(after) = after {
+            self.counts[after.state as usize] += 1;
+            self.holders += usize::from(is_holder(after));
+            self.workers += usize::from(is_running_worker(after));
+        }
+        let troubled = [before, after].map(|it| it.filter(is_troubled));
+        replace_id(&mut self.troubled, troubled);
+        self.running.replace(before, after);
+        self.instances.replace(before, after);
+    }
+}
+
+/// A refutation changes only the incarnation, on which nothing derived depends.
+fn is_equivalent(before: &MemberView, after: &MemberView) -> bool {
+    let [a, b] = [before, after].map(MemberView::profile);
+    before.state == after.state
+        && (Arc::ptr_eq(a, b)
+            || (a.instance, a.address, &a.version, &a.tags)
+                == (b.instance, b.address, &b.version, &b.tags))
 }
 
 fn is_troubled(member: &&MemberView) -> bool {
@@ -160,11 +179,7 @@ fn is_running_worker(member: &MemberView) -> bool {
 }
 
 fn is_holder(member: &MemberView) -> bool {
-    running_version(member).is_some_and(may_hold_keys)
-}
-
-fn running_version(member: &MemberView) -> Option<&str> {
-    running_profile(member).map(|profile| &*profile.version)
+    member.state.is_running() && member.announcement.words.holds_keys
 }
 
 fn running_profile(member: &MemberView) -> Option<&Arc<Profile>> {

@@ -97,7 +97,7 @@ impl View {
         let zone = self.local_zone().filter(|_| prefers_local_zone);
         let rank = |count, wants_local| {
             // Like the hash, the id of an instance is the same in every release.
-            let entries = of_service(&self.members.instances.serving, Some(service));
+            let entries = of_service(&self.members.instances().serving, Some(service));
             let candidates = entries.map(|entry @ &(_, id, port)| {
                 // Zones decide only the owners after the first.
                 let member = (count > 1).then(|| self.members.by_id(id)).flatten();
@@ -138,7 +138,7 @@ impl View {
         &'a self,
         tags: &BTreeMap<String, String>,
     ) -> impl Iterator<Item = &'a MemberView> {
-        let likely = self.members.running.likely_with(tags);
+        let likely = self.members.running().likely_with(tags);
         let members = likely.filter_map(|it| self.members.by_id(it.id));
         members.filter(|it| it.has_tags(tags))
     }
@@ -150,7 +150,7 @@ impl View {
         tags: &BTreeMap<String, String>,
         is_in_zone: impl Fn(Option<u64>) -> bool,
     ) -> Vec<&MemberView> {
-        let likely = self.members.running.likely_with(tags);
+        let likely = self.members.running().likely_with(tags);
         let candidates = likely.filter(|it| is_in_zone(it.zone()));
         // Zones decide only the owners after the first.
         let candidates = candidates.map(|it| (it.id, it.zone().filter(|_| count > 1), it.id));

@@ -64,9 +64,6 @@ impl Running {
         let Some(id) = before.or(after).map(|it| it.name.id()) else {
             return;
         };
-        if before.zip(after).is_some_and(|(a, b)| is_same(a, b)) {
-            return;
-        }
         self.revision = self.revision.wrapping_add(1);
         let after = after.map(|member| Entry {
             id,
@@ -149,15 +146,6 @@ fn entries(shard: &Option<Arc<Vec<Entry>>>) -> &[Entry] {
     shard.as_ref().map_or(&[], |it| it)
 }
 
-/// A refutation changes only the incarnation, which no reader of the list needs.
-fn is_same(before: &MemberView, after: &MemberView) -> bool {
-    let [a, b] = [before, after].map(MemberView::profile);
-    before.state == after.state
-        && (Arc::ptr_eq(a, b)
-            || (a.instance, a.address, &a.version, &a.tags)
-                == (b.instance, b.address, &b.version, &b.tags))
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -180,11 +168,11 @@ mod tests {
             let ids = views.iter().flat_map(View::members).map(|it| it.name.id());
             let ids: BTreeSet<_> = ids.collect();
             for (place, view) in views.iter().enumerate() {
-                let running = &view.members.running;
+                let running = view.members.running();
                 assert_eq!(running.iter().count(), view.running().count());
                 assert_eq!(running.changed_since(running), []);
                 for earlier in &views[..place] {
-                    let changed = running.changed_since(&earlier.members.running);
+                    let changed = running.changed_since(earlier.members.running());
                     for &id in ids.iter().filter(|id| !changed.contains(id)) {
                         assert_eq!(describe(view, id), describe(earlier, id), "seed {seed}");
                     }

@@ -99,7 +99,7 @@ pub(crate) fn witnesses(
     about: &NodeName,
     findings: &[Arc<Finding>],
 ) -> Vec<MemberView> {
-    let running = || view.members.running.iter().map(|it| it.id);
+    let running = || view.members.running().iter().map(|it| it.id);
     let accusers = findings.iter().filter(|held| held.about == *about);
     let candidates = [about.id()]
         .into_iter()

@@ -48,7 +48,7 @@ impl View {
         service: Option<&str>,
         tags: &BTreeMap<String, String>,
     ) -> Vec<ServiceInstance<'a>> {
-        let tagged = self.indexed(&self.members.instances.out, service);
+        let tagged = self.indexed(&self.members.instances().out, service);
         let answered = self.withholding().filter_map(|member| {
             let answer = withheld.answers.get(&member.name.id())?;
             Some(answer.untagged(member, service))
@@ -62,7 +62,7 @@ impl View {
 
     /// The members that have announced a list, and have not left.
     pub(crate) fn withholding(&self) -> impl Iterator<Item = &MemberView> {
-        let ids = self.members.instances.withholding.iter();
+        let ids = self.members.instances().withholding.iter();
         ids.filter_map(|id| self.members.by_id(*id))
     }
 }
