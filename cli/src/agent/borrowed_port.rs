@@ -75,6 +75,8 @@ pub(crate) async fn retry<T, F: Future<Output = anyhow::Result<T>>>(
     loop {
         let error = match open().await {
             Err(error) if is_cause(&error) => error,
+            // The client may have ended after the bind had failed, and before its socket was looked up.
+            Err(_) if deadline.is_some() => return open().await,
             outcome => return outcome,
         };
         let deadline = *deadline.get_or_insert_with(|| {
