@@ -15,6 +15,7 @@ mod address_book;
 mod arrivals;
 #[cfg(test)]
 pub(crate) mod fixtures;
+pub(crate) mod id_table;
 pub(crate) mod local;
 pub(crate) mod membership;
 mod range_index;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::model::id_table::IdTable;
+use crate::members::id_table::IdTable;
 use crate::model::member::{Fingerprint, Member, Profile, Standing, State};
 use crate::model::name::NodeId;
 use crate::model::release::Announcement;

@@ -6,7 +6,6 @@ pub mod config;
 pub mod dial_policy;
 pub mod hazard;
 pub(crate) mod id_map;
-pub(crate) mod id_table;
 pub mod identity;
 #[cfg(feature = "sim")]
 pub(crate) mod limit;

@@ -173,7 +173,7 @@ where
     let (alarm, has_panicked) = cell::channel(false);
     let task = tokio::spawn(async move {
         let _alarm = DropGuard::new(alarm, |alarm| {
-            _ = alarm.send_replace(std::thread::panicking())
+            alarm.send_replace(std::thread::panicking());
         });
         poller.run(Requests::new(requests_rx)).await;
     });

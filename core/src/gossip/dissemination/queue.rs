@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::id_table::IdTable;
+use crate::members::id_table::IdTable;
 use crate::model::name::NodeId;
 use crate::wire::message::{IdPrefix, Rumor};
 

@@ -66,7 +66,7 @@ const CRATES: &[(&str, &[&[&str]])] = &[
                 "model::member",
                 "model::uncertainty",
             ],
-            &["model::id_table", "model::identity"],
+            &["model::identity"],
             &["model"],
             &["wire"],
             &["members"],
