@@ -94,14 +94,18 @@
 //!
 //! | Term | Meaning |
 //! |---|---|
-//! | Live member | A member that is alive or suspect |
+//! | Live member | A member that is alive or suspect. The code calls it *present* |
+//! | Version | A member's admission and incarnation: see [`Life`] |
+//! | Seed | A node that discovery names, or any node that grants a join |
 //! | Admission | A member's join epoch. A removal ends it, and a new join raises it: see [`Admission`] |
 //! | Observer | One of up to ten neighbors on the hash rings that probe a member: see [`observers`] |
 //! | Primary observer | One of the first four observers, which confirm a suspicion |
 //! | Rumor | A gossiped update about one member: see [`message::Rumor`] |
 //! | Refutation | A member's answer to a suspicion, with a higher [`Incarnation`] |
 //! | Failure declaration | The decision that a suspect has failed; SWIM calls it *confirm* |
-//! | Port check | A UDP packet that tests whether a member's port is closed: see [`Output::PortCheck`] |
+//! | Confirmation probe | An observer's own check of a suspect |
+//! | Control ping | A ping to another member, which shows that this node is connected |
+//! | Port check | A UDP packet that tests whether a member's port is closed, which the code calls *refused*: see [`Output::PortCheck`] |
 //! | Reaping | Dropping a failed or left member from the list, which is then *forgotten*: see [`Config::autoclean`] |
 //! | Worker | A member that never votes. Its version says `+nonvoter` |
 //! | Tombstone | The record of a member that an operator removed |

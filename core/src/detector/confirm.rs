@@ -49,7 +49,7 @@ pub(super) enum Reason {
     Report,
     /// The suspicion timed out, but its evidence is old. Without an ack, the declaration proceeds.
     Recheck,
-    /// Another node declared the member failed. Without an ack, the local node accepts that.
+    /// Another node declared the member failed. Without an ack, the local node declares that too.
     Declaration { refused: bool },
 }
 

@@ -289,7 +289,7 @@ mod tests {
             let running = || members.unordered().filter(|it| it.state.is_running());
             let holders = running().filter(|it| it.profile.version.ends_with("+keys"));
             assert_eq!(members.count(MemberState::Alive), running().count());
-            assert_eq!(members.holders, holders.count());
+            assert_eq!(members.derived.holders, holders.count());
         }
     }
 

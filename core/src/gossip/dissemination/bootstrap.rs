@@ -4,7 +4,7 @@
 //! neighbors change with every entry, and each new neighbor would cost a handshake on hosts that
 //! are already busy. The joiner therefore gossips joins with fixed peers: its two initial ring
 //! successors, and the members that send it updates. In a settled cluster these stay its neighbors.
-//! The seed, not the joiner, announces the join.
+//! The joiner sends its profile to the seed, which gossips it.
 //!
 //! The time that the join request took measures how busy the hosts are, and scales the delays here.
 //!

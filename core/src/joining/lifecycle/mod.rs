@@ -8,6 +8,9 @@
 //!   Idle ─ leave ─▶ PreparingLeave ─ prepared ─▶ Leaving ─▶ Idle, alone
 //! ```
 //!
+//! The transitions are in [`phases`]. [`join`], [`catch_up`] and [`leave`] hold the state of each phase, and
+//! [`admit`] judges the request of another node.
+//!
 //! Invariants:
 //!
 //! 1. At most one join or leave is in progress, and each ends with a signal.
