@@ -3,6 +3,9 @@
 //! [`Engine`] routes inputs to the failure detector, gossip, anti-entropy and quorum, and applies
 //! their decisions in a fixed order before the next input. It never blocks or reads a clock.
 //! Results are queued for [`Engine::poll_output`]. The [crate documentation](crate) has an example.
+//!
+//! In the source, inputs enter in `dispatch`, and pass `screen`. Pings and suspicions go to `detection`, acks
+//! to `acks`, rumors to `merge`, fingerprints to `sync`, and joins to `cluster`, `meetings` and `formation`.
 
 mod acks;
 mod ceiling;

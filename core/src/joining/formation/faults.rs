@@ -52,6 +52,10 @@ impl SeedFaults {
         }
     }
 
+    pub(super) fn forget_foreign_seed(&mut self, seed: &NodeName) {
+        self.foreign.remove(seed);
+    }
+
     pub(super) fn forget_foreign_seeds(&mut self) {
         self.foreign.clear();
     }

@@ -10,6 +10,7 @@ use super::seeds::{Origin, Seeds};
 use crate::context::Context;
 use crate::context::output::Target;
 use crate::context::side::claim;
+use crate::model::identity::{Rank, Side};
 use crate::model::member::State;
 use crate::model::time::Instant;
 use crate::wire::message::{Claim, Contact, Intent, JoinRefused, Refusal, SeqNo};
@@ -251,6 +252,13 @@ impl Formation {
     pub(crate) fn on_apart(&mut self, cx: &Context<'_>, seed: &Contact, asked: Proposal) {
         if asked.cause == Cause::Listed {
             self.requests.faults.on_foreign_seed(cx.now, seed);
+        }
+    }
+
+    /// A node has asked to join. If it is new, it is in no other cluster, although it may not have come yet.
+    pub(crate) fn on_applicant(&mut self, applicant: &Contact, side: Side) {
+        if side.rank == Rank::New {
+            self.requests.faults.forget_foreign_seed(&applicant.name);
         }
     }
 

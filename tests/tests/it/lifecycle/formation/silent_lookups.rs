@@ -1,6 +1,8 @@
 //! New nodes wait for a seed whose lookup fails, as they do for a silent seed.
 
-use convoke_tests::{Cut, Launch, Network, Node};
+use std::time::Duration;
+
+use convoke_tests::{Cut, Launch, Network, Node, throughout};
 
 use super::{expect_unreached, form, wait_for_value};
 use crate::partitions::voting::support::{short_timers, wait_until_settled};
@@ -82,6 +84,43 @@ fn a_node_whose_source_fails_names_it_and_starts_once_it_answers() {
     node.convoke(&["cluster", "discovery", "run"])
         .expect_code(0);
     node.convoke(&["health", "--wait", "30s"]).expect_code(0);
+}
+
+/// The advice for a seed in another cluster is a join, which would replace the only copy of the keys.
+#[test]
+fn an_erased_node_whose_source_fails_is_not_taken_for_another_cluster() {
+    let network = Network::new(2);
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("seeds");
+    let list = || std::fs::write(&file, [1, 2].map(Network::name).join("\n")).unwrap();
+    list();
+    let launch = |n| {
+        (network.launch(n).env("CONVOKE_CLUSTER_DISCOVERY", "exec"))
+            .env(
+                "CONVOKE_CLUSTER_EXEC_COMMAND",
+                format!("cat {}", file.display()),
+            )
+            .env("CONVOKE_CLUSTER_EXPECT", "2")
+    };
+    let mut nodes = Node::start_all((1..=2).map(launch));
+    Node::wait_until_voters(&nodes);
+    nodes[0].convoke(&["kv", "put", "k", "v"]).expect_code(0);
+    std::fs::remove_file(&file).unwrap();
+    nodes[1].kill();
+    std::fs::remove_dir_all(nodes[1].data_dir()).unwrap();
+    nodes[1].restart();
+    throughout("no seed is foreign", Duration::from_secs(14), || {
+        let status = nodes[0].api().get("/v1/status")?;
+        (!status.contains("foreign_seed")).ok_or(status)
+    });
+    list();
+    nodes[1]
+        .convoke(&["cluster", "discovery", "run"])
+        .expect_code(0);
+    for node in &nodes {
+        node.convoke(&["health", "--wait", "1m"]).expect_code(0);
+        assert_eq!(node.convoke(&["kv", "get", "k"]).stdout.trim(), "v");
+    }
 }
 
 #[test]
