@@ -96,7 +96,7 @@ pub use mcast::{
 };
 pub use me::Me;
 pub use static_list::Static;
-pub use strategy::{BoxFuture, DiscoverError, Strategy};
+pub use strategy::{BoxFuture, DiscoverError, ListedHost, Strategy};
 pub use watch::{
     Counters, Found, Pass, Registration, SEEDS_MAX, Status, Watch, WatchOptions, watch,
 };

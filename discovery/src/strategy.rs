@@ -55,6 +55,13 @@ pub trait Strategy: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// The hosts that the source listed in the last `discover`, if the strategy resolves them itself. One
+    /// that does not resolve yields no seed, but a new node waits for it. Default: none.
+    #[doc(hidden)]
+    fn listed_hosts(&self) -> Vec<ListedHost> {
+        Vec::new()
+    }
+
     /// Makes the next `discover` query the source instead of a cache. Default: does nothing.
     fn invalidate_cache(&self) {}
 
@@ -140,6 +147,10 @@ impl<S: Strategy + ?Sized> Strategy for Arc<S> {
         (**self).addresses_of(name)
     }
 
+    fn listed_hosts(&self) -> Vec<ListedHost> {
+        (**self).listed_hosts()
+    }
+
     fn invalidate_cache(&self) {
         (**self).invalidate_cache();
     }
@@ -167,6 +178,18 @@ impl<S: Strategy + ?Sized> Strategy for Arc<S> {
     fn may_rest(&self) -> bool {
         (**self).may_rest()
     }
+}
+
+/// A host that a source lists by name, such as the target of an SRV record.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedHost {
+    /// The domain name, without a final dot.
+    pub name: String,
+    /// The gossip port.
+    pub port: u16,
+    /// Why it has no address, if so.
+    pub failure: Option<String>,
 }
 
 /// Why a discovery pass or a registration failed. The node's membership is unaffected.

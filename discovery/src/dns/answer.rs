@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::Seed;
+use crate::{ListedHost, Seed};
 
 /// Minimum cache time, so that passes in quick succession share one query.
 const TTL_MIN: Duration = Duration::from_secs(1);
@@ -24,8 +24,15 @@ pub(super) struct Answer {
     pub(super) seeds: Vec<Seed>,
     /// The shortest TTL of the records that it is based on.
     pub(super) time_to_live: Duration,
-    /// An SRV target did not resolve. Every regular pass then asks again, but no earlier one is due.
-    pub(super) is_partial: bool,
+    /// The SRV targets that have an address or were looked up.
+    pub(super) hosts: Vec<ListedHost>,
+}
+
+impl Answer {
+    /// Whether an SRV target did not resolve. Every regular pass then asks again, but no earlier one is due.
+    fn is_partial(&self) -> bool {
+        self.hosts.iter().any(|host| host.failure.is_some())
+    }
 }
 
 /// The cached answer, and the time at which to refresh it.
@@ -63,8 +70,8 @@ impl Cache {
         let mut rng = fastrand::Rng::with_seed(RandomState::new().hash_one(0));
         let refresh = used.max(REFRESH_MIN).mul_f64(1.0 + JITTER * rng.f64());
         self.0.send_replace(Some(Entry {
+            expires: now + if answer.is_partial() { TTL_MIN } else { used },
             seeds: answer.seeds,
-            expires: now + if answer.is_partial { TTL_MIN } else { used },
             refresh_at: Some(now + refresh),
         }));
     }
@@ -108,7 +115,7 @@ mod tests {
         Answer {
             seeds: vec!["a@10.0.0.7".parse().unwrap()],
             time_to_live: Duration::from_secs(seconds),
-            is_partial: false,
+            hosts: Vec::new(),
         }
     }
 
@@ -120,14 +127,14 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_partial_answer_is_not_cached_and_causes_no_early_pass() {
-        let (cache, is_partial) = (Cache::default(), true);
-        cache.store(
-            Answer {
-                is_partial,
-                ..answer(300)
-            },
-            Instant::now(),
-        );
+        let mut partial = answer(300);
+        partial.hosts.push(ListedHost {
+            name: "gone.test".into(),
+            port: 4370,
+            failure: Some("no address".into()),
+        });
+        let cache = Cache::default();
+        cache.store(partial, Instant::now());
         assert!(!expires_within(&cache, Duration::from_secs(299)).await);
         assert_eq!(cache.fresh(Instant::now()), None);
     }

@@ -24,10 +24,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::strategy::{BoxFuture, DiscoverError, Strategy};
+use crate::strategy::{BoxFuture, DiscoverError, ListedHost, Strategy};
 use crate::{Seed, blocking};
 use answer::Cache;
 pub use error::DnsError;
@@ -54,6 +54,8 @@ pub struct Dns {
     local: ArcSwapOption<IpAddr>,
     /// Why the last answer had no seeds.
     remark: ArcSwapOption<String>,
+    /// The SRV targets of the last answer.
+    hosts: ArcSwap<Vec<ListedHost>>,
 }
 
 impl Dns {
@@ -65,6 +67,7 @@ impl Dns {
             cache: Cache::default(),
             local: ArcSwapOption::empty(),
             remark: ArcSwapOption::empty(),
+            hosts: ArcSwap::default(),
         }
     }
 
@@ -118,7 +121,10 @@ impl Dns {
     async fn ask_servers(&self) -> Result<Option<Vec<Seed>>, DnsError> {
         self.cache.on_query();
         let local = self.local.load().as_deref().copied();
-        let Some(answer) = Question::new(&self.options, local)?.ask().await? else {
+        let answer = Question::new(&self.options, local)?.ask().await?;
+        let hosts = answer.as_ref().map(|it| it.hosts.clone());
+        self.hosts.store(hosts.unwrap_or_default().into());
+        let Some(answer) = answer else {
             return Ok(None);
         };
         let seeds = answer.seeds.clone();
@@ -162,6 +168,10 @@ impl Strategy for Dns {
 
     fn discover(&self) -> BoxFuture<'_, Result<Vec<Seed>, DiscoverError>> {
         Box::pin(async { self.find().await.map_err(DiscoverError::source) })
+    }
+
+    fn listed_hosts(&self) -> Vec<ListedHost> {
+        self.hosts.load().to_vec()
     }
 
     fn invalidate_cache(&self) {

@@ -7,14 +7,12 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream;
 use hickory_resolver::proto::rr::{Name, RData, Record};
-use tracing::debug;
 
 use super::answer::Answer;
 use super::error::DnsError;
 use super::options::{DnsOptions, DnsRecord};
 use super::resolver::Resolver;
-use crate::Seed;
-use crate::{backoff, family};
+use crate::{ListedHost, Seed, backoff, family};
 
 /// Maximum number of SRV targets resolved per pass, if the response lacks their addresses. If there
 /// are more, each pass takes a random sample.
@@ -49,7 +47,7 @@ impl<'a> Question<'a> {
         Ok(found.map(|(ips, time_to_live)| Answer {
             seeds: self.options.seeds_at(ips),
             time_to_live,
-            is_partial: false,
+            hosts: Vec::new(),
         }))
     }
 
@@ -79,8 +77,10 @@ impl<'a> Question<'a> {
         }
         let missing = ports.keys().filter(|host| !hosts.contains_key(*host));
         let missing = chosen(missing.cloned().collect());
-        shortest = shortest.min(self.resolve_targets(missing.clone(), &mut hosts).await?);
-        let is_partial = missing.iter().any(|host| !hosts.contains_key(host));
+        let mut failures = Failures::new();
+        let lasts = self.resolve_targets(missing, &mut hosts, &mut failures);
+        shortest = shortest.min(lasts.await?);
+        let listed = listed_hosts(&ports, &hosts, &failures);
         let mut seeds = Vec::new();
         for (host, ips) in hosts {
             let mut ips = Vec::from_iter(ips);
@@ -95,16 +95,17 @@ impl<'a> Question<'a> {
         Ok(Some(Answer {
             seeds,
             time_to_live: shortest,
-            is_partial,
+            hosts: listed,
         }))
     }
 
-    /// Adds the addresses of `targets` to `found`, and returns how long they may be cached. A failed
-    /// lookup is an error only if no address is known at all.
+    /// Adds each of `targets` to `found` or to `failures`, and returns how long the addresses may be
+    /// cached. A failed lookup is an error only if no address is known at all.
     async fn resolve_targets(
         &self,
         targets: Vec<Name>,
         found: &mut Addresses,
+        failures: &mut Failures,
     ) -> Result<Duration, DnsError> {
         let lookups = stream::iter(targets).map(|host| async move {
             let (four, six) = tokio::join!(
@@ -116,6 +117,7 @@ impl<'a> Question<'a> {
         let mut lookups = lookups.buffer_unordered(HOSTS_AT_ONCE);
         let (mut shortest, mut failed) = (Duration::MAX, None);
         while let Some((host, outcomes)) = lookups.next().await {
+            let mut cause = "it has no A or AAAA record".to_owned();
             for outcome in outcomes {
                 match outcome {
                     Ok(Some((ips, time_to_live))) => {
@@ -123,11 +125,14 @@ impl<'a> Question<'a> {
                         shortest = shortest.min(time_to_live);
                     }
                     Ok(None) => {}
-                    Err(error) => failed = Some(error),
+                    Err(error) => {
+                        cause = error.to_string();
+                        failed = Some(error);
+                    }
                 }
             }
             if !found.contains_key(&host) {
-                debug!(%host, "skipping an SRV target that does not resolve");
+                failures.insert(host, cause);
             }
         }
         match failed {
@@ -139,6 +144,29 @@ impl<'a> Question<'a> {
 
 /// IP addresses by host name.
 type Addresses = BTreeMap<Name, BTreeSet<IpAddr>>;
+
+/// Why each of these hosts has no address.
+type Failures = BTreeMap<Name, String>;
+
+/// The SRV targets that are known to resolve or not to, once for each port.
+fn listed_hosts(
+    ports: &BTreeMap<Name, BTreeSet<u16>>,
+    found: &Addresses,
+    failures: &Failures,
+) -> Vec<ListedHost> {
+    let mut listed = Vec::new();
+    for host in found.keys().chain(failures.keys()) {
+        let name = host.to_ascii().trim_end_matches('.').to_owned();
+        let failure = failures.get(host);
+        let failure = failure.map(|cause| format!("cannot resolve the SRV target {name}: {cause}"));
+        listed.extend(ports[host].iter().map(|&port| ListedHost {
+            name: name.clone(),
+            port,
+            failure: failure.clone(),
+        }));
+    }
+    listed
+}
 
 /// The ports of each SRV target. The target `.` means that the service is not available.
 fn ports(records: &[Record]) -> BTreeMap<Name, BTreeSet<u16>> {

@@ -23,14 +23,10 @@ impl Target {
         };
         match lookup_host(host.clone(), ADDRESSES_MAX).await {
             Ok(ips) => Ok(ips.into_iter().map(|ip| (ip, port).into()).collect()),
-            Err(cause) => Err(TargetError {
-                text: format!(
-                    "cannot resolve {host} ({cause}): {}",
-                    cause.remedy_or("check the name, or use an IP address")
-                ),
-                // The system resolver cannot tell an unknown name from a failing name server.
-                is_silent: true,
-            }),
+            Err(cause) => Err(TargetError::of_host(format!(
+                "cannot resolve {host} ({cause}): {}",
+                cause.remedy_or("check the name, or use an IP address")
+            ))),
         }
     }
 

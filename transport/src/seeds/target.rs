@@ -43,6 +43,14 @@ impl TargetError {
         }
     }
 
+    /// A host name that does not resolve. An unknown name may be the work of a failing name server.
+    pub(crate) fn of_host(text: String) -> Self {
+        Self {
+            text,
+            is_silent: true,
+        }
+    }
+
     pub(crate) fn of_peer(error: &ResolveError) -> Self {
         let is_silent = match error {
             ResolveError::Port(cause) => matches!(cause, PortError::Silent(_)),

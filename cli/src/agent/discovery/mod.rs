@@ -147,6 +147,14 @@ impl Discovery {
         let names = self.attached.unresolved().into_iter();
         names
             .map(|(seed, reason)| (seed.to_string(), reason))
+            .chain(self.unresolved_hosts())
+    }
+
+    /// The listed hosts that yield no seed, each with the reason.
+    fn unresolved_hosts(&self) -> impl Iterator<Item = (String, String)> {
+        let listed = self.implementation.listed_hosts().into_iter();
+        listed
+            .filter_map(|host| Some((format!("{}:{}", host.name, host.port), host.failure?)))
             .chain(self.list.iter().flat_map(|list| list.unresolved()))
     }
 
@@ -263,9 +271,7 @@ impl Discovery {
         }
         notes.extend(self.name_check.warning());
         let mut states = seed_states::of(&self.node, &self.attached, &found.seeds).await;
-        // A host that does not resolve yields no seed.
-        let unresolved = self.list.iter().flat_map(|list| list.unresolved());
-        states.extend(unresolved.map(|(seed, reason)| SeedState {
+        states.extend(self.unresolved_hosts().map(|(seed, reason)| SeedState {
             seed,
             state: SeedStanding::Unresolvable,
             reason: Some(reason),

@@ -348,6 +348,11 @@ impl Discovery {
         loop {
             self.watch.proposed(passes + 1).await;
             passes = self.watch.counters().proposed;
+            for host in self.strategy.listed_hosts() {
+                let failure = host.failure.map(TargetError::of_host);
+                let seed = Target::Domain(host.name, host.port);
+                self.seeds.resolved(&seed, failure.as_ref(), shared.now());
+            }
             let is_settled = self.strategy.is_settled();
             let Some(failed) = self.seeds.on_pass(number, is_settled, shared.now()) else {
                 continue;

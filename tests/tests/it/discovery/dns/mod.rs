@@ -1,5 +1,6 @@
 //! The dns strategy, against Debian's dnsmasq.
 
+mod srv_targets;
 mod system;
 
 use std::collections::BTreeSet;
