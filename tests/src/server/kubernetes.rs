@@ -158,14 +158,15 @@ impl Kubernetes {
     /// Applies the manifest. An unknown field or a Pod Security warning fails the test.
     pub fn apply_manifest(&self) {
         self.kubectl("apply --server-side --force-conflicts --validate=strict --warnings-as-errors -f manifest.yaml");
-        self.wait_for_permission("watch", "yes");
+        self.wait_for_permission(ACCOUNT, "watch endpointslices", "yes");
     }
 
     /// Reduces the manifest's Role to one verb, `list` or `watch`.
     pub fn allow_only(&self, verb: &str) {
         let patch = json!([{"op": "replace", "path": "/rules/0/verbs", "value": [verb]}]);
         self.kubectl(&format!("patch role convoke --type=json -p {patch}"));
-        self.wait_for_permission(if verb == "list" { "watch" } else { "list" }, "no");
+        let other = if verb == "list" { "watch" } else { "list" };
+        self.wait_for_permission(ACCOUNT, &format!("{other} endpointslices"), "no");
     }
 
     /// Creates or replaces the slices `<service>-0`, `<service>-1` and so on.
@@ -260,6 +261,16 @@ impl Kubernetes {
         run_within(&mut self.command("helm", &args), TIMEOUT).expect_code(0);
     }
 
+    /// Runs a shell command, in which kubectl is the administrator's.
+    #[track_caller]
+    pub fn shell(&self, line: &str) {
+        self.write(
+            "line.sh",
+            &format!("export KUBECONFIG=admin.kubeconfig\n{line}"),
+        );
+        run_within(&mut self.command("bash", "-eo pipefail line.sh"), TIMEOUT).expect_code(0);
+    }
+
     /// Writes a file to the working directory of kubectl and Helm.
     pub fn write(&self, name: &str, text: &str) -> PathBuf {
         let file = self.folder.path().join(name);
@@ -272,9 +283,10 @@ impl Kubernetes {
         run_within(&mut self.command("kubectl", &args), TIMEOUT)
     }
 
-    fn wait_for_permission(&self, verb: &str, expected: &str) {
+    /// Waits until `kubectl auth can-i` gives the expected answer for an action such as `list secrets`.
+    pub fn wait_for_permission(&self, user: &str, action: &str, expected: &str) {
         eventually("the Role takes effect", || {
-            let run = self.try_kubectl(&format!("auth can-i {verb} endpointslices --as={ACCOUNT}"));
+            let run = self.try_kubectl(&format!("auth can-i {action} --as={user}"));
             run.stdout.starts_with(expected).ok_or(run.stderr)
         });
     }

@@ -375,6 +375,23 @@ fn a_lone_node_without_quorum_is_certain_only_if_it_knows_that_the_others_ended(
 }
 
 #[test]
+fn a_lone_node_trusts_one_closed_port_but_not_two() {
+    type Stop = fn(&mut World, usize);
+    let ways: [(Stop, _); 2] = [
+        (World::shut_down, None),
+        (World::kill, Some(Uncertainty::Isolated)),
+    ];
+    for (stop, expected) in ways {
+        let mut world = settled(5, 3, Config::lan());
+        stop(&mut world, 1);
+        world.run_for(s(30));
+        world.kill(2);
+        world.run_for(s(30));
+        assert_eq!(uncertainty(&world, 0), expected);
+    }
+}
+
+#[test]
 fn a_minority_with_others_is_certain_and_an_isolated_node_is_not() {
     for rejects in [false, true] {
         let mut world = settled(6, 7, Config::lan());

@@ -49,6 +49,9 @@ fn every_mode_installs_and_a_generated_secret_never_changes() {
     upgrade(&api, "default", &json!({}));
     assert_eq!(secret("default"), rotated);
 
+    assert_copy_has_no_labels(&api, &data("default"));
+    install_without_access_to_service_accounts(&api);
+
     // A release that was installed with 64Mi, the default of 0.1.2, keeps that size in an upgrade,
     // because a claim template cannot change.
     upgrade(&api, "earlier", &json!({"persistence": {"size": "64Mi"}}));
@@ -70,6 +73,34 @@ pub(super) fn upgrade(api: &Kubernetes, release: &str, values: &Value) {
     api.helm(&format!(
         "upgrade --install {release} ./chart --values=values.json --disable-openapi-validation"
     ));
+}
+
+/// Runs the manual's command on the Secret of the release `default`.
+fn assert_copy_has_no_labels(api: &Kubernetes, data: &Value) {
+    convoke_tests::require("jq");
+    let page = super::text("../docs/kubernetes.md");
+    let mut commands = page.lines().filter_map(|line| line.strip_prefix("$ "));
+    let command = commands.find(|it| it.starts_with("kubectl get secret convoke "));
+    let command = command.expect("the page copies the Secret");
+    api.shell(&command.replacen("convoke", "default-convoke", 1));
+    let copy = api.kubectl("get secret convoke-keys -o json");
+    let copy: Value = serde_json::from_str(&copy).expect("it is JSON");
+    assert_eq!(&copy["data"], data);
+    assert_eq!(copy["metadata"]["labels"], Value::Null);
+    assert_eq!(copy["metadata"]["annotations"], Value::Null);
+}
+
+/// The chart needs no permission beyond the objects that it creates.
+fn install_without_access_to_service_accounts(api: &Kubernetes) {
+    let kinds = "secrets,configmaps,services,statefulsets.apps,poddisruptionbudgets.policy";
+    api.kubectl(&format!("create role deployer --verb=* --resource={kinds}"));
+    api.kubectl("create rolebinding deployer --role=deployer --user=deployer");
+    api.wait_for_permission("deployer", "list secrets", "yes");
+    api.helm(
+        "install limited ./chart --kube-as-user=deployer --disable-openapi-validation \
+         --set=serviceAccount.create=false,serviceAccount.name=default,rbac.create=false",
+    );
+    api.kubectl("get secret limited-convoke");
 }
 
 fn assert_program_accepts(fleet: &Fleet, secret: &str) {

@@ -209,7 +209,9 @@ fn with_secret() -> Engine {
 /// The `convoke` command of the host 10.0.0.2.
 fn second_host() -> String {
     let program = artifact("convoke");
-    format!("ip netns exec second '{}'", program.display())
+    // Root would otherwise keep its state in the machine's /var/lib/convoke.
+    let state = "XDG_STATE_HOME=$HOME/.local/state";
+    format!("env {state} ip netns exec second '{}'", program.display())
 }
 
 /// Starts a node outside Docker, on the network of the engine's host. It ends with the engine.
