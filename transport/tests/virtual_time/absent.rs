@@ -79,7 +79,8 @@ impl World {
         .await;
         self.absent.remove(name);
         self.running.push(node);
-        converged(ms(100), &self.running).await;
+        // A member that the first copies of a join miss gets it in the next gossip round, 200 ms later.
+        converged(ms(300), &self.running).await;
         if self.running.len() > 1 {
             voted(ms(100), &self.running).await;
         }
