@@ -10,7 +10,7 @@ use super::super::protocol::Health;
 use super::super::world::World;
 use super::Outcome;
 use super::joins::Joining;
-use super::schedule::{NODES_MAX, Schedule, may_move};
+use super::schedule::{NODES_MAX, Schedule, Step, may_move};
 use crate::context::output::{Event, Signal};
 use crate::engine::{Departure, Engine};
 use crate::model::config::Config;
@@ -36,6 +36,8 @@ const LOGGED_EVENTS_MAX: usize = 60;
 const HEALTHY_LOSS_MAX: f64 = 0.1;
 /// Mean number of steps between false crash hints.
 const STEPS_PER_FALSE_HINT: usize = 3;
+/// How long probe timeouts take to follow a change of the latency model.
+const TIMEOUTS_LAG: Duration = Duration::from_secs(5);
 
 pub(super) struct Runner {
     pub(super) world: World<Engine>,
@@ -63,6 +65,8 @@ pub(super) struct Runner {
     pub(super) converged_after: Option<Duration>,
     /// When each node was last unhealthy or badly connected.
     disturbed: Vec<Instant>,
+    /// Probe timeouts may be too short for the latency model until then.
+    timeouts_lag_until: Instant,
     last_check: Instant,
 }
 
@@ -94,6 +98,7 @@ impl Runner {
             applied: 0,
             converged_after: None,
             disturbed: vec![Instant::ORIGIN; NODES_MAX],
+            timeouts_lag_until: Instant::ORIGIN,
             last_check: Instant::ORIGIN,
         }
     }
@@ -116,6 +121,9 @@ impl Runner {
             }
             if self.apply(step) {
                 self.applied += 1;
+                if matches!(step, Step::Travel(_)) {
+                    self.timeouts_lag_until = self.world.now + TIMEOUTS_LAG;
+                }
                 self.forge_hints();
                 self.check_cluster();
             }
@@ -129,6 +137,10 @@ impl Runner {
         if node < self.nodes && self.is_up(node) {
             self.log(format_args!("false crash hints about n{node}"));
             self.world.forge_hints(node);
+            // A hint that no ack follows in time is the evidence of a crash.
+            if self.world.now < self.timeouts_lag_until {
+                self.disturbed[node] = self.world.now;
+            }
         }
     }
 

@@ -77,6 +77,11 @@ fn a_node_that_was_blocked_comes_to_rest() {
 }
 
 #[test]
+fn a_node_returns_that_a_false_hint_failed_just_as_the_latency_rose() {
+    assert_eq!(run(&Schedule::draw(4583)).violations, []);
+}
+
+#[test]
 fn a_join_continues_when_the_node_learns_of_its_removal() {
     assert_eq!(run(&Schedule::draw(6178)).violations, []);
 }

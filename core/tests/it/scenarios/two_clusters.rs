@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use convoke_core::output::Keys;
-use convoke_core::{Config, Departure, Identity, Target};
+use convoke_core::{Config, Departure, Identity, NodeName, Target};
 
 use super::identity::Fleet;
 use super::{group, ms, seeded};
 
-/// The nodes that nothing moves. They are the seeds, and a majority of their cluster.
+/// The nodes that nothing moves. They are the seeds, and a majority of their cluster's members.
 const ANCHORS: [[usize; 4]; 2] = [[0, 1, 2, 3], [5, 6, 7, 8]];
 const ROAMERS: [usize; 2] = [4, 9];
 const NODES: usize = 10;
@@ -97,6 +97,25 @@ impl Trial {
         Ok(())
     }
 
+    /// Voters that are cut off lose their seats, so the roamers can hold half of them or more. If those then
+    /// go for good, this runs the `force-leave` that the status advises.
+    fn remove_lost_voters(&mut self, members: &[usize]) {
+        let nodes = &self.fleet.world.nodes;
+        let status = nodes[members[0]].engine().quorum_status();
+        let is_member = |name: &&NodeName| members.iter().any(|&node| nodes[node].name == **name);
+        let seated = status.voters().filter(is_member).count();
+        self.log.push(format!("n{} has {status:?}", members[0]));
+        if 2 * seated > status.voters().count() {
+            return;
+        }
+        for name in status.unreachable() {
+            _ = (self.fleet.world).tell(members[0], |engine, now| {
+                engine.remove_without_quorum(now, &name, None)
+            });
+        }
+        self.fleet.run(8);
+    }
+
     fn run(&mut self) -> Result<(), String> {
         let mut commanded = BTreeSet::new();
         for _ in 0..10 {
@@ -117,6 +136,10 @@ impl Trial {
             let has_identity = |&node: &usize| self.fleet.identity(node) == Some(identity);
             let members: Vec<_> = (0..NODES).filter(has_identity).collect();
             if !self.fleet.is_cluster(&members) {
+                self.remove_lost_voters(&members);
+                self.check()?;
+            }
+            if !self.fleet.is_cluster(&members) {
                 return Err(format!("{members:?} have one identity, but are no cluster"));
             }
             let roamer = ROAMERS[side];
@@ -130,7 +153,8 @@ impl Trial {
 
 #[test]
 fn the_two_clusters_campaign_passes() {
-    for seed in seeded::first(super::chaos::seeds()) {
+    // In this rare seed, the roamers take quorum with them.
+    for seed in seeded::first(super::chaos::seeds()).chain([8982]) {
         let mut trial = Trial::new(seed);
         if let Err(violation) = trial.run() {
             let log = trial.log.join("\n");
