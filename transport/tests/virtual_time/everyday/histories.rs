@@ -170,6 +170,8 @@ impl History {
 
     /// In up to two rounds, each node but the last is removed and joined again by some other node.
     async fn readmit_in_turn(&self, rng: &mut Rng) {
+        // A node that has just replaced another takes a removal for that of its predecessor.
+        sleep(secs(3)).await;
         let nodes = self.nodes();
         for _ in 0..rng.choice([0, 0, 1, 2]).unwrap() {
             for (n, node) in nodes[..nodes.len() - 1].iter().enumerate() {

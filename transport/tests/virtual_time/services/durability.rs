@@ -101,7 +101,7 @@ async fn play(seed: u64) {
         keep_writing(host, &expected, rng.fork());
     }
     let mut history = format!("seed {seed} with {size} members");
-    for _ in 0..4 {
+    for round in 0..4 {
         sleep(ms(rng.u64(0..2000))).await;
         let victim = rng.usize(..size);
         let fault = rng.choice(Fault::ALL).unwrap();
@@ -134,15 +134,15 @@ async fn play(seed: u64) {
         }
         // The next fault is a single one only once the cluster has repaired this one.
         voted(secs(60), &cluster.nodes()).await;
+        let key = format!("after{round}");
+        let written = host.node().kv().put(key.as_str(), "value").await;
+        assert_eq!(written, Ok(()), "after {history}");
+        expected.lock().unwrap().insert(key, true);
         let repaired = expected.lock().unwrap().clone();
         sleep(secs(10)).await;
         let is_unchanged =
             |(key, exists): &(String, bool)| expected.lock().unwrap().get(key) == Some(exists);
         let repaired: BTreeMap<_, _> = repaired.into_iter().filter(is_unchanged).collect();
-        assert!(
-            repaired.values().any(|exists| *exists),
-            "no write succeeded in {history}"
-        );
         assert_all_have(&cluster.nodes(), &repaired, &history).await;
     }
     cluster.stop().await;
