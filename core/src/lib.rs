@@ -151,6 +151,8 @@ pub use model::member::{
     Admission, Fingerprint, Incarnation, Instance, Life, Member, Profile, State,
 };
 pub use model::name::{Host, NodeId, NodeName};
+#[doc(hidden)]
+pub use model::seed::{OMISSIONS, OMISSIONS_MAX};
 pub use model::seed::{Seed, SeedError};
 pub use model::time::Instant;
 pub use model::uncertainty::Uncertainty;

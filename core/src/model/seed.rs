@@ -7,9 +7,9 @@ use std::str::FromStr;
 use crate::model::name::{NAME_BYTES_MAX, NameError, NodeName};
 
 /// How many passes of discovery in a row must omit a seed to unlist it, if the source gives full answers.
-pub(crate) const OMISSIONS: u8 = 2;
+pub const OMISSIONS: u8 = 2;
 /// The same if it gives partial ones.
-pub(crate) const OMISSIONS_MAX: u8 = 12;
+pub const OMISSIONS_MAX: u8 = 12;
 
 /// A possible member of the cluster: a seed, or the target of a join or a diagnosis.
 ///

@@ -71,6 +71,8 @@ impl<'a> Question<'a> {
         };
         let ports = ports(found.answers());
         let mut hosts = addresses(found.additionals(), ports.keys());
+        // A caching server adds only the records that it happens to have.
+        hosts.retain(|_, ips| ips.iter().any(|ip| family::is_local(*ip, self.local)));
         let mut shortest = time_to_live(found.answers());
         if !hosts.is_empty() {
             shortest = shortest.min(time_to_live(found.additionals()));
@@ -112,7 +114,13 @@ impl<'a> Question<'a> {
                 self.resolve(&host, DnsRecord::A),
                 self.resolve(&host, DnsRecord::Aaaa)
             );
-            (host, [four, six])
+            // Addresses in the other family must not hide that the node's own has failed.
+            let outcomes = match self.local.map(|ip| ip.to_canonical()) {
+                Some(IpAddr::V4(_)) if four.is_err() => [four, Ok(None)],
+                Some(IpAddr::V6(_)) if six.is_err() => [Ok(None), six],
+                _ => [four, six],
+            };
+            (host, outcomes)
         });
         let mut lookups = lookups.buffer_unordered(HOSTS_AT_ONCE);
         let (mut shortest, mut failed) = (Duration::MAX, None);

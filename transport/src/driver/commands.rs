@@ -1,7 +1,7 @@
 //! Applies the application's commands to the engine.
 
 use convoke_core::voting::Removal;
-use convoke_core::{Instant, NodeName, SeedFault};
+use convoke_core::{Host, Instant, NodeName, SeedFault, Target};
 
 use super::Driver;
 use crate::driver::replies::answer;
@@ -101,7 +101,15 @@ impl Driver {
                 let is_foreign_family = address_of(&target).is_ipv4() != bound.is_ipv4()
                     && !(bound.is_ipv6() && bound.ip().is_unspecified());
                 self.engine.propose(now, target.clone());
-                if is_foreign_family {
+                if self.engine.has_partial_answers() {
+                    self.seeds.on_partial_answers();
+                }
+                // The lookup of a node's host may have failed in this family alone.
+                let was_looked_up = match &target {
+                    Target::Node(contact) => matches!(contact.name.host(), Host::Domain(_)),
+                    Target::Address(_) => false,
+                };
+                if is_foreign_family && !was_looked_up {
                     self.engine
                         .handle_seed_fault(now, &target, SeedFault::NoPeer);
                 }

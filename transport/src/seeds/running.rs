@@ -1,10 +1,10 @@
 //! Whether a seed runs.
 
 use std::cell::OnceCell;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
 
-use convoke_core::NodeId;
+use convoke_core::{Host, NodeId};
 
 use super::Target;
 use super::table::SeedTable;
@@ -17,15 +17,17 @@ pub(crate) struct Running<'a> {
     seeds: &'a SeedTable,
     /// Built only for a seed whose node is not where it last answered.
     by_address: OnceCell<HashMap<SocketAddr, &'a MemberView>>,
+    /// The host names and gossip ports. Built only for a host name that does not resolve.
+    endpoints: OnceCell<HashSet<(String, u16)>>,
 }
 
 impl<'a> Running<'a> {
     pub(crate) fn new(view: &'a View, seeds: &'a SeedTable) -> Self {
-        let by_address = OnceCell::new();
         Self {
             view,
             seeds,
-            by_address,
+            by_address: OnceCell::new(),
+            endpoints: OnceCell::new(),
         }
     }
 
@@ -38,6 +40,19 @@ impl<'a> Running<'a> {
             }
             Target::Domain(..) => None,
         }
+    }
+
+    /// Whether a running member is named after the seed's host, and has its port.
+    pub(crate) fn has_host_of(&self, seed: &Target) -> bool {
+        let Some((Host::Domain(host), port)) = seed.endpoint() else {
+            return false;
+        };
+        let endpoint = |member: &MemberView| match member.name.host() {
+            Host::Domain(host) if member.state.is_running() => Some((host, member.address.port())),
+            _ => None,
+        };
+        let all = || self.view.members.unordered().filter_map(endpoint).collect();
+        self.endpoints.get_or_init(all).contains(&(host, port))
     }
 
     /// The running member that advertises an address, or else the `node` that was found there. That one is

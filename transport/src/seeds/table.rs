@@ -98,6 +98,9 @@ impl SeedTable {
                 lookup.failure.replace((now, reason.clone()))
             }
         };
+        if let Some((last, _)) = earlier {
+            rows.rounds.on_named_again(last);
+        }
         drop(rows);
         match (earlier, failure) {
             (None, Some(error)) if !self.is_stopping.load(Relaxed) => {
@@ -124,21 +127,25 @@ impl SeedTable {
         failures
     }
 
-    /// Records a successful pass of a strategy. If it ends a [round](Rounds), returns the seeds that this
-    /// round or the one before could not look up, each with whether it may be running.
-    pub(crate) fn on_pass(
-        &self,
-        strategy: usize,
-        is_settled: bool,
-        now: Instant,
-    ) -> Option<Vec<(Target, bool)>> {
-        let mut rows = self.lock();
-        let began = rows.rounds.on_pass(strategy, is_settled, now)?;
+    /// Records a successful pass of a strategy, and returns whether it ends a [round](Rounds).
+    pub(crate) fn on_pass(&self, strategy: usize, is_settled: bool, now: Instant) -> bool {
+        self.lock().rounds.on_pass(strategy, is_settled, now)
+    }
+
+    /// The engine has found that discovery gives partial answers.
+    pub(crate) fn on_partial_answers(&self) {
+        self.lock().rounds.on_partial_answers();
+    }
+
+    /// The listed seeds whose lookup fails, each with whether it may be running.
+    pub(crate) fn failed_lookups(&self) -> Vec<(Target, bool)> {
+        let rows = self.lock();
+        let began = rows.rounds.listed_since();
         let recent = |(seed, lookup): (&Target, &Lookup)| {
             let (_, error) = lookup.failure.as_ref().filter(|(at, _)| *at >= began)?;
             Some((seed.clone(), error.is_silent))
         };
-        Some(rows.lookups.iter().filter_map(recent).collect())
+        rows.lookups.iter().filter_map(recent).collect()
     }
 
     /// Records what a static seed stands for. After a failed lookup the previous result remains, so that a
@@ -401,11 +408,39 @@ mod tests {
         seeds.resolved(&host, Some(&TargetError::new("unknown".into())), now);
         let counts = [settled, quick, quick, slow, slow, quick, quick, slow].map(|strategy| {
             now += Duration::from_secs(1);
-            Some(seeds.on_pass(strategy, strategy == settled, now)?.len())
+            (seeds.on_pass(strategy, strategy == settled, now))
+                .then(|| seeds.failed_lookups().len())
         });
         assert_eq!(
             counts,
             [None, None, None, Some(1), None, Some(1), None, Some(0)]
         );
+    }
+
+    /// Runs a pass for each character, which names the seed if it is 1. Returns in how many it counts.
+    fn counted(seeds: &SeedTable, answers: &str) -> usize {
+        let strategy = seeds.on_strategy(Duration::from_secs(2));
+        let (host, error) = ("h.invalid".parse().unwrap(), TargetError::new("no".into()));
+        let mut now = Instant::ORIGIN;
+        let counts = |answer: &char| {
+            now += Duration::from_secs(1);
+            if *answer == '1' {
+                seeds.resolved(&host, Some(&error), now);
+            }
+            now += Duration::from_secs(1);
+            seeds.on_pass(strategy, false, now) && !seeds.failed_lookups().is_empty()
+        };
+        answers.chars().filter(counts).count()
+    }
+
+    #[test]
+    fn partial_answers_must_omit_a_failed_lookup_twelve_times() {
+        let omitted = "0".repeat(20);
+        let after = |answers| counted(&SeedTable::default(), &format!("{answers}{omitted}"));
+        assert_eq!(after("111"), 3 + 1);
+        assert_eq!(after("101"), 3 + 11);
+        let seeds = SeedTable::default();
+        seeds.on_partial_answers();
+        assert_eq!(counted(&seeds, &format!("111{omitted}")), 3 + 11);
     }
 }

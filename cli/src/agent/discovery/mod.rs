@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use convoke::discovery::SeedList;
 use convoke::seeds::Target;
-use convoke::{Bootstrap, Node};
+use convoke::{Bootstrap, NoQuorum, Node, View};
 use convoke_core::remedy::Step;
 use convoke_discovery::{Seed, Strategy, WatchOptions};
 use tokio::sync::watch;
@@ -138,16 +138,21 @@ impl Discovery {
         failed.chain(unresolved).collect()
     }
 
-    /// The seeds whose lookup fails.
-    pub(crate) fn unresolved_seeds(&self) -> Vec<String> {
-        self.unresolved().map(|(seed, _)| seed).collect()
+    /// The seeds whose failing lookup holds up a first start.
+    pub(crate) fn unresolved_seeds(&self, view: &View) -> Vec<String> {
+        match view.quorum_status().awaited() {
+            Some(NoQuorum::Seeds(_)) => self.attached.awaited_lookups(view),
+            _ => Vec::new(),
+        }
     }
 
     fn unresolved(&self) -> impl Iterator<Item = (String, String)> {
+        // The last pass of a resting node may be hours old.
+        let is_current = !self.attached.watch().is_resting();
         let names = self.attached.unresolved().into_iter();
         names
             .map(|(seed, reason)| (seed.to_string(), reason))
-            .chain(self.unresolved_hosts())
+            .chain(self.unresolved_hosts().filter(move |_| is_current))
     }
 
     /// The listed hosts that yield no seed, each with the reason.

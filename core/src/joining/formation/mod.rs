@@ -205,6 +205,10 @@ impl Formation {
         self.requests.reset(now);
     }
 
+    pub(crate) fn has_partial_answers(&self) -> bool {
+        self.requests.seeds.is_partial()
+    }
+
     // ---- inputs ----
 
     pub(crate) fn on_discovery(&mut self, now: Instant, step: DiscoveryStep) {

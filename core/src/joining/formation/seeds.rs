@@ -199,6 +199,10 @@ impl Seeds {
         }
     }
 
+    pub(super) fn is_partial(&self) -> bool {
+        self.is_partial
+    }
+
     /// Makes the next pass the whole list.
     pub(super) fn on_replaced(&mut self) {
         self.is_replaced = true;

@@ -264,7 +264,7 @@ pub fn of_wait(wait: &NoQuorum, known: &Circumstances<'_>) -> String {
             do_without_seeds(known)
         )),
         NoQuorum::Seeds(_) if !known.unresolved_seeds.is_empty() => unless_mismatched(format!(
-            "Start those hosts, or correct their names. If they are gone for good, {}",
+            "Start those hosts, or correct their names or DNS records. If they are gone for good, {}",
             do_without_seeds(known)
         )),
         NoQuorum::Seeds(_) | NoQuorum::Bootstrap { .. } | NoQuorum::JoinOnly => {
@@ -381,16 +381,17 @@ fn start(what: &str, nodes: &[impl Display]) -> String {
 /// A source other than a static list may answer in part, so one omission does not end the wait.
 fn do_without_seeds(known: &Circumstances<'_>) -> String {
     let founder = name_a_founder();
-    let when = if known.static_seed.is_some() {
-        "A reload of the seeds ends the wait at once".to_owned()
+    if known.static_seed.is_some() {
+        format!(
+            "remove them from the seeds, or {founder}. A reload of the seeds ends the wait at once"
+        )
     } else {
         format!(
-            "The wait ends when discovery has omitted them in {OMISSIONS} passes, or in {OMISSIONS_MAX} if \
+            "remove them from discovery's source, or {founder}. The wait ends when discovery has omitted them in {OMISSIONS} passes, or in {OMISSIONS_MAX} if \
              its answers have varied{}",
             either(": `convoke cluster discovery run` makes a pass", "")
         )
-    };
-    format!("remove them from the seeds, or {founder}. {when}")
+    }
 }
 
 fn name_a_founder() -> &'static str {

@@ -113,6 +113,39 @@ fn a_name_server_is_asked_by_32_members_which_find_a_replaced_seed() {
 
 #[test]
 #[ignore = "starts 48 processes; tests/run --long runs it"]
+fn a_name_server_s_dangling_target_is_reported_by_32_members() {
+    let fleet = Fleet::new();
+    let sound = [
+        "local=/fleet.test/".to_owned(),
+        format!("host-record=n1.fleet.test,{}", fleet.address(1)),
+        "srv-host=nodes.fleet.test,n1.fleet.test,4370".to_owned(),
+    ];
+    let dangling = ["srv-host=nodes.fleet.test,gone.fleet.test,4370".to_owned()];
+    let mut dns = Dnsmasq::start(fleet.address(251), 15_353, &sound);
+    let server = dns.address().to_string();
+    let launch = |n| {
+        (fleet.launch_named(&format!("convoke@{}", fleet.address(n))))
+            .env("CONVOKE_CLUSTER_DISCOVERY", "dns")
+            .env("CONVOKE_CLUSTER_DNS_NAME", "nodes.fleet.test")
+            .env("CONVOKE_CLUSTER_DNS_RECORD_TYPE", "srv")
+            .env("CONVOKE_CLUSTER_DNS_SERVER", &*server)
+    };
+    let nodes = start(launch, |_| {});
+    dns.restart(&[&sound[..], &dangling].concat());
+    for node in &nodes {
+        let run = node.convoke(&["cluster", "discovery", "run"]);
+        assert!(run.stdout.contains("gone.fleet.test"), "{run:?}");
+    }
+    // A resting node would not notice a repair for a long time.
+    let resting = wait_until_resting(&nodes);
+    for node in &nodes {
+        let failures = u64::from(!resting.contains(&node.name));
+        node.wait_for_metric("convoke_discovery_seeds_unreachable", failures..=failures);
+    }
+}
+
+#[test]
+#[ignore = "starts 48 processes; tests/run --long runs it"]
 fn an_api_server_is_watched_by_32_members() {
     let network = Network::new(2);
     let api = Kubernetes::start(Network::address(2), Some(network.host(2)));

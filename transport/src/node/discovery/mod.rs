@@ -320,6 +320,14 @@ impl Discovery {
         })
     }
 
+    /// The seeds whose failing lookup holds up a first start, sorted.
+    #[doc(hidden)]
+    pub fn awaited_lookups(&self, view: &View) -> Vec<String> {
+        let failed = self.failed_lookups(view).into_iter();
+        let sorted = BTreeSet::from_iter(failed.map(|(seed, _)| seed.to_string()));
+        sorted.into_iter().collect()
+    }
+
     /// The peers that a seed stands for. Addresses that the source lists take precedence over DNS.
     /// Cancel safe.
     ///
@@ -354,10 +362,10 @@ impl Discovery {
                 self.seeds.resolved(&seed, failure.as_ref(), shared.now());
             }
             let is_settled = self.strategy.is_settled();
-            let Some(failed) = self.seeds.on_pass(number, is_settled, shared.now()) else {
+            if !self.seeds.on_pass(number, is_settled, shared.now()) {
                 continue;
-            };
-            let step = self.step(failed, &published.view.load());
+            }
+            let step = self.step(&published.view.load());
             report(step).await;
             if step != DiscoveryStep::Answered(0) && lookups < LOOKUPS_MAX && !has_reached() {
                 lookups += 1;
@@ -368,10 +376,17 @@ impl Discovery {
         }
     }
 
-    /// The result of a pass in which these lookups failed. A member has answered, whatever its lookup says.
-    fn step(&self, mut failed: Vec<(Target, bool)>, view: &View) -> DiscoveryStep {
+    /// As [`SeedTable::failed_lookups`]. A member has answered, whatever its lookup says.
+    fn failed_lookups(&self, view: &View) -> Vec<(Target, bool)> {
         let running = Running::new(view, &self.seeds);
-        failed.retain(|(seed, _)| running.member(seed).is_none());
+        let mut failed = self.seeds.failed_lookups();
+        failed.retain(|(seed, _)| running.member(seed).is_none() && !running.has_host_of(seed));
+        failed
+    }
+
+    /// The result of the last pass.
+    fn step(&self, view: &View) -> DiscoveryStep {
+        let failed = self.failed_lookups(view);
         if failed.iter().any(|&(_, may_run)| may_run) {
             DiscoveryStep::Incomplete(failed.len())
         } else {

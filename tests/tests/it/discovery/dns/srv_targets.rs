@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use convoke_tests::server::Dnsmasq;
-use convoke_tests::{Fleet, Node, eventually, throughout};
+use convoke_tests::{Fleet, Node, eventually, rounds, throughout};
 
 use super::{NAME, launch, server};
 
@@ -15,18 +15,18 @@ fn address(fleet: &Fleet, host: &str, n: u8) -> String {
     format!("host-record={host},{}", fleet.address(n))
 }
 
-/// The records of nodes 2 and 3.
-fn new_hosts(fleet: &Fleet) -> Vec<String> {
+/// The records of `count` new nodes. Node 1 is not among them.
+fn new_hosts(fleet: &Fleet, count: u8) -> Vec<String> {
     let records = |n| {
         let host = format!("n{n}.fleet.test");
         [target(&host), address(fleet, &host, n)]
     };
-    (2..=3).flat_map(records).collect()
+    (2..2 + count).flat_map(records).collect()
 }
 
-/// Starts nodes 2 and 3, and checks that they wait for `host` and say so.
-fn start_waiting(fleet: &Fleet, dns: &Dnsmasq, host: &str) -> Vec<Node> {
-    let nodes = Node::start_all((2..=3).map(|n| {
+/// Starts `count` new nodes, and checks that they wait for `host` and say so.
+fn start_waiting(fleet: &Fleet, dns: &Dnsmasq, host: &str, count: u8) -> Vec<Node> {
+    let nodes = Node::start_all((2..2 + count).map(|n| {
         launch(fleet, n, dns.address())
             .env("CONVOKE_CLUSTER_DNS_RECORD_TYPE", "srv")
             .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "1s")
@@ -43,16 +43,18 @@ fn start_waiting(fleet: &Fleet, dns: &Dnsmasq, host: &str) -> Vec<Node> {
 
 #[test]
 fn new_nodes_join_the_cluster_of_a_target_once_it_resolves() {
-    // The server knows that the first name does not exist, and refuses to look up the second.
-    for host in ["old.fleet.test", "old.elsewhere.test"] {
+    // The server knows that the first name does not exist, and refuses to look up the others. It has only an
+    // IPv6 address for the last.
+    for host in ["old.fleet.test", "old.elsewhere.test", "six.elsewhere.test"] {
         let fleet = Fleet::new();
         let old = fleet.launch_named(&format!("convoke@{}", fleet.address(1)));
         let old = old.start();
         old.convoke(&["kv", "put", "k", "v"]).expect_code(0);
-        let mut records = new_hosts(&fleet);
+        let mut records = new_hosts(&fleet, 2);
         records.push(target(host));
+        records.push("host-record=six.elsewhere.test,fd00::1".to_owned());
         let mut dns = server(&fleet, &records);
-        let new = start_waiting(&fleet, &dns, host);
+        let new = start_waiting(&fleet, &dns, host, 2);
         throughout("no new node is ready", Duration::from_secs(5), || {
             let are_waiting = new.iter().all(|node| node.ready().is_err());
             are_waiting.ok_or("a second cluster".to_owned())
@@ -68,13 +70,33 @@ fn new_nodes_join_the_cluster_of_a_target_once_it_resolves() {
 
 #[test]
 fn the_wait_ends_when_the_srv_record_is_deleted() {
+    for count in [1, 2, 3, 13].into_iter().take(rounds(2, 4)) {
+        let fleet = Fleet::new();
+        let mut records = new_hosts(&fleet, count);
+        records.push(target("gone.fleet.test"));
+        let mut dns = server(&fleet, &records);
+        let nodes = start_waiting(&fleet, &dns, "gone.fleet.test", count);
+        dns.restart(&new_hosts(&fleet, count));
+        Node::wait_until_voters(&nodes);
+        eventually("all are ready", || nodes.iter().try_for_each(Node::ready));
+        let status = nodes[0].convoke(&["cluster", "status"]).stdout;
+        assert!(!status.contains("gone.fleet.test"), "{status}");
+    }
+}
+
+#[test]
+fn nobody_waits_for_the_target_that_a_member_is_named_after() {
     let fleet = Fleet::new();
-    let mut records = new_hosts(&fleet);
-    records.push(target("gone.fleet.test"));
-    let mut dns = server(&fleet, &records);
-    let nodes = start_waiting(&fleet, &dns, "gone.fleet.test");
-    dns.restart(&new_hosts(&fleet));
-    Node::wait_until_voters(&nodes);
-    let status = nodes[0].convoke(&["cluster", "status"]).stdout;
-    assert!(!status.contains("gone.fleet.test"), "{status}");
+    let mut records = new_hosts(&fleet, 2);
+    records.push(target("n1.fleet.test"));
+    let dns = server(&fleet, &records);
+    let named = (fleet.launch_named("convoke@n1.fleet.test"))
+        .args(&["--listen", &fleet.address(1).to_string()])
+        .env("CONVOKE_CLUSTER_DISCOVERY", "dns")
+        .env("CONVOKE_CLUSTER_DNS_NAME", NAME)
+        .env("CONVOKE_CLUSTER_DNS_SERVER", dns.address().to_string());
+    let others = (2..=3).map(|n| launch(&fleet, n, dns.address()));
+    let launches = others.chain([named]);
+    let launches = launches.map(|it| it.env("CONVOKE_CLUSTER_DNS_RECORD_TYPE", "srv"));
+    Node::wait_until_voters(&Node::start_all(launches));
 }

@@ -68,6 +68,49 @@ fn a_seed_whose_lookup_fails_is_awaited() {
     start_cut_off(&Network::new(5), seed, |launch| launch.resolver(&server));
 }
 
+/// The system resolver gives the same answer if only the query for A records fails.
+#[test]
+fn a_seed_with_addresses_only_in_the_other_family_is_awaited() {
+    let network = Network::new(6);
+    let forms = ["old.test", "convoke@old.test", "convoke@old.test:4370"];
+    let launch = |n: u8| {
+        let pair = n.div_ceil(2);
+        let new = [2 * pair - 1, 2 * pair].map(Network::name).join(",");
+        let seeds = format!("{},{new}", forms[usize::from(pair) - 1]);
+        let launch = short_timers(network.launch(n)).hosts("fd00::1 old.test\n");
+        launch.args(&["--seed", &seeds])
+    };
+    let nodes = Node::start_all((1..=6).map(launch));
+    (0..2).for_each(|_| expect_unreached(&nodes));
+    for node in &nodes {
+        node.wait_for_status_line(&["waiting for these seeds"]);
+        node.wait_for_status_line(&["other address family"]);
+    }
+}
+
+#[test]
+fn a_source_with_partial_answers_must_omit_a_seed_that_does_not_resolve_twelve_times() {
+    let network = Network::new(2);
+    let folder = tempfile::tempdir().unwrap();
+    let (script, log) = (folder.path().join("seeds"), folder.path().join("passes"));
+    let (unknown, closed) = ("convoke@old.test", Network::name(2));
+    let text = format!(
+        "echo >> $1; case $(wc -l < $1) in 1 | 3) echo {unknown} {closed} ;; 2) echo {unknown} ;; \
+         *) echo {closed} ;; esac"
+    );
+    std::fs::write(&script, text).unwrap();
+    let command = format!("sh {} {}", script.display(), log.display());
+    // A new node makes further passes for as long as it waits for a lookup.
+    let node = (short_timers(network.launch(1)).hosts(""))
+        .env("CONVOKE_CLUSTER_DISCOVERY", "exec")
+        .env("CONVOKE_CLUSTER_DISCOVERY_INTERVAL", "1h")
+        .env("CONVOKE_CLUSTER_EXEC_COMMAND", command)
+        .start();
+    node.convoke(&["health", "--wait", "2m"]).expect_code(0);
+    let passes = std::fs::read(&log).unwrap().len();
+    assert!(passes >= 3 + 12, "ready after {passes} passes");
+}
+
 #[test]
 fn a_node_whose_source_fails_names_it_and_starts_once_it_answers() {
     let network = Network::new(1);

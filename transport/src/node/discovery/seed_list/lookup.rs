@@ -12,6 +12,7 @@ use futures_util::future::join_all;
 use super::SeedList;
 use crate::links::diagnose::occupant::{Occupant, occupant};
 use crate::links::quic::address_of;
+use crate::net::address::serves_family;
 use crate::net::peer::Peer;
 use crate::net::reachability::port_check::is_refused;
 use crate::node::Node;
@@ -95,7 +96,7 @@ impl SeedList {
                 None => vec![locate(node, target).await?],
             },
             _ => {
-                let addresses = target.addresses().await?;
+                let addresses = usable_addresses(node, target).await?;
                 if let Some((seeds, has_member)) = count(node, target, &addresses) {
                     if has_member && matches!(target, Target::Word(_)) {
                         self.seeds.set_meaning(target, Meaning::Host);
@@ -140,6 +141,22 @@ struct Found {
     peers: Vec<Peer>,
     /// `None` if the target counts as it is written.
     counts_as: Option<Vec<Target>>,
+}
+
+/// Like [`Target::addresses`]. The system resolver does not report a lookup that has failed in one family
+/// alone, so a host with addresses only in the other one counts as unresolved.
+async fn usable_addresses(node: &Node, target: &Target) -> Result<Vec<SocketAddr>, TargetError> {
+    let addresses = target.addresses().await?;
+    let is_usable = |it: &SocketAddr| serves_family(node.gossip_address().ip(), it.ip());
+    match (target.endpoint(), addresses.first()) {
+        (Some((Host::Domain(host), _)), Some(first)) if !addresses.iter().any(is_usable) => {
+            Err(TargetError::of_host(format!(
+                "{host} resolves only to the other address family ({}): check its A and AAAA records",
+                first.ip()
+            )))
+        }
+        _ => Ok(addresses),
+    }
 }
 
 /// Like [`Node::locate`]. A new node waits for a silent seed, so it checks whether the port is closed.
