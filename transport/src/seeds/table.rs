@@ -420,7 +420,8 @@ mod tests {
     /// Runs a pass for each character, which names the seed if it is 1. Returns in how many it counts.
     fn counted(seeds: &SeedTable, answers: &str) -> usize {
         let strategy = seeds.on_strategy(Duration::from_secs(2));
-        let (host, error) = ("h.invalid".parse().unwrap(), TargetError::new("no".into()));
+        let host = "h.invalid".parse().unwrap();
+        let error = TargetError::new("unknown".into());
         let mut now = Instant::ORIGIN;
         let counts = |answer: &char| {
             now += Duration::from_secs(1);

@@ -324,8 +324,9 @@ impl Discovery {
     #[doc(hidden)]
     pub fn awaited_lookups(&self, view: &View) -> Vec<String> {
         let failed = self.failed_lookups(view).into_iter();
-        let sorted = BTreeSet::from_iter(failed.map(|(seed, _)| seed.to_string()));
-        sorted.into_iter().collect()
+        let mut seeds: Vec<_> = failed.map(|(seed, _)| seed.to_string()).collect();
+        seeds.sort();
+        seeds
     }
 
     /// The peers that a seed stands for. Addresses that the source lists take precedence over DNS.

@@ -92,8 +92,10 @@ fn a_seed_with_addresses_only_in_the_other_family_is_awaited() {
 fn a_source_with_partial_answers_must_omit_a_seed_that_does_not_resolve_twelve_times() {
     let network = Network::new(2);
     let folder = tempfile::tempdir().unwrap();
-    let (script, log) = (folder.path().join("seeds"), folder.path().join("passes"));
-    let (unknown, closed) = ("convoke@old.test", Network::name(2));
+    let script = folder.path().join("seeds");
+    let log = folder.path().join("passes");
+    let unknown = "convoke@old.test";
+    let closed = Network::name(2);
     let text = format!(
         "echo >> $1; case $(wc -l < $1) in 1 | 3) echo {unknown} {closed} ;; 2) echo {unknown} ;; \
          *) echo {closed} ;; esac"
