@@ -4,7 +4,7 @@ name: convoke
 
 x-node: &node
   # A release's image, if you have loaded it. Otherwise node1 builds it.
-  image: convoke:0.3.0
+  image: convoke:0.4.0
   # No registry has our image under this name.
   pull_policy: never
   # The node's name must outlive the container, so each service sets a host name. Run one container per service.

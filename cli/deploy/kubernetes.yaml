@@ -18,7 +18,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   maxUnavailable: 1
   # A cluster without quorum has no ready pod, and would otherwise block every drain.
@@ -33,7 +33,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 ---
 apiVersion: v1
 kind: ConfigMap
@@ -41,7 +41,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 data:
   # cluster.expect is the initial number of replicas: a new pod has no quorum on its own.
   convoke.toml: |
@@ -72,7 +72,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 rules:
   - apiGroups: ["discovery.k8s.io"]
     resources: ["endpointslices"]
@@ -84,7 +84,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -100,7 +100,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
     convoke/service: headless
 spec:
   clusterIP: None
@@ -128,7 +128,7 @@ metadata:
   name: convoke
   labels:
     app.kubernetes.io/name: convoke
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
 spec:
   serviceName: convoke
   replicas: 3
@@ -159,7 +159,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: convoke
-          image: "convoke:0.3.0"
+          image: "convoke:0.4.0"
           imagePullPolicy: IfNotPresent
           args: ["start", "--config", "/etc/convoke/convoke.toml"]
           env:

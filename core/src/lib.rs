@@ -31,7 +31,7 @@
 //!     address: "127.0.0.1:4371".parse()?,
 //!     rpc_port: 5371,
 //!     instance: Instance::new(unix_ms, random),
-//!     version: "0.3.0".into(), // The release of this crate, not of the application
+//!     version: "0.4.0".into(), // The release of this crate, not of the application
 //!     tags: Default::default(),
 //!     cluster_name: "convoke".into(),
 //!     membership: Membership::founding(ClusterId(7), Incarnation(unix_ms), false),

@@ -136,9 +136,6 @@ fn a_released_member_relays_the_word_and_still_fetches_that_members_keys() {
             .contains("active")
     );
 
-    let mut newer_option = fleet.command(&["--node", &released.name, "services", "--all"]);
-    convoke_tests::run(&mut newer_option).expect_complaint(&["runs 0.2.0", "upgrade the agent"]);
-
     let observer = fleet.start(3);
     observer.join(&released.name);
     wait_for_word(&observer, &resting, Some("maintenance"));

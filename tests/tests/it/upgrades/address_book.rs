@@ -1,4 +1,4 @@
-//! The address book of a large cluster has its own file, which the previous release does not read.
+//! The address book of a large cluster has its own file, which a rollback keeps.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -13,7 +13,7 @@ const BOOK: &str = "state.json.members";
 const FORMER_MEMBERS: usize = 300;
 
 #[test]
-fn a_term_leaves_the_address_book_alone_and_a_rollback_finds_its_cluster() {
+fn a_term_leaves_the_address_book_alone_and_a_rollback_keeps_it() {
     let released = released_binary();
     let fleet = Fleet::new();
     let mut nodes = start_joined((1..=3).map(|n| fleet.launch(n).binary(Some(&released))));
@@ -41,15 +41,19 @@ fn a_term_leaves_the_address_book_alone_and_a_rollback_finds_its_cluster() {
     wait_until_healthy(&nodes);
     assert_eq!(stored(&nodes[0], BOOK), FORMER_MEMBERS + 2);
 
-    // There are no seeds, so the release has only the sample in `state.json`.
+    for binary in [Some(&*released), None] {
+        nodes[0].terminate();
+        assert_eq!(stored(&nodes[0], "state.json"), 5);
+        nodes[0].restart_as(|launch| launch.binary(binary));
+        wait_until_healthy(&nodes);
+        assert_eq!(stored(&nodes[0], BOOK), FORMER_MEMBERS + 2);
+    }
+
+    // There are no seeds, so the node has only the sample in `state.json`.
     nodes[0].terminate();
-    assert_eq!(stored(&nodes[0], "state.json"), 5);
-    nodes[0].restart_as(|launch| launch.binary(Some(&released)));
+    fs::remove_file(nodes[0].data_dir().join(BOOK)).unwrap();
+    nodes[0].restart();
     wait_until_healthy(&nodes);
-    nodes[0].terminate();
-    nodes[0].restart_as(|launch| launch.binary(None));
-    wait_until_healthy(&nodes);
-    assert!(!nodes[0].data_dir().join(BOOK).exists());
 }
 
 /// They have left, so the node does not wait for them.

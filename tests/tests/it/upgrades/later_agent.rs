@@ -1,14 +1,17 @@
 //! Commands outlive an upgrade of their agent. A proxy poses as a later release: it adds an unknown
 //! field to each response and event, and sends an event of an unknown kind before each real one.
+//! It can also make a command pose as a later one, by renaming a parameter.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
 use std::process::Command;
 use std::thread;
 
 use convoke_tests::{Fleet, Node, eventually, run};
 use serde_json::Value;
 
+use super::rolling::released_binary;
 use crate::services::elections::Process;
 use crate::services::output;
 
@@ -22,8 +25,14 @@ struct LaterAgent {
 
 impl LaterAgent {
     fn start() -> Self {
+        Self::start_as(None, str::to_owned)
+    }
+
+    /// The proxy applies `edit` to the first line of each request.
+    fn start_as(binary: Option<&Path>, edit: fn(&str) -> String) -> Self {
         let fleet = Fleet::new();
-        let launch = fleet.launch(1).env("CONVOKE_CLUSTER_EXPECT", "1");
+        let launch = fleet.launch(1).binary(binary);
+        let launch = launch.env("CONVOKE_CLUSTER_EXPECT", "1");
         let node = launch.args(&["--handler", "query:echo=cat"]).start();
         eventually("the node is ready", || node.ready());
         let listener = TcpListener::bind((fleet.address(1), 0)).unwrap();
@@ -31,7 +40,7 @@ impl LaterAgent {
         let agent = node.http_address();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                thread::spawn(move || relay(client, agent));
+                thread::spawn(move || relay(client, agent, edit));
             }
         });
         Self { fleet, node, proxy }
@@ -46,13 +55,13 @@ impl LaterAgent {
 }
 
 /// Asks in HTTP/1.0, so that the response has no chunks and ends with its connection.
-fn relay(mut client: TcpStream, agent: SocketAddr) -> io::Result<()> {
+fn relay(mut client: TcpStream, agent: SocketAddr, edit: fn(&str) -> String) -> io::Result<()> {
     let mut upstream = TcpStream::connect(agent)?;
     let mut response = BufReader::new(upstream.try_clone()?);
     let mut request = BufReader::new(client.try_clone()?);
     let mut line = String::new();
     request.read_line(&mut line)?;
-    upstream.write_all(line.replace("HTTP/1.1", "HTTP/1.0").as_bytes())?;
+    upstream.write_all(edit(&line).replace("HTTP/1.1", "HTTP/1.0").as_bytes())?;
     thread::spawn(move || {
         let _ = io::copy(&mut request, &mut upstream);
         upstream.shutdown(Shutdown::Both)
@@ -149,4 +158,12 @@ fn other_commands_ignore_the_events_and_fields_of_a_later_release() {
     ] {
         run(&mut agent.command(line)).expect_code(0);
     }
+}
+
+#[test]
+fn a_command_advises_an_upgrade_if_an_older_agent_refuses_its_option() {
+    let rename = |line: &str| line.replace("all=true", "later=true");
+    let agent = LaterAgent::start_as(Some(&released_binary()), rename);
+    run(&mut agent.command("services --all"))
+        .expect_complaint(&["runs 0.3.0", "upgrade the agent"]);
 }

@@ -48,7 +48,7 @@ fn each_version_shows_why_the_other_is_not_serving() {
 }
 
 #[test]
-fn the_previous_release_is_not_disturbed_by_failing_instances_and_serves_a_watch() {
+fn the_previous_release_lists_failing_instances_and_serves_a_watch() {
     let released = released_binary();
     let fleet = Fleet::new();
     let launches = (1..).zip([Some(&*released), None]);
@@ -60,7 +60,9 @@ fn the_previous_release_is_not_disturbed_by_failing_instances_and_serves_a_watch
     let watch = Process::start(watch.args(["--", "sh", "-c", "echo instances $(grep -c address)"]));
     watch.wait_for("instances 2");
     signal(servers[1].number("pid", 0), Signal::KILL);
-    wait_for_states(&nodes[1], "web", "80 passing, 81 crashed");
+    for node in &nodes {
+        wait_for_states(node, "web", "80 passing, 81 crashed");
+    }
     eventually("the watch has the other instance", || {
         let output = watch.output();
         output.ends_with("instances 1\n").ok_or(output)

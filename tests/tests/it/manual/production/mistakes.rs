@@ -95,7 +95,7 @@ fn a_token_stays_shared_through_a_reload_a_restart_and_a_package_upgrade() {
         for step in [
             "systemctl reload convoke",
             "systemctl restart convoke",
-            "sh postinst configure 0.2.0",
+            "sh postinst configure 0.3.0",
         ] {
             let found = host.expect(&format!(
                 "chown {given} {token}; chmod 640 {token}; {step} >&2; stat -c %U:%G {token}"
@@ -269,7 +269,7 @@ fn a_package_upgrade_restarts_the_agent_only_with_a_valid_configuration() {
         "rmdir /var/lib/convoke; sh postinst configure\n{COPY}\n{START}"
     ));
     let run = || host.expect("systemctl show -p InvocationID convoke");
-    let (first, upgrade) = (run(), "sh postinst configure 0.2.0");
+    let (first, upgrade) = (run(), "sh postinst configure 0.3.0");
     host.expect("echo 'bogus = 1' >>/etc/convoke/convoke.toml");
     expect_complaint(host, upgrade, 0, &["bogus", "previous version"]);
     assert_eq!(run(), first);
