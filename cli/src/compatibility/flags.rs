@@ -118,6 +118,13 @@ const COMMANDS: &[&str] = &[
     "members --stale --state alive,suspect",
     "cluster leave --force",
     "cluster force-leave b@192.0.2.2 --without-quorum",
+    "kv put key value --without-quorum",
+    "kv delete key --without-quorum",
+    "kv import backup.json --without-quorum",
+    "event deploy payload --without-quorum",
+    "services --all",
+    "services http --all --json",
+    "owner key --service http",
 ];
 
 fn error(line: &str) -> Option<ErrorKind> {
@@ -153,6 +160,8 @@ fn the_released_forms_of_lead_run_and_watch_parse() {
         "lead job --wait 5s --min-term 1m -- true",
         "watch service http --tag a=1 -- true",
         "watch kv prefix -- true",
+        "watch service http --timeout 5s -- true",
+        "watch kv prefix --timeout 5s -- true",
         "run --tag a=1 -- sleep --help",
         "run --tag a=1 --tag b=2 --stop-delay 0s --ttl 1s -- true",
         &format!("run --tag a=1 --ttl 1h {CHECK_FLAGS} -- true"),

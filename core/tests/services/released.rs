@@ -1,4 +1,4 @@
-//! Pins every kind of services message of release 0.2.0.
+//! Pins every kind of services message of release 0.3.0.
 //!
 //! `released.txt` has one `name hex` pair per line, in that release's encoding. A failure means that
 //! this build and a released node would misread each other: fix the code and keep the fixture.
@@ -33,7 +33,7 @@ pub(crate) fn peers() -> [Peer; 2] {
     [("a@10.0.0.1", 1), ("b@10.0.0.2", 2)].map(|(name, random)| {
         let name: NodeName = name.parse().unwrap();
         let instance = Instance::new(NOW.wall_ms, random);
-        Peer::new(name.id(), instance, "0.2.0", false).unwrap()
+        Peer::new(name.id(), instance, "0.3.0", false).unwrap()
     })
 }
 
@@ -93,6 +93,15 @@ fn a_released_request_for_the_inventory_gets_the_released_answer() {
     let mut node = receiver();
     receive(&mut node, "broadcast");
     assert_sent(&receive(&mut node, "inventory.request"), "inventory");
+}
+
+#[test]
+fn a_released_request_to_store_writes_gets_the_released_answer() {
+    for name in ["store.request", "store.request.repeated"] {
+        let mut node = receiver();
+        receive(&mut node, "broadcast");
+        assert_sent(&receive(&mut node, name), "stored");
+    }
 }
 
 #[test]

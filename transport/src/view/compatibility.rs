@@ -1,6 +1,6 @@
-//! Pins the words in a profile's version to releases 0.1.5 and 0.1.6.
+//! Pins the words in a profile's version to releases 0.1.5 to 0.3.0.
 
-use convoke_core::release::Announcement;
+use convoke_core::release::{Announcement, Instances, Words};
 
 use super::serving::{KeyState, LocalState, NotServing};
 use crate::harness::compatibility::golden::golden;
@@ -63,5 +63,23 @@ fn the_versions_of_workers_match_the_release() {
         };
         let expected = released.replace("0.1.6", env!("CARGO_PKG_VERSION"));
         assert_eq!(local_state.version(), expected);
+    }
+}
+
+#[test]
+fn the_words_about_instances_match_the_release() {
+    for (name, instances, holds_keys) in [
+        ("version.restore", Instances::Restoring, false),
+        ("version.out0", Instances::Withheld(false), false),
+        ("version.out1.keys", Instances::Withheld(true), true),
+    ] {
+        let released = String::from_utf8(golden(name)).unwrap();
+        let words = Words {
+            instances,
+            holds_keys,
+            ..Words::default()
+        };
+        assert_eq!(Announcement::parse(&released).words, words, "{name}");
+        assert_eq!(format!("0.3.0{words}"), released);
     }
 }

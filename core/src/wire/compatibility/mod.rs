@@ -1,4 +1,4 @@
-//! Pins the gossip format of release 0.2.0 (commit d7b72c3b).
+//! Pins the gossip format of release 0.3.0 (commit 32938dd5).
 //!
 //! `golden.txt` holds that commit's output for the samples in these tests. A failure means that
 //! this build and a released node would misread each other: fix the code and keep the fixture. The

@@ -129,8 +129,12 @@ fn join_request_from(side: Side, intent: Intent, cluster_name: &str) -> Message 
 }
 
 pub(super) fn granted(members: Vec<Arc<Profile>>) -> Message {
+    granted_by_side(false, members)
+}
+
+fn granted_by_side(is_dead_end: bool, members: Vec<Arc<Profile>>) -> Message {
     Message::JoinGranted(Box::new(JoinGranted {
-        is_dead_end: false,
+        is_dead_end,
         side: SIDE,
         seq: SEQ,
         cluster: CLUSTER,
@@ -229,7 +233,8 @@ fn joins() -> Samples<Message> {
         ("join.explicit", join_request(Intent::Explicit, "prod")),
         ("join.discovered", join_request(Intent::Discovered, "prod")),
         ("join.return", join_request(Intent::Return, "prod")),
-        ("join_granted", granted(members)),
+        ("join_granted", granted(members.clone())),
+        ("join_granted.dead_end", granted_by_side(true, members)),
         ("wrong_cluster", Message::WrongCluster(PROCESS)),
     ]
 }

@@ -4,7 +4,7 @@ use convoke_core::ClusterId;
 
 use super::golden::{assert_golden, golden};
 use crate::identity::{GOSSIP_ALPN, HELLO_ALPN, RPC_ALPN, SERVICES_ALPN};
-use crate::links::quic::hello::{Hello, RpcHello};
+use crate::links::quic::hello::{Hello, Introduction, RpcHello};
 use crate::links::quic::link::Close;
 
 #[test]
@@ -60,5 +60,23 @@ fn the_rpc_port_follows_the_introduction_since_0_1_3() {
         let message = (hello.clone(), Some(RpcHello { port, unreached }));
         assert_golden(name, &postcard::to_vec(&message).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(message));
+    }
+}
+
+#[test]
+fn the_identity_follows_the_rpc_port_since_0_3_0() {
+    let (hello, rpc): (Hello, Option<RpcHello>) =
+        postcard::from_bytes(&golden("introduction.rpc")).unwrap();
+    for (name, identity) in [
+        ("introduction.identity", Some("d1d2d3d4".to_owned())),
+        ("introduction.no_identity", None),
+    ] {
+        let introduction = Introduction {
+            hello: hello.clone(),
+            rpc,
+            identity,
+        };
+        assert_golden(name, &postcard::to_vec(&introduction).unwrap());
+        assert_eq!(Introduction::decode(&golden(name)), Some(introduction));
     }
 }

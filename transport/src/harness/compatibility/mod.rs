@@ -1,4 +1,4 @@
-//! Pins the connection protocols of releases 0.1.0 (commit f587215) to 0.2.0 (d7b72c3b), and the
+//! Pins the connection protocols of releases 0.1.0 (commit f587215) to 0.3.0 (32938dd5), and the
 //! `state.json` of 0.1.0 and 0.1.5. The cluster tests open a whole data directory of each release
 //! since 0.1.1.
 //!

@@ -55,11 +55,25 @@ pub(crate) struct RpcHello {
 }
 
 /// Everything that a server sends, in this order. An earlier release ends sooner.
+#[derive(Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Introduction {
     pub(crate) hello: Hello,
     pub(crate) rpc: Option<RpcHello>,
     /// The identity of its cluster, as it is displayed. `None` before the first vote, and from 0.2.0.
     pub(crate) identity: Option<String>,
+}
+
+impl Introduction {
+    /// `None` if the [`Hello`] is malformed.
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (hello, rest) = postcard::take_from_bytes(bytes).ok()?;
+        let (rpc, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        Some(Self {
+            hello,
+            rpc,
+            identity: postcard::from_bytes(rest).ok().flatten(),
+        })
+    }
 }
 
 /// Whether a connection negotiated the hello protocol.
@@ -106,8 +120,12 @@ pub(crate) async fn send(shared: &Shared, connection: &Connection, published: &A
         seen_at,
         reached_back,
     };
-    let identity = view.identity().map(|it| it.to_string());
-    let bytes = postcard::to_vec(&(hello, rpc, identity)).expect("a hello is plain data");
+    let introduction = Introduction {
+        hello,
+        rpc,
+        identity: view.identity().map(|it| it.to_string()),
+    };
+    let bytes = postcard::to_vec(&introduction).expect("a hello is plain data");
     let sending = async {
         let mut stream = connection.open_uni().await.ok()?;
         stream.write_all(&bytes).await.ok()?;
@@ -141,11 +159,5 @@ pub(crate) async fn receive(connection: &Connection) -> Option<Introduction> {
         stream.read_to_end(BYTES_MAX).await.ok()
     };
     let bytes = timeout(TIMEOUT, receiving).await.ok()??;
-    let (hello, rest) = postcard::take_from_bytes(&bytes).ok()?;
-    let (rpc, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-    Some(Introduction {
-        hello,
-        rpc,
-        identity: postcard::from_bytes(rest).ok().flatten(),
-    })
+    Introduction::decode(&bytes)
 }

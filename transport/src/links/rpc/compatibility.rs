@@ -1,4 +1,4 @@
-//! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 to 0.1.5.
+//! Pins the requests and responses of `convoke-rpc/1` to releases 0.1.0 to 0.3.0.
 
 use convoke_core::absentees::Absentee;
 use convoke_core::{Admission, ClusterId, Fingerprint, Incarnation, Life, NodeName};
@@ -8,6 +8,8 @@ use crate::credentials::store::{Step, StepError};
 use crate::harness::compatibility::golden::{assert_golden, golden};
 use crate::security::{CertificateStatus, CredentialStatus, Mode};
 use crate::storage::absent_file::AbsentList;
+use crate::view::InstanceState;
+use crate::view::withheld::HeldInstances;
 
 const CLUSTER: ClusterId = ClusterId(0x3132_3334_3536_3738_393a_3b3c_3d3e_3f40);
 const SECRET: &str = "243f6a8885a308d313198a2e03707344a4093822299f31d0082efa98ec4e6c89";
@@ -43,6 +45,7 @@ fn requests_match_the_release() {
         ("request.absent", absent),
         ("request.markers", Request::Markers { run: 70_001 }),
         ("request.knows", Request::Knows(life)),
+        ("request.instances", Request::Instances),
     ] {
         assert_golden(name, &postcard::to_vec(&request).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(request));
@@ -91,6 +94,7 @@ fn responses_match_the_release() {
         ("response.markers", Response::Markers { cluster, ages }),
         ("response.knows", knows(true)),
         ("response.knows.not", knows(false)),
+        ("response.instances", instances()),
     ] {
         assert_golden(name, &postcard::to_vec(&response).unwrap());
         assert_eq!(postcard::from_bytes(&golden(name)), Ok(response));
@@ -138,5 +142,19 @@ fn absent() -> Response {
         cluster: CLUSTER,
         page: Some(page),
         has_more: true,
+    }
+}
+
+fn instances() -> Response {
+    use InstanceState::*;
+    let states = [Passing, CheckFailing, Crashed, Unready, Maintenance, Failed];
+    let instances = (80..).map(|port| ("web".to_owned(), port));
+    let held = HeldInstances {
+        tags: [("web_port".into(), "80".into())].into(),
+        states: instances.zip(states).collect(),
+    };
+    Response::Instances {
+        cluster: CLUSTER,
+        held,
     }
 }

@@ -10,7 +10,7 @@ use super::{find, render};
 
 /// The default values of each release, and what its chart rendered from them. The chart of 0.1.4
 /// differs from that of 0.1.3 only in its version and its alert rules, and so do those of 0.1.6 to 0.1.11
-/// from 0.1.5. The chart of 0.2.0 has the same values.
+/// from 0.1.5. The charts of 0.2.0 and 0.3.0 have the same values.
 const RELEASES: [(&str, &str); 3] = [
     (
         include_str!("released/0.1.2-values.yaml"),

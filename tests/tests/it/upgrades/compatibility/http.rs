@@ -90,6 +90,11 @@ fn the_routes_of_0_2_0_keep_their_status_codes_and_fields() {
     replay_session(include_str!("0.2.0/http.json"));
 }
 
+#[test]
+fn the_routes_of_0_3_0_keep_their_status_codes_and_fields() {
+    replay_session(include_str!("0.3.0/http.json"));
+}
+
 /// This session uses TCP, because the control socket needs no token. It reads no event stream.
 #[test]
 fn the_service_token_keeps_its_routes() {

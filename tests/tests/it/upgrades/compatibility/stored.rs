@@ -14,6 +14,8 @@
 //! `0.1.7/stored` has that of a node that had moved alone to a cluster with a worker, and was its last voter.
 //! From `0.1.8/stored` on, each has that of a sole voter with a tag and keys of every kind, which had led an
 //! election, had reaped a killed worker, and was stopped in maintenance. `0.2.0/stored` adds a `kv.log.notes`.
+//! `0.3.0/stored` also has the directories of nodes that had left, been removed and lost their name, and `large`,
+//! which that release wrote after it had read an address book of 257 former members.
 
 use std::fs;
 use std::process::Command;
@@ -36,6 +38,11 @@ fn files(release: &str) -> String {
 /// Prepares a node on a copy of the release's files. It gets a host of its own, because the files
 /// hard-code its address and its peer's address.
 fn launch(fleet: &Fleet, release: &str) -> Launch {
+    launch_in(fleet, release, "data")
+}
+
+/// As [`launch`], with this one of the release's data directories.
+fn launch_in(fleet: &Fleet, release: &str, directory: &str) -> Launch {
     // Restrict the permissions of the copies, because Git does not keep file modes.
     let script = r#"cp -R "$0"/. . && chmod -R u+w,go= ."#;
     let mut copy = Command::new("sh");
@@ -43,7 +50,7 @@ fn launch(fleet: &Fleet, release: &str) -> Launch {
         .args(["-c", script, &files(release)])
         .current_dir(fleet.folder()))
     .expect_code(0);
-    let data = fleet.folder().join("data").display().to_string();
+    let data = fleet.folder().join(directory).display().to_string();
     let launch = fleet.launch_named(NAME).on(&Host::new());
     launch.env("CONVOKE_NODE_DATA_DIR", data)
 }
@@ -300,7 +307,7 @@ fn the_released_secret_fingerprints_and_voters_are_kept_and_tokens_rise() {
 
 #[test]
 fn the_data_of_the_releases_since_0_1_8_opens_whole() {
-    for release in ["0.1.8", "0.1.9", "0.1.10", "0.1.11", "0.2.0"] {
+    for release in ["0.1.8", "0.1.9", "0.1.10", "0.1.11", "0.2.0", "0.3.0"] {
         let fleet = Fleet::new();
         let launch = launch(&fleet, release).env("CONVOKE_CLUSTER_EXPECT", "1");
         let node = launch.args(&["--secret-file", "secret"]).start();
@@ -330,6 +337,52 @@ fn the_data_of_the_releases_since_0_1_8_opens_whole() {
         node.convoke(&["maintenance", "disable"]).expect_code(0);
         assert_token_exceeds(&node, stored("fencing-token").trim().parse().unwrap());
     }
+}
+
+#[test]
+fn each_released_cause_of_a_withdrawal_is_named_and_kept() {
+    for (directory, observation) in [
+        ("left", "this node has left its cluster"),
+        ("removed", "was removed from its cluster by force-leave"),
+        ("name-conflict", "to another process at 127.0.0.9:4370"),
+    ] {
+        let fleet = Fleet::new();
+        let launch = launch_in(&fleet, "0.3.0", directory).args(&["--secret-file", "secret"]);
+        let file = fleet.folder().join(directory).join("state.json");
+        let state = || read(&file).parse::<Value>().unwrap()["state"].take();
+        let released = state();
+        let mut node = launch.start();
+        eventually("the status names the cause", || {
+            let conditions = node.api().json("/v1/status")?["conditions"].to_string();
+            conditions.contains(observation).ok_or(conditions)
+        });
+        node.terminate();
+        assert_ne!(state(), released, "the node has rewritten the file");
+        assert_eq!(state()["withdrawal"], released["withdrawal"]);
+        assert_nothing_is_set_aside(&node);
+    }
+}
+
+#[test]
+fn the_released_address_book_of_a_large_cluster_opens_whole() {
+    let fleet = Fleet::new();
+    let launch = launch_in(&fleet, "0.3.0", "large").env("CONVOKE_CLUSTER_EXPECT", "1");
+    let state = |file: &str| {
+        let text = read(fleet.folder().join("large").join(file));
+        text.parse::<Value>().unwrap()["state"].take()
+    };
+    let book = || state("state.json.members")["address_book"].take();
+    let released = state("state.json");
+    let released_book = book();
+    assert_eq!(released_book.as_array().map(Vec::len), Some(257));
+    let mut node = launch.args(&["--secret-file", "secret"]).start();
+    eventually("the node is ready", || node.ready());
+    node.terminate();
+    // A node that had read only the sample would have stored that, and deleted the other file.
+    assert_ne!(state("state.json"), released);
+    assert_eq!(state("state.json")["is_sample"], true);
+    assert_eq!(book(), released_book);
+    assert_nothing_is_set_aside(&node);
 }
 
 fn assert_key_is_kept_and_token_exceeds(node: &Node, released: u64) {
