@@ -38,7 +38,7 @@ impl Url {
         )
     }
 
-    /// Adds the parameter only if it is set, because an agent of 0.2.0 refuses it on most routes.
+    /// Adds the parameter only if it is set.
     #[must_use]
     pub(crate) fn without_quorum(self, is_set: bool) -> Self {
         self.with("without_quorum", is_set.then_some(true))

@@ -76,11 +76,11 @@ fn the_services_keep_the_names_and_fields_of_their_rare_objects() {
     let answer = json!({"event": "answer", "node": "a@h", "payload_base64": "/w=="});
     let gap = json!({"at": AT, "seq": 1, "event": USER_EVENTS_MISSED, "node": "a@h", "count": 2});
     assert_round_trip::<KvEvent>(&conflict);
-    assert_round_trip::<KvEvent>(&json!({"event": "missed"}));
+    assert_round_trip::<KvEvent>(&json!({"event": "missed", "reason": "a"}));
     assert_round_trip::<QueryEvent>(&answer);
     assert_round_trip::<QueryEvent>(&json!({
         "event": "finished", "asked": 1, "answered": 0, "failed": 0,
-        "missing": ["a@h"], "unfinished": [], "unsupported": [], "unasked": 1,
+        "missing": ["a@h"], "unfinished": [], "unasked": 1,
     }));
     assert_round_trip::<EventObject>(&gap);
     assert_eq!(USER_EVENTS_MISSED, "user_events_missed");

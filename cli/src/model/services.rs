@@ -188,8 +188,7 @@ pub(crate) enum KvEvent {
     CaughtUp,
     Missed {
         /// Why the stream ends.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        reason: Option<String>,
+        reason: String,
     },
 }
 
@@ -215,10 +214,6 @@ pub(crate) struct Accepted {
     /// For a deletion: whether the key had a value on this node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) existed: Option<bool>,
-    /// Always empty. The command of 0.2.0 requires it.
-    #[serde(default)]
-    #[schema(value_type = Vec<String>)]
-    pub(crate) unsupported: Vec<NodeName>,
 }
 
 /// Changes to the node's tags.
@@ -254,9 +249,6 @@ pub(crate) enum QueryEvent {
         missing: Vec<String>,
         /// Members that acknowledged it, but had not replied by the timeout.
         unfinished: Vec<String>,
-        /// Always empty. The command of 0.2.0 requires it.
-        #[serde(default)]
-        unsupported: Vec<String>,
         /// How many of `missing` the node never dialed, for lack of time or connections. Omitted if none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         unasked: Option<usize>,
@@ -284,7 +276,6 @@ impl QueryEvent {
                 failed: summary.failed,
                 missing: names(&summary.missing),
                 unfinished: names(&summary.unfinished),
-                unsupported: Vec::new(),
                 unasked: Some(summary.unasked).filter(|&count| count > 0),
             },
             _ => return None,

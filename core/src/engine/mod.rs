@@ -78,7 +78,7 @@ pub struct Start {
     pub rpc_port: u16,
     /// Identifies this process.
     pub instance: Instance,
-    /// The Convoke release that the node runs, such as `0.2.0`, in at most 64 bytes. Peers refuse
+    /// The Convoke release that the node runs, such as `0.4.0`, in at most 64 bytes. Peers refuse
     /// a release that is too old, so do not pass the application's version.
     pub version: Arc<str>,
     /// The node's tags. They must satisfy [`tags_fit`], or peers reject the node's profile.

@@ -1,4 +1,4 @@
-//! The codec of a profile's version, such as `0.2.0+maintenance+nonvoter+pause10000+keys`.
+//! The codec of a profile's version, such as `0.4.0+maintenance+nonvoter+pause10000+keys`.
 //!
 //! A profile has no room for a new field, and a tag would run `member-update` handlers on every node. So
 //! a member appends words to its release, as build metadata.
@@ -33,10 +33,8 @@ enum Release {
     /// The member is known only from storage, which keeps no versions.
     #[default]
     Unknown,
-    /// Its packets state no identity, so this node cannot talk to it.
+    /// It is older than the previous release, so this node cannot share a cluster with it.
     TooOld,
-    /// It runs 0.2.
-    Previous,
     Supported,
 }
 
@@ -103,8 +101,7 @@ impl Announcement {
         let (release, words) = split(version);
         let release = match release.as_bytes() {
             [] => Release::Unknown,
-            [b'0', b'.', b'1', b'.', ..] => Release::TooOld,
-            [b'0', b'.', b'2', b'.', ..] => Release::Previous,
+            [b'0', b'.', b'1' | b'2', b'.', ..] => Release::TooOld,
             _ => Release::Supported,
         };
         // This runs for every update, and most versions have no words.
@@ -118,11 +115,6 @@ impl Announcement {
     /// Whether the member runs a release that this one cannot share a cluster with.
     pub fn is_too_old(self) -> bool {
         self.release == Release::TooOld
-    }
-
-    /// Whether the member runs the release before this one.
-    pub(crate) fn is_previous(self) -> bool {
-        self.release == Release::Previous
     }
 
     /// Whether there is no version, so that the words say nothing either.
@@ -233,13 +225,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_releases_before_0_2_0_are_too_old() {
+    fn only_the_releases_before_0_3_0_are_too_old() {
         for (version, is_too_old) in [
             ("0.1.0", true),
             ("0.1.6+nonvoter+keys", true),
             ("0.1.11+keys", true),
-            ("0.2.0+keys", false),
+            ("0.2.0+keys", true),
+            ("0.3.0+keys", false),
             ("0.10.0", false),
+            ("0.20.0", false),
             (LOCAL, false),
             ("my-driver", false),
             ("", false),
@@ -273,12 +267,12 @@ mod tests {
     #[test]
     fn a_claimed_pause_is_capped_and_a_malformed_one_is_ignored() {
         for (version, millis) in [
-            ("0.2.0+pause10000+keys", 10_000),
-            ("0.2.0+pause60001", 60_000),
-            ("0.2.0+pause99999999999999999999", 60_000),
-            ("0.2.0+pause", 0),
-            ("0.2.0+pause-1", 0),
-            ("0.2.0+pause4000+paused", 4000),
+            ("0.3.0+pause10000+keys", 10_000),
+            ("0.3.0+pause60001", 60_000),
+            ("0.3.0+pause99999999999999999999", 60_000),
+            ("0.3.0+pause", 0),
+            ("0.3.0+pause-1", 0),
+            ("0.3.0+pause4000+paused", 4000),
         ] {
             let pause = Announcement::parse(version).words.pause;
             assert_eq!(pause, Pause { millis }, "{version}");
@@ -299,7 +293,7 @@ mod tests {
                     holds_keys: flags & 2 != 0,
                 };
                 assert!(words.version().len() <= 64, "{words}");
-                for version in [words.version(), format!("0.2.0+resting{words}")] {
+                for version in [words.version(), format!("0.3.0+resting{words}")] {
                     assert_eq!(Announcement::parse(&version).words, words, "{version}");
                 }
             }

@@ -18,7 +18,6 @@ use std::time::Duration;
 use super::context::{Context, Seen, covers};
 use super::kv::{Dot, Replica};
 use super::output::Output;
-use super::peers::Peer;
 use super::wire::Body;
 use crate::model::name::NodeId;
 use crate::model::time::Instant;
@@ -104,9 +103,7 @@ impl Confirmations {
             }
         } else if std::mem::take(&mut wait.is_unasked) {
             let neighbours = cx.peers.neighbours().iter().copied();
-            let first = neighbours
-                .filter(|peer| takes_requests(cx, *peer))
-                .min_by_key(|peer| Some(*peer) != self.preferred);
+            let first = neighbours.min_by_key(|peer| Some(*peer) != self.preferred);
             match first {
                 Some(peer) => wait.ask(cx, peer, false),
                 None => wait.retry_at = cx.now.instant,
@@ -152,11 +149,10 @@ impl Confirmations {
         }
     }
 
-    /// Fails the late writes, and repeats the request if that is due. Call it after the broadcast. Returns
-    /// the peers of 0.2.0, which are to be asked for their inventory instead.
-    pub(super) fn poll(&mut self, cx: &mut Context) -> Vec<NodeId> {
+    /// Fails the late writes, and repeats the request if that is due. Call it after the broadcast.
+    pub(super) fn poll(&mut self, cx: &mut Context) {
         let Some(wait) = &mut self.wait else {
-            return Vec::new();
+            return;
         };
         let now = cx.now.instant;
         let progress_at = wait.progress_at;
@@ -164,22 +160,15 @@ impl Confirmations {
         if wait.expiry().is_some_and(|at| at <= now) {
             wait.fail(cx, |began| expiry(began, progress_at) <= now);
         }
-        let mut previous = Vec::new();
         if wait.writes.is_empty() {
             self.wait = None;
         } else if wait.retry_at <= now {
             wait.retry_at = now + wait.retry;
             wait.retry = (wait.retry * 2).min(RETRY_MAX);
             for peer in cx.peers.neighbours().to_owned() {
-                if takes_requests(cx, peer) {
-                    wait.ask(cx, peer, true);
-                } else {
-                    wait.asked.insert(peer);
-                    previous.push(peer);
-                }
+                wait.ask(cx, peer, true);
             }
         }
-        previous
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -277,8 +266,4 @@ impl StoreRequests {
 
 fn expiry(began: Instant, progress_at: Instant) -> Instant {
     (began.max(progress_at) + TIMEOUT).min(began + WAIT_MAX)
-}
-
-fn takes_requests(cx: &Context, peer: NodeId) -> bool {
-    cx.peers.get(peer).is_some_and(Peer::takes_store_requests)
 }

@@ -50,7 +50,6 @@ pub(crate) struct Node {
     pub(crate) updates: Vec<QueryUpdate>,
     /// How each write that waited for a peer has ended. A failure has the peers that were asked.
     pub(crate) copies: BTreeMap<WriteId, Result<(), Vec<NodeId>>>,
-    pub(crate) release: &'static str,
     /// What the node replies to a query. `None` never replies.
     pub(crate) reply: Option<QueryReply>,
 }
@@ -104,7 +103,6 @@ impl Cluster {
             asked: Vec::new(),
             updates: Vec::new(),
             copies: BTreeMap::new(),
-            release: env!("CARGO_PKG_VERSION"),
             reply: Some(QueryReply::None),
         };
         let mut cluster = Self {
@@ -392,8 +390,7 @@ impl Node {
             is_new: self.is_new,
             ..Words::default()
         };
-        let version = format!("{}{words}", self.release);
-        Peer::new(self.name.id(), self.instance, &version, false).unwrap()
+        Peer::new(self.name.id(), self.instance, &words.version(), false).unwrap()
     }
 }
 

@@ -75,37 +75,21 @@ fn one_working_peer_is_enough() {
 
 #[test]
 fn a_write_that_no_peer_stores_fails_after_five_seconds_and_names_them() {
-    for release in ["0.2.0", env!("CARGO_PKG_VERSION")] {
-        let mut cluster = Cluster::new(3, 1, |_| ());
-        cluster.nodes[1].release = release;
-        cluster.detect();
-        cluster.run(secs(4));
-        cluster.nodes[1].is_disk_hung = true;
-        cluster.paused.insert(2);
-        let write = put(&mut cluster, "key");
-        cluster.run(ms(4990));
-        assert!(cluster.nodes[0].copies.is_empty());
-        let mut peers = [1, 2].map(|node| cluster.nodes[node].name.id());
-        peers.sort_unstable();
-        assert_eq!(outcome(&mut cluster, write, ms(20)), Err(peers.into()));
-
-        cluster.nodes[1].is_disk_hung = false;
-        cluster.paused.clear();
-        cluster.run(secs(10));
-        assert!(is_on_a_second_disk(&cluster, "key"));
-        cluster.assert_idle();
-    }
-}
-
-#[test]
-fn a_member_of_the_previous_release_confirms_with_its_inventory() {
-    let mut cluster = Cluster::new(2, 1, |_| ());
-    cluster.nodes[1].release = "0.2.0";
-    cluster.detect();
-    cluster.run(secs(4));
+    let mut cluster = Cluster::new(3, 1, |_| ());
+    cluster.nodes[1].is_disk_hung = true;
+    cluster.paused.insert(2);
     let write = put(&mut cluster, "key");
-    assert_eq!(outcome(&mut cluster, write, ms(150)), Ok(()));
+    cluster.run(ms(4990));
+    assert!(cluster.nodes[0].copies.is_empty());
+    let mut peers = [1, 2].map(|node| cluster.nodes[node].name.id());
+    peers.sort_unstable();
+    assert_eq!(outcome(&mut cluster, write, ms(20)), Err(peers.into()));
+
+    cluster.nodes[1].is_disk_hung = false;
+    cluster.paused.clear();
+    cluster.run(secs(10));
     assert!(is_on_a_second_disk(&cluster, "key"));
+    cluster.assert_idle();
 }
 
 #[test]

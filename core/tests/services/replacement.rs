@@ -1,5 +1,5 @@
 //! Random writes, events and queries while nodes are stopped, killed and replaced with empty disks,
-//! under loss, broken and narrow links, and beside members of the previous release.
+//! under loss, and over broken and narrow links.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

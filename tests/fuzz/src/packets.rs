@@ -158,7 +158,7 @@ pub(super) fn profile(name: &str, number: u8) -> Arc<Profile> {
         instance: Instance::new(number.into(), 0),
         address: ([192, 0, 2, number], 4370).into(),
         rpc_port: 5370,
-        version: "0.2.0".into(),
+        version: "0.3.0".into(),
         side: None,
         tags: BTreeMap::new(),
     })

@@ -47,7 +47,7 @@ pub(super) fn restore(index: usize, records: &[Record], seed: u64) -> Services {
     (config.tombstones_max, config.writers_max) = (2, 2);
     let mut services = Services::new(config, name(index), records.to_vec(), seed, START);
     let peers = (0..NAMES.len()).filter_map(|peer| {
-        let version = announced_version("0.2.0", peer == 0);
+        let version = announced_version("0.3.0", peer == 0);
         let instance = Instance::new(peer as u64 + 1, 0);
         Peer::new(name(peer).id(), instance, &version, false)
     });

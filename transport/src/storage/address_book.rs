@@ -2,7 +2,7 @@
 //!
 //! Every vote and every term of an election replaces `state.json`, and waits for that. So a large address
 //! book has its own file, and `state.json` keeps a sample: the voters and a few other members. That is enough
-//! to find the cluster if this file is lost, or after a rollback to a release that does not read it.
+//! to find the cluster if this file is lost or damaged.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;

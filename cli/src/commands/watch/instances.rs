@@ -11,7 +11,6 @@ use convoke_core::NodeName;
 use tokio::time::Instant;
 
 use crate::client::{Client, Url};
-use crate::exit::problem;
 use crate::model::instances::{Instance, PendingMembers};
 
 /// How long the first list waits for pending members. In a large fleet, some agent may always be restarting.
@@ -70,9 +69,9 @@ impl Instances {
     /// `None` while the first list would be incomplete.
     pub(super) async fn read(&mut self, client: &Client) -> anyhow::Result<Option<&[Instance]>> {
         // A member may begin or cease to be pending while the list is read.
-        let before = pending(client).await?;
+        let before: PendingMembers = client.get(PendingMembers::PATH).await?;
         let listed: Vec<Instance> = client.get(self.url.as_str()).await?;
-        let after = pending(client).await?;
+        let after: PendingMembers = client.get(PendingMembers::PATH).await?;
         let answered_at = *self.answered_at.get_or_insert_with(Instant::now);
         let is_restoring = |node: &NodeName| before.restoring.contains(node);
         self.returned.retain(|(node, _)| is_restoring(node));
@@ -121,12 +120,4 @@ fn find<'a>(sorted: &'a [Instance], instance: &Instance) -> Option<&'a Instance>
 
 fn contains(sorted: &[Instance], instance: &Instance) -> bool {
     find(sorted, instance) == Some(instance)
-}
-
-async fn pending(client: &Client) -> anyhow::Result<PendingMembers> {
-    match client.get(PendingMembers::PATH).await {
-        // An agent of 0.2.0 has no such route.
-        Err(error) if problem(&error) == Some("no-such-path") => Ok(PendingMembers::default()),
-        answer => answer,
-    }
 }

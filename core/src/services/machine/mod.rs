@@ -134,9 +134,7 @@ impl Services {
             self.cx.broadcast(&items, self.cx.me.id());
         }
         if self.cx.outputs.is_empty() {
-            for peer in self.confirmations.poll(&mut self.cx) {
-                self.ask_for_inventory(peer);
-            }
+            self.confirmations.poll(&mut self.cx);
             self.store_requests.poll(&mut self.cx, &self.kv);
             self.advance_lifecycle();
         }

@@ -159,9 +159,6 @@ impl Services {
         {
             self.sole_copy.on_shared();
         }
-        if let Some(stored) = inventory.stored_writes() {
-            self.confirmations.on_stored(&mut self.cx, from, stored);
-        }
         if let Some(seen) = &inventory.events {
             self.events.on_inventory(seen);
         }

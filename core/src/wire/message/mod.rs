@@ -391,9 +391,9 @@ pub enum Refusal {
         Setting("cluster.split_brain")
     )]
     Down,
-    /// The grant lists a member that runs a release before 0.2.0.
+    /// The grant lists a member that runs a release before 0.3.0.
     #[error(
-        "a member of the target's cluster runs 0.1.11 or earlier: upgrade every member to 0.2.0 first"
+        "a member of the target's cluster runs 0.2.0 or earlier: upgrade every member to 0.3.0 first"
     )]
     OldRelease,
 }

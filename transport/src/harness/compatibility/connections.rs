@@ -80,3 +80,11 @@ fn the_identity_follows_the_rpc_port_since_0_3_0() {
         assert_eq!(Introduction::decode(&golden(name)), Some(introduction));
     }
 }
+
+#[test]
+fn a_release_that_is_too_old_still_states_its_version() {
+    for name in ["introduction", "introduction.rpc"] {
+        let introduction = Introduction::decode(&golden(name)).unwrap();
+        assert_eq!(introduction.hello.version, "7.8.9");
+    }
+}

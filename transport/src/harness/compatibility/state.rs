@@ -99,7 +99,7 @@ fn the_released_mark_of_lone_keys_is_read() {
     assert_eq!(open(&frame(&state), 11).2.pending_keys, Keys::Demoted);
 }
 
-/// After a rollback, 0.2.0 must not take keys that are only to lose conflicts for former ones.
+/// After a rollback, the previous release must not take keys that are only to lose conflicts for former ones.
 #[test]
 fn each_kind_of_pending_keys_gets_its_released_mark() {
     for keys in [Keys::Kept, Keys::Demoted, Keys::Replaced] {

@@ -125,7 +125,7 @@ fn compare_versions(version: &str, protocol: &str, findings: &mut Findings) {
         findings.bad(
             Check::Version,
             format!("the peer runs {theirs}, which cannot share a cluster with {ours}"),
-            "upgrade all members of its cluster to 0.2.0 first",
+            "upgrade all members of its cluster to 0.3.0 first",
         );
     } else {
         let found = format!("peer {theirs}, local {ours}, same protocol ({protocol})");
@@ -148,12 +148,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_release_before_0_2_0_gets_the_upgrade_step() {
-        for (version, is_too_old) in [("0.1.0", true), ("0.1.11+keys", true), ("0.2.0", false)] {
+    fn only_a_release_before_0_3_0_gets_the_upgrade_step() {
+        for (version, is_too_old) in [("0.1.0", true), ("0.2.0+keys", true), ("0.3.0", false)] {
             let mut findings = Findings::default();
             compare_versions(version, str::from_utf8(GOSSIP_ALPN).unwrap(), &mut findings);
             let steps = format!("{:?}", findings.steps);
-            assert_eq!(steps.contains("to 0.2.0 first"), is_too_old, "{steps}");
+            assert_eq!(steps.contains("to 0.3.0 first"), is_too_old, "{steps}");
         }
     }
 }

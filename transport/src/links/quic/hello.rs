@@ -54,12 +54,12 @@ pub(crate) struct RpcHello {
     pub(crate) unreached: Option<SocketAddr>,
 }
 
-/// Everything that a server sends, in this order. An earlier release ends sooner.
+/// Everything that a server sends, in this order.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Introduction {
     pub(crate) hello: Hello,
     pub(crate) rpc: Option<RpcHello>,
-    /// The identity of its cluster, as it is displayed. `None` before the first vote, and from 0.2.0.
+    /// The identity of its cluster, as it is displayed. `None` before the first vote.
     pub(crate) identity: Option<String>,
 }
 
@@ -67,11 +67,12 @@ impl Introduction {
     /// `None` if the [`Hello`] is malformed.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (hello, rest) = postcard::take_from_bytes(bytes).ok()?;
-        let (rpc, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        // The hello must suffice for `diagnose` to name a release that is too old.
+        let (rpc, identity) = postcard::from_bytes(rest).unwrap_or_default();
         Some(Self {
             hello,
             rpc,
-            identity: postcard::from_bytes(rest).ok().flatten(),
+            identity,
         })
     }
 }

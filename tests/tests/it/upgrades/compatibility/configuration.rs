@@ -160,7 +160,7 @@ fn show(command: &mut Command) -> BTreeMap<String, Value> {
 }
 
 /// Hides the arguments of a command and the query of a check's URL, as `config show` does.
-pub(crate) fn redact((key, value): (&String, &mut Value)) {
+fn redact((key, value): (&String, &mut Value)) {
     let separator = match key.rsplit('.').next() {
         Some("command") => ' ',
         Some("http") => '?',

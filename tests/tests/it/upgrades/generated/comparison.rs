@@ -9,7 +9,7 @@ use convoke_tests::{Fleet, Launch, Run, run};
 use toml::Value;
 
 use super::file::File;
-use crate::upgrades::compatibility::configuration::{parse, redact};
+use crate::upgrades::compatibility::configuration::parse;
 
 /// The exit code of a configuration error.
 const REFUSED: i32 = 78;
@@ -116,10 +116,7 @@ impl Comparison {
 fn values(shown: &str) -> BTreeMap<String, Option<Value>> {
     let comments = shown.lines().filter_map(|line| line.strip_prefix("# "));
     let unset = comments.filter_map(|line| line.split_once(" (not set)"));
-    let mut set = parse(shown);
-    // The release shows arguments and queries.
-    set.iter_mut().for_each(redact);
-    let set = set.into_iter().map(|(key, it)| (key, Some(it)));
+    let set = parse(shown).into_iter().map(|(key, it)| (key, Some(it)));
     set.chain(unset.map(|(key, _)| (key.to_owned(), None)))
         .collect()
 }

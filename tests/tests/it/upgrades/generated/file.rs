@@ -127,10 +127,6 @@ impl File {
     }
 
     pub(super) fn set(&mut self, key: &str, value: impl Into<Value>) {
-        // Without a strategy, the release ignores seeds. Its upgrade step is to name one.
-        if key == "cluster.static.seeds" {
-            (self.0.entry("cluster.discovery".into())).or_insert("manual".into());
-        }
         self.0.insert(key.to_owned(), value.into());
     }
 
@@ -203,10 +199,6 @@ impl File {
                 0 => pick(rng, &["off", "localhost", "localhost:0"]).to_owned(),
                 _ => address(rng),
             });
-        }
-        // The release's check accepts two listeners on one address, although its start does not.
-        if self.0.contains_key("http.listen") && self.0.contains_key("dns.listen") {
-            self.set("dns.listen", format!("127.0.0.53:{}", pick(rng, &PORTS)));
         }
         let domains = ["convoke", "Prod.Internal."];
         self.set_sometimes(rng, "dns.domain", |rng| pick(rng, &domains));

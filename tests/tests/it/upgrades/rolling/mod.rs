@@ -88,7 +88,6 @@ fn measure_times_the_members_of_both_versions() {
     let nodes = start_cluster(&Fleet::new(), &[new, old, old, new, old, new]);
     for origin in &nodes[..2] {
         let report = json(&origin.convoke(&["measure", "--markers", "3", "--json"]));
-        assert_eq!(report["too_old"], serde_json::json!([]));
         let reached = nodes.len() - 1;
         assert_eq!(report["all"]["time_ms"]["samples"], 3 * reached);
     }
@@ -141,12 +140,17 @@ fn each_command_line_operates_a_node_of_the_other_version() {
             run(command(client).args(["maintenance", action])).expect_code(0);
             assert_eq!(nodes[0].metric("convoke_maintenance"), Ok(expected));
         }
+        let backup = fleet.folder().join("backup.json");
+        std::fs::write(&backup, r#"[{"key": "imported", "value": "1"}]"#).unwrap();
         for args in [
             &["cluster", "status", "--wait-converged"][..],
             &["members"],
+            &["health", "--serving", "--wait", "1m"],
             &["services"],
+            &["services", "--all"],
             &["kv", "put", "mode", "on"],
             &["kv", "get", "mode"],
+            &["kv", "import", &backup.to_string_lossy()],
             &["kv", "list"],
             &["kv", "delete", "mode"],
             &["event", "deploy"],
@@ -165,6 +169,7 @@ fn each_command_line_operates_a_node_of_the_other_version() {
             run(command(client).args(args)).expect_code(0);
         }
         watch.wait_for("put mode = on");
+        watch.wait_for("put imported = 1");
         wait_until_healthy(&nodes[..2]);
     }
 }
