@@ -28,7 +28,7 @@ install -m 644 old/convoke.service /usr/local/lib/systemd/system/";
 const UNPACK_NEW: &str = "cp -a --remove-destination new/convoke /usr/local/bin/
 cp -a new/convoke.service /usr/local/lib/systemd/system/
 cp -a new/convoke.conf /usr/local/lib/sysusers.d/";
-const UPGRADE: &str = "sh new/postinst configure 0.2.0";
+const UPGRADE: &str = "sh new/postinst configure 0.3.0";
 /// Stores the state as systemd 257 does for a dynamic user, on a host without the static one.
 const MAKE_STATE_PRIVATE: &str = "systemctl stop convoke
 mkdir -p -m 700 /var/lib/private
@@ -111,7 +111,7 @@ fn a_package_upgrade_and_its_rollback_keep_the_secret_and_the_keys() {
     host.expect(&format!("{REMOVE_ERROR}\n{UPGRADE}"));
     expect_upgraded(host);
 
-    host.expect(&format!("{UNPACK_OLD}\nsh old/postinst configure 0.3.0"));
+    host.expect(&format!("{UNPACK_OLD}\nsh old/postinst configure 0.4.0"));
     expect_intact(host, "released");
     host.expect("convoke kv get by/convoke");
 
@@ -132,6 +132,15 @@ fn a_package_upgrade_moves_the_state_of_a_stopped_agent() {
     host.expect(&format!("{MAKE_STATE_PRIVATE}\n{UNPACK_NEW}"));
     let on_volume = format!("mount --bind {private} {private}; {UPGRADE}; umount {private}");
     expect_complaint(host, &on_volume, 0, &["mount the volume"]);
+    let unit = "/run/systemd/system/convoke.service";
+    host.expect(&format!(
+        "printf '[Service]\\nExecStart=sleep infinity\\n' >{unit}
+         systemctl daemon-reload; systemctl start convoke"
+    ));
+    expect_complaint(host, UPGRADE, 0, &["Stop it, and run"]);
+    host.expect(&format!(
+        "systemctl is-active convoke; test -L /var/lib/convoke; systemctl stop convoke; rm {unit}"
+    ));
     host.expect(&format!("{UPGRADE}; test ! -e {private}"));
     host.shell("systemctl is-active convoke").expect_code(3);
     host.expect(START);
