@@ -1,6 +1,7 @@
 //! What needs an operator's attention: `conditions` in the status document.
 
 use serde::{Deserialize, Serialize};
+use strum::VariantArray;
 use utoipa::ToSchema;
 
 use super::keyword::{Keyword, Vocabulary};
@@ -26,7 +27,7 @@ pub(crate) struct Condition {
     pub(crate) remedy: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, VariantArray)]
 pub(crate) enum Severity {
     /// The node or the cluster does not serve or is about to stop serving, or a guarantee is broken.
     Critical,
@@ -73,8 +74,6 @@ impl Severity {
 }
 
 impl Vocabulary for Severity {
-    const VARIANTS: &'static [Self] = &[Self::Critical, Self::Warning, Self::Info];
-
     fn word(self) -> &'static str {
         self.as_str()
     }

@@ -8,11 +8,10 @@ use std::fmt;
 use convoke::{MemberState, PartitionKind, Phase};
 use convoke_core::output::EventKind;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use strum::VariantArray;
 
 /// An enum with one word for each variant.
-pub(crate) trait Vocabulary: Copy + 'static {
-    const VARIANTS: &'static [Self];
-
+pub(crate) trait Vocabulary: Copy + VariantArray {
     fn word(self) -> &'static str;
 
     fn from_word(word: &str) -> Option<Self> {
@@ -77,32 +76,24 @@ impl<'de, T: Vocabulary> Deserialize<'de> for Keyword<T> {
 }
 
 impl Vocabulary for EventKind {
-    const VARIANTS: &'static [Self] = &Self::ALL;
-
     fn word(self) -> &'static str {
         self.as_str()
     }
 }
 
 impl Vocabulary for MemberState {
-    const VARIANTS: &'static [Self] = &Self::ALL;
-
     fn word(self) -> &'static str {
         self.as_str()
     }
 }
 
 impl Vocabulary for PartitionKind {
-    const VARIANTS: &'static [Self] = &Self::ALL;
-
     fn word(self) -> &'static str {
         self.as_str()
     }
 }
 
 impl Vocabulary for Phase {
-    const VARIANTS: &'static [Self] = Self::ALL;
-
     fn word(self) -> &'static str {
         self.as_str()
     }

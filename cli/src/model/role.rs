@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use convoke::{MemberView, View};
 use convoke_core::{NodeId, NodeName};
+use strum::VariantArray;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub(crate) enum Role {
     /// It is in the voter set, whatever its `cluster.voter` says.
     Voter,
@@ -16,8 +17,6 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    pub(crate) const ALL: [Self; 3] = [Self::Voter, Self::Standby, Self::Worker];
-
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Voter => "voter",

@@ -1,9 +1,11 @@
 //! The kinds of events and their names, which the counters, the HTTP API and the filters share.
 
+use strum::VariantArray;
+
 use super::output::Event;
 
 /// The variant of an [`Event`], without its contents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum EventKind {
     /// [`Event::MemberJoined`]
     MemberJoined,
@@ -37,22 +39,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// Every kind, in the order of the variants.
-    pub const ALL: [Self; 14] = [
-        Self::MemberJoined,
-        Self::MemberSuspected,
-        Self::MemberRefuted,
-        Self::MemberFailed,
-        Self::MemberLeft,
-        Self::MemberRemoved,
-        Self::MemberForgotten,
-        Self::TagsChanged,
-        Self::PartitionDetected,
-        Self::PartitionHealed,
-        Self::QuorumLost,
-        Self::QuorumGained,
-        Self::Downed,
-        Self::Restored,
-    ];
+    pub const ALL: [Self; 14] = *Self::VARIANTS.as_array().expect("one for each variant");
 
     /// The name, as in the field `event` of the HTTP API.
     pub const fn as_str(self) -> &'static str {

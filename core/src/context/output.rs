@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use strum::VariantArray;
 use thiserror::Error;
 
 #[doc(hidden)]
@@ -175,7 +176,7 @@ pub struct Partition {
 }
 
 /// The kind of a partition, as this node sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum PartitionKind {
     /// Several members became unreachable at about the same time.
     #[doc(alias = "partition")]
@@ -189,10 +190,6 @@ pub enum PartitionKind {
 }
 
 impl PartitionKind {
-    /// Every kind.
-    #[doc(hidden)]
-    pub const ALL: [Self; 3] = [Self::Cut, Self::OneWay, Self::Isolated];
-
     /// The name, as in the HTTP API and the metrics.
     #[doc(hidden)]
     pub fn as_str(self) -> &'static str {

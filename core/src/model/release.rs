@@ -6,6 +6,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use strum::VariantArray;
+
 use crate::model::config::Config;
 
 /// The word of a worker.
@@ -77,7 +79,7 @@ pub struct Pause {
 }
 
 /// Why a running member is not serving.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub enum Status {
     /// An operator has taken it out of service.
     Maintenance,
@@ -128,7 +130,9 @@ impl Words {
         let mut words = Self::default();
         for word in text.split(|&byte| byte == b'+').skip(1) {
             let is_named = |status: &Status| status.as_str().as_bytes() == word;
-            words.status = words.status.or(Status::ALL.into_iter().find(is_named));
+            words.status = words
+                .status
+                .or(Status::VARIANTS.iter().copied().find(is_named));
             words.is_worker |= word == &NONVOTER.as_bytes()[1..];
             words.is_new |= word == &NEW.as_bytes()[1..];
             words.lacks_keys |= word == &LACKS.as_bytes()[1..];
@@ -208,8 +212,6 @@ impl Pause {
 }
 
 impl Status {
-    const ALL: [Self; 3] = [Self::Maintenance, Self::Unready, Self::CheckFailing];
-
     /// The word.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -281,7 +283,7 @@ mod tests {
 
     #[test]
     fn all_words_are_read_as_they_were_written() {
-        for status in Status::ALL.map(Some).into_iter().chain([None]) {
+        for status in Status::VARIANTS.iter().copied().map(Some).chain([None]) {
             for flags in 0..32 {
                 let words = Words {
                     status,

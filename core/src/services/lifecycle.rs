@@ -3,11 +3,13 @@
 use std::fmt;
 use std::time::Duration;
 
+use strum::VariantArray;
+
 use crate::model::uncertainty::Uncertainty;
 
 /// A node's phase. A node returns from `Ready` to an earlier phase when it moves to another
 /// cluster, or learns of keys that it cannot fetch within 10 s.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, VariantArray)]
 #[non_exhaustive]
 pub enum Phase {
     /// The node has not reached its cluster or had quorum yet, so it cannot tell whether the cluster
@@ -74,13 +76,7 @@ pub struct Outstanding {
 
 impl Phase {
     /// Every phase, in order.
-    pub const ALL: &[Self] = &[
-        Self::Starting,
-        Self::Synchronizing,
-        Self::Ready,
-        Self::Draining,
-        Self::Stopped,
-    ];
+    pub const ALL: &[Self] = Self::VARIANTS;
 
     /// The name in lower case, as in the HTTP API.
     pub fn as_str(self) -> &'static str {

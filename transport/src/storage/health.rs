@@ -6,6 +6,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use strum::VariantArray;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -17,7 +18,7 @@ use crate::setting_names::Setting;
 const OVERDUE_AFTER: Duration = Duration::from_secs(5);
 
 /// The files that a running node writes. Each has at most one write in progress.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, VariantArray)]
 pub(crate) enum DataFile {
     State,
     Keys,
@@ -61,8 +62,6 @@ struct PanicGuard {
 }
 
 impl DataFile {
-    const ALL: [Self; 4] = [Self::State, Self::Keys, Self::Tags, Self::Absent];
-
     pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::State => "state.json",
@@ -97,9 +96,9 @@ impl DiskHealth {
 
     /// The cause of a problem that is not the disk's.
     pub(crate) fn fault(&self) -> Option<WriteFault> {
-        DataFile::ALL
-            .into_iter()
-            .find_map(|file| Some(self.writes(file).fault.as_ref()?.0))
+        DataFile::VARIANTS
+            .iter()
+            .find_map(|&file| Some(self.writes(file).fault.as_ref()?.0))
     }
 
     /// What is wrong with the first file that has a problem, and the fix. Other such files are named.
@@ -114,7 +113,7 @@ impl DiskHealth {
 
     fn describe(&self, text: fn(&Writes, DataFile) -> Option<String>) -> Option<String> {
         let problem = |file: DataFile| Some((file.name(), text(&self.writes(file), file)?));
-        let mut problems = DataFile::ALL.into_iter().filter_map(problem);
+        let mut problems = DataFile::VARIANTS.iter().copied().filter_map(problem);
         let (_, first) = problems.next()?;
         let others = Vec::from_iter(problems.map(|(name, _)| name));
         Some(match others.is_empty() {
@@ -217,7 +216,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_write_is_a_problem_from_its_deadline_until_it_ends() {
         let (health, tasks) = (DiskHealth::default(), Tasks::new(true));
-        for file in DataFile::ALL {
+        for &file in DataFile::VARIANTS {
             let write = health.begin(&tasks, file);
             advance(OVERDUE_AFTER / 2).await;
             assert_eq!(health.problem(), None);
@@ -284,10 +283,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn every_file_with_a_problem_is_named() {
         let (health, tasks) = (DiskHealth::default(), Tasks::new(true));
-        let _writes = DataFile::ALL.map(|file| health.begin(&tasks, file));
+        let begin = |&file| health.begin(&tasks, file);
+        let _writes: Vec<_> = DataFile::VARIANTS.iter().map(begin).collect();
         advance(OVERDUE_AFTER).await;
         let problem = health.problem().unwrap();
-        for file in DataFile::ALL {
+        for &file in DataFile::VARIANTS {
             assert_eq!(problem.matches(file.name()).count(), 1, "{problem}");
         }
     }

@@ -6,10 +6,11 @@ use std::fmt;
 
 use convoke_core::Profile;
 use convoke_core::release::{Announcement, Instances, Pause, Status, Words};
+use strum::VariantArray;
 
 /// Why a running member is not serving, by its own account. If several reasons hold, it announces the
 /// first. In maintenance and while unready, it [serves](crate::MemberView::is_serving) nothing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, VariantArray)]
 #[non_exhaustive]
 pub enum NotServing {
     /// It is in [maintenance](crate::Node::enable_maintenance).
@@ -23,7 +24,7 @@ pub enum NotServing {
 
 impl NotServing {
     /// Every reason, in the order of precedence.
-    pub const ALL: &[Self] = &[Self::Maintenance, Self::Unready, Self::CheckFailing];
+    pub const ALL: &[Self] = Self::VARIANTS;
 
     /// The word, as in the HTTP API and the metrics.
     pub fn as_str(self) -> &'static str {

@@ -24,6 +24,7 @@ use axum::response::{IntoResponse as _, Response};
 use convoke::Warning;
 use convoke::shortage::Shortage;
 use futures_util::TryStreamExt as _;
+use strum::VariantArray;
 
 use crate::config::http::{HostName, Http};
 use crate::host::token::{Token, TokenFile};
@@ -97,7 +98,7 @@ impl fmt::Display for Source {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, VariantArray)]
 pub(super) enum Role {
     Anonymous,
     /// Presented the read-only token.
@@ -111,14 +112,6 @@ pub(super) enum Role {
 }
 
 impl Role {
-    pub(super) const ALL: [Self; 5] = [
-        Self::Anonymous,
-        Self::Reader,
-        Self::Service,
-        Self::Operator,
-        Self::Owner,
-    ];
-
     /// Whether it may make every request, and read the output of checks.
     pub(super) fn is_operator(self) -> bool {
         matches!(self, Self::Operator | Self::Owner)

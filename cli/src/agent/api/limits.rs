@@ -1,5 +1,6 @@
 //! Limits on connections, request bodies, unread responses and event streams.
 
+use std::array;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use axum::response::Response;
 use convoke::services::{BATCH_BYTES_MAX, CALL_BYTES_MAX, VALUE_BYTES_MAX};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use strum::VariantArray as _;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -101,11 +103,13 @@ pub(super) struct HeldBytes(pub(super) usize);
 
 /// A memory budget for each role's large responses, so that slow readers cannot exhaust the node.
 #[derive(Clone)]
-pub(super) struct ResponseLimits([Arc<Semaphore>; Role::ALL.len()]);
+pub(super) struct ResponseLimits([Arc<Semaphore>; Role::VARIANTS.len()]);
 
 impl Default for ResponseLimits {
     fn default() -> Self {
-        Self(Role::ALL.map(|_| Arc::new(Semaphore::new(RESPONSES_BYTES_MAX))))
+        Self(array::from_fn(|_| {
+            Arc::new(Semaphore::new(RESPONSES_BYTES_MAX))
+        }))
     }
 }
 
@@ -171,11 +175,11 @@ impl AsRef<[u8]> for Charged {
 /// A budget of open event streams for each role, so that one role cannot crowd out another.
 /// Together they take at most half of a listener's connections.
 #[derive(Clone)]
-pub(super) struct StreamLimits([Arc<Semaphore>; Role::ALL.len()]);
+pub(super) struct StreamLimits([Arc<Semaphore>; Role::VARIANTS.len()]);
 
 impl Default for StreamLimits {
     fn default() -> Self {
-        Self(Role::ALL.map(|_| Arc::new(Semaphore::new(STREAMS_MAX))))
+        Self(array::from_fn(|_| Arc::new(Semaphore::new(STREAMS_MAX))))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use convoke_core::NodeName;
 use quinn::{ConnectionError, Endpoint, VarInt};
+use strum::VariantArray as _;
 use tokio::time::{Instant, timeout};
 
 use super::advertised::name_conflict;
@@ -64,7 +65,7 @@ impl Diagnoser<'_> {
         } else if findings.address != self.advertised {
             findings.add_to_fixes(PACKET_LOSS);
         }
-        let steps = Check::steps().map(|check| {
+        let steps = Check::VARIANTS.iter().map(|&check| {
             let found = findings.steps.iter().find(|(of, _)| *of == check);
             found.cloned().unwrap_or((check, Outcome::Untested))
         });

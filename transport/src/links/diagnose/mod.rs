@@ -27,9 +27,10 @@ use crate::net::port_map::PortMap;
 use crate::options::Options;
 use crate::view::View;
 use diagnoser::Diagnoser;
+use strum::VariantArray;
 
 /// One step of a diagnosis. Steps run in the order of the variants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, VariantArray)]
 #[non_exhaustive]
 pub enum Check {
     /// The host in the peer's name resolves to an address.
@@ -62,22 +63,7 @@ pub enum Check {
 
 impl Check {
     /// The checks that a join needs, in the order in which they run. [`Check::Rpc`] follows them.
-    pub const ALL: [Self; 10] = [
-        Self::Name,
-        Self::Port,
-        Self::Udp,
-        Self::Tls,
-        Self::Secret,
-        Self::Identity,
-        Self::Cluster,
-        Self::Version,
-        Self::Admission,
-        Self::Return,
-    ];
-
-    fn steps() -> impl Iterator<Item = Self> {
-        Self::ALL.into_iter().chain([Self::Rpc])
-    }
+    pub const ALL: [Self; 10] = *Self::VARIANTS.first_chunk().expect("all but the last");
 
     /// The lower-case name of the variant, such as `udp`.
     pub fn as_str(self) -> &'static str {
@@ -212,7 +198,10 @@ pub(crate) async fn from_node(
             address: advertised,
             answered: None,
             is_myself,
-            steps: Check::steps().map(|it| (it, Outcome::Untested)).collect(),
+            steps: Check::VARIANTS
+                .iter()
+                .map(|&it| (it, Outcome::Untested))
+                .collect(),
         };
     };
     let known = match peer {

@@ -4,6 +4,7 @@ use std::fmt;
 
 use convoke_core::Hazard;
 use convoke_core::output::PartitionKind;
+use strum::VariantArray as _;
 
 use super::writer::Writer;
 use crate::elections::{CandidacyState, Elections};
@@ -173,7 +174,8 @@ fn quorum(view: &View, out: &mut Writer<'_>) -> fmt::Result {
         out.gauge(name, help, value as u64)?;
     }
     let is = |kind| u64::from(partition.is_some_and(|partition| partition.kind == kind));
-    let kinds = PartitionKind::ALL.map(|kind| (kind.as_str(), is(kind)));
+    let kinds = PartitionKind::VARIANTS.iter();
+    let kinds: Vec<_> = kinds.map(|&kind| (kind.as_str(), is(kind))).collect();
     out.gauges("partition", "1 for the current partition", "kind", &kinds)
 }
 

@@ -5,6 +5,7 @@ use convoke_core::NodeName;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::Registry;
+use strum::VariantArray as _;
 
 use crate::agent::api::census::Census;
 use crate::model::role::{Role, Seats};
@@ -26,7 +27,7 @@ fn register_roles(registry: &mut Registry, view: &View, census: &Census<'_>) {
         .member(view.local())
         .and_then(|local| seats.role(local));
     let roles = Family::<[(&str, &str); 1], Gauge>::default();
-    for role in Role::ALL {
+    for &role in Role::VARIANTS {
         let labels = [("role", role.as_str())];
         roles.get_or_create(&labels).set((own == Some(role)).into());
     }
