@@ -3,12 +3,12 @@
 use std::{process, thread};
 
 use anyhow::Context as _;
-use signal_hook::consts::{SIGINT, SIGTERM};
+use rustix::process::Signal;
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 
-use super::job::ignored_signals;
 use crate::host::logging::print_failure;
+use crate::host::supervision::is_ignored;
 
 /// Applies for the rest of the process.
 pub(super) fn warn_that_it_continues(change: &'static str) -> anyhow::Result<()> {
@@ -19,10 +19,10 @@ pub(super) fn warn_that_it_continues(change: &'static str) -> anyhow::Result<()>
         return Ok(());
     }
     // A shell shields its background commands from Ctrl-C by ignoring the signal.
-    let ignored = ignored_signals();
-    let fatal = [SIGINT, SIGTERM]
+    let fatal = [Signal::INT, Signal::TERM]
         .into_iter()
-        .filter(|signal| ignored >> (signal - 1) & 1 == 0);
+        .filter(|&signal| !is_ignored(signal))
+        .map(Signal::as_raw);
     let mut signals = Signals::new(fatal).context(FAILED)?;
     let warn = move || {
         for signal in &mut signals {

@@ -15,12 +15,12 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::timeout;
 
 use super::exec::Exec;
-use super::job::ignored_signals;
 use super::{Wanted, payload};
 use crate::args::MonitorArgs;
 use crate::client::{Client, Url};
 use crate::exit::problem;
 use crate::host::orphans;
+use crate::host::supervision::is_ignored;
 use crate::model::services::USER_EVENTS_MISSED;
 use crate::model::stream::StreamEvent;
 use crate::model::{Detail, EventObject};
@@ -83,13 +83,10 @@ impl Interrupt {
     /// Also SIGHUP and SIGQUIT, unless they are ignored, as under `nohup`. A terminal does not send them to
     /// children in another process group.
     pub(super) fn of_parent() -> anyhow::Result<Self> {
-        let ignored = ignored_signals();
-        let is_fatal = |kind: &SignalKind| ignored >> (kind.as_raw_value() - 1) & 1 == 0;
-        Self::of(
-            [SignalKind::hangup(), SignalKind::quit()]
-                .into_iter()
-                .filter(is_fatal),
-        )
+        use rustix::process::Signal;
+        let signals = [Signal::HUP, Signal::QUIT].into_iter();
+        let fatal = signals.filter(|&signal| !is_ignored(signal));
+        Self::of(fatal.map(|signal| SignalKind::from_raw(signal.as_raw())))
     }
 
     fn of(more: impl IntoIterator<Item = SignalKind>) -> anyhow::Result<Self> {

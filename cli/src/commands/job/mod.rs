@@ -27,7 +27,7 @@ pub(super) use self::resignation::Resignation;
 pub(super) use self::signals::{Received, Signals};
 use self::supervisor::ARGUMENT;
 use self::system::Timer;
-pub(super) use self::system::{ignored_signals, now};
+pub(super) use self::system::now;
 use super::report_problem;
 use crate::host::supervision::{Descendants, this_program};
 

@@ -8,7 +8,8 @@ use rustix::process::Signal;
 use tokio::signal::unix::{self, SignalKind};
 
 use super::link::Order;
-use super::system::{self, IgnoredSignals};
+use super::system::IgnoredSignals;
+use crate::host::supervision;
 
 /// These end a `lead` that is waiting.
 const ENDING: [Signal; 4] = [Signal::HUP, Signal::INT, Signal::QUIT, Signal::TERM];
@@ -82,7 +83,6 @@ impl Signals {
 
 /// The forwarded signals that this process ignores, or the others.
 fn forwarded(is_ignored: bool) -> impl Iterator<Item = Signal> {
-    let ignored = system::ignored_signals();
     let all = ENDING.into_iter().chain(OTHERS);
-    all.filter(move |signal| (ignored >> (signal.as_raw() - 1) & 1 == 1) == is_ignored)
+    all.filter(move |&signal| supervision::is_ignored(signal) == is_ignored)
 }

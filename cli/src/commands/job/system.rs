@@ -1,11 +1,10 @@
 //! What a job needs from the operating system: a clock that includes suspend and that all
-//! processes share, a timer on it, and the signals that are ignored.
+//! processes share, a timer on it, and a queue of the signals that are ignored.
 
 use std::time::Duration;
 
 use rustix::time::clock_gettime;
 
-pub(in crate::commands) use self::imp::ignored_signals;
 pub(super) use self::imp::{IgnoredSignals, Timer};
 
 /// The time since an arbitrary start.
@@ -102,14 +101,6 @@ mod imp {
             }
         }
     }
-
-    /// Bit `n - 1` is set if signal `n` is ignored.
-    pub(in crate::commands) fn ignored_signals() -> u64 {
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-        mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())
-            .unwrap_or(0)
-    }
 }
 
 #[cfg(not(target_os = "linux"))]
@@ -148,9 +139,5 @@ mod imp {
         pub(in crate::commands::job) async fn next(&self) -> Option<Signal> {
             std::future::pending().await
         }
-    }
-
-    pub(in crate::commands) fn ignored_signals() -> u64 {
-        0
     }
 }

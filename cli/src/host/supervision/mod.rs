@@ -8,7 +8,7 @@ mod program;
 mod relay;
 pub(crate) mod supervisor;
 
-pub(crate) use descendants::Descendants;
+pub(crate) use descendants::{Descendants, is_ignored};
 pub(crate) use program::{Failure, Input, Program, this_program};
 
 /// A supervisor inherits the signals that `lead` and `run` block, and must not pass that on.

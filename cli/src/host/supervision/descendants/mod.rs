@@ -19,6 +19,7 @@ use rustix::process::{
 use tokio::signal::unix::{self, SignalKind};
 
 use self::process::Process;
+pub(crate) use self::process::is_ignored;
 
 /// Interval between repeated kills while some process cannot be killed. Such a process may keep
 /// starting new ones.

@@ -56,6 +56,11 @@ impl Process {
     }
 }
 
+/// Whether this process ignores the signal, as it does `SIGHUP` under `nohup`. False without `/proc`.
+pub(crate) fn is_ignored(signal: Signal) -> bool {
+    Process::read("self").is_some_and(|own| own.ignores(signal))
+}
+
 pub(super) fn ids() -> impl Iterator<Item = Pid> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|it| Pid::from_raw(it.file_name().to_str()?.parse().ok()?))
