@@ -132,7 +132,7 @@ fn a_package_upgrade_moves_the_state_of_a_stopped_agent() {
     host.expect(&format!("{MAKE_STATE_PRIVATE}\n{UNPACK_NEW}"));
     let on_volume = format!("mount --bind {private} {private}; {UPGRADE}; umount {private}");
     expect_complaint(host, &on_volume, 0, &["mount the volume"]);
-    let unit = "/run/systemd/system/convoke.service";
+    let unit = "/etc/systemd/system/convoke.service";
     host.expect(&format!(
         "printf '[Service]\\nExecStart=sleep infinity\\n' >{unit}
          systemctl daemon-reload; systemctl start convoke"
