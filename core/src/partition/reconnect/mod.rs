@@ -152,6 +152,25 @@ mod tests {
     }
 
     #[test]
+    fn a_rejoin_keeps_asking_for_a_member_with_a_host_name_by_that_name_too() {
+        let (mut node, mut reconnect) = restarted(1, 0);
+        let peer = KnownPeer {
+            name: "app@db.example".parse().unwrap(),
+            address: contact(1).address,
+            standing: Standing::alive(life()),
+            forgotten: false,
+            crashed: false,
+        };
+        let targets = [Target::Node(peer.contact()), Target::Address(peer.address)];
+        node.shared.roster.expect(peer.name.id());
+        node.shared.roster.remember(peer);
+        for target in targets.iter().cycle().take(5) {
+            reconnect.on_rejoin_timer(&mut node.cx());
+            assert_eq!(node.take().sent[0].0, *target);
+        }
+    }
+
+    #[test]
     fn unseen_members_fail_after_their_ports_were_checked_in_rounds() {
         let (mut node, mut reconnect) = restarted(2, 250);
         for count in [100, 100, 50] {

@@ -9,6 +9,7 @@ use crate::context::output::Target;
 use crate::context::{Context, Timer};
 use crate::members::KnownPeer;
 use crate::model::member::State;
+use crate::model::name::Host;
 use crate::model::sizes::REJOIN_CONTACTS_MAX;
 use crate::model::time::Instant;
 use crate::wire::message::{Contact, Intent};
@@ -24,6 +25,8 @@ pub(super) struct Rejoin {
     backoff: Duration,
     /// When the attempt with [`REJOIN_CONTACTS_MAX`] members is due, until it has been made.
     widen_at: Option<Instant>,
+    /// Whether the last attempt asked for the members that have host names by their names.
+    has_looked_up: bool,
 }
 
 impl Rejoin {
@@ -47,11 +50,16 @@ impl Rejoin {
             return;
         }
         contacts.retain(|contact| contact.address != cx.local.profile().address);
+        let is_first = self.backoff.is_zero();
+        self.has_looked_up = is_first || !self.has_looked_up;
         for contact in contacts {
-            // Addresses get reassigned, so later attempts ask whichever node listens there.
-            let target = match self.backoff.is_zero() {
-                true => Target::Node(contact),
-                false => Target::Address(contact.address),
+            // Addresses get reassigned, so later attempts ask whichever node listens there. But only a dial by
+            // name looks up a host that has moved, and the resolver may have been failing so far.
+            let has_host_name = matches!(contact.name.host(), Host::Domain(_));
+            let target = if is_first || (has_host_name && self.has_looked_up) {
+                Target::Node(contact)
+            } else {
+                Target::Address(contact.address)
             };
             cx.request_join(target, Intent::Return);
         }
