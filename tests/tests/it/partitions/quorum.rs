@@ -31,6 +31,8 @@ fn each_rule_says_which_side_has_quorum_in_status_events_and_readiness() {
     let hosts = (1..=8).map(|n| {
         let (quorum, tie) = rule(n);
         let launch: Launch = network.launch(n).env("CONVOKE_CLUSTER_QUORUM", quorum);
+        // Otherwise the side that wins the tie can vote the other out, and all its nodes regain quorum.
+        let launch = launch.env("CONVOKE_CLUSTER_AUTOCLEAN", "never");
         launch.env("CONVOKE_CLUSTER_QUORUM_TIE", tie)
     });
     let nodes = start_last_first(hosts.collect());
